@@ -28,7 +28,7 @@ export class ActionFailed extends Error {
  * Checks whether the error shows that WAL could not be fetched from the archive. A fetch that was refused
  * because of a pledge or a newer epoch is no evidence about the archive.
  */
-export function saysOfArchive(error: unknown): boolean {
+export function isArchiveFetchFailure(error: unknown): boolean {
   if (!(error instanceof ActionFailed) || error.action !== "fetch-wal") return false;
   return error.code !== "pledged" && error.code !== "stale-epoch";
 }
@@ -36,7 +36,7 @@ export function saysOfArchive(error: unknown): boolean {
 const SECOND_MS = 1_000;
 const HOUR_MS = 3_600_000;
 /** How long a clean stop may make no progress before it becomes an immediate stop. */
-const STOP_STILL_MS = 10 * SECOND_MS;
+const STOP_NO_PROGRESS_MS_MAX = 10 * SECOND_MS;
 
 /**
  * Carries out one action.
@@ -55,12 +55,13 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "feed-upgrade":
       return postgres.feedUpgrade?.(action);
     case "free-replay":
-      return freeReplay(postgres);
+      return unblockReplay(postgres);
     case "checkpoint":
       if (action.isInNewSegment === true) await postgres.probe.switchWal(10 * SECOND_MS);
       return checkpoint(action, postgres);
     default: {
-      const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what, postgres));
+      const ask = (supervisorAction: SupervisorAction) =>
+        postgres.supervisor.request(requestOf(supervisorAction, postgres));
       let response = await ask(action);
       // A supervisor of an older release does not stop a running standby in order to clone it, so the member
       // stops it and asks again.
@@ -85,12 +86,12 @@ export function performerOf(
   postgres: LocalPostgres,
   log: Log,
 ): (action: Action) => Promise<void> {
-  let done: readonly Action[] = [];
+  let alreadyPerformed: readonly Action[] = [];
   return async (action) => {
-    if (done.includes(action)) return;
+    if (alreadyPerformed.includes(action)) return;
     try {
       if (action.kind !== "configure") await perform(action, postgres);
-      else done = await configure(action, actions.slice(actions.indexOf(action) + 1), postgres);
+      else alreadyPerformed = await configure(action, actions.slice(actions.indexOf(action) + 1), postgres);
     } catch (error) {
       if (action.kind !== "checkpoint" || action.attemptMs === undefined) throw error;
       log.warn("member.checkpoint-skipped", { error: messageOf(error) });
@@ -108,20 +109,20 @@ async function configure(
   [reload, promote]: readonly Action[],
   { supervisor }: LocalPostgres,
 ): Promise<readonly Action[]> {
-  const along: Action[] = [];
+  const bundledActions: Action[] = [];
   let request = action;
   if (reload?.kind === "reload") {
-    along.push(reload);
+    bundledActions.push(reload);
     request = { ...request, reloads: true };
     if (promote?.kind === "promote" && promote.epoch === action.epoch) {
       const { kind: _kind, epoch: _epoch, timelines: _timelines, ...promotes } = promote;
-      along.push(promote);
+      bundledActions.push(promote);
       request = { ...request, promotes };
     }
   }
   const response = await supervisor.request(request);
   if (!response.ok) throw new ActionFailed(action.kind, response.code, response.message);
-  return response.wentOn === true ? along : [];
+  return response.wentOn === true ? bundledActions : [];
 }
 
 function checkpoint(
@@ -129,21 +130,21 @@ function checkpoint(
   { probe, supervisor }: LocalPostgres,
 ): Promise<void> {
   if (attemptMs === undefined) return probe.checkpoint(HOUR_MS);
-  const moreMs = async () => {
+  const remainingMs = async () => {
     const answer = await supervisor.request({ kind: "look", watches: "checkpoint", isPatient: true });
     return attemptMs - ((answer.ok ? answer.look.headway?.advancedAgoMs : undefined) ?? attemptMs);
   };
-  return probe.checkpoint(attemptMs, true, whileAdvancing ? moreMs : undefined);
+  return probe.checkpoint(attemptMs, true, whileAdvancing ? remainingMs : undefined);
 }
 
 /**
  * Unblocks a standby's replay, by resuming it or by terminating the sessions that it waits for. Terminated
  * sessions are reported even if a later step fails.
  */
-async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<void> {
+async function unblockReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<void> {
   const sessions = new Set<string>();
   try {
-    await probe.freeReplay(SECOND_MS, (session) => {
+    await probe.unblockReplay(SECOND_MS, (session) => {
       if (session === null) tellReplayFreed?.({ how: "resume", sessions: [] });
       else sessions.add(session);
     });
@@ -165,14 +166,14 @@ function requestOf(action: SupervisorAction, { toolInUse }: LocalPostgres): Supe
     return tool == null ? action : { ...action, tool };
   }
   if (action.kind !== "stop") return action;
-  const { kind, mode, withinMs = STOP_STILL_MS, awaitsConsumers } = action;
+  const { kind, mode, withinMs = STOP_NO_PROGRESS_MS_MAX, awaitsConsumers } = action;
   if (mode === "immediate") return { kind, mode, deadlineMs: 2 * SECOND_MS };
-  const isPatient = action.whileAdvancing === true || action.withinMs === undefined;
+  const waitsWhileAdvancing = action.whileAdvancing === true || action.withinMs === undefined;
   return {
     kind,
     mode,
     deadlineMs: withinMs,
-    ...(isPatient ? { whileAdvancing: true } : {}),
+    ...(waitsWhileAdvancing ? { whileAdvancing: true } : {}),
     ...(awaitsConsumers ? { awaitsConsumers } : {}),
   };
 }

@@ -1,5 +1,5 @@
-import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
-import { ENDS_AT_START, showsDamage } from "../cluster/status/start-failure.ts";
+import { acceptsSessions, type PostgresStatus } from "../cluster/observation.ts";
+import { EXITS_AT_START_PREFIX, showsDamage } from "../cluster/status/start-failure.ts";
 import type { MemberView } from "../decision/member-view.ts";
 import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 
@@ -7,7 +7,7 @@ import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
  * The number of failed starts from which they are reported as a problem. Fewer may be chance, such as a kill
  * during recovery.
  */
-const TOLD_FROM = 3;
+const FAILED_STARTS_REPORTED_MIN = 3;
 
 /**
  * Checks whether a start has succeeded. A standby accepts connections before it has replayed all its local
@@ -17,7 +17,7 @@ const TOLD_FROM = 3;
 export function hasStarted(postgres: PostgresStatus): boolean {
   const isReplaying =
     postgres.kind === "standby" && postgres.isReplayingOwnWal === true && postgres.late === undefined;
-  return isOpen(postgres) && !isReplaying;
+  return acceptsSessions(postgres) && !isReplaying;
 }
 
 /**
@@ -34,8 +34,8 @@ export class FailedStarts {
 
   /** The text for `startProblem` in `MemberStatus`. Undefined until enough starts have failed. */
   get problem(): string | undefined {
-    if (this.#count < TOLD_FROM) return undefined;
-    return `${ENDS_AT_START}, ${this.#fatal === null ? "for a reason that its own log has" : `with ${this.#fatal}`}`;
+    if (this.#count < FAILED_STARTS_REPORTED_MIN) return undefined;
+    return `${EXITS_AT_START_PREFIX}, ${this.#fatal === null ? "for a reason that its own log has" : `with ${this.#fatal}`}`;
   }
 
   /**
@@ -43,7 +43,7 @@ export class FailedStarts {
    * @param isOutOfSpace whether the disk is full. The exit is then not counted, because a full disk has its
    * own warning.
    */
-  note(event: SupervisorEvent, wasStarting: boolean, isOutOfSpace: boolean): void {
+  recordEvent(event: SupervisorEvent, wasStarting: boolean, isOutOfSpace: boolean): void {
     if (event.kind !== "postmaster-exited") return;
     // The supervisor itself reports a start that fails before PostgreSQL has read the data.
     if (event.isBeforeData !== true && wasStarting && !isOutOfSpace) this.#count += 1;
@@ -53,12 +53,12 @@ export class FailedStarts {
    * Records why PostgreSQL is stopped.
    * @param fatal PostgreSQL's fatal error, or undefined if it logged none.
    */
-  noteEnd(fatal: string | undefined): void {
+  recordExitReason(fatal: string | undefined): void {
     this.#fatal = fatal ?? null;
   }
 
   /** Resets the record, once PostgreSQL has started or its data was replaced. */
-  forget(): void {
+  reset(): void {
     this.#count = 0;
     this.#fatal = null;
   }

@@ -5,11 +5,11 @@
  */
 
 import { commonNameOf } from "../cluster/identity/common-name.ts";
-import type { OwnMember } from "./own-member.ts";
+import type { ThisMember } from "./own-member.ts";
 import { LoopBase, type SideLoop } from "./side-loops.ts";
 import type { Pause } from "./wakeable-loop.ts";
 
-export interface FormerMembersOptions extends OwnMember {
+export interface FormerMembersOptions extends ThisMember {
   /**
    * `endSessionsOf` terminates the sessions of the certificates with these common names, and returns how many
    * there were. It rejects if PostgreSQL does not answer.
@@ -22,32 +22,32 @@ const DEADLINE_MS = 5_000;
  * The delay before sessions are searched again after a removal or a termination, because PostgreSQL may not
  * have reloaded `pg_ident.conf` yet.
  */
-const AGAIN_MS = 5_000;
-const CALM_MS = 60_000;
+const RECHECK_MS = 5_000;
+const IDLE_INTERVAL_MS = 60_000;
 
 export class FormerMembers extends LoopBase<FormerMembersOptions> implements SideLoop {
   readonly name = "former-members";
   readonly needsPostgres = true;
-  readonly retryMs = AGAIN_MS;
-  #seen: string | undefined;
+  readonly retryMs = RECHECK_MS;
+  #handledRemovedId: string | undefined;
 
   wakesOn(): string {
-    return this.#newest ?? "";
+    return this.#newestRemovedId ?? "";
   }
 
-  get #newest(): string | undefined {
+  get #newestRemovedId(): string | undefined {
     return this.options.consensus.state.removed?.at(-1)?.id;
   }
 
   async turn(): Promise<Pause> {
     const { consensus, server, log } = this.options;
     const { removed = [] } = consensus.state;
-    if (removed.length === 0) return { until: () => this.#newest !== undefined };
-    const isNews = this.#newest !== this.#seen;
-    this.#seen = this.#newest;
+    if (removed.length === 0) return { until: () => this.#newestRemovedId !== undefined };
+    const isNewRemoval = this.#newestRemovedId !== this.#handledRemovedId;
+    this.#handledRemovedId = this.#newestRemovedId;
     const names = removed.map(({ id }) => commonNameOf(id));
-    const ended = await server.endSessionsOf(names, DEADLINE_MS);
-    if (ended > 0) log.warn("former-members.sessions-ended", { ended });
-    return isNews || ended > 0 ? AGAIN_MS : CALM_MS;
+    const terminatedCount = await server.endSessionsOf(names, DEADLINE_MS);
+    if (terminatedCount > 0) log.warn("former-members.sessions-ended", { ended: terminatedCount });
+    return isNewRemoval || terminatedCount > 0 ? RECHECK_MS : IDLE_INTERVAL_MS;
   }
 }

@@ -15,77 +15,88 @@ import type { LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
-import { beatSlackMsOf, calmMsOf } from "../cluster/failover/patience.ts";
-import type { ReturnWait } from "../cluster/failover/placement.ts";
-import type { Leading } from "../cluster/observation.ts";
-import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
+import { idleCheckIntervalMsOf, idleHeartbeatExtraMsOf } from "../cluster/failover/patience.ts";
+import type { FailbackWait } from "../cluster/failover/placement.ts";
+import type { LeaderActivity } from "../cluster/observation.ts";
+import { followedEpochStateOf } from "../cluster/site/followed-reign.ts";
 import { openOffer } from "../cluster/site/link.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { ClusterDecision } from "../decision/cluster-decision.ts";
 import {
-  type AbleSeen,
   type ClusterView,
-  type HandOver,
-  type HandOverQuestion,
-  isHostAway,
-  type PrimarySeen,
+  type FailbackCandidate,
+  isHostInMaintenance,
+  type LastPrimaryStatus,
+  type SwitchoverHookCall,
+  type SwitchoverHookRequest,
   silentMs,
-  type WritableSeen,
+  type WritableSince,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
-import { seeAble, whyNoReturn } from "../decision/failover/decide-return.ts";
-import { seeWritable } from "../decision/failover/paused-before.ts";
+import { updateFailbackCandidates, whyNoFailback } from "../decision/failover/decide-return.ts";
+import { updateWritableSeen } from "../decision/failover/paused-before.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
-import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
-import { type ReplaySeen, seeReplay } from "../decision/failover/replay-seen.ts";
-import { mayBeGone, outlivesMember } from "../decision/failover/suspicion.ts";
-import { seePrimary } from "../decision/failover/tell-lost.ts";
+import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/reign-seen.ts";
+import { type PromotionProgress, updatePromotionProgress } from "../decision/failover/replay-seen.ts";
+import { isPostgresOutlivingMember, primaryToProbe } from "../decision/failover/suspicion.ts";
+import { updatePrimariesSeen } from "../decision/failover/tell-lost.ts";
 import { type ConfigDecision, decideConfig, type GroupView } from "../decision/members/decide-config.ts";
-import { decideMembership, isStopping } from "../decision/members/decide-membership.ts";
-import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/members/restart-seen.ts";
-import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/members/waits-seen.ts";
+import { decideMembership, isLeavingWithRunningServer } from "../decision/members/decide-membership.ts";
+import {
+  NO_RESTART_OBSERVATION,
+  observeRestart,
+  type RestartObservation,
+} from "../decision/members/restart-seen.ts";
+import {
+  NO_OPERATION_WAITS,
+  type OperationWaits,
+  updateOperationWaits,
+} from "../decision/members/waits-seen.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
 import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
-import { PriceWatch, type PriceWatchOptions } from "./failover/price-watch.ts";
-import { leads, type OwnMember, propose } from "./own-member.ts";
+import { ImpactWatch, type ImpactWatchOptions } from "./failover/price-watch.ts";
+import { isReadyLeader, propose, type ThisMember } from "./own-member.ts";
 import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
 /**
  * How long the cluster state must be unchanged before the loop may sleep for long. A decision that follows a
  * change may have a delay of its own, and must not be late.
  */
-const SETTLED_MS = 5_000;
+const IDLE_AFTER_MS = 5_000;
 /**
  * The longest sleep of the idle loop, unless the Raft group's heartbeats have slowed down too. Commands that
  * are due at a given time, such as the expiry of a grant, are late by at most this much.
  */
-const PAUSE_MS_MAX = 500;
+const IDLE_SLEEP_MS_MAX = 500;
 /**
  * While the Raft group is idle, routine statuses do not wake the loop for this many of the member's check
- * intervals. So every second check of the member starts an iteration, and the loop's own timer (`LOOKS_MAX`
+ * intervals. So every second check of the member starts an iteration, and the loop's own timer (`CHECK_INTERVALS_SLEPT_MAX`
  * intervals) would fire only after that.
  */
-const LOOKS_SLEPT = 1.5;
-const LOOKS_MAX = 2.5;
+const CHECK_INTERVALS_IGNORED = 1.5;
+const CHECK_INTERVALS_SLEPT_MAX = 2.5;
 
-export interface LeaderLoopOptions extends Omit<OwnMember, "status"> {
+export interface LeaderLoopOptions extends Omit<ThisMember, "status"> {
   /** Grants a lease to this member itself, when the leader is also the primary. */
-  readonly grantHere: (grant: LeaseGrant) => void;
+  readonly grantLocally: (grant: LeaseGrant) => void;
   /**
    * Runs the hook `before-switchover` on the primary's host. The error is the reason for a refusal. Never
    * rejects.
    */
-  readonly mayHandOver: (primaryId: MemberId, targetId: MemberId) => Promise<Result<null, string>>;
+  readonly runBeforeSwitchoverHook: (
+    primaryId: MemberId,
+    targetId: MemberId,
+  ) => Promise<Result<null, string>>;
   readonly isRefusing: PortWatchOptions["isRefusing"];
-  readonly gatherFacts: PriceWatchOptions["gatherFacts"];
+  readonly gatherFacts: ImpactWatchOptions["gatherFacts"];
 }
 
 /**
  * The interval between iterations while the cluster is not idle. The loop has to poll, because a member that
  * stops responding causes no event.
  */
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /**
  * The cap on `heldMs` in the leader's status. No reader needs a higher value, and a value that kept growing
  * would keep changing the status.
@@ -96,7 +107,7 @@ const PROPOSE_DEADLINE_MS = 5_000;
  * The minimum interval between requests to change the Raft configuration or to transfer the leadership. Both
  * need an exchange of messages to take effect, so an earlier request would only be a duplicate.
  */
-const REPEAT_MS = 200;
+const REQUEST_REPEAT_MS = 200;
 /**
  * A voter that has been unresponsive for this long is replaced. With a shorter time, each reboot would move
  * votes. Until the replacement, the group survives one failure fewer.
@@ -107,74 +118,76 @@ export class LeaderLoop {
   readonly #options: LeaderLoopOptions;
   readonly #loop: WakeableLoop;
   #unsubscribe: () => void = () => {};
-  #configAskedAtMs = Number.NEGATIVE_INFINITY;
-  #isConfigWanted = false;
+  #configRequestedAtMs = Number.NEGATIVE_INFINITY;
+  #isConfigRequested = false;
   /**
    * The commit index at the start of this member's term as leader. Until that index is applied, the cluster
    * state may lack members of the Raft group.
    */
-  #ready: { readonly term: Term; readonly index: LogIndex } | null = null;
-  #config: { readonly reason: Reason; readonly detail: string | null } | null = null;
+  #termStart: { readonly term: Term; readonly index: LogIndex } | null = null;
+  #configDecision: { readonly reason: Reason; readonly detail: string | null } | null = null;
   #formerLeaderId: MemberId | null = null;
   #streamedAtMs: number | null = null;
-  #writable: WritableSeen | null = null;
+  #writableSeen: WritableSince | null = null;
   #currentLeaderId: MemberId | null = null;
   #currentTerm: Term | null = null;
-  #reign: ReignSeen = NO_REIGN_SEEN;
-  #primaries: readonly PrimarySeen[] = [];
+  #epochSeen: EpochSeen = NO_EPOCH_SEEN;
+  #primariesSeen: readonly LastPrimaryStatus[] = [];
   /**
    * The other site's undecided offer of a site switchover: its term, and since when this member has known of
    * it.
    */
-  #offer: { readonly term: number; readonly sinceMs: number } | null = null;
-  #handOver: HandOver | null = null;
-  #restart: RestartSeen = NO_RESTART_SEEN;
-  #waits: WaitsSeen = NO_WAITS_SEEN;
-  #replay: ReplaySeen | null = null;
-  #able: readonly AbleSeen[] = [];
-  #returnWaits: ReturnWait | null = null;
-  readonly #rest = new LeaderRest();
-  readonly #grants: LeaseGrants;
-  readonly #ports: PortWatch;
-  readonly #prices: PriceWatch;
+  #siteOffer: { readonly term: number; readonly sinceMs: number } | null = null;
+  #switchoverHookCall: SwitchoverHookCall | null = null;
+  #restartSeen: RestartObservation = NO_RESTART_OBSERVATION;
+  #waitsSeen: OperationWaits = NO_OPERATION_WAITS;
+  #replaySeen: PromotionProgress | null = null;
+  #failbackCandidates: readonly FailbackCandidate[] = [];
+  #failbackWait: FailbackWait | null = null;
+  readonly #idleTimer = new LeaderIdleTimer();
+  readonly #leaseGrants: LeaseGrants;
+  readonly #portWatch: PortWatch;
+  readonly #impactWatch: ImpactWatch;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
     null;
 
   constructor(options: LeaderLoopOptions) {
     this.#options = options;
-    this.#grants = new LeaseGrants(options);
-    this.#ports = new PortWatch(options);
-    this.#prices = new PriceWatch(options);
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
+    this.#leaseGrants = new LeaseGrants(options);
+    this.#portWatch = new PortWatch(options);
+    this.#impactWatch = new ImpactWatch(options);
+    this.#loop = new WakeableLoop(options.clock, () => this.#iterate());
   }
 
   /**
    * The leader's last decision with its reason, for the member's status. Null if this member is not the
    * leader.
    */
-  get decision(): Leading | null {
+  get decision(): LeaderActivity | null {
     if (this.#decision === null) return null;
     const sinceMs = this.#options.clock.nowMs() - this.#decision.sinceMs;
     const heldMs = Math.min(Math.round(sinceMs), HELD_MS_MAX);
-    const returning = this.#returnWaits === null ? {} : { returnWaits: this.#returnWaits };
-    const leading = { ...told(this.#decision), heldMs, ...returning };
-    return this.#config === null ? leading : { ...leading, voters: told(this.#config) };
+    const failbackFields = this.#failbackWait === null ? {} : { returnWaits: this.#failbackWait };
+    const leading = { ...describeDecision(this.#decision), heldMs, ...failbackFields };
+    return this.#configDecision === null
+      ? leading
+      : { ...leading, voters: describeDecision(this.#configDecision) };
   }
 
   /** The primary's last known WAL position, which is the one that the leader's decisions use. */
   get primaryLsn(): Lsn | null {
-    return this.#grants.primaryLsn;
+    return this.#leaseGrants.primaryLsn;
   }
 
   start(): void {
     const { consensus, clock } = this.#options;
-    this.#unsubscribe = consensus.onChange((isNews = true) => {
-      this.#noteLeader();
-      this.#noteReign();
+    this.#unsubscribe = consensus.onChange((hasChanged = true) => {
+      this.#trackLeader();
+      this.#trackEpoch();
       const { leadingSinceMs } = consensus.raft;
       if (!this.#isLeading() && this.#decision === null) return;
-      if (isNews || !this.#rest.sleepsThrough(clock.nowMs())) this.#loop.wake();
-      else if (leadingSinceMs !== null) this.#grants.consider(leadingSinceMs);
+      if (hasChanged || !this.#idleTimer.ignoresRoutineUpdates(clock.nowMs())) this.#loop.wake();
+      else if (leadingSinceMs !== null) this.#leaseGrants.grantIfDue(leadingSinceMs);
     }, true);
     this.#loop.start();
   }
@@ -185,10 +198,10 @@ export class LeaderLoop {
   }
 
   #isLeading(): boolean {
-    return leads(this.#options) && this.#options.consensus.raft.leadingSinceMs !== null;
+    return isReadyLeader(this.#options) && this.#options.consensus.raft.leadingSinceMs !== null;
   }
 
-  #noteLeader(): void {
+  #trackLeader(): void {
     const { leaderId, term } = this.#options.consensus.raft;
     if (leaderId === null || (leaderId === this.#currentLeaderId && term === this.#currentTerm)) return;
     this.#currentTerm = term;
@@ -201,39 +214,44 @@ export class LeaderLoop {
    * last status. This also runs while another member leads, because this member may become the leader in the
    * middle of a failover.
    */
-  #noteReign(): void {
+  #trackEpoch(): void {
     const { consensus, clock } = this.#options;
-    this.#reign = seeReign(this.#reign, reignFollowedBy(consensus.state), clock.nowMs());
-    this.#primaries = seePrimary(this.#primaries, consensus.state, consensus.observations);
+    this.#epochSeen = updateEpochSeen(this.#epochSeen, followedEpochStateOf(consensus.state), clock.nowMs());
+    this.#primariesSeen = updatePrimariesSeen(this.#primariesSeen, consensus.state, consensus.observations);
     const { link } = consensus.state;
     const term = link == null ? undefined : openOffer(link)?.term;
-    if (term !== this.#offer?.term)
-      this.#offer = term === undefined ? null : { term, sinceMs: clock.nowMs() };
+    if (term !== this.#siteOffer?.term)
+      this.#siteOffer = term === undefined ? null : { term, sinceMs: clock.nowMs() };
   }
 
-  async #turn(): Promise<Pause> {
+  async #iterate(): Promise<Pause> {
     const { consensus, clock, selfId } = this.#options;
     const { state, raft } = consensus;
     const nowMs = clock.nowMs();
-    this.#noteReign();
+    this.#trackEpoch();
     if (!this.#isLeading() || raft.leadingSinceMs === null) {
       this.#decision = null;
-      this.#config = null;
-      this.#isConfigWanted = false;
-      this.#handOver = null;
-      this.#restart = NO_RESTART_SEEN;
-      this.#waits = NO_WAITS_SEEN;
-      this.#replay = null;
-      this.#able = [];
-      this.#grants.forget();
-      this.#rest.end();
+      this.#configDecision = null;
+      this.#isConfigRequested = false;
+      this.#switchoverHookCall = null;
+      this.#restartSeen = NO_RESTART_OBSERVATION;
+      this.#waitsSeen = NO_OPERATION_WAITS;
+      this.#replaySeen = null;
+      this.#failbackCandidates = [];
+      this.#leaseGrants.forget();
+      this.#idleTimer.reset();
       return { until: () => this.#isLeading() };
     }
-    this.#grants.consider(raft.leadingSinceMs);
-    this.#restart = seeRestart(this.#restart, state.restart?.step ?? null, consensus.observations, nowMs);
-    this.#waits = seeWaits(this.#waits, state, consensus.observations, nowMs);
-    this.#replay = seeReplay(this.#replay, state.reign, consensus.observations, nowMs);
-    this.#writable = seeWritable(this.#writable, consensus, nowMs);
+    this.#leaseGrants.grantIfDue(raft.leadingSinceMs);
+    this.#restartSeen = observeRestart(
+      this.#restartSeen,
+      state.restart?.step ?? null,
+      consensus.observations,
+      nowMs,
+    );
+    this.#waitsSeen = updateOperationWaits(this.#waitsSeen, state, consensus.observations, nowMs);
+    this.#replaySeen = updatePromotionProgress(this.#replaySeen, state.reign, consensus.observations, nowMs);
+    this.#writableSeen = updateWritableSeen(this.#writableSeen, consensus, nowMs);
     const view: ClusterView = {
       state,
       selfId,
@@ -242,59 +260,61 @@ export class LeaderLoop {
       nowMs,
       nowWallMs: clock.wallMs(),
       leadingSinceMs: raft.leadingSinceMs,
-      reignSinceMs: this.#reign.sinceMs,
-      fenceSinceMs: this.#reign.fenceSinceMs,
-      lastFenceSinceMs: this.#reign.lastFenceSinceMs,
-      leaseUntilMs: this.#grants.leaseUntilMs(raft.leadingSinceMs),
-      primaryLsn: this.#grants.primaryLsn,
+      reignSinceMs: this.#epochSeen.sinceMs,
+      fenceSinceMs: this.#epochSeen.fenceSinceMs,
+      lastFenceSinceMs: this.#epochSeen.lastFenceSinceMs,
+      leaseUntilMs: this.#leaseGrants.leaseUntilMs(raft.leadingSinceMs),
+      primaryLsn: this.#leaseGrants.primaryLsn,
       formerLeaderId: this.#formerLeaderId,
-      writableSeen: this.#writable,
+      writableSince: this.#writableSeen,
       streamedAtMs: this.#streamedAtMs,
-      refusedAtMs: this.#ports.refusedAtMs(state.reign?.primaryId),
-      handOver: this.#handOver,
-      offerSinceMs: this.#offer === null ? null : Math.max(this.#offer.sinceMs, raft.leadingSinceMs),
-      restartSeen: this.#restart,
-      waitsSeen: this.#waits,
-      replaySeen: this.#replay,
-      ableSeen: this.#able,
-      priceLooks: this.#prices.looks,
-      primariesSeen: this.#primaries,
+      refusedAtMs: this.#portWatch.refusedAtMs(state.reign?.primaryId),
+      handOver: this.#switchoverHookCall,
+      offerSinceMs: this.#siteOffer === null ? null : Math.max(this.#siteOffer.sinceMs, raft.leadingSinceMs),
+      restartSeen: this.#restartSeen,
+      waitsSeen: this.#waitsSeen,
+      promotionProgress: this.#replaySeen,
+      failbackCandidates: this.#failbackCandidates,
+      priceLooks: this.#impactWatch.checks,
+      primariesSeen: this.#primariesSeen,
     };
-    this.#able = seeAble(view);
-    if (outlivesMember(view)) this.#streamedAtMs = nowMs;
-    const missed = mayBeGone(view);
-    if (missed !== null) this.#ports.ask(missed, () => this.#loop.wake());
+    this.#failbackCandidates = updateFailbackCandidates(view);
+    if (isPostgresOutlivingMember(view)) this.#streamedAtMs = nowMs;
+    const suspectedPrimary = primaryToProbe(view);
+    if (suspectedPrimary !== null) this.#portWatch.probe(suspectedPrimary, () => this.#loop.wake());
     const group: GroupView = {
       state,
       selfId,
       raft,
-      longSilentIds: longSilent(view),
-      stoppingIds: stopping(view),
+      longSilentIds: longSilentMemberIds(view),
+      stoppingIds: stoppingMemberIds(view),
     };
-    const isInformed = this.#isInformed();
-    if (isInformed) this.#changeGroup(group, nowMs);
-    const urgent = decideCluster(view);
-    this.#returnWaits = whyNoReturn(view, urgent);
-    this.#prices.consider(view, urgent, this.#returnWaits, () => this.#loop.wake());
+    const isStateCurrent = this.#hasAppliedEarlierTerms();
+    if (isStateCurrent) this.#changeRaftConfig(group, nowMs);
+    const clusterDecision = decideCluster(view);
+    this.#failbackWait = whyNoFailback(view, clusterDecision);
+    this.#impactWatch.checkIfNeeded(view, clusterDecision, this.#failbackWait, () => this.#loop.wake());
     const decision =
-      urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
+      clusterDecision.kind === "hold" && isStateCurrent
+        ? (decideMembership(view, group) ?? clusterDecision)
+        : clusterDecision;
     // The routine recording of members' positions comes every minute and reveals nothing about the cluster,
     // so the underlying decision is shown instead.
-    this.#note(decision.reason === "log-noted" ? urgent : decision);
-    return this.#rest.pauseMs(view, decision) ?? this.#carryOut(decision, nowMs);
+    this.#recordDecision(decision.reason === "log-noted" ? clusterDecision : decision);
+    return this.#idleTimer.pauseMs(view, decision) ?? this.#carryOut(decision, nowMs);
   }
 
   /** Checks whether this member has applied everything that was committed before it became the leader. */
-  #isInformed(): boolean {
+  #hasAppliedEarlierTerms(): boolean {
     const { raft, appliedIndex } = this.#options.consensus;
-    if (this.#ready?.term !== raft.term) this.#ready = { term: raft.term, index: raft.commitIndex };
-    return appliedIndex >= this.#ready.index;
+    if (this.#termStart?.term !== raft.term) this.#termStart = { term: raft.term, index: raft.commitIndex };
+    return appliedIndex >= this.#termStart.index;
   }
 
-  #changeGroup(group: GroupView, nowMs: number): void {
+  #changeRaftConfig(group: GroupView, nowMs: number): void {
     const decision: ConfigDecision = decideConfig(group);
     const { reason, detail } = decision;
-    if (reason !== this.#config?.reason || detail !== this.#config.detail) {
+    if (reason !== this.#configDecision?.reason || detail !== this.#configDecision.detail) {
       this.#options.log.info("group.decided", {
         decision: decision.kind,
         text: REASONS[reason],
@@ -302,14 +322,14 @@ export class LeaderLoop {
         detail,
       });
     }
-    this.#config = { reason, detail };
+    this.#configDecision = { reason, detail };
     if (decision.kind === "hold") {
       if (reason !== "voters-changing") this.#withdrawConfig(group);
       return;
     }
-    if (nowMs - this.#configAskedAtMs < REPEAT_MS) return;
-    this.#configAskedAtMs = nowMs;
-    this.#isConfigWanted = true;
+    if (nowMs - this.#configRequestedAtMs < REQUEST_REPEAT_MS) return;
+    this.#configRequestedAtMs = nowMs;
+    this.#isConfigRequested = true;
     this.#options.consensus.changeConfig(decision.target);
   }
 
@@ -318,8 +338,8 @@ export class LeaderLoop {
    * configuration until it is in effect, and it may name members that are gone.
    */
   #withdrawConfig({ raft }: GroupView): void {
-    if (!this.#isConfigWanted) return;
-    this.#isConfigWanted = false;
+    if (!this.#isConfigRequested) return;
+    this.#isConfigRequested = false;
     const { voters, learners } = raft.config;
     this.#options.consensus.changeConfig({ voters, learners });
   }
@@ -328,12 +348,13 @@ export class LeaderLoop {
    * Stores the decision, and logs it if it has changed. Durations in its detail are ignored in that
    * comparison, because they grow with every iteration.
    */
-  #note(decision: ClusterDecision): void {
+  #recordDecision(decision: ClusterDecision): void {
     const detail = decision.kind === "hold" ? decision.detail : null;
     const { reason, kind } = decision;
-    const isNews =
-      reason !== this.#decision?.reason || withoutTimes(detail) !== withoutTimes(this.#decision.detail);
-    if (isNews)
+    const hasChanged =
+      reason !== this.#decision?.reason ||
+      withoutDurations(detail) !== withoutDurations(this.#decision.detail);
+    if (hasChanged)
       this.#options.log.info("cluster.decided", { decision: kind, text: REASONS[reason], reason, detail });
     const sinceMs = this.#decision?.reason === reason ? this.#decision.sinceMs : this.#options.clock.nowMs();
     this.#decision = { reason, detail, sinceMs };
@@ -346,12 +367,14 @@ export class LeaderLoop {
         return this.#propose(decision.change);
       case "transfer-leadership":
         consensus.transferLeadership(decision.to);
-        return REPEAT_MS;
+        return REQUEST_REPEAT_MS;
       case "ask-hand-over":
-        void this.#askHandOver(decision.question);
-        return LOOK_MS;
+        void this.#runSwitchoverHook(decision.question);
+        return POLL_INTERVAL_MS;
       case "hold":
-        return decision.atMs === null ? LOOK_MS : Math.max(1, Math.min(LOOK_MS, decision.atMs - nowMs));
+        return decision.atMs === null
+          ? POLL_INTERVAL_MS
+          : Math.max(1, Math.min(POLL_INTERVAL_MS, decision.atMs - nowMs));
       default:
         return unreachable(decision);
     }
@@ -361,11 +384,11 @@ export class LeaderLoop {
    * Runs the hook `before-switchover`, and stores its answer for a later iteration. The loop does not wait
    * for the hook, because a slow hook must not delay a failover.
    */
-  async #askHandOver(question: HandOverQuestion): Promise<void> {
-    this.#handOver = { question, answer: null };
-    const answer = await this.#options.mayHandOver(question.primaryId, question.targetId);
-    if (this.#handOver?.question !== question) return;
-    this.#handOver = { question, answer };
+  async #runSwitchoverHook(question: SwitchoverHookRequest): Promise<void> {
+    this.#switchoverHookCall = { question, answer: null };
+    const answer = await this.#options.runBeforeSwitchoverHook(question.primaryId, question.targetId);
+    if (this.#switchoverHookCall?.question !== question) return;
+    this.#switchoverHookCall = { question, answer };
     this.#loop.wake();
   }
 
@@ -379,35 +402,39 @@ export class LeaderLoop {
     if (result.kind === "applied" && result.outcome.ok) return 0;
     const why = result.kind === "applied" && !result.outcome.ok ? result.outcome.code : result.kind;
     this.#options.log.warn("cluster.proposal-refused", { change: change.kind, why });
-    return LOOK_MS;
+    return POLL_INTERVAL_MS;
   }
 }
 
-function told({ reason, detail }: { readonly reason: Reason; readonly detail: string | null }) {
+function describeDecision({ reason, detail }: { readonly reason: Reason; readonly detail: string | null }) {
   return { reason, text: detail === null ? REASONS[reason] : `${REASONS[reason]} (${detail})` };
 }
 
-function stopping(view: ClusterView): ReadonlySet<MemberId> {
-  return new Set(view.state.members.filter((member) => isStopping(view, member)).map(({ id }) => id));
+function stoppingMemberIds(view: ClusterView): ReadonlySet<MemberId> {
+  return new Set(
+    view.state.members.filter((member) => isLeavingWithRunningServer(view, member)).map(({ id }) => id),
+  );
 }
 
 /**
  * Returns the members that should lose their vote for being unresponsive. A host under maintenance is
  * included immediately, because it is expected to stop responding.
  */
-function longSilent(view: ClusterView): ReadonlySet<MemberId> {
+function longSilentMemberIds(view: ClusterView): ReadonlySet<MemberId> {
   const ids = view.state.members.map(({ id }) => id);
-  return new Set(ids.filter((id) => silentMs(view, id) >= VOTER_SILENT_MS_MAX || isHostAway(view.state, id)));
+  return new Set(
+    ids.filter((id) => silentMs(view, id) >= VOTER_SILENT_MS_MAX || isHostInMaintenance(view.state, id)),
+  );
 }
 
-function withoutTimes(detail: string | null): string | undefined {
+function withoutDurations(detail: string | null): string | undefined {
   return detail?.replaceAll(/[\d.]+ m?s\b/g, "");
 }
 
 // Decides when the leader's loop may sleep for long. That requires that nothing has happened for a while, and
 // that no member can have been unresponsive for long by the time the loop wakes.
 
-export class LeaderRest {
+export class LeaderIdleTimer {
   /**
    * The cluster state that has been unchanged since `sinceMs`. `state` is null after the routine recording of
    * members' positions, so that the next state is not taken for a change.
@@ -427,34 +454,36 @@ export class LeaderRest {
       this.#steady = { ...this.#steady, state: null };
       return null;
     }
-    const longestMs = Math.max(...state.members.map(({ id }) => silentMs(view, id)));
+    const longestSilenceMs = Math.max(...state.members.map(({ id }) => silentMs(view, id)));
     // An unresponsive member affects decisions from half the heartbeat timeout on, so the loop must be awake
     // by then.
-    const untilQuietMs = timing.suspectMs / 2 - longestMs;
+    const untilSilenceMattersMs = timing.suspectMs / 2 - longestSilenceMs;
     const isSteady = decision.kind === "hold" && decision.reason === "steady" && decision.atMs === null;
-    const isWhole = state.members.every(({ id }) => view.observations.get(id)?.isConnected === true);
-    const calmMs = isWhole && beatSlackMsOf(timing) > 0 ? calmMsOf(timing) : 0;
-    const pauseMsMax = Math.max(PAUSE_MS_MAX, LOOKS_MAX * calmMs);
-    const untilDueMs = (state.scheduledSwitchover?.dueAtMs ?? Number.POSITIVE_INFINITY) - view.nowWallMs;
-    if (!isSteady || untilQuietMs <= 0 || untilDueMs <= pauseMsMax || needsLease(state)) {
-      this.end();
+    const areAllConnected = state.members.every(({ id }) => view.observations.get(id)?.isConnected === true);
+    const idleIntervalMs =
+      areAllConnected && idleHeartbeatExtraMsOf(timing) > 0 ? idleCheckIntervalMsOf(timing) : 0;
+    const pauseMsMax = Math.max(IDLE_SLEEP_MS_MAX, CHECK_INTERVALS_SLEPT_MAX * idleIntervalMs);
+    const untilSwitchoverDueMs =
+      (state.scheduledSwitchover?.dueAtMs ?? Number.POSITIVE_INFINITY) - view.nowWallMs;
+    if (!isSteady || untilSilenceMattersMs <= 0 || untilSwitchoverDueMs <= pauseMsMax || needsLease(state)) {
+      this.reset();
       return null;
     }
-    const isSame = this.#steady !== null && (this.#steady.state ?? state) === state;
-    this.#steady = { state, sinceMs: isSame ? (this.#steady?.sinceMs ?? nowMs) : nowMs };
-    if (nowMs - Math.max(this.#steady.sinceMs, view.leadingSinceMs) < SETTLED_MS) return null;
-    this.#sleepsUntilMs = nowMs + LOOKS_SLEPT * calmMs;
-    return Math.ceil(Math.min(pauseMsMax, untilQuietMs));
+    const isSameState = this.#steady !== null && (this.#steady.state ?? state) === state;
+    this.#steady = { state, sinceMs: isSameState ? (this.#steady?.sinceMs ?? nowMs) : nowMs };
+    if (nowMs - Math.max(this.#steady.sinceMs, view.leadingSinceMs) < IDLE_AFTER_MS) return null;
+    this.#sleepsUntilMs = nowMs + CHECK_INTERVALS_IGNORED * idleIntervalMs;
+    return Math.ceil(Math.min(pauseMsMax, untilSilenceMattersMs));
   }
 
   /**
    * Checks whether a status that is unchanged, or has only new WAL positions, can wait for a later iteration.
    */
-  sleepsThrough(nowMs: number): boolean {
+  ignoresRoutineUpdates(nowMs: number): boolean {
     return nowMs < this.#sleepsUntilMs;
   }
 
-  end(): void {
+  reset(): void {
     this.#steady = null;
     this.#sleepsUntilMs = Number.NEGATIVE_INFINITY;
   }

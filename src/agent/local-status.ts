@@ -11,7 +11,7 @@ import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import { givenAccess } from "../cluster/hba/hba-own.ts";
+import { accessForMembers } from "../cluster/hba/hba-own.ts";
 import type {
   AccessStatus,
   DiskStatus,
@@ -20,26 +20,26 @@ import type {
   PostgresStatus,
   PostmasterState,
   PrimaryStatus,
-  Reach,
   Recovery,
   ServerLimits,
   StandbyStatus,
+  WalEndBounds,
   WorkProgress,
 } from "../cluster/observation.ts";
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
-import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
+import { whyNoSlotSync } from "../cluster/replication/logical-slots.ts";
 import type { ClusterState, Lineage } from "../cluster/state.ts";
-import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
-import { keepsAllOut, type Refusal } from "../cluster/status/refusal.ts";
+import type { ProgressReport, WatchedWork } from "../cluster/status/headway.ts";
+import { type Refusal, refusesAllClients } from "../cluster/status/refusal.ts";
 import type { MemberView } from "../decision/member-view.ts";
-import { waitsFromItsStart } from "../postgres/failover/synchronous-from-start.ts";
+import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-start.ts";
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
 import { readObstacle } from "./replication/read-obstacle.ts";
-import type { StandstillWatch } from "./replication/standstill-watch.ts";
-import { primaryFromOutside, type Witnesses } from "./status/outside-view.ts";
+import type { ReplayStallWatch } from "./replication/standstill-watch.ts";
+import { primaryWithoutSession, type ReportedSenders } from "./status/outside-view.ts";
 import type { UnopenedStandby } from "./status/unopened-standby.ts";
 
 export interface LocalStatus {
@@ -149,14 +149,14 @@ export interface ReadOptions {
    * Lists the standbys that report streaming from this member. It is used if the primary admits its member to
    * no database. If absent, such a primary is reported as unresponsive.
    */
-  readonly witnesses?: Witnesses;
+  readonly witnesses?: ReportedSenders;
   /**
    * Derives the status of a standby that admits no session from its files and processes. If absent, such a
    * standby is reported as starting or unresponsive.
    */
   readonly unopened?: UnopenedStandby;
   /** Detects a replay that makes no progress. If absent, the cause of a stuck replay is not searched for. */
-  readonly standstill?: StandstillWatch;
+  readonly standstill?: ReplayStallWatch;
   /**
    * The timeline history of the epoch in which this member is the primary, as it was recorded before this
    * check started. Absent or null if this member is not the primary, or its promotion was not recorded yet.
@@ -173,7 +173,7 @@ export interface ReadOptions {
  * successive probes.
  */
 export type WatchPrimary = (
-  look: Extract<ProbedStatus, { kind: "primary" }>,
+  probed: Extract<ProbedStatus, { kind: "primary" }>,
 ) => Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs" | "isEstablished">;
 
 const PROBE_DEADLINE_MS = 1_000;
@@ -199,37 +199,37 @@ export async function readLocalStatus(
   options: ReadOptions = {},
 ): Promise<LocalStatus> {
   const { wantsWal = false, wantsLimits = false, watches = null } = options;
-  const first = await askSupervisor(local, { kind: "look", ...(watches === null ? {} : { watches }) });
-  if (typeof first === "string") return unknown(first, local, watch);
-  const seen = await readPostgres(local, first, watch, options);
-  const { supervisor } = seen;
-  const { obstacle, damaged } = await readObstacle(
-    seen,
+  const firstReport = await askSupervisor(local, { kind: "look", ...(watches === null ? {} : { watches }) });
+  if (typeof firstReport === "string") return unknownStatus(firstReport, local, watch);
+  const observed = await readPostgres(local, firstReport, watch, options);
+  const { supervisor } = observed;
+  const { obstacle, damaged: damagedStandby } = await readObstacle(
+    observed,
     instanceOf(supervisor),
     options.standstill,
     (standsAt) => askSupervisor(local, { kind: "look", standsAt }),
   );
-  const end = await readEnd(local, seen, damaged);
-  if (typeof end === "string") return unknown(end, local, watch);
-  const { postgres, reach } = end;
-  const marked = isMarkLate(postgres, supervisor, options.epoch)
+  const walEnd = await readWalEnd(local, observed, damagedStandby);
+  if (typeof walEnd === "string") return unknownStatus(walEnd, local, watch);
+  const { postgres, reach } = walEnd;
+  const fingerprintReport = isFingerprintOutdated(postgres, supervisor, options.epoch)
     ? await askSupervisor(local, { kind: "look" })
     : supervisor;
-  if (typeof marked === "string") return unknown(marked, local, watch);
-  options.unopened?.note(postgres, instanceOf(supervisor));
+  if (typeof fingerprintReport === "string") return unknownStatus(fingerprintReport, local, watch);
+  options.unopened?.recordReplay(postgres, instanceOf(supervisor));
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
   const isDown = postgres.kind === "stopped" || (postgres.kind === "starting" && supervisor.work === null);
   const fatal = isDown ? supervisor.lastExit?.fatal : undefined;
-  const headway = await headwayOf(local, first, postgres);
+  const headway = await readProgress(local, firstReport, postgres);
   return {
     ...(fatal === undefined ? {} : { fatal }),
-    walUntilLsn: wantsWal && isStandby ? await walUntil(local) : null,
+    walUntilLsn: wantsWal && isStandby ? await readWalUntilLsn(local) : null,
     ...(wantsLimits && postgres.kind === "standby" && postgres.isPaused === true
       ? { neededLimits: await neededLimits(local) }
       : {}),
     postgres,
-    replayingLsn: seen.replayingLsn,
-    timelineMark: "timeline" in postgres ? markOf(postgres.timeline, marked) : null,
+    replayingLsn: observed.replayingLsn,
+    timelineMark: "timeline" in postgres ? timelineFingerprintOf(postgres.timeline, fingerprintReport) : null,
     promises: supervisor.promises,
     work: supervisor.work,
     needsClone: supervisor.needsClone,
@@ -237,12 +237,12 @@ export async function readLocalStatus(
     settingsHash: supervisor.settingsHash,
     hasStandbySignal: supervisor.hasStandbySignal ?? true,
     postmasterState: supervisor.postmaster?.state ?? null,
-    refusal: supervisor.postmaster?.lostSocket ?? seen.refusal,
+    refusal: supervisor.postmaster?.lostSocket ?? observed.refusal,
     instance: instanceOf(supervisor),
     disks: supervisor.disks ?? [],
     lease: supervisor.lease ?? null,
     // The timestamp is that of the first report, so that everything in this status was observed after it.
-    stampMs: first.stampMs ?? null,
+    stampMs: firstReport.stampMs ?? null,
     access: supervisor.access,
     takesMembers: supervisor.supervisor !== undefined,
     takesPassword: supervisor.ownTls !== undefined,
@@ -260,7 +260,7 @@ export async function readLocalStatus(
       ...(supervisor.configProblem === undefined ? {} : { configProblem: supervisor.configProblem }),
       ...(supervisor.altered === undefined ? {} : { altered: supervisor.altered }),
       ...(supervisor.debiansReach === undefined ? {} : { debiansReach: supervisor.debiansReach }),
-      ...(waitsFromItsStart(supervisor.postgresVersion) ? {} : { mayStartAlone: true }),
+      ...(isSynchronousFromStart(supervisor.postgresVersion) ? {} : { mayStartAlone: true }),
       ...(supervisor.needsClone === null ? {} : { awaitsClone: true }),
       ...(supervisor.work?.kind === "clone" && supervisor.dataDirectory.kind === "present"
         ? { besideClone: withoutPostmaster(supervisor.dataDirectory) }
@@ -273,7 +273,7 @@ export async function readLocalStatus(
     },
     ...(supervisor.lacksWalRoom === true ? { lacksWalRoom: true } : {}),
     ...(supervisor.startProblem === undefined ? {} : { startProblem: supervisor.startProblem }),
-    canCopySlots: whyNoCopies(supervisor.postgresVersion) === null,
+    canCopySlots: whyNoSlotSync(supervisor.postgresVersion) === null,
     postgresMajor: /^\d+/.test(supervisor.postgresVersion)
       ? Number.parseInt(supervisor.postgresVersion, 10)
       : null,
@@ -285,15 +285,15 @@ export async function readLocalStatus(
  * have started between its report and the SQL probe. Without a report of the shutdown, the leader would
  * conclude that the server has crashed.
  */
-async function headwayOf(
+async function readProgress(
   local: LocalPostgres,
   { headway, tellsHeadway, hasStandbySignal }: SupervisorReport,
   { kind }: PostgresStatus,
-): Promise<Headway | undefined> {
+): Promise<ProgressReport | undefined> {
   if (kind !== "starting" || hasStandbySignal || !tellsHeadway || headway?.hasSentAll !== undefined)
     return headway;
-  const again = await askSupervisor(local);
-  return typeof again === "string" ? headway : (again.headway ?? headway);
+  const secondReport = await askSupervisor(local);
+  return typeof secondReport === "string" ? headway : (secondReport.headway ?? headway);
 }
 
 /**
@@ -305,27 +305,30 @@ async function headwayOf(
  *
  * @returns an error message, if the supervisor does not answer and the position may be inside a record.
  */
-async function readEnd(
+async function readWalEnd(
   local: LocalPostgres,
-  { postgres, supervisor, isByFiles }: Seen,
-  damaged: StandbyStatus | null,
-): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Reach | undefined } | string> {
-  if (damaged !== null) return { postgres: damaged };
+  { postgres, supervisor, isByFiles }: ObservedServer,
+  damagedStandby: StandbyStatus | null,
+): Promise<{ readonly postgres: PostgresStatus; readonly reach?: WalEndBounds | undefined } | string> {
+  if (damagedStandby !== null) return { postgres: damagedStandby };
   if (postgres.kind === "stopped" || isPrimaryStopping(supervisor))
     return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
-    const again = await askSupervisor(local, { kind: "look", wantsReach: true });
-    return { postgres, reach: typeof again === "string" || again.work !== null ? undefined : again.reach };
+    const secondReport = await askSupervisor(local, { kind: "look", wantsReach: true });
+    return {
+      postgres,
+      reach: typeof secondReport === "string" || secondReport.work !== null ? undefined : secondReport.reach,
+    };
   }
   if (postgres.kind !== "standby" || postgres.walReceiver !== null || isByFiles) return { postgres };
   const { timeline, receivedLsn: lsn, replayedLsn } = postgres;
   const { pledgedEpoch, walEpoch } = supervisor.promises;
   const isPledged = pledgedEpoch >= walEpoch && postgres.late === undefined;
-  const isInDoubt = mayBeInsideRecord(lsn);
-  if (lsn === replayedLsn || (!isPledged && !isInDoubt)) return { postgres };
-  const page = isInDoubt ? { wholeUpTo: { timeline, lsn } } : {};
-  const again = await askSupervisor(local, { kind: "look", endFrom: lsn, ...page });
-  if (typeof again === "string") return isInDoubt ? again : { postgres };
+  const mayBeTorn = mayBeInsideRecord(lsn);
+  if (lsn === replayedLsn || (!isPledged && !mayBeTorn)) return { postgres };
+  const pageBoundaryRequest = mayBeTorn ? { wholeUpTo: { timeline, lsn } } : {};
+  const again = await askSupervisor(local, { kind: "look", endFrom: lsn, ...pageBoundaryRequest });
+  if (typeof again === "string") return mayBeTorn ? again : { postgres };
   const endLsn = (again.walEnd?.timeline === timeline ? again.walEnd.lsn : again.wholeLsn) ?? lsn;
   return { postgres: { ...postgres, receivedLsn: Math.max(endLsn, replayedLsn) as Lsn } };
 }
@@ -335,10 +338,14 @@ async function readEnd(
  * can reach a timeline, or that timeline's first record, after the supervisor's report. Until the standby is
  * configured for that epoch, its data would be taken for another history without the fingerprint.
  */
-function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport, epoch = EPOCH_ZERO): boolean {
+function isFingerprintOutdated(
+  postgres: PostgresStatus,
+  supervisor: SupervisorReport,
+  epoch = EPOCH_ZERO,
+): boolean {
   // The first timeline has no fingerprint.
   if (postgres.kind !== "standby" || postgres.timeline === FIRST_TIMELINE) return false;
-  if (markOf(postgres.timeline, supervisor) !== null) return false;
+  if (timelineFingerprintOf(postgres.timeline, supervisor) !== null) return false;
   return supervisor.promises.walEpoch < epoch || (supervisor.ancestorsOf ?? 0) < postgres.timeline;
 }
 
@@ -346,7 +353,10 @@ function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport, epoc
  * Returns the fingerprint of `timeline`, or null if the report lacks it. Just after a change of timeline, the
  * supervisor's report may be about another timeline than the one that SQL shows.
  */
-function markOf(timeline: TimelineId, { ancestorsOf, timelineMark }: SupervisorReport): string | null {
+function timelineFingerprintOf(
+  timeline: TimelineId,
+  { ancestorsOf, timelineMark }: SupervisorReport,
+): string | null {
   return ancestorsOf === timeline ? (timelineMark ?? null) : null;
 }
 
@@ -358,20 +368,20 @@ async function readBySql(
   local: LocalPostgres,
   watch: WatchPrimary,
 ): Promise<StandbyStatus | PrimaryStatus | null> {
-  const look = await local.probe.look(PROBE_DEADLINE_MS);
-  if (look.kind === "standby") return look;
-  if (look.kind !== "primary") return null;
-  const { synchronousStandbyNames, waitingCommits, ...seen } = look;
-  return { ...seen, ...watch(look), ancestors: [] };
+  const probed = await local.probe.readStatus(PROBE_DEADLINE_MS);
+  if (probed.kind === "standby") return probed;
+  if (probed.kind !== "primary") return null;
+  const { synchronousStandbyNames, waitingCommits, ...primaryFields } = probed;
+  return { ...primaryFields, ...watch(probed), ancestors: [] };
 }
 
-async function walUntil(local: LocalPostgres): Promise<Lsn | null> {
+async function readWalUntilLsn(local: LocalPostgres): Promise<Lsn | null> {
   const report = await askSupervisor(local, { kind: "look", wantsWal: true });
   return typeof report === "string" ? null : (report.walUntilLsn ?? null);
 }
 
 async function neededLimits(local: LocalPostgres): Promise<StandbyLimits | undefined> {
-  const report = await askSupervisor(local, STARTING);
+  const report = await askSupervisor(local, STARTUP_REPORT_REQUEST);
   return typeof report !== "string" && report.dataDirectory.kind === "present"
     ? report.dataDirectory.limits
     : undefined;
@@ -382,9 +392,9 @@ async function neededLimits(local: LocalPostgres): Promise<StandbyLimits | undef
  * PostgreSQL pauses replay at the record that raises a limit above the server's value, and only a restart can
  * raise that value.
  */
-export function lacksLimits({ neededLimits }: LocalStatus, own: ServerLimits | undefined): boolean {
-  if (neededLimits === undefined || own === undefined) return false;
-  return STANDBY_LIMITS.some((name) => own[name].running < neededLimits[name]);
+export function lacksLimits({ neededLimits }: LocalStatus, serverLimits: ServerLimits | undefined): boolean {
+  if (neededLimits === undefined || serverLimits === undefined) return false;
+  return STANDBY_LIMITS.some((name) => serverLimits[name].running < neededLimits[name]);
 }
 
 /**
@@ -409,7 +419,7 @@ async function askSupervisor(
 }
 
 /** PostgreSQL's status, together with the supervisor's report that is consistent with it. */
-interface Seen {
+interface ObservedServer {
   readonly postgres: PostgresStatus;
   readonly supervisor: SupervisorReport;
   readonly refusal?: Refusal | undefined;
@@ -423,7 +433,7 @@ async function readPostgres(
   supervisor: SupervisorReport,
   watch: WatchPrimary,
   options: ReadOptions,
-): Promise<Seen> {
+): Promise<ObservedServer> {
   // A data directory that is partly rewound or cloned has no meaningful status yet.
   const { work } = supervisor;
   const isBeingBuilt = work !== null && (work.kind === "rewind" || work.kind === "clone");
@@ -439,25 +449,31 @@ async function readPostgres(
   const isFrozen = supervisor.postmaster.state === "stopped";
   const [deadlineMs, instance] = [isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS, instanceOf(supervisor)];
   const isStandby = supervisor.hasStandbySignal === true;
-  const asked = await (isStandby && options.unopened !== undefined
-    ? options.unopened.look(local.probe, deadlineMs, instance, options.isAtRest)
-    : local.probe.look(deadlineMs, instance, options.isAtRest));
-  if (asked.kind === "standby" || asked.kind === "primary")
-    return complete(asked, local, supervisor, watch, options.lineage);
-  const refusal = asked.kind === "closed" ? asked.refusal : undefined;
-  if (asked.kind === "closed" && asked.outside?.isStandby === false && options.witnesses !== undefined) {
-    const again = await askSupervisor(local, STARTING);
-    if (typeof again !== "string") {
-      const look = primaryFromOutside(asked.outside, again, options.witnesses);
-      return { ...(await complete(look, local, supervisor, watch, options.lineage)), refusal };
+  const probeResult = await (isStandby && options.unopened !== undefined
+    ? options.unopened.probeStatus(local.probe, deadlineMs, instance, options.isAtRest)
+    : local.probe.readStatus(deadlineMs, instance, options.isAtRest));
+  if (probeResult.kind === "standby" || probeResult.kind === "primary")
+    return addSupervisorFacts(probeResult, local, supervisor, watch, options.lineage);
+  const refusal = probeResult.kind === "closed" ? probeResult.refusal : undefined;
+  if (
+    probeResult.kind === "closed" &&
+    probeResult.outside?.isStandby === false &&
+    options.witnesses !== undefined
+  ) {
+    const secondReport = await askSupervisor(local, STARTUP_REPORT_REQUEST);
+    if (typeof secondReport !== "string") {
+      const probed = primaryWithoutSession(probeResult.outside, secondReport, options.witnesses);
+      return { ...(await addSupervisorFacts(probed, local, supervisor, watch, options.lineage)), refusal };
     }
   }
-  if (isStandby) return { ...(await readUnopened(asked, local, supervisor, watch, options)), refusal };
+  if (isStandby)
+    return { ...(await readClosedStandby(probeResult, local, supervisor, watch, options)), refusal };
   const { lostSocket } = supervisor.postmaster;
   // A primary that has lost its Unix socket only seems to be starting. It is reported as unresponsive,
   // because a starting primary would be taken for crashed.
-  if (asked.kind === "starting" && lostSocket === undefined) return { postgres: asked, supervisor };
-  const detail = (asked.kind === "starting" ? lostSocket?.why : undefined) ?? asked.detail;
+  if (probeResult.kind === "starting" && lostSocket === undefined)
+    return { postgres: probeResult, supervisor };
+  const detail = (probeResult.kind === "starting" ? lostSocket?.why : undefined) ?? probeResult.detail;
   return { postgres: { kind: "unresponsive", detail }, supervisor, refusal };
 }
 
@@ -470,71 +486,91 @@ function isPrimaryStopping({ headway, hasStandbySignal, postmaster }: Supervisor
 }
 
 /** Reads the status of a server that has `standby.signal` and admits no session of its member. */
-async function readUnopened(
-  asked: Exclude<ProbedStatus, ProbedServer>,
+async function readClosedStandby(
+  probeResult: Exclude<ProbedStatus, ProbedServer>,
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
   { unopened }: ReadOptions,
-): Promise<Seen> {
-  const { detail } = asked;
+): Promise<ObservedServer> {
+  const { detail } = probeResult;
   const isFrozen = supervisor.postmaster?.state === "stopped";
-  const ask = async (endFrom?: Lsn) => {
-    const report = await askSupervisor(local, endFrom === undefined ? STARTING : { ...STARTING, endFrom });
+  const rereadReport = async (endFrom?: Lsn) => {
+    const report = await askSupervisor(
+      local,
+      endFrom === undefined ? STARTUP_REPORT_REQUEST : { ...STARTUP_REPORT_REQUEST, endFrom },
+    );
     // A report about a restarted or promoted server must not be combined with the first report.
-    const isSame = typeof report !== "string" && instanceOf(report) === instanceOf(supervisor);
-    return isSame && report.hasStandbySignal === true ? report : null;
+    const isSameServer = typeof report !== "string" && instanceOf(report) === instanceOf(supervisor);
+    return isSameServer && report.hasStandbySignal === true ? report : null;
   };
-  const again = asked.kind === "unresponsive" && isFrozen ? null : await ask();
-  const standby = again === null || isFrozen ? null : ((await unopened?.read(again, ask)) ?? null);
+  const secondReport = probeResult.kind === "unresponsive" && isFrozen ? null : await rereadReport();
+  const standby =
+    secondReport === null || isFrozen
+      ? null
+      : ((await unopened?.readFromFiles(secondReport, rereadReport)) ?? null);
   // If only the member's logins are refused, applications may still get in, so the standby is not reported as
   // closed.
-  const isShut = asked.kind !== "closed" || asked.outside === null || keepsAllOut(asked.refusal);
+  const isClosedToAll =
+    probeResult.kind !== "closed" || probeResult.outside === null || refusesAllClients(probeResult.refusal);
   if (standby !== null) {
-    const mute = asked.kind === "unresponsive" ? ({ isMute: true } as const) : {};
-    const look = isShut ? { ...standby, whyShut: detail, ...mute } : standby;
-    return { ...(await complete(look, local, supervisor, watch)), isByFiles: true };
+    const unresponsiveField = probeResult.kind === "unresponsive" ? ({ isMute: true } as const) : {};
+    const probed = isClosedToAll ? { ...standby, whyShut: detail, ...unresponsiveField } : standby;
+    return { ...(await addSupervisorFacts(probed, local, supervisor, watch)), isByFiles: true };
   }
-  if (asked.kind === "unresponsive")
-    return { postgres: asked, supervisor, replayingLsn: again?.replay?.segmentLsn ?? undefined };
+  if (probeResult.kind === "unresponsive")
+    return { postgres: probeResult, supervisor, replayingLsn: secondReport?.replay?.segmentLsn ?? undefined };
   const isWaiting =
-    again?.replay?.isWaiting === true && again.postmaster?.walReceiver?.status !== "streaming";
-  const stall = isWaiting ? ({ isWaitingForWal: true } as const) : {};
-  return { postgres: { kind: "starting", detail, ...recoveryOf(again), ...stall }, supervisor };
+    secondReport?.replay?.isWaiting === true && secondReport.postmaster?.walReceiver?.status !== "streaming";
+  const waitingField = isWaiting ? ({ isWaitingForWal: true } as const) : {};
+  return { postgres: { kind: "starting", detail, ...recoveryOf(secondReport), ...waitingField }, supervisor };
 }
 
 /** Completes the result of an SQL probe with the facts that only the supervisor knows. */
-async function complete(
-  look: ProbedServer,
+async function addSupervisorFacts(
+  probed: ProbedServer,
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
   lineage?: Lineage | null,
-): Promise<Seen> {
-  if (look.kind === "standby" && supervisor.postmaster?.isPromoted === true)
-    return { postgres: { ...look, isPromoting: true }, supervisor };
-  if (look.kind === "standby" && look.late?.lacksWal === "still" && supervisor.awaitsMoment !== true)
-    return { postgres: { ...look, late: { ...look.late, lacksWal: "no-more" } }, supervisor };
-  if (look.kind === "standby" && supervisor.walFromLsn !== undefined)
-    return { postgres: { ...look, walFromLsn: supervisor.walFromLsn }, supervisor };
-  if (look.kind !== "primary") return { postgres: look, supervisor };
+): Promise<ObservedServer> {
+  if (probed.kind === "standby" && supervisor.postmaster?.isPromoted === true)
+    return { postgres: { ...probed, isPromoting: true }, supervisor };
+  if (probed.kind === "standby" && probed.late?.lacksWal === "still" && supervisor.awaitsMoment !== true)
+    return { postgres: { ...probed, late: { ...probed.late, lacksWal: "no-more" } }, supervisor };
+  if (probed.kind === "standby" && supervisor.walFromLsn !== undefined)
+    return { postgres: { ...probed, walFromLsn: supervisor.walFromLsn }, supervisor };
+  if (probed.kind !== "primary") return { postgres: probed, supervisor };
   // Once the promotion is recorded in the cluster state, a server that answers as a primary is one, even if
   // its timeline history file has vanished.
-  const recorded = lineage?.timeline === look.timeline ? lineage : null;
-  const later = recorded === null ? await afterPromotion(look.timeline, supervisor, local) : supervisor;
-  if (later === null)
+  const recordedLineage = lineage?.timeline === probed.timeline ? lineage : null;
+  const currentReport =
+    recordedLineage === null ? await reportAfterPromotion(probed.timeline, supervisor, local) : supervisor;
+  if (currentReport === null)
     return { postgres: { kind: "starting", detail: "the promotion is under way" }, supervisor };
-  const { synchronousStandbyNames, waitingCommits, ...seen } = look;
-  const { walFromLsn, restartedAtLsn } = later;
-  const ancestors = (recorded ?? later).ancestors.filter((ancestor) => ancestor.timeline < look.timeline);
-  const wal = walFromLsn === undefined ? {} : { walFromLsn };
-  const timelineMark = markOf(look.timeline, later);
-  const mark = timelineMark === null ? {} : { timelineMark };
-  const restart = restartedAtLsn === undefined ? {} : { restartedAtLsn };
-  return { postgres: { ...seen, ...watch(look), ...wal, ...mark, ...restart, ancestors }, supervisor: later };
+  const { synchronousStandbyNames, waitingCommits, ...primaryFields } = probed;
+  const { walFromLsn, restartedAtLsn } = currentReport;
+  const ancestors = (recordedLineage ?? currentReport).ancestors.filter(
+    (ancestor) => ancestor.timeline < probed.timeline,
+  );
+  const walField = walFromLsn === undefined ? {} : { walFromLsn };
+  const timelineMark = timelineFingerprintOf(probed.timeline, currentReport);
+  const fingerprintField = timelineMark === null ? {} : { timelineMark };
+  const restartField = restartedAtLsn === undefined ? {} : { restartedAtLsn };
+  return {
+    postgres: {
+      ...primaryFields,
+      ...watch(probed),
+      ...walField,
+      ...fingerprintField,
+      ...restartField,
+      ancestors,
+    },
+    supervisor: currentReport,
+  };
 }
 
-const STARTING = { kind: "look", isStarting: true } as const;
+const STARTUP_REPORT_REQUEST = { kind: "look", isStarting: true } as const;
 
 /**
  * Returns what a standby must replay before it accepts connections. The result is empty if that is unknown.
@@ -560,15 +596,20 @@ function recoveryOf(report: SupervisorReport | null): { readonly recovery?: Reco
  *
  * @returns null if the supervisor does not answer, or still lacks the new timeline's history.
  */
-async function afterPromotion(
+async function reportAfterPromotion(
   timeline: TimelineId,
   supervisor: SupervisorReport,
   local: LocalPostgres,
 ): Promise<SupervisorReport | null> {
   if (supervisor.ancestorsOf === timeline) return supervisor;
-  const again = await askSupervisor(local);
-  if (typeof again === "string" || again.ancestorsOf === null || again.ancestorsOf < timeline) return null;
-  return again;
+  const secondReport = await askSupervisor(local);
+  if (
+    typeof secondReport === "string" ||
+    secondReport.ancestorsOf === null ||
+    secondReport.ancestorsOf < timeline
+  )
+    return null;
+  return secondReport;
 }
 
 function withoutPostmaster(directory: DataDirectory): PostgresStatus {
@@ -595,7 +636,7 @@ function withoutPostmaster(directory: DataDirectory): PostgresStatus {
  * know `whyShut`, and would send readers to any standby that streams. So a streaming standby that admits no
  * session is reported as starting.
  */
-export function asAllUnderstand(postgres: PostgresStatus, { featureLevel }: ClusterState): PostgresStatus {
+export function toCompatibleStatus(postgres: PostgresStatus, { featureLevel }: ClusterState): PostgresStatus {
   if (featureLevel >= 7 || postgres.kind !== "standby" || postgres.walReceiver === null) return postgres;
   return postgres.whyShut === undefined ? postgres : { kind: "starting", detail: postgres.whyShut };
 }
@@ -607,20 +648,20 @@ export function asAllUnderstand(postgres: PostgresStatus, { featureLevel }: Clus
 export function accessStatus(state: ClusterState, status: LocalStatus): AccessStatus | null {
   const { kind } = status.postgres;
   if (kind === "unknown" || kind === "witness") return null;
-  const isNoneGiven = givenAccess(state) === undefined;
-  if (status.access === undefined) return isNoneGiven ? null : OLD_SUPERVISOR;
+  const hasNoSpecRules = accessForMembers(state) === undefined;
+  if (status.access === undefined) return hasNoSpecRules ? null : OLD_SUPERVISOR_ACCESS;
   const isDefault = status.access.revision === null && status.access.problem === null;
-  return isNoneGiven && isDefault ? null : status.access;
+  return hasNoSpecRules && isDefault ? null : status.access;
 }
 
-const OLD_SUPERVISOR: AccessStatus = {
+const OLD_SUPERVISOR_ACCESS: AccessStatus = {
   revision: null,
   problem:
     "the supervisor runs an older release without rules for connections: end that process, and the member starts a new one",
 };
 
 /** The default fields of a status for which the supervisor has supplied no report. */
-export const NOTHING_SEEN: Omit<LocalStatus, "postgres"> = {
+export const EMPTY_LOCAL_STATUS: Omit<LocalStatus, "postgres"> = {
   promises: INITIAL_FENCING_STATE,
   work: null,
   needsClone: null,
@@ -634,11 +675,15 @@ export const NOTHING_SEEN: Omit<LocalStatus, "postgres"> = {
   stampMs: null,
 };
 
-async function unknown(detail: string, local: LocalPostgres, watch: WatchPrimary): Promise<LocalStatus> {
+async function unknownStatus(
+  detail: string,
+  local: LocalPostgres,
+  watch: WatchPrimary,
+): Promise<LocalStatus> {
   const disks = local.supervisor.stalledDisks ?? [];
   const bySql = await readBySql(local, watch);
   return {
-    ...NOTHING_SEEN,
+    ...EMPTY_LOCAL_STATUS,
     disks,
     postgres: { kind: "unknown", detail, ...(bySql === null ? {} : { bySql }) },
   };

@@ -10,73 +10,94 @@
  */
 
 import { messageOf } from "../base/message-of.ts";
-import { calmMsOf, patienceOf } from "../cluster/failover/patience.ts";
+import { failureTimeoutsOf, idleCheckIntervalMsOf } from "../cluster/failover/patience.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import type { FencingState, MemberStatus, Observation, SpecInForce } from "../cluster/observation.ts";
+import type { AppliedSpecVersion, FencingState, MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
-import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
-import { type ClusterState, type CohortName, newestCohort, standbyNameOf } from "../cluster/state.ts";
+import { followedEpochStateOf } from "../cluster/site/followed-reign.ts";
+import {
+  type ClusterState,
+  newestSyncStandbysId,
+  type SyncStandbysId,
+  standbyNameOf,
+} from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
-import { mustSendClientsAway } from "../decision/failover/cut-off.ts";
+import { shouldDisconnectClients } from "../decision/failover/cut-off.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
-import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
-import type { MemberView, WalReach } from "../decision/member-view.ts";
+import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/reign-seen.ts";
+import type { MemberView, WalGapEvidence } from "../decision/member-view.ts";
 import { type Action, type Pace, type Plan, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
-import { feederWal } from "../decision/site/follow-source.ts";
-import { perform, performerOf, saysOfArchive } from "./execute.ts";
+import { siteUpstreamWalOf } from "../decision/site/follow-source.ts";
+import { isArchiveFetchFailure, perform, performerOf } from "./execute.ts";
 import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { DownWatch } from "./failover/down-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
-import { isBystander, PauseWatch } from "./failover/pause-watch.ts";
+import { canPostponeCheck, DowntimeStartWatch } from "./failover/pause-watch.ts";
 import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
-import { ClientSender } from "./failover/send-clients-away.ts";
+import { ClientDisconnector } from "./failover/send-clients-away.ts";
 import { StartWatch } from "./failover/start-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import { VoterPorts } from "./failover/voter-ports.ts";
 import {
   accessStatus,
-  asAllUnderstand,
+  EMPTY_LOCAL_STATUS,
   INITIAL_FENCING_STATE,
   type LocalStatus,
   lacksLimits,
-  NOTHING_SEEN,
   readLocalStatus,
+  toCompatibleStatus,
   type WatchPrimary,
 } from "./local-status.ts";
-import { ATTENTIVE_MS, AWAKE_MS, attentionMs, BUSY_MS, expectingMs, SOON_MS } from "./look-pace.ts";
-import { contactsOf, newsOf } from "./news.ts";
-import type { OwnMember } from "./own-member.ts";
+import {
+  ACTIVE_INTERVAL_MS,
+  BUSY_INTERVAL_MS,
+  intervalForServerStateMs,
+  intervalWhileWaitingMs,
+  RAPID_INTERVAL_MS,
+  SHORT_INTERVAL_MS,
+} from "./look-pace.ts";
+import { connectivityKeyOf, primaryKeyOf } from "./news.ts";
+import type { ThisMember } from "./own-member.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { CopyWatch } from "./replication/copy-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
 import { SlotWatch } from "./replication/slot-watch.ts";
-import { StandstillWatch } from "./replication/standstill-watch.ts";
-import { StreamKeeper } from "./replication/stream-keeper.ts";
+import { ReplayStallWatch } from "./replication/standstill-watch.ts";
+import { StreamManager } from "./replication/stream-keeper.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
-import { RetryLater } from "./retry-later.ts";
-import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf, workToWatch } from "./running-plans.ts";
+import { RetryBackoff } from "./retry-later.ts";
+import {
+  failoverStepOf,
+  isFailoverStep,
+  mayOvertake,
+  planKeyOf,
+  stopsServer,
+  workToWatch,
+} from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { loginLocks } from "./status/login-locks.ts";
-import { witnessesOf } from "./status/outside-view.ts";
-import { RestWatch } from "./status/rest-watch.ts";
-import { SilenceWatch } from "./status/silence-watch.ts";
+import { reportedSendersOf } from "./status/outside-view.ts";
+import { IdleWatch } from "./status/rest-watch.ts";
+import { UnresponsiveWatch } from "./status/silence-watch.ts";
 import { UnopenedStandby } from "./status/unopened-standby.ts";
 import { TriedRemedies } from "./tried-remedies.ts";
-import { untilBeatMs, WakeableLoop } from "./wakeable-loop.ts";
+import { untilAlignedTickMs, WakeableLoop } from "./wakeable-loop.ts";
 
 /**
  * The fields that one source contributes to the member's status. A field that is null or undefined is
  * omitted.
  */
-export type Reports = { readonly [Field in keyof MemberStatus]?: MemberStatus[Field] | null | undefined };
+export type StatusFields = {
+  readonly [Field in keyof MemberStatus]?: MemberStatus[Field] | null | undefined;
+};
 
-export interface MemberLoopOptions extends Omit<OwnMember, "status" | "newId"> {
+export interface MemberLoopOptions extends Omit<ThisMember, "status" | "newId"> {
   readonly bootId: string;
   /** A number that increases with each start of the member's process. */
   readonly life: number;
@@ -92,16 +113,16 @@ export interface MemberLoopOptions extends Omit<OwnMember, "status" | "newId"> {
   /** The hook programs of this host. Null if none are configured. */
   readonly hooks: HooksPort | null;
   /** Returns the parts of the member's status that come from other loops and components. */
-  readonly reports: () => readonly Reports[];
+  readonly reports: () => readonly StatusFields[];
 }
 
 /**
  * After this many fetches from the archive without streaming, the archive is considered of no help. If the
  * primary removes WAL faster than a standby can fetch it, the standby has to be cloned.
  */
-const FETCHES_MAX = 3;
+const ARCHIVE_FETCHES_MAX = 3;
 
-interface Running {
+interface RunningPlan {
   readonly plan: Plan;
   readonly promise: Promise<void>;
 }
@@ -109,92 +130,99 @@ interface Running {
 export class MemberLoop {
   readonly #options: MemberLoopOptions;
   readonly #loop: WakeableLoop;
-  readonly #rest: RestWatch;
-  readonly #retryLater = new RetryLater();
+  readonly #idleWatch: IdleWatch;
+  readonly #retryBackoff = new RetryBackoff();
   readonly #unsubscribe: (() => void)[] = [];
-  #running: Running | null = null;
-  readonly #synchronous = new SynchronousWatch();
-  readonly #watch = new PrimaryWatch();
-  readonly #unopened = new UnopenedStandby(() => this.wake());
+  #runningPlan: RunningPlan | null = null;
+  readonly #synchronousWatch = new SynchronousWatch();
+  readonly #primaryWatch = new PrimaryWatch();
+  readonly #closedStandby = new UnopenedStandby(() => this.wake());
   readonly streaming = new StreamingMonitor();
-  readonly #checks: HealthChecks | null;
-  readonly #silence = new SilenceWatch();
+  readonly #healthChecks: HealthChecks | null;
+  readonly #silenceWatch = new UnresponsiveWatch();
   /**
    * The fencing state that the supervisor reported last. Its epochs never decrease, so it remains valid while
    * the supervisor does not answer.
    */
   #fencingState: FencingState = INITIAL_FENCING_STATE;
-  readonly #cutOff = new CutOffWatch();
+  readonly #cutOffWatch = new CutOffWatch();
   readonly #voterPorts: VoterPorts;
-  readonly #clients: ClientSender | null;
-  readonly #down = new DownWatch();
+  readonly #clientDisconnector: ClientDisconnector | null;
+  readonly #downtimeWatch = new DownWatch();
   #leaseEnded: Pick<MemberStatus, "leaseEndedIn"> = {};
-  readonly #upstream = new UpstreamWatch();
-  readonly #streams: StreamKeeper | null;
-  readonly #slot = new SlotWatch();
-  readonly #replay = new ReplayWatch();
+  readonly #upstreamWatch = new UpstreamWatch();
+  readonly #streamManager: StreamManager | null;
+  readonly #slotWatch = new SlotWatch();
+  readonly #replayWatch = new ReplayWatch();
   readonly #failedStarts = new FailedStarts();
   readonly #remedies = new TriedRemedies();
   readonly #backupClone = new BackupCloneWatch(() => this.#options.clock.nowMs());
-  readonly #copies: CopyWatch;
-  readonly #standstill: StandstillWatch;
+  readonly #copyWatch: CopyWatch;
+  readonly #stuckReplayWatch: ReplayStallWatch;
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this standby last streamed. */
-  #fetches = 0;
+  #archiveFetchCount = 0;
   /**
    * Whether PostgreSQL may not have read the settings that are on disk. An earlier member process or a failed
    * plan may have written them without a reload.
    */
-  #isReloadOwed = true;
-  #reign: ReignSeen = NO_REIGN_SEEN;
+  #isReloadPending = true;
+  #epochSeen: EpochSeen = NO_EPOCH_SEEN;
   /**
    * For each running plan, oldest first, the version of the synchronous standbys that was the newest when the
    * plan was decided.
    */
-  readonly #decidedOn = new Set<{ readonly cohort: CohortName | null }>();
+  readonly #syncStandbysOfPlans = new Set<{ readonly cohort: SyncStandbysId | null }>();
   /** Resolves with the plan that the next iteration decides on. Null while nothing waits for that plan. */
-  #deciding: PromiseWithResolvers<Plan> | null = null;
+  #nextPlan: PromiseWithResolvers<Plan> | null = null;
   /** How many plans have finished, successfully or not. */
-  #performed = 0;
+  #finishedPlanCount = 0;
   #failure: string | null = null;
-  #awaited: { readonly reason: string; readonly pace: Pace; readonly sinceMs: number } = {
+  #currentWait: { readonly reason: string; readonly pace: Pace; readonly sinceMs: number } = {
     reason: "",
     pace: "calm",
     sinceMs: 0,
   };
   /** The kind of the action that the running plan is carrying out. */
-  #acting: Action["kind"] | null = null;
+  #currentAction: Action["kind"] | null = null;
   #reason = "";
-  #specInForce: SpecInForce | null = null;
+  #specInForce: AppliedSpecVersion | null = null;
   #sequence = 0;
-  readonly #start = new StartWatch();
+  readonly #startWatch = new StartWatch();
   #status: MemberStatus | null = null;
-  #turnedAtMs: number | null = null;
+  #iteratedAtMs: number | null = null;
   /**
    * The view on which the last decision was based. Null if a plan or an event of the supervisor may have
    * changed PostgreSQL since.
    */
   #lastView: MemberView | null = null;
-  #seen: { readonly state: ClusterState; readonly contacts: string; readonly news: string } | null = null;
-  readonly #pause = new PauseWatch();
+  #lastConsensus: { readonly state: ClusterState; readonly contacts: string; readonly news: string } | null =
+    null;
+  readonly #writePauseWatch = new DowntimeStartWatch();
 
   constructor(options: MemberLoopOptions) {
     this.#options = options;
     const { local, clock } = options;
     const wake = (): void => this.wake();
-    this.#rest = new RestWatch(options.selfId);
-    this.#checks = local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
-    this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
+    this.#idleWatch = new IdleWatch(options.selfId);
+    this.#healthChecks =
+      local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
+    this.#streamManager = local === null ? null : new StreamManager(local, clock, options.log);
     this.#voterPorts = new VoterPorts(clock, local?.isRefusing);
-    this.#clients = local === null ? null : new ClientSender(local, options.log);
-    this.#copies = new CopyWatch(local, clock, options.log);
-    this.#standstill = new StandstillWatch(clock);
+    this.#clientDisconnector = local === null ? null : new ClientDisconnector(local, options.log);
+    this.#copyWatch = new CopyWatch(local, clock, options.log);
+    this.#stuckReplayWatch = new ReplayStallWatch(clock);
     this.#loop = new WakeableLoop(options.clock, async () => {
-      const delayMs = await this.#turn();
+      const delayMs = await this.#iterate();
       const nowMs = clock.nowMs();
-      this.#turnedAtMs = nowMs;
-      const calmMs = calmMsOf(options.consensus.state.spec.timing);
-      return Math.min(delayMs, this.#rest.isAtRest(nowMs) ? untilBeatMs(nowMs, calmMs, SOON_MS) : AWAKE_MS);
+      this.#iteratedAtMs = nowMs;
+      const idleIntervalMs = idleCheckIntervalMsOf(options.consensus.state.spec.timing);
+      return Math.min(
+        delayMs,
+        this.#idleWatch.isAtRest(nowMs)
+          ? untilAlignedTickMs(nowMs, idleIntervalMs, RAPID_INTERVAL_MS)
+          : ACTIVE_INTERVAL_MS,
+      );
     });
   }
 
@@ -204,8 +232,8 @@ export class MemberLoop {
   }
 
   /** When the last iteration finished, by the monotonic clock. Null before the first iteration. */
-  get turnedAtMs(): number | null {
-    return this.#turnedAtMs;
+  get iteratedAtMs(): number | null {
+    return this.#iteratedAtMs;
   }
 
   /**
@@ -218,7 +246,7 @@ export class MemberLoop {
     const response = await local.supervisor.request({ kind: "extend-lease", epoch, stampMs, durationMs });
     if (!response.ok) log.warn("member.lease-refused", { epoch, code: response.code, why: response.message });
     // A promotion may be waiting for this lease.
-    if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();
+    if (this.#currentWait.reason === "waiting-for-lease") this.#loop.wake();
   }
 
   /**
@@ -226,7 +254,7 @@ export class MemberLoop {
    * status.
    */
   wake(): void {
-    this.#rest.stir(this.#options.clock.nowMs());
+    this.#idleWatch.recordEvent(this.#options.clock.nowMs());
     this.#loop.wake();
   }
 
@@ -237,13 +265,13 @@ export class MemberLoop {
       this.#unsubscribe.push(
         local.supervisor.onEvent((event) => {
           const postgres = this.#status?.postgres;
-          const isOnItsWay =
+          const isStartingUp =
             postgres?.kind === "starting" || (postgres?.kind === "standby" && !hasStarted(postgres));
-          const wasStarting = isOnItsWay || this.#running?.plan.reason === "starting";
-          if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
+          const wasStarting = isStartingUp || this.#runningPlan?.plan.reason === "starting";
+          if (event.kind === "postmaster-exited") this.#downtimeWatch.recordStop(this.#options.clock.nowMs());
           if (event.kind === "lease-ended") this.#leaseEnded = { leaseEndedIn: event.epoch };
           this.#lastView = null;
-          this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
+          this.#failedStarts.recordEvent(event, wasStarting, this.#isOutOfSpace);
           this.wake();
         }),
       );
@@ -263,16 +291,27 @@ export class MemberLoop {
   #onConsensus(): void {
     const { consensus, selfId, clock } = this.#options;
     const { state } = consensus;
-    const [seen, contacts, news] = [this.#seen, contactsOf(consensus), newsOf(this.#primary(), selfId)];
-    const isRoused = this.#rest.noteOthers(consensus, clock.nowMs());
-    const isSame = seen !== null && !this.#rest.isEvent(seen.state, state, clock.nowMs());
-    this.#seen = { state, contacts, news };
-    if (isSame && contacts === seen.contacts && news === seen.news && !isRoused) return;
-    this.#rest.stir(clock.nowMs());
-    if (stepOf(state) !== stepOf(seen?.state) && this.#actOnLastLook()) return;
-    const isAside = contacts === seen?.contacts && isBystander(this.#status, state, seen.state);
-    const isPaused = this.#pause.isYoung(state, this.#primary(), clock.nowMs());
-    if (isAside && isPaused) this.#loop.wakeWithin(ATTENTIVE_MS);
+    const [previous, connectivity, primarySummary] = [
+      this.#lastConsensus,
+      connectivityKeyOf(consensus),
+      primaryKeyOf(this.#primary(), selfId),
+    ];
+    const hasIdleEnded = this.#idleWatch.recordOtherMembers(consensus, clock.nowMs());
+    const isSameState = previous !== null && !this.#idleWatch.isEvent(previous.state, state, clock.nowMs());
+    this.#lastConsensus = { state, contacts: connectivity, news: primarySummary };
+    if (
+      isSameState &&
+      connectivity === previous.contacts &&
+      primarySummary === previous.news &&
+      !hasIdleEnded
+    )
+      return;
+    this.#idleWatch.recordEvent(clock.nowMs());
+    if (failoverStepOf(state) !== failoverStepOf(previous?.state) && this.#actOnLastView()) return;
+    const isUninvolved =
+      connectivity === previous?.contacts && canPostponeCheck(this.#status, state, previous.state);
+    const isEarlyInWritePause = this.#writePauseWatch.hasJustStarted(state, this.#primary(), clock.nowMs());
+    if (isUninvolved && isEarlyInWritePause) this.#loop.wakeWithin(SHORT_INTERVAL_MS);
     else this.#loop.wake();
   }
 
@@ -281,21 +320,22 @@ export class MemberLoop {
    * because a check is always older than its plan, so no guarantee depends on the age of the check.
    * @returns whether a plan was started.
    */
-  #actOnLastLook(): boolean {
+  #actOnLastView(): boolean {
     const { local, clock } = this.#options;
-    if (local === null || this.#lastView?.postgres.kind !== "standby" || this.#running !== null) return false;
-    const plan = decideMember({ ...this.#lastView, ...this.#seeCluster(clock.nowMs()) });
+    if (local === null || this.#lastView?.postgres.kind !== "standby" || this.#runningPlan !== null)
+      return false;
+    const plan = decideMember({ ...this.#lastView, ...this.#clusterFields(clock.nowMs()) });
     if (!isFailoverStep(plan)) return false;
-    this.#noteReason(plan, "standby", plan.detail);
+    this.#recordReason(plan, "standby", plan.detail);
     this.#carryOut(plan, local);
-    return this.#running !== null;
+    return this.#runningPlan !== null;
   }
 
   /** Returns the part of a `MemberView` that comes from consensus, and needs no check of PostgreSQL. */
-  #seeCluster(nowMs: number) {
+  #clusterFields(nowMs: number) {
     const { state, observations } = this.#options.consensus;
-    this.#reign = seeReign(this.#reign, reignFollowedBy(state), nowMs);
-    const { sinceMs, fenceSinceMs } = this.#reign;
+    this.#epochSeen = updateEpochSeen(this.#epochSeen, followedEpochStateOf(state), nowMs);
+    const { sinceMs, fenceSinceMs } = this.#epochSeen;
     const fenceKnownMs = fenceSinceMs === null ? null : nowMs - fenceSinceMs;
     return { state, observations, primary: this.#primary(), reignKnownMs: nowMs - sinceMs, fenceKnownMs };
   }
@@ -309,10 +349,10 @@ export class MemberLoop {
    * Returns the position of the oldest WAL that the primary still has, with its epoch. In a standby cluster,
    * the member that feeds this one takes the primary's role. Null if the position is unknown.
    */
-  #primaryWal(): Omit<WalReach, "untilLsn"> | null {
+  #primaryWal(): Omit<WalGapEvidence, "untilLsn"> | null {
     const { consensus, selfId } = this.#options;
     const { state, observations } = consensus;
-    if (state.following != null) return feederWal({ state, observations, selfId });
+    if (state.following != null) return siteUpstreamWalOf({ state, observations, selfId });
     const status = this.#primary()?.status;
     if (status?.postgres.kind !== "primary" || status.postgres.walFromLsn === undefined) return null;
     return { primaryFromLsn: status.postgres.walFromLsn, epoch: status.promises.walEpoch };
@@ -322,34 +362,38 @@ export class MemberLoop {
    * Runs one iteration: check, decide, publish, act.
    * @returns the longest delay before the next iteration, in milliseconds.
    */
-  async #turn(): Promise<number> {
+  async #iterate(): Promise<number> {
     const { local, selfId, consensus } = this.#options;
-    const performed = this.#performed;
-    const cohortKnown = this.#cohortKnown();
-    const beganAtMs = this.#options.clock.nowMs();
-    const watch: WatchPrimary = (seen) => this.#watchPrimary(seen);
+    const finishedPlansAtStart = this.#finishedPlanCount;
+    const cohortKnown = this.#knownSyncStandbys();
+    const startedAtMs = this.#options.clock.nowMs();
+    const watch: WatchPrimary = (probedPrimary) => this.#watchPrimary(probedPrimary);
     const primaryWal = this.#primaryWal();
-    const wantsWal = primaryWal !== null && this.streaming.isLookDue(this.#options.clock.nowMs());
-    const wanted = {
+    const wantsWal = primaryWal !== null && this.streaming.isWalCheckDue(this.#options.clock.nowMs());
+    const readOptions = {
       wantsWal,
-      isAtRest: this.#rest.isAtRest(beganAtMs),
+      isAtRest: this.#idleWatch.isAtRest(startedAtMs),
       wantsLimits: consensus.state.following != null,
-      witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
-      unopened: this.#unopened,
-      standstill: this.#standstill,
+      witnesses: () => reportedSendersOf(consensus.state, consensus.observations, selfId),
+      unopened: this.#closedStandby,
+      standstill: this.#stuckReplayWatch,
       lineage: consensus.state.reign?.primaryId === selfId ? consensus.state.reign.lineage : null,
       epoch: (consensus.state.following ?? consensus.state.reign)?.epoch,
-      watches: workToWatch(this.#status, this.#running && this.#acting, beganAtMs - this.#awaited.sinceMs),
+      watches: workToWatch(
+        this.#status,
+        this.#runningPlan && this.#currentAction,
+        startedAtMs - this.#currentWait.sinceMs,
+      ),
     };
-    const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);
-    if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
-    const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
-    if (hasStarted(postgres)) this.#failedStarts.forget();
-    if (postgres.kind === "stopped") this.#failedStarts.noteEnd(seen.fatal);
-    const startProblem = seen.startProblem ?? this.#failedStarts.problem;
-    const status: LocalStatus = { ...seen, postgres, promises: this.#fencingState, startProblem };
+    const observed = local === null ? WITNESS_STATUS : await readLocalStatus(local, watch, readOptions);
+    if (observed.postgres.kind !== "unknown") this.#fencingState = observed.promises;
+    const postgres = this.streaming.observe(observed.postgres, this.#options.clock.nowMs());
+    if (hasStarted(postgres)) this.#failedStarts.reset();
+    if (postgres.kind === "stopped") this.#failedStarts.recordExitReason(observed.fatal);
+    const startProblem = observed.startProblem ?? this.#failedStarts.problem;
+    const status: LocalStatus = { ...observed, postgres, promises: this.#fencingState, startProblem };
     if (status.postgres.kind === "standby" && status.postgres.walReceiver?.status === "streaming")
-      this.#fetches = 0;
+      this.#archiveFetchCount = 0;
     this.#isOutOfSpace = status.lacksWalRoom === true || status.disks.some(({ isFull }) => isFull);
     if (local === null) {
       this.#publish(status, wait("witness"), cohortKnown);
@@ -357,18 +401,23 @@ export class MemberLoop {
     }
     // A plan has finished during the check, so part of the status may predate its effect, and the check is
     // repeated. Otherwise the same plan would start again, and a finished clone would be replaced by another.
-    if (performed !== this.#performed) return 0;
-    const isStopping = this.#running?.plan.actions.some(endsServer) === true;
-    this.#down.noteLook(postgres, consensus.state.reign?.primaryId === selfId, isStopping, beganAtMs);
+    if (finishedPlansAtStart !== this.#finishedPlanCount) return 0;
+    const isStopping = this.#runningPlan?.plan.actions.some(stopsServer) === true;
+    this.#downtimeWatch.recordCheck(
+      postgres,
+      consensus.state.reign?.primaryId === selfId,
+      isStopping,
+      startedAtMs,
+    );
     const takesConnections = status.postgres.kind === "standby" || status.postgres.kind === "primary";
-    if (this.#isReloadOwed && takesConnections) await this.#reload(local);
+    if (this.#isReloadPending && takesConnections) await this.#reload(local);
     const nowMs = this.#options.clock.nowMs();
-    if (status.postgres.kind !== "unknown") this.#backupClone.noteWork(status.work);
+    if (status.postgres.kind !== "unknown") this.#backupClone.recordWork(status.work);
     const view: MemberView = {
-      ...this.#seeCluster(nowMs),
+      ...this.#clusterFields(nowMs),
       selfId,
       bootId: this.#options.bootId,
-      isUnproven: this.#start.isUnproven(consensus, nowMs),
+      isUnproven: this.#startWatch.mayBeCopy(consensus, nowMs),
       postgres: status.postgres,
       promises: status.promises,
       needsClone: status.needsClone,
@@ -382,53 +431,53 @@ export class MemberLoop {
       timelineMark: status.timelineMark ?? null,
       isRefusedWal: this.streaming.isRefused(nowMs),
       isStarved: this.streaming.isStarved(nowMs),
-      isArchiveOfNoHelp: this.#fetches >= FETCHES_MAX,
+      isArchiveOfNoHelp: this.#archiveFetchCount >= ARCHIVE_FETCHES_MAX,
       hasStandbySignal: status.hasStandbySignal,
       lease: status.lease ?? null,
-      ...this.#silence.note(status, beganAtMs, nowMs),
-      isBeingStarted: this.#running?.plan.actions.some(({ kind }) => kind === "start") === true,
+      ...this.#silenceWatch.recordProbe(status, startedAtMs, nowMs),
+      isBeingStarted: this.#runningPlan?.plan.actions.some(({ kind }) => kind === "start") === true,
       waitsForDisk: status.postgres.kind === "unknown" && status.disks.length > 0,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
-      lacksLimits: lacksLimits(status, this.#checks?.told.limits),
+      lacksLimits: lacksLimits(status, this.#healthChecks?.findings.limits),
       ...this.#failedStarts.seen,
-      failedCopies: this.#copies.failures({ state: consensus.state, selfId }, nowMs),
+      failedCopies: this.#copyWatch.failures({ state: consensus.state, selfId }, nowMs),
       triedRemedy: this.#remedies.seen(nowMs),
-      ...this.#backupClone.seen(this.#running !== null),
-      ...this.#seeIsolation(status.postgres, nowMs),
+      ...this.#backupClone.seen(this.#runningPlan !== null),
+      ...this.#isolationFields(status.postgres, nowMs),
       settingsHash: status.settingsHash,
       instance: status.instance,
-      refusal: this.#checks?.refusalOf(status.instance) ?? null,
-      takesAccess: status.access !== undefined,
+      refusal: this.#healthChecks?.refusalOf(status.instance) ?? null,
+      supportsAccessRules: status.access !== undefined,
       takesMembers: status.takesMembers !== false,
       takesPassword: status.takesPassword !== false,
       takesSites: status.takesSites !== false,
       hashSettings: local.hashSettings,
       knownAddresses: local.knownAddresses?.(),
       local: local.settings,
-      avoidedUpstreamId: this.#upstream.avoidedId(nowMs),
+      avoidedUpstreamId: this.#upstreamWatch.avoidedId(nowMs),
       canCopySlots: status.canCopySlots === true,
-      avoidsSlot: this.#slot.isAvoided(nowMs),
+      avoidsSlot: this.#slotWatch.isAvoided(nowMs),
     };
-    const facts = { gone: this.#watch.gone, disks: status.disks };
-    const judged = this.#streams?.note(view, facts, nowMs) ?? view.postgres;
-    this.#lastView = this.#replay.note({ ...view, postgres: judged }, nowMs);
+    const streamFacts = { gone: this.#primaryWatch.gone, disks: status.disks };
+    const withStreamHealth = this.#streamManager?.observe(view, streamFacts, nowMs) ?? view.postgres;
+    this.#lastView = this.#replayWatch.observe({ ...view, postgres: withStreamHealth }, nowMs);
     const plan = decideMember(this.#lastView);
-    this.#remedies.noteLook(postgres, status.refusal !== undefined || view.refusal !== null);
-    this.#upstream.note(this.#lastView, consensus.state.reign, nowMs);
-    if (this.#slot.note(view, nowMs)) this.streaming.forgetRefusals();
-    this.#backupClone.notePlan(plan);
-    this.#copies.note(view, plan, status.work, nowMs);
-    this.#publish({ ...status, postgres: judged }, plan, cohortKnown);
-    if (mustSendClientsAway(view, plan)) void this.#clients?.sendAway();
+    this.#remedies.recordCheck(postgres, status.refusal !== undefined || view.refusal !== null);
+    this.#upstreamWatch.observe(this.#lastView, consensus.state.reign, nowMs);
+    if (this.#slotWatch.observe(view, nowMs)) this.streaming.forgetRefusals();
+    this.#backupClone.recordPlan(plan);
+    this.#copyWatch.observe(view, plan, status.work, nowMs);
+    this.#publish({ ...status, postgres: withStreamHealth }, plan, cohortKnown);
+    if (shouldDisconnectClients(view, plan)) void this.#clientDisconnector?.sendAway();
     const delayMs = Math.min(
       this.#carryOut(plan, local),
-      attentionMs(status, plan, consensus.state, this.#primary(), this.#options.clock.nowMs()),
-      this.#isStreamEnding(postgres) ? SOON_MS : Infinity,
-      this.#streams?.isInDoubt === true ? ATTENTIVE_MS : Infinity,
+      intervalForServerStateMs(status, plan, consensus.state, this.#primary(), this.#options.clock.nowMs()),
+      this.#isStreamEnding(postgres) ? RAPID_INTERVAL_MS : Infinity,
+      this.#streamManager?.isInDoubt === true ? SHORT_INTERVAL_MS : Infinity,
     );
-    this.#deciding?.resolve(plan);
-    this.#deciding = null;
+    this.#nextPlan?.resolve(plan);
+    this.#nextPlan = null;
     return delayMs;
   }
 
@@ -436,20 +485,22 @@ export class MemberLoop {
    * Returns the part of a `MemberView` from which a primary detects that it is cut off by a network
    * partition.
    */
-  #seeIsolation(postgres: LocalStatus["postgres"], nowMs: number) {
+  #isolationFields(postgres: LocalStatus["postgres"], nowMs: number) {
     const { consensus, selfId } = this.#options;
     const [{ leaderId, voterIds }, state] = [consensus.raft, consensus.state];
-    const silence = this.#cutOff.look(leaderId !== null, postgres, nowMs);
-    if (postgres.kind !== "primary" || leaderId !== null) return silence;
+    const cutOffFields = this.#cutOffWatch.observe(leaderId !== null, postgres, nowMs);
+    if (postgres.kind !== "primary" || leaderId !== null) return cutOffFields;
     const voters = state.members.filter(({ id }) => id !== selfId && voterIds.includes(id));
     // Only the ports of voters that have closed their connection in an orderly way are probed, since a
     // program that exits does so. After a reset, or while a member's WAL stream remains, a refused connection
     // may come from a firewall.
-    const ended = voters.filter(({ id }) => consensus.observations.get(id)?.hasHungUp === true);
-    const names = new Set(state.members.map(({ id }) => standbyNameOf(state, id)));
-    const hasStreams = [...postgres.standbys, ...this.#watch.gone].some(({ name }) => names.has(name));
-    if (!hasStreams && this.#reason !== "cut-off") this.#voterPorts.ask(ended);
-    return { ...silence, otherVoters: this.#voterPorts.seen(voters, nowMs) };
+    const hungUpVoters = voters.filter(({ id }) => consensus.observations.get(id)?.hasHungUp === true);
+    const standbyNames = new Set(state.members.map(({ id }) => standbyNameOf(state, id)));
+    const hasStreams = [...postgres.standbys, ...this.#primaryWatch.gone].some(({ name }) =>
+      standbyNames.has(name),
+    );
+    if (!hasStreams && this.#reason !== "cut-off") this.#voterPorts.probe(hungUpVoters);
+    return { ...cutOffFields, otherVoters: this.#voterPorts.seen(voters, nowMs) };
   }
 
   /**
@@ -462,7 +513,7 @@ export class MemberLoop {
     if (switchover === null || reign?.fence !== null) return false;
     // The check that follows the checkpoint decides whether to stop the primary, so the stop may start at any
     // moment.
-    if (postgres.kind === "primary") return this.#acting === "stop" || this.#deciding !== null;
+    if (postgres.kind === "primary") return this.#currentAction === "stop" || this.#nextPlan !== null;
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver !== null;
     // The standby must report the end of its stream itself. The primary's supervisor reports it only once all
     // WAL senders have exited, including that of a dead standby, and a leader of an older release does not
@@ -473,7 +524,7 @@ export class MemberLoop {
   async #reload(local: LocalPostgres): Promise<void> {
     try {
       await perform({ kind: "reload" }, local);
-      this.#isReloadOwed = false;
+      this.#isReloadPending = false;
     } catch (error) {
       // PostgreSQL has just exited, or the supervisor is being restarted. The reload remains pending for a
       // later iteration.
@@ -481,13 +532,13 @@ export class MemberLoop {
     }
   }
 
-  #watchPrimary(seen: Extract<ProbedStatus, { kind: "primary" }>): ReturnType<WatchPrimary> {
+  #watchPrimary(probed: Extract<ProbedStatus, { kind: "primary" }>): ReturnType<WatchPrimary> {
     const [{ spec }, nowMs] = [this.#options.consensus.state, this.#options.clock.nowMs()];
-    const isEstablished = this.#watch.servingMs(seen, nowMs) >= patienceOf(spec).commitsMs;
+    const isEstablished = this.#primaryWatch.servingMs(probed, nowMs) >= failureTimeoutsOf(spec).commitsMs;
     return {
       ...(isEstablished ? { isEstablished } : {}),
-      synchronous: this.#synchronous.note(seen, this.#running?.plan.reason === "configuring"),
-      ...this.#watch.observe(seen, nowMs, goneMsOf(spec)),
+      synchronous: this.#synchronousWatch.observe(probed, this.#runningPlan?.plan.reason === "configuring"),
+      ...this.#primaryWatch.observe(probed, nowMs, goneMsOf(spec)),
     };
   }
 
@@ -495,21 +546,21 @@ export class MemberLoop {
    * Returns the version of the synchronous standbys that the next status is about. While plans run, that is
    * the version known to the oldest plan, because that plan may still put its version into effect.
    */
-  #cohortKnown(): CohortName | null {
-    const [oldest] = this.#decidedOn;
-    return oldest === undefined ? this.#newestCohort() : oldest.cohort;
+  #knownSyncStandbys(): SyncStandbysId | null {
+    const [oldest] = this.#syncStandbysOfPlans;
+    return oldest === undefined ? this.#newestSyncStandbys() : oldest.cohort;
   }
 
-  #newestCohort(): CohortName | null {
+  #newestSyncStandbys(): SyncStandbysId | null {
     const { reign } = this.#options.consensus.state;
-    return reign === null ? null : newestCohort(reign);
+    return reign === null ? null : newestSyncStandbysId(reign);
   }
 
   /**
    * Records the current spec as in effect if the plan changes no settings, since the plan was derived from
    * that spec.
    */
-  #noteSpec({ postgres }: LocalStatus, { actions }: Plan): void {
+  #recordSpecInForce({ postgres }: LocalStatus, { actions }: Plan): void {
     const isRunning = postgres.kind === "primary" || postgres.kind === "standby";
     if (!isRunning && postgres.kind !== "witness") return;
     if (actions.some(({ kind }) => kind === "configure")) return;
@@ -517,37 +568,43 @@ export class MemberLoop {
     this.#specInForce = { generation, checksum: specHistory?.at(-1)?.checksum ?? null };
   }
 
-  #publish(status: LocalStatus, plan: Plan, cohortKnown: CohortName | null): void {
-    this.#noteSpec(status, plan);
+  #publish(status: LocalStatus, plan: Plan, cohortKnown: SyncStandbysId | null): void {
+    this.#recordSpecInForce(status, plan);
     const { selfId, bootId, life, upgradedAtMs, version, release, consensus, hooks } = this.#options;
     const access = accessStatus(consensus.state, status);
     const nowMs = this.#options.clock.nowMs();
-    const isInDoubt = this.#running !== null || this.#watch.isAnyMute || this.#checks?.isFailing === true;
-    this.#rest.noteLook(status, plan, consensus, isInDoubt, nowMs);
+    const isInDoubt =
+      this.#runningPlan !== null ||
+      this.#primaryWatch.isAnyReplyOverdue ||
+      this.#healthChecks?.isFailing === true;
+    this.#idleWatch.recordProbe(status, plan, consensus, isInDoubt, nowMs);
     const { postgres, postmasterState, instance, refusal } = status;
-    const checks = this.#checks?.consider(postgres, postmasterState, instance, refusal, {
-      restingMs: this.#rest.isAtRest(nowMs) ? calmMsOf(consensus.state.spec.timing) : null,
-      isPaused: this.#pause.isYoung(consensus.state, this.#primary(), nowMs),
+    const checks = this.#healthChecks?.update(postgres, postmasterState, instance, refusal, {
+      idleIntervalMs: this.#idleWatch.isAtRest(nowMs)
+        ? idleCheckIntervalMsOf(consensus.state.spec.timing)
+        : null,
+      isPaused: this.#writePauseWatch.hasJustStarted(consensus.state, this.#primary(), nowMs),
       isPrimaryRefusing: this.#primary()?.status.checks?.refusal !== undefined,
       ...(consensus.state.reign?.primaryId === selfId && { primaryDisks: status.disks }),
     });
-    const held = this.#retryLater.whyHeld(keyOf(plan), nowMs);
-    const hasLastWords = plan.reason === "starting" && status.fatal !== undefined;
-    const lastWords = hasLastWords ? `PostgreSQL has ended with ${status.fatal}` : undefined;
+    const delayedFailure = this.#retryBackoff.whyDelayed(planKeyOf(plan), nowMs);
+    const hasFatalError = plan.reason === "starting" && status.fatal !== undefined;
+    const fatalErrorText = hasFatalError ? `PostgreSQL has ended with ${status.fatal}` : undefined;
     const whyShut = status.postgres.kind === "standby" ? status.postgres.whyShut : undefined;
     if (plan.reason === "not-initialized") this.#failure = null;
     const detail =
       this.#failure ??
-      held ??
-      lastWords ??
+      delayedFailure ??
+      fatalErrorText ??
       plan.detail ??
       whyShut ??
       access?.problem ??
       status.startProblem ??
       null;
     this.#sequence += 1;
-    const reports = merge(this.#options.reports());
-    if (reports.ending !== undefined && consensus.state.reign?.primaryId === selfId) this.#start.noteEnding();
+    const reports = mergeStatusFields(this.#options.reports());
+    if (reports.ending !== undefined && consensus.state.reign?.primaryId === selfId)
+      this.#startWatch.recordHostShutdown();
     this.#status = {
       ...reports,
       memberId: selfId,
@@ -555,12 +612,12 @@ export class MemberLoop {
       life,
       sequence: this.#sequence,
       logIndex: consensus.appliedIndex,
-      postgres: asAllUnderstand(status.postgres, consensus.state),
+      postgres: toCompatibleStatus(status.postgres, consensus.state),
       promises: status.promises,
       isRebuilt: status.hasAside,
       ...status.data,
       work: status.work,
-      ...this.#copies.status,
+      ...this.#copyWatch.status,
       reason: plan.reason,
       detail,
       leading: this.#options.leading(),
@@ -569,10 +626,10 @@ export class MemberLoop {
       featureLevel: FEATURE_LEVEL,
       ...(upgradedAtMs === undefined ? {} : { upgradedAtMs }),
       postmasterState: status.postmasterState,
-      ...this.#silence.status(nowMs),
+      ...this.#silenceWatch.status(nowMs),
       ...this.#leaseEnded,
-      ...this.#start.status(status, this.#primary()?.status, nowMs),
-      ...this.#down.status(nowMs),
+      ...this.#startWatch.status(status, this.#primary()?.status, nowMs),
+      ...this.#downtimeWatch.status(nowMs),
       disks: status.disks,
       lease: status.lease ?? null,
       ...(cohortKnown === null ? {} : { cohortKnown }),
@@ -580,26 +637,32 @@ export class MemberLoop {
       ...(this.#specInForce === null ? {} : { spec: this.#specInForce }),
       ...(status.postgresMajor == null ? {} : { postgresMajor: status.postgresMajor }),
       ...(checks === undefined ? {} : { checks }),
-      ...this.#checks?.told,
+      ...this.#healthChecks?.findings,
       ...(status.startProblem === undefined ? {} : { startProblem: status.startProblem }),
       ...(status.instance === null ? {} : { instance: status.instance }),
       ...(hooks === null ? {} : { hooks: hooks.status }),
       ...(this.#isLeased() && status.stampMs !== null ? { leaseStampMs: status.stampMs } : {}),
     };
     if (status.postgres.kind !== "primary") {
-      this.#synchronous.forget();
-      this.#watch.forget();
+      this.#synchronousWatch.forget();
+      this.#primaryWatch.forget();
     }
-    this.#noteReason(plan, status.postgres.kind, detail);
-    hooks?.tellRole(servedRole(consensus.state, this.#status));
-    hooks?.tellChanges(primaryChanges(consensus.state));
+    this.#recordReason(plan, status.postgres.kind, detail);
+    hooks?.notifyRole(servedRole(consensus.state, this.#status));
+    hooks?.notifyPrimaryChanges(primaryChanges(consensus.state));
     consensus.publish(this.#status);
   }
 
-  #noteReason({ reason }: Plan, postgres: string, detail: string | null): void {
-    const was = this.#reason;
-    if (reason !== was)
-      this.#options.log.info("member.decided", { text: REASONS[reason], reason, was, postgres, detail });
+  #recordReason({ reason }: Plan, postgres: string, detail: string | null): void {
+    const previousReason = this.#reason;
+    if (reason !== previousReason)
+      this.#options.log.info("member.decided", {
+        text: REASONS[reason],
+        reason,
+        was: previousReason,
+        postgres,
+        detail,
+      });
     this.#reason = reason;
   }
 
@@ -618,18 +681,21 @@ export class MemberLoop {
   #carryOut(plan: Plan, local: LocalPostgres): number {
     const paceMs = this.#paceMs(plan);
     if (plan.actions.length === 0) return paceMs;
-    const waitedMs = this.#options.clock.nowMs() - this.#awaited.sinceMs;
-    if (this.#running !== null && !mayOvertake(plan, this.#running.plan, this.#acting, waitedMs))
-      return BUSY_MS;
-    const key = keyOf(plan);
-    const delayMs = this.#retryLater.delayMs(key, this.#options.clock.nowMs());
+    const waitedMs = this.#options.clock.nowMs() - this.#currentWait.sinceMs;
+    if (
+      this.#runningPlan !== null &&
+      !mayOvertake(plan, this.#runningPlan.plan, this.#currentAction, waitedMs)
+    )
+      return BUSY_INTERVAL_MS;
+    const key = planKeyOf(plan);
+    const delayMs = this.#retryBackoff.delayMs(key, this.#options.clock.nowMs());
     if (delayMs > 0) return Math.min(delayMs, paceMs);
     const promise = this.#perform(plan, key, local).finally(() => {
-      if (this.#running?.promise === promise) this.#running = null;
+      if (this.#runningPlan?.promise === promise) this.#runningPlan = null;
       this.wake();
     });
-    this.#running = { plan, promise };
-    return BUSY_MS;
+    this.#runningPlan = { plan, promise };
+    return BUSY_INTERVAL_MS;
   }
 
   /**
@@ -638,9 +704,9 @@ export class MemberLoop {
    */
   #paceMs({ reason, pace }: Plan): number {
     const nowMs = this.#options.clock.nowMs();
-    const isNew = reason !== this.#awaited.reason || pace !== this.#awaited.pace;
-    if (isNew) this.#awaited = { reason, pace, sinceMs: nowMs };
-    return expectingMs(pace, nowMs - this.#awaited.sinceMs);
+    const isNew = reason !== this.#currentWait.reason || pace !== this.#currentWait.pace;
+    if (isNew) this.#currentWait = { reason, pace, sinceMs: nowMs };
+    return intervalWhileWaitingMs(pace, nowMs - this.#currentWait.sinceMs);
   }
 
   /**
@@ -648,41 +714,42 @@ export class MemberLoop {
    * decides on the same actions, and no other plan has overtaken this one.
    */
   async #isDecidedAgain(plan: Plan, key: string): Promise<boolean> {
-    this.#deciding ??= Promise.withResolvers();
+    this.#nextPlan ??= Promise.withResolvers();
     this.#loop.wake();
-    const decided = await this.#deciding.promise;
-    return keyOf(decided) === key && this.#running?.plan === plan;
+    const nextPlan = await this.#nextPlan.promise;
+    return planKeyOf(nextPlan) === key && this.#runningPlan?.plan === plan;
   }
 
   async #perform(plan: Plan, key: string, local: LocalPostgres): Promise<void> {
     const { log, clock } = this.#options;
     const startedAtMs = clock.nowMs();
-    const decidedOn = { cohort: this.#newestCohort() };
-    this.#decidedOn.add(decidedOn);
-    let current: Action["kind"] | null = null;
+    const knownAtDecision = { cohort: this.#newestSyncStandbys() };
+    this.#syncStandbysOfPlans.add(knownAtDecision);
+    let currentAction: Action["kind"] | null = null;
     let failure: string | null = null;
     const performStep = performerOf(plan.actions, local, log);
     try {
       for (const action of plan.actions) {
         // The earlier actions may have taken minutes, so the server is stopped only if a fresh decision still
         // asks for that.
-        if (current !== null && endsServer(action) && !(await this.#isDecidedAgain(plan, key))) break;
-        current = action.kind;
-        if (this.#running === null || this.#running.plan === plan) this.#acting = current;
-        if (endsServer(action)) this.#down.noteStop(clock.nowMs());
-        const step = () => this.#copies.perform(action, () => performStep(action));
+        if (currentAction !== null && stopsServer(action) && !(await this.#isDecidedAgain(plan, key))) break;
+        currentAction = action.kind;
+        if (this.#runningPlan === null || this.#runningPlan.plan === plan)
+          this.#currentAction = currentAction;
+        if (stopsServer(action)) this.#downtimeWatch.recordStop(clock.nowMs());
+        const step = () => this.#copyWatch.perform(action, () => performStep(action));
         await this.#backupClone.perform(action, local, step);
         // After a clone, the failures of the old data are no evidence about the new data.
         if (action.kind === "clone") {
-          this.#failedStarts.forget();
-          this.#fetches = 0;
+          this.#failedStarts.reset();
+          this.#archiveFetchCount = 0;
         }
-        if (action.kind === "fetch-wal") this.#fetches += 1;
+        if (action.kind === "fetch-wal") this.#archiveFetchCount += 1;
         if (action.kind === "restart-in-place") this.#leaseEnded = {};
-        if (action.kind === "reload") this.#checks?.noteReload();
+        if (action.kind === "reload") this.#healthChecks?.recordReload();
       }
       this.#failure = null;
-      this.#remedies.noteDone(plan, clock.nowMs());
+      this.#remedies.recordPlan(plan, clock.nowMs());
       log.info("member.acted", {
         reason: plan.reason,
         actions: plan.actions.map(({ kind }) => kind).join(","),
@@ -692,22 +759,22 @@ export class MemberLoop {
       // A failed action is not fatal: the next iteration observes the result and decides again.
       failure = messageOf(error);
       this.#failure = failure;
-      this.#isReloadOwed = true;
-      if (saysOfArchive(error)) this.#fetches = FETCHES_MAX;
-      log.warn("member.action-failed", { reason: plan.reason, action: current, error: failure });
+      this.#isReloadPending = true;
+      if (isArchiveFetchFailure(error)) this.#archiveFetchCount = ARCHIVE_FETCHES_MAX;
+      log.warn("member.action-failed", { reason: plan.reason, action: currentAction, error: failure });
     }
-    this.#decidedOn.delete(decidedOn);
-    this.#performed += 1;
+    this.#syncStandbysOfPlans.delete(knownAtDecision);
+    this.#finishedPlanCount += 1;
     this.#lastView = null;
-    this.#retryLater.done(key, clock.nowMs(), clock.nowMs() - startedAtMs, failure);
+    this.#retryBackoff.recordRun(key, clock.nowMs(), clock.nowMs() - startedAtMs, failure);
   }
 }
 
-function merge(reports: readonly Reports[]): Partial<MemberStatus> {
+function mergeStatusFields(reports: readonly StatusFields[]): Partial<MemberStatus> {
   const merged: Record<string, unknown> = {};
   for (const each of reports)
     for (const [field, value] of Object.entries(each)) if (value != null) merged[field] = value;
   return merged;
 }
 
-const WITNESS: LocalStatus = { ...NOTHING_SEEN, postgres: { kind: "witness" } };
+const WITNESS_STATUS: LocalStatus = { ...EMPTY_LOCAL_STATUS, postgres: { kind: "witness" } };

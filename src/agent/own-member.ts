@@ -11,7 +11,7 @@ import type { MemberStatus } from "../cluster/observation.ts";
 import { memberName } from "../cluster/state.ts";
 import type { ClusterSnapshot } from "../decision/cluster-snapshot.ts";
 
-export interface OwnMember {
+export interface ThisMember {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
   /** Returns the status from this member's last check. Null before the first check. */
@@ -21,10 +21,10 @@ export interface OwnMember {
   readonly log: Log;
 }
 
-export type Proposer = Pick<OwnMember, "selfId" | "consensus" | "newId" | "clock">;
+export type Proposer = Pick<ThisMember, "selfId" | "consensus" | "newId" | "clock">;
 
 /** Returns the cluster as this member sees it now. */
-export function snapshotOf({ selfId, consensus, status, clock }: OwnMember): ClusterSnapshot {
+export function snapshotOf({ selfId, consensus, status, clock }: ThisMember): ClusterSnapshot {
   const { state, raft, appliedIndex, observations } = consensus;
   const [nowMs, nowWallMs] = [clock.nowMs(), clock.wallMs()];
   return { selfId, selfStatus: status(), state, raft, appliedIndex, observations, nowMs, nowWallMs };
@@ -34,12 +34,12 @@ export function snapshotOf({ selfId, consensus, status, clock }: OwnMember): Clu
  * Checks whether this member is the Raft leader, and has applied an entry of its own term, so that it may
  * make decisions.
  */
-export function leads({ consensus: { raft } }: Pick<OwnMember, "consensus">): boolean {
+export function isReadyLeader({ consensus: { raft } }: Pick<ThisMember, "consensus">): boolean {
   return raft.role === "leader" && raft.isReady;
 }
 
 /** Checks whether this member is the appointed primary, and its epoch is not fenced. */
-export function reigns({ selfId, consensus }: OwnMember): boolean {
+export function isActivePrimary({ selfId, consensus }: ThisMember): boolean {
   const { reign } = consensus.state;
   return reign?.primaryId === selfId && reign.fence === null;
 }
@@ -48,8 +48,8 @@ export function reigns({ selfId, consensus }: OwnMember): boolean {
  * Checks whether this member is the unfenced primary, and its PostgreSQL was out of recovery at the last
  * check.
  */
-export function servesWrites(self: OwnMember): boolean {
-  return reigns(self) && self.status()?.postgres.kind === "primary";
+export function servesWrites(self: ThisMember): boolean {
+  return isActivePrimary(self) && self.status()?.postgres.kind === "primary";
 }
 
 /** Proposes a change to the Raft log once, without a retry. */

@@ -7,30 +7,30 @@ import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import type { CheckQuestion, CheckResult, ProbedStatus, Signs } from "../cluster/probed-server.ts";
-import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
+import type { ChangeIndicators, CheckRequest, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
+import type { UnblockedReplay } from "../cluster/replication/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
-import type { SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
-import type { RestorePause, SubscriptionPlace } from "../cluster/replication/paused-subscriptions.ts";
+import type { ObservedLogicalSlots } from "../cluster/replication/logical-slots.ts";
+import type { RestorePause, SubscriptionRef } from "../cluster/replication/paused-subscriptions.ts";
 import type { PublicationChanges, PublicationFacts } from "../cluster/replication/replica-identity.ts";
-import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
-import type { NoteLeftSlot } from "../cluster/replication/subscriptions.ts";
+import type { ObservedSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
+import type { RecordLeftoverSlot } from "../cluster/replication/subscriptions.ts";
 import type {
   CatalogFailure,
-  CatalogGlance,
+  CatalogFingerprint,
   CatalogStatement,
   ObservedCatalog,
 } from "../cluster/roles/catalog.ts";
-import type { DatabaseSpec, InsideQuestion } from "../cluster/roles/declared.ts";
+import type { ContentsRequest, DatabaseSpec } from "../cluster/roles/declared.ts";
 import type { PrimaryChange } from "../decision/failover/primary-changes.ts";
 import type { Action } from "../decision/plan.ts";
 import type { ServedRole } from "../decision/served-role.ts";
-import type { Askable } from "../supervisor/socket/ask.ts";
+import type { SupervisorRequester } from "../supervisor/socket/ask.ts";
 import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
-import type { Drain } from "./pooler/drain-poolers.ts";
+import type { DrainAction } from "./pooler/drain-poolers.ts";
 
 /** The connection to the supervisor, the process that runs the local PostgreSQL. */
-export interface SupervisorPort extends Askable {
+export interface SupervisorPort extends SupervisorRequester {
   onEvent(listener: (event: SupervisorEvent) => void): () => void;
   /**
    * The state of the disks that the supervisor sent instead of its last report, because that report was
@@ -44,30 +44,30 @@ export interface ProbePort {
   /**
    * Probes the server's role, position and replication state.
    * @param instance identifies the running server, and is absent if that is unknown.
-   * @param isAtRest whether the member is idle. Facts need then not be read again unless a change indicator
+   * @param isIdle whether the member is idle. Facts need then not be read again unless a change indicator
    * shows that they have changed.
    */
-  look(deadlineMs: number, instance?: string | null, isAtRest?: boolean): Promise<ProbedStatus>;
+  readStatus(deadlineMs: number, instance?: string | null, isIdle?: boolean): Promise<ProbedStatus>;
   /**
    * The change indicators from the last probe, if that was made while idle. If absent or null, anything may
    * have changed.
    */
-  readonly signs?: Signs | null;
+  readonly signs?: ChangeIndicators | null;
   /** Creates the roles for replication and rewinds on the primary. */
   provision(deadlineMs: number): Promise<void>;
   /**
    * Runs `CHECKPOINT`.
-   * @param moreMs is called whenever the deadline passes, and returns how much longer the checkpoint may
+   * @param remainingMs is called whenever the deadline passes, and returns how much longer the checkpoint may
    * take.
    */
-  checkpoint(deadlineMs: number, isBeforeStop?: boolean, moreMs?: () => Promise<number>): Promise<void>;
+  checkpoint(deadlineMs: number, isBeforeStop?: boolean, remainingMs?: () => Promise<number>): Promise<void>;
   /** Makes a primary switch to a new WAL segment. */
   switchWal(deadlineMs: number): Promise<void>;
   /**
-   * Removes whatever blocks a standby's replay, if anything does. `onEnded` is called with each terminated
+   * Removes whatever blocks a standby's replay, if anything does. `onUnblocked` is called with each terminated
    * session, and with null if a paused replay was resumed.
    */
-  freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
+  unblockReplay(deadlineMs: number, onUnblocked: (session: string | null) => void): Promise<void>;
   /**
    * Terminates the client sessions on a primary that has become read-only.
    *
@@ -76,11 +76,11 @@ export interface ProbePort {
    */
   endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]>;
   /** Terminates the given WAL senders. If this method is absent, they are left to exit by themselves. */
-  endSessionsOf?(whom: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
+  endSessionsOf?(targets: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
   /**
    * Opens a test connection and, on a primary that writes nothing else, writes a little WAL. Never rejects.
    */
-  check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult>;
+  check(question: CheckRequest, deadlineMs: number): Promise<CheckResult>;
 }
 
 /**
@@ -89,16 +89,16 @@ export interface ProbePort {
  */
 export interface CatalogPort {
   /** Reads a cheap fingerprint of the catalogs, which stays equal as long as nothing has changed. */
-  glance(): Promise<CatalogGlance>;
+  glance(): Promise<CatalogFingerprint>;
   /**
    * Reads the catalogs.
-   * @param inside the databases whose contents are read too, each with what must be read from it.
+   * @param databases the databases whose contents are read too, each with what must be read from it.
    */
-  read(inside: ReadonlyMap<string, InsideQuestion>): Promise<ObservedCatalog>;
+  read(databases: ReadonlyMap<string, ContentsRequest>): Promise<ObservedCatalog>;
   /** Runs the statements in order. Returns for each statement why it failed, or null if it succeeded. */
   run(
     statements: readonly CatalogStatement[],
-    noteLeft: NoteLeftSlot,
+    recordLeftoverSlot: RecordLeftoverSlot,
   ): Promise<readonly (CatalogFailure | null)[]>;
   /**
    * Reports the current state of logical replication. Subscriptions are read only from databases that declare
@@ -115,7 +115,7 @@ export interface CatalogPort {
    * epoch.
    * @returns the subscriptions that are still paused.
    */
-  keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]>;
+  keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionRef[]>;
   close(): Promise<void>;
 }
 
@@ -125,19 +125,19 @@ export interface CatalogPort {
  */
 export interface SlotsPort {
   /** Reads the slots with the given names, and the slots that retain WAL for members. */
-  slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots>;
+  slots(names: readonly string[], deadlineMs: number): Promise<ObservedSlots>;
   changeSlot(step: SlotStep, deadlineMs: number): Promise<void>;
 }
 
 /** Reads and changes the slots for logical replication on the local PostgreSQL. */
 export interface LogicalSlotsPort extends Pick<SlotsPort, "changeSlot"> {
   /** Reads the logical slots, and the members' physical slots. */
-  logicalSlots(deadlineMs: number): Promise<SeenLogicalSlots>;
+  logicalSlots(deadlineMs: number): Promise<ObservedLogicalSlots>;
   /**
    * Makes the primary write its running transactions to the WAL, so that the standbys' copies of its logical
    * slots become usable.
    */
-  markTransactions(deadlineMs: number): Promise<void>;
+  logRunningTransactions(deadlineMs: number): Promise<void>;
 }
 
 /** Runs the hook programs that the host's owner has configured for changes of role and of the primary. */
@@ -147,12 +147,12 @@ export interface HooksPort {
    * Called with the member's role after every check. Only a changed role runs a hook. Never waits and never
    * throws.
    */
-  tellRole(role: ServedRole | null): void;
+  notifyRole(role: ServedRole | null): void;
   /**
    * Called after every check with all changes of the primary that the cluster state remembers. Only a change
    * that was not passed before runs a hook.
    */
-  tellChanges(changes: readonly PrimaryChange[]): void;
+  notifyPrimaryChanges(changes: readonly PrimaryChange[]): void;
 }
 
 /** The local PostgreSQL, and everything else on this host that the member's loop uses. */
@@ -163,7 +163,7 @@ export interface LocalPostgres {
    * Checks whether the PostgreSQL at `address` (host:port) responds within the deadline. Never rejects. If
    * absent, no server is probed.
    */
-  readonly askForSign?: (address: string, deadlineMs: number) => Promise<boolean>;
+  readonly isResponding?: (address: string, deadlineMs: number) => Promise<boolean>;
   /**
    * Checks whether the host refuses connections to `address` (host:port), which shows that nothing listens
    * there. Never rejects. If absent, no port is probed.
@@ -175,19 +175,19 @@ export interface LocalPostgres {
    * Records in the cluster's events how a standby's blocked replay was unblocked. Never waits and never
    * throws. If absent, nothing is recorded.
    */
-  readonly tellReplayFreed?: (freed: FreedReplay) => void;
+  readonly tellReplayFreed?: (freed: UnblockedReplay) => void;
   /**
-   * Writes a message about a clone to the log and to the member's running operation. `words` is the rest of a
+   * Writes a message about a clone to the log and to the member's running operation. `message` is the rest of a
    * sentence that starts with the member's name. Never waits and never throws.
    */
-  readonly tellCloning?: (words: string) => void;
+  readonly tellCloning?: (message: string) => void;
   /**
    * Makes the primary switch to a new WAL segment, so that the current one is archived. Never waits and never
    * throws.
    */
   readonly closePrimaryWal?: () => void;
   /** Waits until no pooler uses this server. Absent if there are no poolers. */
-  readonly drainPoolers?: (drain: Drain) => Promise<void>;
+  readonly drainPoolers?: (drain: DrainAction) => Promise<void>;
   /**
    * Fetches the files that a major upgrade needs from another host, and passes them to the supervisor. Absent
    * if no other host can be called.

@@ -3,7 +3,7 @@
  */
 
 import type { MemberStatus } from "../cluster/observation.ts";
-import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../cluster/site/followed-reign.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { WatchedWork } from "../cluster/status/headway.ts";
 import type { Action, Plan } from "../decision/plan.ts";
@@ -13,14 +13,14 @@ import type { Action, Plan } from "../decision/plan.ts";
  * exit. They get this long before the pledge overtakes the clean stop, because writes may be waiting for that
  * pledge.
  */
-const LAST_PROCESSES_MS = 300;
+const SHUTDOWN_GRACE_MS = 300;
 
 /** Returns a key that is equal for plans with the same actions, so that a repeated plan can be recognized. */
-export function keyOf({ actions }: Plan): string {
+export function planKeyOf({ actions }: Plan): string {
   return actions.length === 0 ? "" : JSON.stringify(actions);
 }
 
-export function endsServer(action: Action): boolean {
+export function stopsServer(action: Action): boolean {
   return action.kind === "stop" || (action.kind === "restart-in-place" && action.fromLsn === undefined);
 }
 
@@ -34,35 +34,36 @@ export function endsServer(action: Action): boolean {
 export function mayOvertake(
   plan: Plan,
   running: Plan,
-  acting: Action["kind"] | null,
+  currentAction: Action["kind"] | null,
   waitedMs: number,
 ): boolean {
-  const isPreparing =
-    (acting === "checkpoint" || acting === "drain-poolers") && running.actions[0]?.kind === "checkpoint";
-  if (isPreparing) return plan.reason !== running.reason;
-  if (running.reason === "handing-over" && waitedMs < LAST_PROCESSES_MS) return false;
-  const isPromise = plan.reason === "pledging" || plan.reason === "superseded";
-  return (isPromise || plan.reason === "giving-up-backup") && running.reason !== plan.reason;
+  const isPreparingStop =
+    (currentAction === "checkpoint" || currentAction === "drain-poolers") &&
+    running.actions[0]?.kind === "checkpoint";
+  if (isPreparingStop) return plan.reason !== running.reason;
+  if (running.reason === "handing-over" && waitedMs < SHUTDOWN_GRACE_MS) return false;
+  const isFencingPlan = plan.reason === "pledging" || plan.reason === "superseded";
+  return (isFencingPlan || plan.reason === "giving-up-backup") && running.reason !== plan.reason;
 }
 
 /**
  * PostgreSQL's progress is watched only once a plan has had its reason for this long, so that an ordinary
  * failover does not pay for the watching.
  */
-const LONG_MS = 1_000;
+const WATCH_PROGRESS_AFTER_MS = 1_000;
 
 /**
  * Returns the long work of PostgreSQL whose progress the supervisor should report, or null if there is none.
  * @param waitedMs for how long the plan has had its current reason.
  */
 export function workToWatch(
-  last: Pick<MemberStatus, "postgres"> | null,
-  acting: Action["kind"] | null,
+  lastStatus: Pick<MemberStatus, "postgres"> | null,
+  currentAction: Action["kind"] | null,
   waitedMs: number,
 ): WatchedWork | null {
-  if (last === null || waitedMs < LONG_MS) return null;
-  if (acting === "checkpoint") return "checkpoint";
-  const { postgres } = last;
+  if (lastStatus === null || waitedMs < WATCH_PROGRESS_AFTER_MS) return null;
+  if (currentAction === "checkpoint") return "checkpoint";
+  const { postgres } = lastStatus;
   const isRecovering =
     postgres.kind === "standby"
       ? postgres.isPromoting === true || (postgres.isReplayingOwnWal === true && postgres.late === undefined)
@@ -74,8 +75,8 @@ export function workToWatch(
  * Returns a key for the step of a failover that the cluster is at. The key changes with each fence and each
  * new epoch.
  */
-export function stepOf(state: ClusterState | undefined): string {
-  const reign = state === undefined ? null : reignFollowedBy(state);
+export function failoverStepOf(state: ClusterState | undefined): string {
+  const reign = state === undefined ? null : followedEpochStateOf(state);
   return `${reign?.epoch} ${reign?.fence === null}`;
 }
 

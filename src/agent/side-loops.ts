@@ -11,11 +11,11 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { shortened } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import { isOpen, type MemberStatus } from "../cluster/observation.ts";
+import { acceptsSessions, type MemberStatus } from "../cluster/observation.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
-import type { Reports } from "./member-loop.ts";
-import type { OwnMember } from "./own-member.ts";
-import { FOR_EVER, type Pause, untilBeatMs, WakeableLoop } from "./wakeable-loop.ts";
+import type { StatusFields } from "./member-loop.ts";
+import type { ThisMember } from "./own-member.ts";
+import { IDLE_FOREVER, type Pause, untilAlignedTickMs, WakeableLoop } from "./wakeable-loop.ts";
 
 /** A background task that `SideLoops` runs. Each of its functions may throw. */
 export interface SideLoop {
@@ -33,7 +33,7 @@ export interface SideLoop {
    */
   wakesOn?(): string;
   /** Returns the loop's part of the member's status. */
-  reports?(): Reports;
+  reports?(): StatusFields;
   /** Releases the loop's resources. Called after the last iteration, unless `atStop` says otherwise. */
   close?(): Promise<void> | void;
   /**
@@ -43,7 +43,7 @@ export interface SideLoop {
   readonly atStop?: "interrupt" | "leave";
   /**
    * The delay after a failure: either a fixed one, or a pair between which the delay doubles. If absent,
-   * `RETRY_MS` applies.
+   * `DEFAULT_RETRY_MS` applies.
    */
   readonly retryMs?: number | readonly [first: number, last: number];
   /**
@@ -74,7 +74,7 @@ export interface Driver {
 }
 
 /** The base class of side loops that have state of their own. */
-export abstract class LoopBase<Options = OwnMember> {
+export abstract class LoopBase<Options = ThisMember> {
   /** This default does nothing. It is replaced when the loop is added to `SideLoops`. */
   driver: Driver = { failure: null, wake: () => {}, guard: (work) => work };
   protected readonly options: Options;
@@ -84,7 +84,7 @@ export abstract class LoopBase<Options = OwnMember> {
   }
 }
 
-interface Parts {
+interface DriverDependencies {
   readonly clock: Clock;
   readonly log: Log;
   /**
@@ -98,22 +98,22 @@ interface Parts {
  * A pause of at least this length is extended to the member's next idle check, so that it costs no wake-up of
  * its own.
  */
-const LONG_PAUSE_MS = 5_000;
-const RETRY_MS = [1_000, 5_000] as const;
+const ALIGNED_PAUSE_MS_MIN = 5_000;
+const DEFAULT_RETRY_MS = [1_000, 5_000] as const;
 /**
  * A failure becomes a warning only after this long. A restart of the server or an election makes some
  * iterations fail, and needs no operator.
  */
-const LASTING_MS = 10_000;
+const WARN_AFTER_MS = 10_000;
 /**
  * The same problem is logged again only after it has been absent for this long, because a loop may fail in
  * some iterations and not in others.
  */
-const QUIET_MS = 60_000;
+const LOG_AGAIN_AFTER_MS = 60_000;
 
 /** The side loops of one process. */
 export class SideLoops {
-  readonly #parts: Parts;
+  readonly #dependencies: DriverDependencies;
   readonly #drivers = new Map<SideLoop, LoopDriver>();
 
   /**
@@ -122,13 +122,13 @@ export class SideLoops {
    */
   calmMs: () => number | null = () => null;
 
-  constructor({ clock, log }: Omit<Parts, "calmMs">) {
-    this.#parts = { clock, log, calmMs: () => this.calmMs() };
+  constructor({ clock, log }: Omit<DriverDependencies, "calmMs">) {
+    this.#dependencies = { clock, log, calmMs: () => this.calmMs() };
   }
 
   /** Registers the loops. They contribute to the member's status from now on, but run only after `start`. */
   add(...loops: readonly SideLoop[]): void {
-    for (const loop of loops) this.#drivers.set(loop, new LoopDriver(loop, this.#parts));
+    for (const loop of loops) this.#drivers.set(loop, new LoopDriver(loop, this.#dependencies));
   }
 
   /**
@@ -147,15 +147,15 @@ export class SideLoops {
    * Collects the loops' parts of the member's status, and adds the loops whose failure has lasted.
    * @param status the member's last status.
    */
-  reports(status: MemberStatus | null): readonly Reports[] {
-    const nowMs = this.#parts.clock.nowMs();
-    const reports: Reports[] = [];
+  reports(status: MemberStatus | null): readonly StatusFields[] {
+    const nowMs = this.#dependencies.clock.nowMs();
+    const reports: StatusFields[] = [];
     const failingLoops: { readonly name: string; readonly problem: string }[] = [];
     for (const driver of this.#drivers.values()) {
       const { name, needsPostgres, failureEvent } = driver.loop;
       if (driver.loop.reports !== undefined) reports.push(driver.reports());
       const { failure } = driver;
-      if (failure === null || nowMs - failure.sinceMs < LASTING_MS || failureEvent !== undefined) continue;
+      if (failure === null || nowMs - failure.sinceMs < WARN_AFTER_MS || failureEvent !== undefined) continue;
       if (needsPostgres !== true || admitsMember(status))
         failingLoops.push({ name, problem: failure.problem });
     }
@@ -165,14 +165,16 @@ export class SideLoops {
 
 function admitsMember(status: MemberStatus | null): boolean {
   const { refusal, lockWait, connectionFailingMs } = status?.checks ?? {};
-  return isOpen(status?.postgres) && (status?.entry ?? refusal ?? lockWait ?? connectionFailingMs) == null;
+  return (
+    acceptsSessions(status?.postgres) && (status?.entry ?? refusal ?? lockWait ?? connectionFailingMs) == null
+  );
 }
 
 /** Runs one side loop, and handles its failures and retries. */
 export class LoopDriver implements Driver {
   readonly loop: SideLoop;
-  readonly #parts: Parts;
-  readonly #turns: WakeableLoop;
+  readonly #dependencies: DriverDependencies;
+  readonly #wakeableLoop: WakeableLoop;
   #phase: "new" | "started" | "listening" | "stopped" = "new";
   #failure: Driver["failure"] = null;
   /** Whether any function of the loop has failed since the end of the last iteration. */
@@ -181,16 +183,16 @@ export class LoopDriver implements Driver {
    * How many promises that were passed to `guard` are pending, and whether the last one that settled was
    * rejected.
    */
-  #guarded = 0;
+  #guardedCount = 0;
   #isGuardedFailing = false;
   #retryMs = 0;
-  #last: { readonly problem: string; readonly atMs: number } | null = null;
+  #lastProblem: { readonly problem: string; readonly atMs: number } | null = null;
   #isLogged = false;
 
-  constructor(loop: SideLoop, parts: Parts) {
+  constructor(loop: SideLoop, dependencies: DriverDependencies) {
     this.loop = loop;
-    this.#parts = parts;
-    this.#turns = new WakeableLoop(parts.clock, () => this.#turn());
+    this.#dependencies = dependencies;
+    this.#wakeableLoop = new WakeableLoop(dependencies.clock, () => this.#iterate());
     loop.driver = this;
   }
 
@@ -206,33 +208,33 @@ export class LoopDriver implements Driver {
     const phase = this.#phase;
     if (phase === "listening" || phase === "stopped") return;
     this.#phase = consensus === null ? "started" : "listening";
-    const describe = () => {
+    const wakeKey = () => {
       this.loop.onChange?.();
       return this.loop.wakesOn?.() ?? "";
     };
-    if (consensus !== null) this.#turns.listen(consensus, () => this.#call(describe, ""));
-    if (phase === "new") this.#turns.start();
+    if (consensus !== null) this.#wakeableLoop.listen(consensus, () => this.#callCatching(wakeKey, ""));
+    if (phase === "new") this.#wakeableLoop.start();
   }
 
   async stop(): Promise<void> {
     const { name: loop, atStop } = this.loop;
     const close = () =>
       Promise.try(() => this.loop.close?.()).catch((error: unknown) =>
-        this.#parts.log.warn("loop.not-closed", { loop, problem: messageOf(error) }),
+        this.#dependencies.log.warn("loop.not-closed", { loop, problem: messageOf(error) }),
       );
     this.#phase = "stopped";
-    const ended = this.#turns.stop();
+    const stopped = this.#wakeableLoop.stop();
     if (atStop === "interrupt") await close();
-    if (atStop !== "leave") await ended;
+    if (atStop !== "leave") await stopped;
     await close();
   }
 
   wake(): void {
-    this.#turns.wake();
+    this.#wakeableLoop.wake();
   }
 
   guard(work: Promise<void>): Promise<void> {
-    this.#guarded += 1;
+    this.#guardedCount += 1;
     return work
       .then(
         () => {
@@ -240,22 +242,22 @@ export class LoopDriver implements Driver {
         },
         (error: unknown) => {
           this.#isGuardedFailing = true;
-          this.#failBeside(error);
+          this.#failOutsideIteration(error);
         },
       )
       .finally(() => {
-        this.#guarded -= 1;
+        this.#guardedCount -= 1;
       });
   }
 
-  reports(): Reports {
-    return this.#call(() => this.loop.reports?.() ?? {}, {});
+  reports(): StatusFields {
+    return this.#callCatching(() => this.loop.reports?.() ?? {}, {});
   }
 
-  async #turn(): Promise<Pause> {
+  async #iterate(): Promise<Pause> {
     let pause: Pause | null = null;
     try {
-      pause = await (this.loop.turn?.() ?? FOR_EVER);
+      pause = await (this.loop.turn?.() ?? IDLE_FOREVER);
       // The condition that ends the idle state is tested once here, so that the iteration fails if the
       // condition throws.
       if (typeof pause !== "number") pause.until();
@@ -264,38 +266,40 @@ export class LoopDriver implements Driver {
     }
     // An iteration that only finds the next attempt of failed background work still running is no evidence of
     // recovery.
-    const isUndecided = this.#failure !== null && this.#isGuardedFailing && this.#guarded > 0;
+    const isUndecided = this.#failure !== null && this.#isGuardedFailing && this.#guardedCount > 0;
     if (pause === null || this.#hasFailed || isUndecided) {
-      const { retryMs = RETRY_MS } = this.loop;
+      const { retryMs = DEFAULT_RETRY_MS } = this.loop;
       const [firstMs, lastMs] = typeof retryMs === "number" ? [retryMs, retryMs] : retryMs;
       this.#hasFailed = false;
       this.#retryMs = Math.min(lastMs, Math.max(firstMs, 2 * this.#retryMs));
       // A failing loop does not go idle, because only a successful iteration clears the failure.
       return typeof pause === "number" ? Math.min(pause, this.#retryMs) : this.#retryMs;
     }
-    if (this.#isLogged) this.#parts.log.info("loop.recovered", { loop: this.loop.name });
+    if (this.#isLogged) this.#dependencies.log.info("loop.recovered", { loop: this.loop.name });
     [this.#failure, this.#retryMs, this.#isLogged] = [null, 0, false];
-    if (typeof pause === "number") return this.#onBeat(pause);
+    if (typeof pause === "number") return this.#alignToIdleCheck(pause);
     const { until, atMostMs } = pause;
-    const limit = atMostMs === undefined ? {} : { atMostMs: this.#onBeat(atMostMs) };
-    return { ...limit, until: () => this.#call(until, true) };
+    const limit = atMostMs === undefined ? {} : { atMostMs: this.#alignToIdleCheck(atMostMs) };
+    return { ...limit, until: () => this.#callCatching(until, true) };
   }
 
-  #onBeat(pauseMs: number): number {
-    const calmMs = pauseMs < LONG_PAUSE_MS ? null : this.#parts.calmMs?.();
-    return calmMs == null ? pauseMs : untilBeatMs(this.#parts.clock.nowMs(), calmMs, pauseMs);
+  #alignToIdleCheck(pauseMs: number): number {
+    const idleIntervalMs = pauseMs < ALIGNED_PAUSE_MS_MIN ? null : this.#dependencies.calmMs?.();
+    return idleIntervalMs == null
+      ? pauseMs
+      : untilAlignedTickMs(this.#dependencies.clock.nowMs(), idleIntervalMs, pauseMs);
   }
 
-  #call<T>(callback: () => T, fallback: T): T {
+  #callCatching<T>(callback: () => T, fallback: T): T {
     try {
       return callback();
     } catch (error) {
-      this.#failBeside(error);
+      this.#failOutsideIteration(error);
       return fallback;
     }
   }
 
-  #failBeside(error: unknown): void {
+  #failOutsideIteration(error: unknown): void {
     if (this.#failure === null) this.wake();
     this.#fail(error);
   }
@@ -306,14 +310,15 @@ export class LoopDriver implements Driver {
     if (this.#phase === "stopped") return;
     const { name: loop, failureEvent = "loop.failed" } = this.loop;
     const problem = shortened(maskedText(messageOf(error)));
-    const nowMs = this.#parts.clock.nowMs();
-    const isKnown =
-      problem === this.#last?.problem && (this.#failure !== null || nowMs - this.#last.atMs < QUIET_MS);
-    const isDefect = error instanceof TypeError || error instanceof AssertionError;
-    if (!isKnown)
-      this.#parts.log.warn(failureEvent, { loop, problem, ...(isDefect ? { stack: error.stack } : {}) });
-    this.#isLogged ||= !isKnown;
-    this.#last = { problem, atMs: nowMs };
+    const nowMs = this.#dependencies.clock.nowMs();
+    const isAlreadyLogged =
+      problem === this.#lastProblem?.problem &&
+      (this.#failure !== null || nowMs - this.#lastProblem.atMs < LOG_AGAIN_AFTER_MS);
+    const isBug = error instanceof TypeError || error instanceof AssertionError;
+    if (!isAlreadyLogged)
+      this.#dependencies.log.warn(failureEvent, { loop, problem, ...(isBug ? { stack: error.stack } : {}) });
+    this.#isLogged ||= !isAlreadyLogged;
+    this.#lastProblem = { problem, atMs: nowMs };
     this.#failure = { problem, sinceMs: this.#failure?.sinceMs ?? nowMs };
   }
 }

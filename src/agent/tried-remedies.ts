@@ -1,4 +1,4 @@
-import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
+import { acceptsSessions, type PostgresStatus } from "../cluster/observation.ts";
 import { remedyOf, type TriedRemedy } from "../decision/members/spent-remedy.ts";
 import type { Plan } from "../decision/plan.ts";
 
@@ -12,7 +12,7 @@ export class TriedRemedies {
     return this.#last && { name: this.#last.name, count: this.#last.count, agoMs: nowMs - this.#last.atMs };
   }
 
-  noteDone(plan: Plan, atMs: number): void {
+  recordPlan(plan: Plan, atMs: number): void {
     const name = remedyOf(plan);
     if (name !== null)
       this.#last = { name, count: (this.#last?.name === name ? this.#last.count : 0) + 1, atMs };
@@ -22,8 +22,8 @@ export class TriedRemedies {
    * Resets the count if the server accepts sessions and, as a standby, streams. The remedy has then worked,
    * even if the problem comes back later.
    */
-  noteLook(postgres: PostgresStatus, isRefusing: boolean): void {
-    const isFed = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
-    if (isOpen(postgres) && isFed && !isRefusing) this.#last = null;
+  recordCheck(postgres: PostgresStatus, isRefusing: boolean): void {
+    const isStreamingOrPrimary = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
+    if (acceptsSessions(postgres) && isStreamingOrPrimary && !isRefusing) this.#last = null;
   }
 }

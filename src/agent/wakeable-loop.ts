@@ -11,7 +11,7 @@ const WOKEN = "woken";
  * The delay between the end of a loop's idle state and its next iteration. What ends the idle state is mostly
  * a promotion, which gets the processor and PostgreSQL to itself for this long.
  */
-const SETTLE_MS = 500;
+const RESUME_DELAY_MS = 500;
 
 /**
  * The result of an iteration that has found no work. The loop runs no iteration until there is work again.
@@ -26,7 +26,7 @@ export interface Idle {
   readonly atMostMs?: number;
 }
 
-export const FOR_EVER: Idle = { until: () => false };
+export const IDLE_FOREVER: Idle = { until: () => false };
 
 /**
  * The result of an iteration: the milliseconds until the next iteration, or `Idle` if none is needed for now.
@@ -34,11 +34,11 @@ export const FOR_EVER: Idle = { until: () => false };
 export type Pause = number | Idle;
 
 /**
- * Returns the time until the first multiple of `paceMs` that is at least `leastMs` away. Loops that align
+ * Returns the time until the first multiple of `intervalMs` that is at least `minimumMs` away. Loops that align
  * their sleep to the same interval share one wake-up of their thread.
  */
-export function untilBeatMs(nowMs: number, paceMs: number, leastMs: number): number {
-  return Math.ceil(Math.ceil((nowMs + leastMs) / paceMs) * paceMs - nowMs);
+export function untilAlignedTickMs(nowMs: number, intervalMs: number, minimumMs: number): number {
+  return Math.ceil(Math.ceil((nowMs + minimumMs) / intervalMs) * intervalMs - nowMs);
 }
 
 /**
@@ -51,38 +51,38 @@ export function untilBeatMs(nowMs: number, paceMs: number, leastMs: number): num
  */
 export class WakeableLoop {
   readonly #clock: Clock;
-  readonly #turn: () => Promise<Pause>;
+  readonly #iterate: () => Promise<Pause>;
   readonly #stop = new AbortController();
   #wake: AbortController = new AbortController();
   #idle: { readonly until: () => boolean; readonly over: AbortController } | null = null;
-  #later: AbortController | null = null;
-  #ended: Promise<void> = Promise.resolve();
+  #delayedWake: AbortController | null = null;
+  #finished: Promise<void> = Promise.resolve();
   #unsubscribe: () => void = () => {};
 
   /**
-   * `turn` runs one iteration, and resolves with the pause before the next one. A wake-up cuts that pause
+   * `iterate` runs one iteration, and resolves with the pause before the next one. A wake-up cuts that pause
    * short.
    */
-  constructor(clock: Clock, turn: () => Promise<Pause>) {
+  constructor(clock: Clock, iterate: () => Promise<Pause>) {
     this.#clock = clock;
-    this.#turn = turn;
+    this.#iterate = iterate;
   }
 
   start(): void {
-    this.#ended = this.#run();
+    this.#finished = this.#run();
   }
 
   /**
-   * Subscribes to consensus. Each change after which `describe` returns a different string starts an
+   * Subscribes to consensus. Each change after which `wakeKey` returns a different string starts an
    * iteration.
    */
-  listen(consensus: Pick<Consensus, "onChange">, describe: () => string): void {
-    let before = "";
+  listen(consensus: Pick<Consensus, "onChange">, wakeKey: () => string): void {
+    let previousKey = "";
     this.#unsubscribe = consensus.onChange(() => {
       if (this.#idle?.until() === true) this.#idle.over.abort(WOKEN);
-      const now = describe();
-      if (now === before) return;
-      before = now;
+      const currentKey = wakeKey();
+      if (currentKey === previousKey) return;
+      previousKey = currentKey;
       this.wake();
     });
   }
@@ -95,11 +95,11 @@ export class WakeableLoop {
 
   /** Wakes the loop after `delayMs`, unless an iteration has started by then. */
   wakeWithin(delayMs: number): void {
-    if (this.#later !== null) return;
-    const later = new AbortController();
-    this.#later = later;
-    void this.#sleep(delayMs, later).then(() => {
-      if (!later.signal.aborted) this.wake();
+    if (this.#delayedWake !== null) return;
+    const delayedWake = new AbortController();
+    this.#delayedWake = delayedWake;
+    void this.#sleep(delayMs, delayedWake).then(() => {
+      if (!delayedWake.signal.aborted) this.wake();
     });
   }
 
@@ -110,21 +110,21 @@ export class WakeableLoop {
     this.#unsubscribe();
     this.#stop.abort(WOKEN);
     this.wake();
-    await this.#ended;
+    await this.#finished;
   }
 
   async #run(): Promise<void> {
     while (!this.#stop.signal.aborted) {
       this.#wake = new AbortController();
-      this.#later?.abort(WOKEN);
-      this.#later = null;
-      const pause = await this.#turn();
+      this.#delayedWake?.abort(WOKEN);
+      this.#delayedWake = null;
+      const pause = await this.#iterate();
       if (this.#stop.signal.aborted) return;
-      await (typeof pause === "number" ? this.#sleep(pause) : this.#rest(pause));
+      await (typeof pause === "number" ? this.#sleep(pause) : this.#waitWhileIdle(pause));
     }
   }
 
-  async #rest({ until, atMostMs }: Idle): Promise<void> {
+  async #waitWhileIdle({ until, atMostMs }: Idle): Promise<void> {
     if (!this.#wake.signal.aborted && !until()) {
       const over = new AbortController();
       this.#idle = { until, over };
@@ -134,7 +134,7 @@ export class WakeableLoop {
       this.#idle = null;
       if (!over.signal.aborted) return;
     }
-    await this.#sleep(SETTLE_MS);
+    await this.#sleep(RESUME_DELAY_MS);
   }
 
   async #sleep(delayMs: number, { signal } = this.#wake): Promise<void> {

@@ -16,8 +16,8 @@ export class AssertionError extends Error {
  *
  * @throws {AssertionError} if `condition` is false.
  */
-export function assert(condition: boolean, promise: string): asserts condition {
-  if (!condition) throw new AssertionError(`broken promise: ${promise}`);
+export function assert(condition: boolean, invariant: string): asserts condition {
+  if (!condition) throw new AssertionError(`broken promise: ${invariant}`);
 }
 
 /**
@@ -31,8 +31,8 @@ export function unreachable(value: never): never {
 }
 
 /** Returns `value`, and asserts that it is neither null nor undefined. */
-export function defined<T>(value: T | null | undefined, promise: string): T {
-  assert(value !== null && value !== undefined, promise);
+export function defined<T>(value: T | null | undefined, invariant: string): T {
+  assert(value !== null && value !== undefined, invariant);
   return value;
 }
 
@@ -41,4 +41,4 @@ export function defined<T>(value: T | null | undefined, promise: string): T {
  * of the destructuring. If a field is added to the type later and the caller does not name that field, the
  * call does not compile.
  */
-export function nothingLeft(_rest: Readonly<Record<string, never>>): void {}
+export function assertAllFieldsHandled(_rest: Readonly<Record<string, never>>): void {}

@@ -30,6 +30,6 @@ export function renderBytes(bytes: number): string {
     value /= 1024;
     unit += 1;
   }
-  const digits = unit === 0 || value >= 99.5 ? 0 : 1;
-  return `${value.toFixed(digits)} ${UNITS[unit] ?? "B"}`;
+  const decimals = unit === 0 || value >= 99.5 ? 0 : 1;
+  return `${value.toFixed(decimals)} ${UNITS[unit] ?? "B"}`;
 }

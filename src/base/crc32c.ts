@@ -6,7 +6,7 @@
 const POLYNOMIAL = 0x82f63b78;
 const SLICES = 8;
 
-let built: Int32Array | null = null;
+let cachedTables: Int32Array | null = null;
 
 /**
  * Builds the lookup tables for the slicing-by-8 algorithm, which processes eight bytes in one step. Table n
@@ -26,20 +26,25 @@ function buildTables(): Int32Array {
 
 /**
  * Returns the checksum of the bytes from offset `from` up to, but not including, offset `to`.
- * @param before the checksum of the preceding bytes, to continue a checksum over several ranges.
+ * @param previousCrc the checksum of the preceding bytes, to continue a checksum over several ranges.
  */
-export function crc32c(bytes: DataView, from: number, to: number, before = 0): number {
-  built ??= buildTables();
-  const tables = built;
-  const effect = (slice: number, byte: number) => tables[slice * 256 + (byte & 0xff)] ?? 0;
-  let crc = ~before;
-  let at = from;
-  for (; at + SLICES <= to; at += SLICES) {
-    const low = crc ^ bytes.getInt32(at, true);
-    const high = bytes.getInt32(at + 4, true);
-    crc = effect(7, low) ^ effect(6, low >>> 8) ^ effect(5, low >>> 16) ^ effect(4, low >>> 24);
-    crc ^= effect(3, high) ^ effect(2, high >>> 8) ^ effect(1, high >>> 16) ^ effect(0, high >>> 24);
+export function crc32c(bytes: DataView, from: number, to: number, previousCrc = 0): number {
+  cachedTables ??= buildTables();
+  const tables = cachedTables;
+  const tableEntry = (slice: number, byte: number) => tables[slice * 256 + (byte & 0xff)] ?? 0;
+  let crc = ~previousCrc;
+  let offset = from;
+  for (; offset + SLICES <= to; offset += SLICES) {
+    const low = crc ^ bytes.getInt32(offset, true);
+    const high = bytes.getInt32(offset + 4, true);
+    crc =
+      tableEntry(7, low) ^ tableEntry(6, low >>> 8) ^ tableEntry(5, low >>> 16) ^ tableEntry(4, low >>> 24);
+    crc ^=
+      tableEntry(3, high) ^
+      tableEntry(2, high >>> 8) ^
+      tableEntry(1, high >>> 16) ^
+      tableEntry(0, high >>> 24);
   }
-  for (; at < to; at += 1) crc = (crc >>> 8) ^ effect(0, crc ^ bytes.getUint8(at));
+  for (; offset < to; offset += 1) crc = (crc >>> 8) ^ tableEntry(0, crc ^ bytes.getUint8(offset));
   return ~crc >>> 0;
 }

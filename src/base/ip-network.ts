@@ -19,7 +19,7 @@ export function parseIpNetwork(text: string): Result<IpNetwork, string> {
   if (prefix === undefined) return ok({ bytes, prefixLength: bits });
   if (!/^(0|[1-9]\d{0,2})$/.test(prefix) || Number(prefix) > bits)
     return err(`'${text}' has a prefix that is not between 0 and ${bits}`);
-  return ok(maskedTo({ bytes, prefixLength: Number(prefix) }));
+  return ok(clearHostBits({ bytes, prefixLength: Number(prefix) }));
 }
 
 /**
@@ -71,11 +71,11 @@ export function formatIpNetwork({ bytes, prefixLength }: IpNetwork): string {
 /** Checks whether every address of `inner` belongs to `outer`. An IPv4 network contains no IPv6 address. */
 export function containsNetwork(outer: IpNetwork, inner: IpNetwork): boolean {
   if (outer.bytes.length !== inner.bytes.length || inner.prefixLength < outer.prefixLength) return false;
-  const masked = maskedTo({ bytes: inner.bytes, prefixLength: outer.prefixLength });
+  const masked = clearHostBits({ bytes: inner.bytes, prefixLength: outer.prefixLength });
   return masked.bytes.every((byte, index) => byte === outer.bytes[index]);
 }
 
-function maskedTo({ bytes, prefixLength }: IpNetwork): IpNetwork {
+function clearHostBits({ bytes, prefixLength }: IpNetwork): IpNetwork {
   const masked = bytes.map((byte, index) => {
     const bits = Math.min(8, Math.max(0, prefixLength - index * 8));
     return byte & (0xff << (8 - bits)) & 0xff;
@@ -85,26 +85,26 @@ function maskedTo({ bytes, prefixLength }: IpNetwork): IpNetwork {
 
 function parseIpv4(text: string): readonly number[] | null {
   const parts = text.split(".");
-  const isWhole = parts.length === 4 && parts.every((part) => /^(0|[1-9]\d{0,2})$/.test(part));
+  const hasFourNumbers = parts.length === 4 && parts.every((part) => /^(0|[1-9]\d{0,2})$/.test(part));
   const bytes = parts.map(Number);
-  return isWhole && bytes.every((byte) => byte <= 255) ? bytes : null;
+  return hasFourNumbers && bytes.every((byte) => byte <= 255) ? bytes : null;
 }
 
 function parseIpv6(text: string): readonly number[] | null {
   const halves = text.split("::");
   if (halves.length > 2) return null;
-  const [head, tail] = halves.map((half) => (half === "" ? [] : groupsOf(half)));
+  const [head, tail] = halves.map((half) => (half === "" ? [] : parseIpv6Groups(half)));
   if (head === undefined || head === null || tail === null) return null;
   if (tail === undefined) return head.length === 16 ? head : null;
-  const missing = 16 - head.length - tail.length;
-  return missing < 2 ? null : [...head, ...Array.from({ length: missing }, () => 0), ...tail];
+  const omittedBytes = 16 - head.length - tail.length;
+  return omittedBytes < 2 ? null : [...head, ...Array.from({ length: omittedBytes }, () => 0), ...tail];
 }
 
 /**
  * Parses colon-separated groups of an IPv6 address into bytes, or returns null if a group is invalid. The
  * last group can be an IPv4 address.
  */
-function groupsOf(text: string): readonly number[] | null {
+function parseIpv6Groups(text: string): readonly number[] | null {
   const groups = text.split(":");
   const bytes: number[] = [];
   for (const [index, group] of groups.entries()) {
@@ -123,12 +123,12 @@ function formatIpAddress(bytes: readonly number[]): string {
     (((bytes[2 * index] ?? 0) << 8) | (bytes[2 * index + 1] ?? 0)).toString(16),
   );
   // The longest run of at least two zero groups is shortened (RFC 5952).
-  const { at, length } = longestRun(groups);
+  const { at, length } = longestZeroRun(groups);
   if (length < 2) return groups.join(":");
   return `${groups.slice(0, at).join(":")}::${groups.slice(at + length).join(":")}`;
 }
 
-function longestRun(groups: readonly string[]): { readonly at: number; readonly length: number } {
+function longestZeroRun(groups: readonly string[]): { readonly at: number; readonly length: number } {
   let longest = { at: 0, length: 0 };
   for (const at of groups.keys()) {
     const zeros = groups.slice(at).findIndex((group) => group !== "0");

@@ -4,7 +4,7 @@
  * The hashes of objects that were hashed before. The unchanged parts of a new value are the same objects as
  * in the old value, so those parts are not hashed again.
  */
-const known = new WeakMap<object, string>();
+const hashCache = new WeakMap<object, string>();
 
 /**
  * Returns a SHA-256 hash of a JSON value, in hexadecimal. Equal values have equal hashes, whatever the order
@@ -13,10 +13,10 @@ const known = new WeakMap<object, string>();
  */
 export function hashJson(value: unknown): string {
   if (typeof value !== "object" || value === null) return sha256(`v${JSON.stringify(value)}`);
-  const before = known.get(value);
-  if (before !== undefined) return before;
+  const cachedHash = hashCache.get(value);
+  if (cachedHash !== undefined) return cachedHash;
   const hash = Array.isArray(value) ? sha256(`l${value.map(hashJson).join("")}`) : hashRecord(value);
-  known.set(value, hash);
+  hashCache.set(value, hash);
   return hash;
 }
 
@@ -51,12 +51,12 @@ export function isSameJson(a: unknown, b: unknown): boolean {
 type JsonRecord = Readonly<Record<string, unknown>>;
 
 function isSameRecord(a: JsonRecord, b: JsonRecord): boolean {
-  let more = 0;
+  let keyCountDifference = 0;
   for (const key in a) {
     if (a[key] === undefined) continue;
-    more += 1;
+    keyCountDifference += 1;
     if (!Object.hasOwn(b, key) || !isSameJson(a[key], b[key])) return false;
   }
-  for (const key in b) if (b[key] !== undefined) more -= 1;
-  return more === 0;
+  for (const key in b) if (b[key] !== undefined) keyCountDifference -= 1;
+  return keyCountDifference === 0;
 }

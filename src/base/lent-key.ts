@@ -3,4 +3,4 @@
  * member process that the supervisor starts. That process may be unable to read the key file, because the
  * service manager may have removed the file when the member's unit stopped.
  */
-export const LENT_KEY_VARIABLE = "GUACAMOLE_STORE_KEY";
+export const STORE_KEY_VARIABLE = "GUACAMOLE_STORE_KEY";

@@ -5,8 +5,8 @@
  * `word`. Returns an empty string if no candidate is similar, or if that candidate is `word` itself.
  */
 export function didYouMean(word: string, candidates: readonly string[]): string {
-  const meant = nearest(word, candidates);
-  return meant === null || meant === word ? "" : ` Did you mean '${meant}'?`;
+  const suggestion = nearest(word, candidates);
+  return suggestion === null || suggestion === word ? "" : ` Did you mean '${suggestion}'?`;
 }
 
 /**
@@ -14,17 +14,20 @@ export function didYouMean(word: string, candidates: readonly string[]): string 
  * differ by two typing errors, or by a quarter of the word's length if that is more.
  */
 export function nearest(word: string, candidates: readonly string[]): string | null {
-  const tail = word.split(".").at(-1) ?? word;
+  const lastPart = word.split(".").at(-1) ?? word;
   let best: string | null = null;
   let bestDistance = Math.max(2, Math.floor(word.length / 4)) + 1;
   for (const candidate of candidates) {
     // A dotted key with the same last part also counts as similar, because the user may have put a valid key
     // in the wrong section.
-    const sameTail = candidate.split(".").at(-1) === tail ? 1 : Number.POSITIVE_INFINITY;
+    const lastPartDistance = candidate.split(".").at(-1) === lastPart ? 1 : Number.POSITIVE_INFINITY;
     // The edit distance is at least the difference in length. Checking the lengths first avoids computing the
     // distance for a huge word.
-    const isFar = Math.abs(word.length - candidate.length) >= bestDistance;
-    const distance = Math.min(isFar ? bestDistance : editDistance(word, candidate), sameTail);
+    const isLengthTooDifferent = Math.abs(word.length - candidate.length) >= bestDistance;
+    const distance = Math.min(
+      isLengthTooDifferent ? bestDistance : editDistance(word, candidate),
+      lastPartDistance,
+    );
     if (distance < bestDistance) {
       best = candidate;
       bestDistance = distance;
@@ -40,12 +43,12 @@ export function nearest(word: string, candidates: readonly string[]): string | n
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, column) => column);
   for (const [i, letter] of [...a].entries()) {
-    const next = [i + 1];
-    for (const [j, other] of [...b].entries()) {
-      const changed = (row[j] ?? 0) + Number(letter !== other);
-      next.push(Math.min(changed, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
+    const nextRow = [i + 1];
+    for (const [j, otherLetter] of [...b].entries()) {
+      const substitutionCost = (row[j] ?? 0) + Number(letter !== otherLetter);
+      nextRow.push(Math.min(substitutionCost, (row[j + 1] ?? 0) + 1, (nextRow[j] ?? 0) + 1));
     }
-    row = next;
+    row = nextRow;
   }
   return row[b.length] ?? 0;
 }

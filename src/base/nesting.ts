@@ -9,20 +9,20 @@
  * takes a free-form value, and the deepest value stays below the limit even when it is wrapped in a log
  * entry, the history, a snapshot or a frame.
  */
-export const DEPTH_MAX = 64;
+export const NESTING_DEPTH_MAX = 64;
 
 /** The end of an error sentence. The caller puts the name of the input before this text. */
-export const TOO_DEEP = `is nested deeper than ${DEPTH_MAX} levels`;
+export const TOO_DEEP_MESSAGE = `is nested deeper than ${NESTING_DEPTH_MAX} levels`;
 
 /**
- * The error for JSON that is nested deeper than `DEPTH_MAX`. It is a `SyntaxError`, so that code that handles
+ * The error for JSON that is nested deeper than `NESTING_DEPTH_MAX`. It is a `SyntaxError`, so that code that handles
  * invalid JSON handles this error too.
  */
 export class TooDeepError extends SyntaxError {
   override readonly name = "TooDeepError";
 
   constructor() {
-    super(`the JSON ${TOO_DEEP}`);
+    super(`the JSON ${TOO_DEEP_MESSAGE}`);
   }
 }
 
@@ -42,9 +42,9 @@ export function parseJson(text: string): unknown {
  * @throws {TooDeepError} if the text is nested too deeply.
  */
 export function requireShallowJson(text: string): void {
-  // Frames and log entries seldom have more than `DEPTH_MAX` opening brackets in total, and counting the
+  // Frames and log entries seldom have more than `NESTING_DEPTH_MAX` opening brackets in total, and counting the
   // brackets is much quicker than the full scan.
-  if (countToLimit(text, "{") + countToLimit(text, "[") > DEPTH_MAX) countEntries(text);
+  if (countToLimit(text, "{") + countToLimit(text, "[") > NESTING_DEPTH_MAX) countEntries(text);
 }
 
 /**
@@ -62,7 +62,7 @@ export function countEntries(text: string): number {
     else if (code === OPEN_LIST || code === OPEN_OBJECT) {
       count += 1;
       depth += 1;
-      if (depth > DEPTH_MAX) throw new TooDeepError();
+      if (depth > NESTING_DEPTH_MAX) throw new TooDeepError();
     }
   }
   return count;
@@ -72,9 +72,9 @@ export function countEntries(text: string): number {
  * Checks whether an already parsed value is nested too deeply. Use it for the result of a parser that does
  * not recurse. The check itself descends no deeper than the limit.
  */
-export function isTooDeep(value: unknown, levelsLeft: number = DEPTH_MAX): boolean {
+export function isTooDeep(value: unknown, remainingLevels: number = NESTING_DEPTH_MAX): boolean {
   if (typeof value !== "object" || value === null) return false;
-  return levelsLeft === 0 || Object.values(value).some((each) => isTooDeep(each, levelsLeft - 1));
+  return remainingLevels === 0 || Object.values(value).some((each) => isTooDeep(each, remainingLevels - 1));
 }
 
 const QUOTE = 0x22;
@@ -85,12 +85,12 @@ const CLOSE_LIST = 0x5d;
 const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 
-/** Counts the occurrences of `character`, but stops as soon as the count exceeds `DEPTH_MAX`. */
+/** Counts the occurrences of `character`, but stops as soon as the count exceeds `NESTING_DEPTH_MAX`. */
 function countToLimit(text: string, character: string): number {
   let count = 0;
   for (
     let at = text.indexOf(character);
-    at !== -1 && count <= DEPTH_MAX;
+    at !== -1 && count <= NESTING_DEPTH_MAX;
     at = text.indexOf(character, at + 1)
   )
     count += 1;
@@ -101,8 +101,8 @@ function countToLimit(text: string, character: string): number {
  * Returns the offset of the quote that closes a JSON string, or an offset past the end of the text if the
  * string is not closed.
  */
-function endOfString(text: string, opening: number): number {
-  let at = opening + 1;
+function endOfString(text: string, openingQuoteAt: number): number {
+  let at = openingQuoteAt + 1;
   while (at < text.length) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) break;
@@ -115,7 +115,7 @@ function endOfString(text: string, opening: number): number {
  * Parses another program's output as a JSON object. The object's fields are not validated. Returns null if
  * the text is not a JSON object.
  */
-export function jsonObjectIn<Fields extends object>(text: string): Fields | null {
+export function parseJsonObject<Fields extends object>(text: string): Fields | null {
   try {
     const value = parseJson(text);
     return typeof value === "object" && !Array.isArray(value) ? (value as Fields | null) : null;

@@ -11,7 +11,7 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
  * Returns the value of an own property, and ignores inherited ones. Use it for names that users have chosen,
  * because such a name may be `constructor`.
  */
-export function own<V>(values: Readonly<Record<string, V>> | undefined, name: string): V | undefined {
+export function ownProperty<V>(values: Readonly<Record<string, V>> | undefined, name: string): V | undefined {
   return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 }
 

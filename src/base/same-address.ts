@@ -9,7 +9,7 @@ export function isSameAddress(one: string, other: string): boolean {
 }
 
 function canonical(text: string): string {
-  const at = text.lastIndexOf(":");
-  const host = text.slice(0, at).replace(/^\[(.*)\]$/, "$1");
-  return `${parseIpAddress(host)?.join(".") ?? host.toLowerCase()} ${text.slice(at + 1)}`;
+  const colonAt = text.lastIndexOf(":");
+  const host = text.slice(0, colonAt).replace(/^\[(.*)\]$/, "$1");
+  return `${parseIpAddress(host)?.join(".") ?? host.toLowerCase()} ${text.slice(colonAt + 1)}`;
 }

@@ -19,16 +19,16 @@ export const DEFAULT_TIME_ZONE = "UTC";
 // biome-ignore lint/style/noRestrictedGlobals: given a moment and a zone, it is arithmetic.
 const parseCron = Bun.cron.parse;
 
-const EVERY = /^every (.+)$/;
+const INTERVAL_PATTERN = /^every (.+)$/;
 const INTERVAL_MS_MIN = 1_000;
 /** The longest time that clocks skip at a change to daylight saving time, in any time zone. */
-const SKIPPED_MS_MAX = 2 * 3_600_000;
+const DAYLIGHT_SAVING_SKIP_MS_MAX = 2 * 3_600_000;
 const EXAMPLES =
   "'0 2 * * *' is each day at 02:00, '0 2 * * sun' each Sunday, and 'every 6h' four times a day";
 
 /** Returns a clause that explains why the text is not a valid schedule, or null if it is valid. */
 export function whyNoSchedule(text: string): string | null {
-  const interval = EVERY.exec(text)?.[1];
+  const interval = INTERVAL_PATTERN.exec(text)?.[1];
   if (interval !== undefined) {
     const parsed = parseDuration(interval);
     if (!parsed.ok) return parsed.error;
@@ -58,11 +58,11 @@ export function whyNoTimeZone(timeZone: string): string | null {
  * is due an hour later, and a time in an hour that the clocks repeat is due only once.
  */
 export function nextDue({ text, timeZone }: Schedule, afterMs: number): number {
-  const interval = parseDuration(EVERY.exec(text)?.[1] ?? "");
+  const interval = parseDuration(INTERVAL_PATTERN.exec(text)?.[1] ?? "");
   if (interval.ok) return (Math.floor(afterMs / interval.value) + 1) * interval.value;
   // The search starts earlier than `afterMs`. A time that the clocks skip is due after the clock change, but
   // the cron parser finds it only when searching from before the change.
-  let dueMs = afterMs - SKIPPED_MS_MAX;
+  let dueMs = afterMs - DAYLIGHT_SAVING_SKIP_MS_MAX;
   while (dueMs <= afterMs)
     dueMs = parseCron(text, dueMs, { tz: timeZone })?.getTime() ?? Number.POSITIVE_INFINITY;
   return dueMs;

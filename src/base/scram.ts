@@ -1,5 +1,12 @@
 /** Builds and parses the SCRAM-SHA-256 verifiers in which PostgreSQL stores passwords. */
-import { isWithin, LEFT_TO_RIGHT, NOTHING, PROHIBITED, RIGHT_TO_LEFT, SPACES } from "./stringprep-tables.ts";
+import {
+  isWithin,
+  LEFT_TO_RIGHT,
+  MAPPED_TO_NOTHING,
+  MAPPED_TO_SPACE,
+  PROHIBITED,
+  RIGHT_TO_LEFT,
+} from "./stringprep-tables.ts";
 
 /** PostgreSQL's default iteration count. More iterations make each login slower, for the server too. */
 export const SCRAM_ITERATIONS = 4096;
@@ -7,7 +14,8 @@ export const SCRAM_ITERATIONS = 4096;
 /** The length of PostgreSQL's own salts. */
 export const SCRAM_SALT_BYTES = 16;
 
-const VERIFIER = /^SCRAM-SHA-256\$[1-9]\d{0,9}:[A-Za-z0-9+/]+={0,2}\$[A-Za-z0-9+/]{43}=:[A-Za-z0-9+/]{43}=$/;
+const VERIFIER_PATTERN =
+  /^SCRAM-SHA-256\$[1-9]\d{0,9}:[A-Za-z0-9+/]+={0,2}\$[A-Za-z0-9+/]{43}=:[A-Za-z0-9+/]{43}=$/;
 const KEY_BITS = 256;
 
 // biome-ignore lint/style/noRestrictedGlobals: arithmetic of the same object; chance comes in as the salt.
@@ -25,7 +33,7 @@ export async function scramVerifier(
   salt: Uint8Array,
   iterations: number = SCRAM_ITERATIONS,
 ): Promise<string> {
-  const saltedPassword = await derive(preparePassword(password), salt, iterations);
+  const saltedPassword = await deriveSaltedPassword(preparePassword(password), salt, iterations);
   const clientKey = await hmac(saltedPassword, "Client Key");
   const storedKey = new Uint8Array(await subtle.digest("SHA-256", clientKey));
   const serverKey = await hmac(saltedPassword, "Server Key");
@@ -37,7 +45,7 @@ export async function scramVerifier(
  * for a plain password.
  */
 export function isScramVerifier(text: string): boolean {
-  return VERIFIER.test(text);
+  return VERIFIER_PATTERN.test(text);
 }
 
 export interface ScramSalt {
@@ -52,7 +60,7 @@ export function saltOf(verifier: string): ScramSalt | null {
   return { salt: Buffer.from(salt, "base64"), iterations: Number(iterations) };
 }
 
-async function derive(
+async function deriveSaltedPassword(
   password: string,
   salt: Uint8Array,
   iterations: number,
@@ -60,14 +68,14 @@ async function derive(
   const key = await subtle.importKey("raw", new TextEncoder().encode(password), "PBKDF2", false, [
     "deriveBits",
   ]);
-  const how = { name: "PBKDF2", hash: "SHA-256", salt: Uint8Array.from(salt), iterations };
-  return new Uint8Array(await subtle.deriveBits(how, key, KEY_BITS));
+  const algorithm = { name: "PBKDF2", hash: "SHA-256", salt: Uint8Array.from(salt), iterations };
+  return new Uint8Array(await subtle.deriveBits(algorithm, key, KEY_BITS));
 }
 
 async function hmac(key: Uint8Array<ArrayBuffer>, text: string): Promise<Uint8Array<ArrayBuffer>> {
-  const how = { name: "HMAC", hash: "SHA-256" };
-  const imported = await subtle.importKey("raw", key, how, false, ["sign"]);
-  return new Uint8Array(await subtle.sign("HMAC", imported, new TextEncoder().encode(text)));
+  const algorithm = { name: "HMAC", hash: "SHA-256" };
+  const hmacKey = await subtle.importKey("raw", key, algorithm, false, ["sign"]);
+  return new Uint8Array(await subtle.sign("HMAC", hmacKey, new TextEncoder().encode(text)));
 }
 
 function base64(bytes: Uint8Array): string {
@@ -82,10 +90,10 @@ export function preparePassword(password: string): string {
   const codePoints = Array.from(password, (each) => each.codePointAt(0) ?? 0);
   if (codePoints.every((each) => each < 0x80)) return password;
   const mapped = codePoints.flatMap((each) =>
-    isWithin(SPACES, each) ? [0x20] : isWithin(NOTHING, each) ? [] : [each],
+    isWithin(MAPPED_TO_SPACE, each) ? [0x20] : isWithin(MAPPED_TO_NOTHING, each) ? [] : [each],
   );
   if (mapped.length === 0 || mapped.some((each) => isWithin(PROHIBITED, each))) return password;
-  if (!isOneDirection(mapped)) return password;
+  if (!satisfiesBidiRule(mapped)) return password;
   return String.fromCodePoint(...mapped).normalize("NFKC");
 }
 
@@ -93,7 +101,7 @@ export function preparePassword(password: string): string {
  * Checks the bidirectional rule of RFC 3454, section 6. Text that has a right-to-left character must start
  * and end with one, and must have no left-to-right character.
  */
-function isOneDirection(codePoints: readonly number[]): boolean {
+function satisfiesBidiRule(codePoints: readonly number[]): boolean {
   if (!codePoints.some((each) => isWithin(RIGHT_TO_LEFT, each))) return true;
   if (codePoints.some((each) => isWithin(LEFT_TO_RIGHT, each))) return false;
   return isWithin(RIGHT_TO_LEFT, codePoints[0] ?? 0) && isWithin(RIGHT_TO_LEFT, codePoints.at(-1) ?? 0);

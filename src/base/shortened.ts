@@ -11,8 +11,8 @@ export const MESSAGE_CHARACTERS_MAX = 4_000;
  */
 export function shortened(message: string): string {
   if (message.length <= MESSAGE_CHARACTERS_MAX) return message;
-  const left = message.length - 2 * KEPT;
-  return `${message.slice(0, KEPT)}…(${left} more characters)…${message.slice(-KEPT)}`.toWellFormed();
+  const omittedCount = message.length - 2 * CHARACTERS_AT_EACH_END;
+  return `${message.slice(0, CHARACTERS_AT_EACH_END)}…(${omittedCount} more characters)…${message.slice(-CHARACTERS_AT_EACH_END)}`.toWellFormed();
 }
 
-const KEPT = 500;
+const CHARACTERS_AT_EACH_END = 500;

@@ -6,11 +6,11 @@
 export type CodePointRanges = readonly (readonly [first: number, last: number])[];
 
 /** Table C.1.2: spaces that become an ASCII space. */
-export const SPACES = toRanges(`
+export const MAPPED_TO_SPACE = toRanges(`
 a0 1680 2000-200b 202f 205f 3000`);
 
 /** Table B.1: characters that are removed. */
-export const NOTHING = toRanges(`
+export const MAPPED_TO_NOTHING = toRanges(`
 ad 34f 1806 180b-180d 200b-200d 2060 fe00-fe0f feff`);
 
 /**

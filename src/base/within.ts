@@ -5,7 +5,7 @@ import type { Clock } from "./clock.ts";
  * The reason with which the timer of a deadline is aborted. Without an explicit reason, each abort would
  * create an error object with a stack trace.
  */
-export const IN_TIME = "answered in time";
+export const TIMER_ABORT_REASON = "answered in time";
 
 /** The error for work that did not finish before its deadline. The work may still be running. */
 export class DeadlineExceeded extends Error {
@@ -39,11 +39,11 @@ export async function withinOr<T, Late>(
   clock: Clock,
   ifLate: () => Late,
 ): Promise<T | Late> {
-  const done = new AbortController();
-  const late = clock.sleep(deadlineMs, done.signal).then(ifLate);
+  const timerAbort = new AbortController();
+  const timeout = clock.sleep(deadlineMs, timerAbort.signal).then(ifLate);
   try {
-    return await Promise.race([work, late]);
+    return await Promise.race([work, timeout]);
   } finally {
-    done.abort(IN_TIME);
+    timerAbort.abort(TIMER_ABORT_REASON);
   }
 }

@@ -21,19 +21,23 @@ export interface Newcomer {
 export function decideAdmission(
   state: ClusterState,
   { instance, name, address }: Newcomer,
-  there: Result<Presence, string>,
+  hostAtAddress: Result<Presence, string>,
 ): Result<string | null, string> {
-  const where = `${name} advertises its API at ${address}`;
-  if (!there.ok)
-    return err(`${where}, but at that address ${there.error}: correct [api] advertise on its host`);
-  if (there.value.instance !== instance)
-    return err(`${where}, but ${there.value.name} answers there: correct [api] advertise on its host`);
-  const present = memberByName(state, name);
-  if (present === undefined) return ok(null);
+  const addressClause = `${name} advertises its API at ${address}`;
+  if (!hostAtAddress.ok)
+    return err(
+      `${addressClause}, but at that address ${hostAtAddress.error}: correct [api] advertise on its host`,
+    );
+  if (hostAtAddress.value.instance !== instance)
+    return err(
+      `${addressClause}, but ${hostAtAddress.value.name} answers there: correct [api] advertise on its host`,
+    );
+  const existingMember = memberByName(state, name);
+  if (existingMember === undefined) return ok(null);
   // The newcomer answers at the former member's address, so the former process has exited and its disk is
   // gone.
-  if (present.apiAddress === address) return ok(name);
+  if (existingMember.apiAddress === address) return ok(name);
   return err(
-    `the cluster already has a member ${name}, at ${present.apiAddress}: give this host another name; or, if that member is lost, run 'guacamole member remove ${name}'`,
+    `the cluster already has a member ${name}, at ${existingMember.apiAddress}: give this host another name; or, if that member is lost, run 'guacamole member remove ${name}'`,
   );
 }

@@ -4,8 +4,8 @@
  * has the same spec file, or none has one (roadmap/0015-automatic-initialization.md).
  */
 import type { Result } from "../base/result.ts";
-import type { Heard } from "./decide-founding.ts";
-import type { Hold, SitePlan } from "./founder-options.ts";
+import type { HostAnswer } from "./decide-founding.ts";
+import type { BootstrapHold, SitePlan } from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
 
 /** What the Raft leader knows when it decides. */
@@ -13,15 +13,15 @@ export interface FirstStartView {
   /** The plan from the leader's own spec file. Its value is null if the leader has no spec file. */
   readonly plan: Result<SitePlan | null, string>;
   readonly own: Presence;
-  readonly heard: readonly Heard[];
+  readonly hostAnswers: readonly HostAnswer[];
   readonly size: number;
   /** The hash of the plan that this leader has applied, or null if it has applied none. */
-  readonly appliedMark: string | null;
+  readonly appliedPlanHash: string | null;
 }
 
 /** What the Raft leader does next. */
 export type FirstStartStep =
-  | Hold
+  | BootstrapHold
   | { readonly kind: "apply"; readonly plan: SitePlan }
   | { readonly kind: "follow"; readonly plan: SitePlan; readonly follow: NonNullable<SitePlan["follow"]> }
   | { readonly kind: "initialize"; readonly plan: SitePlan | null };
@@ -30,49 +30,56 @@ export type FirstStartStep =
 export function decideFirstStart(view: FirstStartView): FirstStartStep {
   if (!view.plan.ok) return { kind: "ask", why: `on ${view.own.name}, ${view.plan.error}`, spec: "refused" };
   const plan = view.plan.value;
-  const answers = [view.own, ...view.heard.flatMap(({ presence }) => presence ?? [])];
+  const answers = [view.own, ...view.hostAnswers.flatMap(({ presence }) => presence ?? [])];
   // Only hosts that are already members report their spec file.
   const members = answers.filter(({ standing }) => standing.kind === "member");
   const hosts = [...new Map(members.map((each) => [each.instance, each])).values()];
-  const difference = whyNotAlike(view.own.name, plan, hosts);
+  const difference = whySpecFilesDiffer(view.own.name, plan, hosts);
   if (difference !== null) return { kind: "ask", why: difference };
   if (plan === null) return { kind: "initialize", plan };
   if (hosts.length < view.size) {
-    const silent = view.heard.flatMap(({ address, problem }) =>
+    const unansweredClauses = view.hostAnswers.flatMap(({ address, problem }) =>
       problem === null ? [] : `; ${address}: ${problem}`,
     );
     return {
       kind: "wait",
-      why: `${hosts.length} of ${view.size} hosts have compared their spec files with each other so far${silent.join("")}`,
+      why: `${hosts.length} of ${view.size} hosts have compared their spec files with each other so far${unansweredClauses.join("")}`,
     };
   }
-  if (view.appliedMark !== plan.mark && Object.keys(plan.sections).length > 0) return { kind: "apply", plan };
+  if (view.appliedPlanHash !== plan.mark && Object.keys(plan.sections).length > 0)
+    return { kind: "apply", plan };
   if (plan.follow !== null) return { kind: "follow", plan, follow: plan.follow };
   // The hosts of a lost site come back just as empty as new hosts, and only the standby site can show the
   // difference. So no data is created until each standby site in the file has reported that it has none.
-  const unheard = plan.followers.find(
+  const unconfirmedSite = plan.followers.find(
     ({ site }) => !hosts.some(({ file }) => file?.emptySites.includes(site)),
   );
-  return unheard === undefined
+  return unconfirmedSite === undefined
     ? { kind: "initialize", plan }
-    : { kind: "wait", why: awaitsSite(unheard.site), spec: "accepted" };
+    : { kind: "wait", why: describeAwaitedSite(unconfirmedSite.site), spec: "accepted" };
 }
 
 /** Returns the reason to wait when one host has no spec file while other hosts have one. */
-export function lacksFile(name: string): string {
+export function describeMissingSpecFile(name: string): string {
   return `${name} has no spec file, and other hosts have one: give every host the same [cluster] spec-file, and restart guacamole where you add it`;
 }
 
-function whyNotAlike(ownName: string, plan: SitePlan | null, hosts: readonly Presence[]): string | null {
-  const wrong = hosts.find(({ file }) => file?.mark === null);
-  if (wrong !== undefined) return `on ${wrong.name}, ${wrong.file?.says}`;
-  const other = hosts.find(({ file }) => file?.mark !== plan?.mark);
-  if (other === undefined) return null;
-  if (plan === null || other.file === undefined) return lacksFile(plan === null ? ownName : other.name);
-  const names = [ownName, other.name].toSorted().join(" and ");
+function whySpecFilesDiffer(
+  ownName: string,
+  plan: SitePlan | null,
+  hosts: readonly Presence[],
+): string | null {
+  const hostWithInvalidFile = hosts.find(({ file }) => file?.mark === null);
+  if (hostWithInvalidFile !== undefined)
+    return `on ${hostWithInvalidFile.name}, ${hostWithInvalidFile.file?.says}`;
+  const differingHost = hosts.find(({ file }) => file?.mark !== plan?.mark);
+  if (differingHost === undefined) return null;
+  if (plan === null || differingHost.file === undefined)
+    return describeMissingSpecFile(plan === null ? ownName : differingHost.name);
+  const names = [ownName, differingHost.name].toSorted().join(" and ");
   return `the spec files of ${names} differ, or the secrets that they name: give every host the same file and secrets`;
 }
 
-function awaitsSite(site: string): string {
+function describeAwaitedSite(site: string): string {
   return `it waits until the site ${site}, its future standby cluster, reports that it has no data: see 'guacamole status' there. If ${site} has data, this site was lost and must not begin empty: see "Rebuild a lost site" in docs/second-site.md. To begin without ${site}, take its 'follow' out of the spec file for now`;
 }

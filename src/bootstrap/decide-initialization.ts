@@ -5,7 +5,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { Heard } from "./decide-founding.ts";
+import type { HostAnswer } from "./decide-founding.ts";
 import type { Presence } from "./presence.ts";
 
 export interface InitializationView {
@@ -15,7 +15,7 @@ export interface InitializationView {
   /** Returns the latest status of a member's PostgreSQL, or null if it is unknown. */
   readonly postgresOf: (id: MemberId) => PostgresStatus | null;
   /** The answers from the hosts in `[cluster] members`. */
-  readonly heard: readonly Heard[];
+  readonly heard: readonly HostAnswer[];
 }
 
 export type InitializationStep =
@@ -29,14 +29,14 @@ export function decideInitialization({
   state,
   size,
   postgresOf,
-  heard,
+  heard: hostAnswers,
 }: InitializationView): InitializationStep {
   if (state.initialization !== null) return { kind: "done" };
-  const stranger = heard.find(({ presence }) => isOfAnother(state, presence))?.presence;
-  if (stranger != null)
+  const foreignHost = hostAnswers.find(({ presence }) => isInAnotherCluster(state, presence))?.presence;
+  if (foreignHost != null)
     return {
       kind: "ask",
-      why: `${stranger.name} belongs to another cluster, and this one has no data: on the hosts of one of them, stop guacamole, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and start it again`,
+      why: `${foreignHost.name} belongs to another cluster, and this one has no data: on the hosts of one of them, stop guacamole, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and start it again`,
     };
   const members = state.members.filter(({ isLeaving }) => isLeaving !== true);
   if (members.length < size) return wait(`${members.length} of ${size} members have joined`);
@@ -51,7 +51,7 @@ export function decideInitialization({
   return { kind: "initialize" };
 }
 
-function isOfAnother({ clusterId }: ClusterState, presence: Presence | null): boolean {
+function isInAnotherCluster({ clusterId }: ClusterState, presence: Presence | null): boolean {
   return presence?.standing.kind === "member" && presence.standing.clusterId !== clusterId;
 }
 

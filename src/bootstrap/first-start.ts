@@ -7,8 +7,14 @@ import { shortened } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { decideFirstStart, type FirstStartStep } from "./decide-first-start.ts";
-import type { Heard } from "./decide-founding.ts";
-import type { FollowedSite, FounderOptions, Hold, OwnRefusal, SitePlan } from "./founder-options.ts";
+import type { HostAnswer } from "./decide-founding.ts";
+import type {
+  BootstrapHold,
+  BootstrapperOptions,
+  FollowedSite,
+  LocalApiRefusal,
+  SitePlan,
+} from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
 import { askMember } from "./question-line.ts";
 import { Seal } from "./sealed.ts";
@@ -22,10 +28,10 @@ const RETRY_MS = { first: 2_000, last: 60_000 } as const;
  * The interval between requests for a link token. It is short because the other site creates no data until
  * this site has asked.
  */
-const ASK_AGAIN_MS = 1_000;
+const LINK_RETRY_MS = 1_000;
 
 /** A link token, and the address of the other site's member that issued it. */
-interface Invitation {
+interface LinkInvitation {
   readonly address: string;
   readonly token: string;
 }
@@ -33,10 +39,10 @@ interface Invitation {
 /** The progress and the retry state for one version of the spec file. */
 interface Attempt {
   readonly mark: string | null;
-  hold: Hold | null;
+  hold: BootstrapHold | null;
   notBeforeMs: number;
   retryMs: number;
-  invitation: Invitation | null;
+  invitation: LinkInvitation | null;
   /** The id of the `initdb` operation that was started last. */
   operationId: string | null;
 }
@@ -46,13 +52,13 @@ interface Attempt {
  * be repeated.
  */
 export class FirstStart {
-  readonly #options: FounderOptions;
+  readonly #options: BootstrapperOptions;
   #applied: { readonly mark: string; readonly term: number } | null = null;
   #attempt: Attempt | null = null;
   /** The cluster id that each host of the site to follow has reported, by the host's address. */
   readonly #clusterIds = new Map<string, string | null>();
 
-  constructor(options: FounderOptions) {
+  constructor(options: BootstrapperOptions) {
     this.#options = options;
   }
 
@@ -61,12 +67,12 @@ export class FirstStart {
    * @returns the reason to wait, or null after a successful step or if the initialization has already
    * started.
    */
-  async turn(
+  async advance(
     { state, raft }: Consensus,
     plan: Result<SitePlan | null, string>,
-    own: Presence,
-    heard: readonly Heard[],
-  ): Promise<Hold | null> {
+    selfPresence: Presence,
+    hostAnswers: readonly HostAnswer[],
+  ): Promise<BootstrapHold | null> {
     const { config, clock } = this.#options;
     if (state.initialization !== null) return null;
     // In a new Raft term the spec is applied again, because another leader may have applied another version
@@ -74,31 +80,38 @@ export class FirstStart {
     if (this.#applied?.term !== raft.term) this.#applied = null;
     const step = decideFirstStart({
       plan,
-      own,
-      heard,
+      own: selfPresence,
+      hostAnswers,
       size: config.size,
-      appliedMark: this.#applied?.mark ?? null,
+      appliedPlanHash: this.#applied?.mark ?? null,
     });
     if ("why" in step) return step;
-    const mark = step.plan?.mark ?? null;
-    if (this.#attempt?.mark !== mark)
-      this.#attempt = { mark, hold: null, notBeforeMs: 0, retryMs: 0, invitation: null, operationId: null };
+    const planHash = step.plan?.mark ?? null;
+    if (this.#attempt?.mark !== planHash)
+      this.#attempt = {
+        mark: planHash,
+        hold: null,
+        notBeforeMs: 0,
+        retryMs: 0,
+        invitation: null,
+        operationId: null,
+      };
     const attempt = this.#attempt;
     if (clock.nowMs() < attempt.notBeforeMs) return attempt.hold;
-    attempt.hold = await this.#take(step, attempt, state, raft.term);
+    attempt.hold = await this.#executeStep(step, attempt, state, raft.term);
     if (attempt.hold === null) return null;
     const isRefused = attempt.hold.kind === "ask";
     if (isRefused) attempt.retryMs = Math.min(RETRY_MS.last, Math.max(RETRY_MS.first, 2 * attempt.retryMs));
-    attempt.notBeforeMs = clock.nowMs() + (isRefused ? attempt.retryMs : ASK_AGAIN_MS);
+    attempt.notBeforeMs = clock.nowMs() + (isRefused ? attempt.retryMs : LINK_RETRY_MS);
     return attempt.hold;
   }
 
-  async #take(
-    step: Exclude<FirstStartStep, Hold>,
+  async #executeStep(
+    step: Exclude<FirstStartStep, BootstrapHold>,
     attempt: Attempt,
     state: ClusterState,
     term: number,
-  ): Promise<Hold | null> {
+  ): Promise<BootstrapHold | null> {
     if (step.kind === "initialize") return this.#initialize(step.plan, attempt, state);
     if (step.kind === "apply") return this.#apply(step.plan, state, term);
     const { plan, follow } = step;
@@ -109,38 +122,42 @@ export class FirstStart {
     return hold && { ...hold, spec: "accepted" };
   }
 
-  async #followServer(plan: SitePlan, follow: { readonly source: object }): Promise<Hold | null> {
-    const begun = await this.#options.asOwner("POST", "/v1/site/source", follow);
-    return begun.ok ? null : refused(plan, "follow", begun.error);
+  async #followServer(plan: SitePlan, follow: { readonly source: object }): Promise<BootstrapHold | null> {
+    const response = await this.#options.asOwner("POST", "/v1/site/source", follow);
+    return response.ok ? null : holdForRefusal(plan, "follow", response.error);
   }
 
-  async #apply(plan: SitePlan, { generation }: ClusterState, term: number): Promise<Hold | null> {
+  async #apply(plan: SitePlan, { generation }: ClusterState, term: number): Promise<BootstrapHold | null> {
     const { asOwner, log } = this.#options;
     const fromFiles = plan.fromFiles ? `&fromFiles=${encodeURIComponent(plan.fromFiles)}` : "";
     const path = `/v1/spec?declare=true${plan.hasPasswords ? "&passwords=true" : ""}${fromFiles}`;
     // The request is conditional on the spec's generation, so that a leader that was frozen at this point
     // cannot later revert the spec of a running cluster.
     const applied = await asOwner("PUT", path, plan.sections, "the spec file", generation);
-    if (!applied.ok) return refused(plan, "sections", applied.error);
+    if (!applied.ok) return holdForRefusal(plan, "sections", applied.error);
     const { notices } = applied.value;
     log.info("founding.spec-applied", { notices: Array.isArray(notices) ? notices.join(" ") : "" });
     this.#applied = { mark: plan.mark, term };
     return null;
   }
 
-  async #initialize(plan: SitePlan | null, attempt: Attempt, state: ClusterState): Promise<Hold | null> {
+  async #initialize(
+    plan: SitePlan | null,
+    attempt: Attempt,
+    state: ClusterState,
+  ): Promise<BootstrapHold | null> {
     const failed = state.operations.find(
       ({ id, status }) => id === attempt.operationId && status === "failed",
     );
     attempt.operationId = null;
     if (failed !== undefined) {
-      const seen = await this.#options.asOwner("GET", `/v1/operations/${failed.id}`);
-      const why = `initdb has failed, and is tried again: ${(seen.ok && lastLineOf(seen.value)) || "see 'guacamole operation list'"}`;
-      return refused(plan, "initialize", { status: 409, code: "initdb-failed", why });
+      const operationResult = await this.#options.asOwner("GET", `/v1/operations/${failed.id}`);
+      const why = `initdb has failed, and is tried again: ${(operationResult.ok && lastLogMessageOf(operationResult.value)) || "see 'guacamole operation list'"}`;
+      return holdForRefusal(plan, "initialize", { status: 409, code: "initdb-failed", why });
     }
-    const begun = await this.#options.asOwner("POST", "/v1/cluster/initialize", plan?.initialize ?? {});
-    if (!begun.ok) return refused(plan, "initialize", begun.error);
-    attempt.operationId = String(begun.value["id"]);
+    const response = await this.#options.asOwner("POST", "/v1/cluster/initialize", plan?.initialize ?? {});
+    if (!response.ok) return holdForRefusal(plan, "initialize", response.error);
+    attempt.operationId = String(response.value["id"]);
     return null;
   }
 
@@ -149,15 +166,16 @@ export class FirstStart {
     follow: FollowedSite,
     attempt: Attempt,
     state: ClusterState,
-  ): Promise<Hold | null> {
-    const invited =
+  ): Promise<BootstrapHold | null> {
+    const invitationResult =
       attempt.invitation === null ? await this.#askForToken(follow, state) : ok(attempt.invitation);
-    if (!invited.ok) return invited.error;
-    const begun = await this.#options.asOwner("POST", "/v1/site/follow", invited.value);
+    if (!invitationResult.ok) return invitationResult.error;
+    const response = await this.#options.asOwner("POST", "/v1/site/follow", invitationResult.value);
     // The token is reused after a failed test of the other site's servers, because each new token changes the
     // replication role's password on that site.
-    attempt.invitation = !begun.ok && begun.error.code === "source-unfit" ? invited.value : null;
-    return begun.ok ? null : refused(plan, "follow", begun.error);
+    attempt.invitation =
+      !response.ok && response.error.code === "source-unfit" ? invitationResult.value : null;
+    return response.ok ? null : holdForRefusal(plan, "follow", response.error);
   }
 
   /**
@@ -167,45 +185,49 @@ export class FirstStart {
   async #askForToken(
     { site, hosts, secret }: FollowedSite,
     state: ClusterState,
-  ): Promise<Result<Invitation, Hold>> {
+  ): Promise<Result<LinkInvitation, BootstrapHold>> {
     const seal = new Seal(secret, "link");
     const reasons: { readonly address: string; readonly why: string }[] = [];
-    let [isLater, isRefused] = [false, false];
+    let [wasDeferred, isRefused] = [false, false];
     for (const address of hosts) {
       const toId = this.#clusterIds.get(address) ?? null;
       const question = { kind: "link", from: state.name, fromId: state.clusterId, to: site, toId } as const;
-      const asked = await askMember(seal, address, question, this.#options.siteRoute);
-      const answer = asked.ok ? asked.value : null;
+      const result = await askMember(seal, address, question, this.#options.siteRoute);
+      const answer = result.ok ? result.value : null;
       if (answer?.kind === "link-token") return ok({ address, token: answer.token });
       if (answer?.kind === "link-later") this.#clusterIds.set(address, answer.clusterId);
-      isLater ||= answer?.kind === "link-later";
+      wasDeferred ||= answer?.kind === "link-later";
       isRefused ||= answer?.kind === "refused";
-      const why = !asked.ok
-        ? asked.error
-        : "why" in asked.value
-          ? asked.value.why
+      const why = !result.ok
+        ? result.error
+        : "why" in result.value
+          ? result.value.why
           : "something else answered";
       // The other site's text goes into this site's logs and terminals, so it is shortened and its control
       // characters are replaced.
       reasons.push({ address, why: shortened(why).replaceAll(/\p{Cc}/gu, " ") });
     }
-    const said = [...Map.groupBy(reasons, ({ why }) => why)].map(
+    const reasonTexts = [...Map.groupBy(reasons, ({ why }) => why)].map(
       ([why, all]) => `${all.map(({ address }) => address).join(", ")}: ${why}`,
     );
-    const kind = isRefused && !isLater ? "ask" : "wait";
+    const kind = isRefused && !wasDeferred ? "ask" : "wait";
     return err({
       kind,
-      why: `this standby cluster waits for a link to the site ${site} (${said.join("; ")})`,
+      why: `this standby cluster waits for a link to the site ${site} (${reasonTexts.join("; ")})`,
     });
   }
 }
 
 /** Converts a refusal by the member's own API to a hold. Only a status below 500 is a refusal of the spec. */
-function refused(plan: SitePlan | null, part: Parameters<SitePlan["explain"]>[0], refusal: OwnRefusal): Hold {
+function holdForRefusal(
+  plan: SitePlan | null,
+  part: Parameters<SitePlan["explain"]>[0],
+  refusal: LocalApiRefusal,
+): BootstrapHold {
   const why = (plan?.explain(part, refusal) ?? refusal.why).replace(/\.$/, "");
   return refusal.status >= 500 ? { kind: "ask", why } : { kind: "ask", why, spec: "refused" };
 }
 
-function lastLineOf({ log }: Readonly<Record<string, unknown>>): string | undefined {
+function lastLogMessageOf({ log }: Readonly<Record<string, unknown>>): string | undefined {
   return (log as readonly { readonly message: string }[]).at(-1)?.message;
 }

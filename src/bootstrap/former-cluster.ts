@@ -4,17 +4,17 @@
  */
 import { isRecord } from "../base/records.ts";
 import {
+  DEFAULT_PGBACKREST_CALL,
   directoryInCommand,
-  PLAIN_PGBACKREST,
   toolFor,
   toolInCommand,
 } from "../cluster/backup/archive-setting.ts";
 import type { HostTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../cluster/backup/storage-finding.ts";
-import type { FoundingConfig, Hold, SitePlan } from "./founder-options.ts";
+import type { BootstrapConfig, BootstrapHold, SitePlan } from "./founder-options.ts";
 
 /** The directories and pgBackRest stanzas in which a cluster's backups and WAL would be. */
-export interface StoragePlaces {
+export interface StorageLocations {
   readonly directories: readonly string[];
   readonly stanzas: readonly PgBackRest[];
   /**
@@ -30,11 +30,11 @@ export interface StoragePlaces {
  * and such a setting is lost with the cluster. A future standby cluster creates no data of its own, so it has
  * no locations to check.
  */
-export function storagePlacesOf(
+export function storageLocationsOf(
   tool: HostTool | null,
   plan: SitePlan | null,
   clusterName: string,
-): StoragePlaces {
+): StorageLocations {
   if (plan?.follow != null) return { directories: [], stanzas: [] };
   const textAt = (...path: readonly string[]) => {
     const value = path.reduce<unknown>((each, key) => (isRecord(each) ? each[key] : null), plan?.sections);
@@ -42,9 +42,14 @@ export function storagePlacesOf(
   };
   const command = textAt("postgres", "parameters", "cluster", "archive_command") ?? "";
   const stanza = textAt("backups", "archive", "stanza");
-  const call = tool?.kind === "pgbackrest" ? tool : PLAIN_PGBACKREST;
-  const named = (name: string) => ({ ...call, kind: "pgbackrest", stanza: name, repository: null }) as const;
-  const tools = [toolFor(tool, command), toolInCommand(command), stanza === null ? null : named(stanza)];
+  const pgBackRest = tool?.kind === "pgbackrest" ? tool : DEFAULT_PGBACKREST_CALL;
+  const stanzaNamed = (name: string) =>
+    ({ ...pgBackRest, kind: "pgbackrest", stanza: name, repository: null }) as const;
+  const tools = [
+    toolFor(tool, command),
+    toolInCommand(command),
+    stanza === null ? null : stanzaNamed(stanza),
+  ];
   const directories = [
     ...(tool?.kind === "pg_basebackup" ? [tool.directory, tool.walDirectory] : []),
     textAt("backups", "archive", "directory"),
@@ -52,7 +57,7 @@ export function storagePlacesOf(
   ].filter((each): each is string => each?.startsWith("/") === true);
   const stanzas = tools.filter((each) => each?.kind === "pgbackrest");
   if (directories.length + stanzas.length === 0)
-    return { directories, stanzas: [named(clusterName)], isGuess: true };
+    return { directories, stanzas: [stanzaNamed(clusterName)], isGuess: true };
   return {
     directories: [...new Set(directories)],
     stanzas: stanzas.filter((each, at) => stanzas.findIndex((other) => other.stanza === each.stanza) === at),
@@ -65,26 +70,27 @@ export function storagePlacesOf(
  * @param findings null if the storage has not answered yet.
  */
 export function holdForStorage(
-  { clusterName, backup }: Pick<FoundingConfig, "clusterName" | "backup">,
+  { clusterName, backup }: Pick<BootstrapConfig, "clusterName" | "backup">,
   findings: readonly StorageFinding[] | null,
-): Hold | null {
-  const form = `'guacamole form --name ${clusterName} --require-tls'`;
-  const found = findings?.find((each) => "has" in each);
-  const sign = found === undefined ? backup : `${found.place} has ${found.has}`;
-  if (sign !== null)
+): BootstrapHold | null {
+  const formCommand = `'guacamole form --name ${clusterName} --require-tls'`;
+  const findingWithData = findings?.find((each) => "has" in each);
+  const evidence =
+    findingWithData === undefined ? backup : `${findingWithData.place} has ${findingWithData.has}`;
+  if (evidence !== null)
     return {
       kind: "ask",
-      why: `all hosts are empty, but the cluster has a backup or an archive (${sign}). If their disks are not mounted yet, mount them, and restart guacamole. If they are lost, run 'guacamole recover from-backup --key FILE' on one host. To begin without that data, name empty storage, or run ${form}`,
+      why: `all hosts are empty, but the cluster has a backup or an archive (${evidence}). If their disks are not mounted yet, mount them, and restart guacamole. If they are lost, run 'guacamole recover from-backup --key FILE' on one host. To begin without that data, name empty storage, or run ${formCommand}`,
     };
   if (findings === null)
     return {
       kind: "wait",
-      why: `it is checking for a backup of an earlier cluster. If that storage hangs, ${form} begins without it`,
+      why: `it is checking for a backup of an earlier cluster. If that storage hangs, ${formCommand} begins without it`,
     };
-  const unread = findings.find((each) => "problem" in each);
-  if (unread === undefined) return null;
+  const unreadable = findings.find((each) => "problem" in each);
+  if (unreadable === undefined) return null;
   return {
     kind: "ask",
-    why: `all hosts are empty, and it is not known whether ${unread.place} has a backup of the cluster (${unread.problem}). Initialization continues once that storage can be read. To begin without data anyway, run ${form} on one host`,
+    why: `all hosts are empty, and it is not known whether ${unreadable.place} has a backup of the cluster (${unreadable.problem}). Initialization continues once that storage can be read. To begin without data anyway, run ${formCommand} on one host`,
   };
 }

@@ -1,4 +1,4 @@
-/** The types and dependencies that the `Founder` and its parts share. */
+/** The types and dependencies that the `Bootstrapper` and its parts share. */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
@@ -7,7 +7,7 @@ import type { MemberStatus } from "../cluster/observation.ts";
 import type { Route } from "../system/http.ts";
 
 /** The section `[cluster]` of the host's configuration file. */
-export interface FoundingConfig {
+export interface BootstrapConfig {
   readonly clusterName: string;
   /** The configured hosts. One DNS name may resolve to several hosts. */
   readonly members: readonly { readonly host: string; readonly port: number }[];
@@ -23,9 +23,9 @@ export interface FoundingConfig {
   readonly specFile?: string;
 }
 
-/** The dependencies of a `Founder`. */
-export interface FounderOptions {
-  readonly config: FoundingConfig;
+/** The dependencies of a `Bootstrapper`. */
+export interface BootstrapperOptions {
+  readonly config: BootstrapConfig;
   readonly name: string;
   /** The host:port at which other hosts reach this member's API. */
   readonly address: string;
@@ -37,16 +37,16 @@ export interface FounderOptions {
    * Returns this member's current state: null if it belongs to no cluster, and `entering` while it is
    * forming, joining or starting.
    */
-  readonly member: () => null | "entering" | FoundMember;
+  readonly member: () => null | "entering" | RunningMember;
   /**
    * Checks the backup storage and the Kubernetes Service for evidence that this cluster has existed before.
    */
-  readonly formerCluster: (plan: SitePlan | null) => Promise<Hold | null>;
+  readonly formerCluster: (plan: SitePlan | null) => Promise<BootstrapHold | null>;
   /**
    * Reports the verdict on the spec file to whoever waits for it, which is Helm's hook. A null `refusal`
    * means that the spec is accepted, and that the data will be created later.
    */
-  readonly noteVerdict: (plan: Result<SitePlan | null, string>, refusal: string | null) => Promise<void>;
+  readonly reportVerdict: (plan: Result<SitePlan | null, string>, refusal: string | null) => Promise<void>;
   /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
@@ -55,7 +55,7 @@ export interface FounderOptions {
     /** The reason for the audit trail, in place of the default reason. */
     reason?: string,
     ifGeneration?: number,
-  ) => Promise<Result<Readonly<Record<string, unknown>>, OwnRefusal>>;
+  ) => Promise<Result<Readonly<Record<string, unknown>>, LocalApiRefusal>>;
   /**
    * Reads the part of the spec file that applies to this cluster. The value is null if there is no spec file.
    * The error includes the line number and the remedy.
@@ -75,7 +75,7 @@ export type PlanPart = "all" | "links";
  * The reason why the bootstrap does not continue now. The kind `ask` means that a person has to change
  * something.
  */
-export interface Hold {
+export interface BootstrapHold {
   readonly kind: "wait" | "ask";
   readonly why: string;
   /** The verdict on the spec file. Absent if this hold implies none. */
@@ -83,7 +83,7 @@ export interface Hold {
 }
 
 /** An error answer of the member's own API. */
-export interface OwnRefusal {
+export interface LocalApiRefusal {
   readonly status: number;
   readonly code: string;
   /** The error's text, including its remedy. */
@@ -113,27 +113,27 @@ export interface SitePlan {
    */
   readonly follow: FollowedSite | { readonly source: object } | null;
   /** The sites whose `follow` section names this cluster. */
-  readonly followers: readonly SharingSite[];
+  readonly followers: readonly SiteSecret[];
   /** The paths of the files from which the spec's secrets are read. */
   readonly files: readonly string[];
   /** Formats the API's refusal of one part of the plan, with that part's location in the spec file. */
-  readonly explain: (part: "sections" | "initialize" | "follow", refusal: OwnRefusal) => string;
+  readonly explain: (part: "sections" | "initialize" | "follow", refusal: LocalApiRefusal) => string;
 }
 
 /** The name of another site, and the shared secret with which the two sites are linked. */
-export interface SharingSite {
+export interface SiteSecret {
   readonly site: string;
   readonly secret: string;
 }
 
 /** The site of which this cluster is to become a standby cluster. */
-export interface FollowedSite extends SharingSite {
+export interface FollowedSite extends SiteSecret {
   /** The host:port of each of that site's APIs. */
   readonly hosts: readonly string[];
 }
 
 /** A member that belongs to a cluster and whose control plane is running. */
-export interface FoundMember {
+export interface RunningMember {
   readonly consensus: Consensus;
   readonly selfId: MemberStatus["memberId"];
   /** The member's own latest status, or null before the first one. */

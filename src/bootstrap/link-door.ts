@@ -4,23 +4,23 @@
  */
 import type { Result } from "../base/result.ts";
 import { decideLink } from "./decide-link.ts";
-import type { FounderOptions, SharingSite, SitePlan } from "./founder-options.ts";
+import type { BootstrapperOptions, SitePlan, SiteSecret } from "./founder-options.ts";
 import type { Answer, Question } from "./presence.ts";
 import { answerSealed } from "./question-line.ts";
 import { Seal } from "./sealed.ts";
-import { sharedHashOf } from "./shared-hash.ts";
+import { linkSecretHashOf } from "./shared-hash.ts";
 
 const TOKEN_TTL_SECONDS = 600;
 
 /** Answers requests for a link token. It has no loop of its own. */
-export class LinkDoor {
-  readonly #options: FounderOptions;
+export class LinkResponder {
+  readonly #options: BootstrapperOptions;
   readonly #waitsFor: () => string;
   readonly #emptySites = new Set<string>();
-  #logged: string | null = null;
+  #lastLoggedReason: string | null = null;
 
   /** @param waitsFor returns why this host belongs to no cluster yet. */
-  constructor(options: FounderOptions, waitsFor: () => string) {
+  constructor(options: BootstrapperOptions, waitsFor: () => string) {
     this.#options = options;
     this.#waitsFor = waitsFor;
   }
@@ -34,17 +34,17 @@ export class LinkDoor {
   }
 
   /** Answers an encrypted question. Returns null if the spec file has no site with the sender's secret. */
-  async answer(asked: string, plan: Result<SitePlan | null, string>): Promise<string | null> {
+  async answer(sealedQuestion: string, plan: Result<SitePlan | null, string>): Promise<string | null> {
     if (!plan.ok) this.#log("founding.file-not-read", plan.error);
     for (const follower of (plan.ok && plan.value?.followers) || []) {
       const seal = new Seal(follower.secret, "link");
-      const answer = await answerSealed(seal, asked, (question) => this.#answer(follower, question));
+      const answer = await answerSealed(seal, sealedQuestion, (question) => this.#answer(follower, question));
       if (answer !== null) return answer;
     }
     return null;
   }
 
-  async #answer(follower: SharingSite, question: Question): Promise<Answer> {
+  async #answer(follower: SiteSecret, question: Question): Promise<Answer> {
     if (question.kind !== "link" || question.from !== follower.site)
       return this.#refuse(`its spec file has this secret only for a link with the site ${follower.site}`);
     const member = this.#options.member();
@@ -55,7 +55,7 @@ export class LinkDoor {
         clusterId: null,
       };
     const { state } = member.consensus;
-    const sharedHash = sharedHashOf(follower);
+    const sharedHash = linkSecretHashOf(follower);
     const step = decideLink(state, question, sharedHash);
     if (step.kind === "refused") return this.#refuse(step.why);
     if (step.kind === "later") {
@@ -63,13 +63,13 @@ export class LinkDoor {
       const why = "it has no primary yet: see 'guacamole status' there";
       return { kind: "link-later", why, clusterId: state.clusterId };
     }
-    const made = await this.#options.asOwner("POST", "/v1/site/link", {
+    const response = await this.#options.asOwner("POST", "/v1/site/link", {
       ttlSeconds: TOKEN_TTL_SECONDS,
       sharedHash,
     });
-    return made.ok
-      ? { kind: "link-token", token: String(made.value["token"]) }
-      : this.#refuse(made.error.why);
+    return response.ok
+      ? { kind: "link-token", token: String(response.value["token"]) }
+      : this.#refuse(response.error.why);
   }
 
   #refuse(why: string): Answer {
@@ -81,7 +81,7 @@ export class LinkDoor {
    * Logs a reason only when it changes, because the other site repeats its question until it gets a token.
    */
   #log(event: string, why: string): void {
-    if (this.#logged !== why) this.#options.log.warn(event, { why });
-    this.#logged = why;
+    if (this.#lastLoggedReason !== why) this.#options.log.warn(event, { why });
+    this.#lastLoggedReason = why;
   }
 }

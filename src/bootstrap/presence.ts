@@ -13,13 +13,13 @@ export interface Presence {
   /** The name of the host's cluster, or of the cluster that the host is configured to join. */
   readonly clusterName: string;
   /** Whether the host is empty, is entering a cluster, or is a member of one. */
-  readonly standing: Standing;
+  readonly standing: HostState;
   /** Absent if the host has no spec file, or is not a member of a cluster that has yet to be initialized. */
-  readonly file?: FileNews;
+  readonly file?: SpecFileStatus;
 }
 
 /** What a member of a cluster without data reports about its spec file. */
-export interface FileNews {
+export interface SpecFileStatus {
   /** The hash of the member's `SitePlan`, or null if the spec file is invalid. */
   readonly mark: string | null;
   /** The error in the spec file, or else what the member is waiting for. */
@@ -44,7 +44,7 @@ export interface LinkQuestion {
   readonly toId: string | null;
 }
 
-export type Standing =
+export type HostState =
   /**
    * The host has never belonged to a cluster. `appoints` is the `instance` of the host that it nominates to
    * form one, or null if it nominates none yet. `objection` says why it nominates nobody, if the cluster may
@@ -89,46 +89,46 @@ export type Answer =
  * release.
  */
 export function parseQuestion(text: string): Result<Question, string> {
-  const said = parseObject(text);
-  if (said?.["kind"] === "presence") return ok({ kind: "presence" });
-  const { kind, instance, name, address } = said ?? {};
+  const message = parseObject(text);
+  if (message?.["kind"] === "presence") return ok({ kind: "presence" });
+  const { kind, instance, name, address } = message ?? {};
   if (kind === "join-token" && isText(instance) && isText(name) && isText(address))
     return ok({ kind, instance, name, address });
-  const { from, fromId, to, toId } = said ?? {};
+  const { from, fromId, to, toId } = message ?? {};
   if (kind === "link" && isText(from) && isText(fromId) && isText(to) && (toId === null || isText(toId)))
     return ok({ kind, from, fromId, to, toId });
   return err("the request comes from an incompatible release");
 }
 
 export function parseAnswer(text: string): Result<Answer, string> {
-  const said = parseObject(text);
-  const { kind, token, why, clusterId } = said ?? {};
+  const message = parseObject(text);
+  const { kind, token, why, clusterId } = message ?? {};
   if ((kind === "join-token" || kind === "link-token") && isText(token)) return ok({ kind, token });
   if (kind === "link-later" && isText(why) && (clusterId === null || isText(clusterId)))
     return ok({ kind, why, clusterId });
   if (kind === "refused" && isText(why)) return ok({ kind, why });
-  const presence = kind === "presence" ? parsePresence(said?.["presence"]) : null;
+  const presence = kind === "presence" ? parsePresence(message?.["presence"]) : null;
   return presence === null ? err("its release is incompatible") : ok({ kind: "presence", presence });
 }
 
 function parsePresence(value: unknown): Presence | null {
   if (!isObject(value)) return null;
   const { instance, name, clusterName } = value;
-  const standing = parseStanding(value["standing"]);
+  const standing = parseHostState(value["standing"]);
   if (!isText(instance) || !isText(name) || !isText(clusterName) || standing === null) return null;
   if (value["file"] === undefined) return { instance, name, clusterName, standing };
-  const file = parseFileNews(value["file"]);
+  const file = parseSpecFileStatus(value["file"]);
   return file === null ? null : { instance, name, clusterName, standing, file };
 }
 
-function parseFileNews(value: unknown): FileNews | null {
+function parseSpecFileStatus(value: unknown): SpecFileStatus | null {
   if (!isObject(value)) return null;
   const { mark, says, emptySites } = value;
-  const isWhole = (mark === null || isText(mark)) && isText(says) && Array.isArray(emptySites);
-  return isWhole ? { mark, says, emptySites: emptySites.filter(isText) } : null;
+  const isValid = (mark === null || isText(mark)) && isText(says) && Array.isArray(emptySites);
+  return isValid ? { mark, says, emptySites: emptySites.filter(isText) } : null;
 }
 
-function parseStanding(value: unknown): Standing | null {
+function parseHostState(value: unknown): HostState | null {
   if (!isObject(value)) return null;
   const { kind, appoints, objection, clusterId, isInitialized } = value;
   if (kind === "entering") return { kind };
@@ -139,9 +139,9 @@ function parseStanding(value: unknown): Standing | null {
   return null;
 }
 
-type Unknowns = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
-function parseObject(text: string): Unknowns | null {
+function parseObject(text: string): JsonObject | null {
   try {
     const value = parseJson(text);
     return isObject(value) ? value : null;
@@ -150,7 +150,7 @@ function parseObject(text: string): Unknowns | null {
   }
 }
 
-function isObject(value: unknown): value is Unknowns {
+function isObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 

@@ -5,19 +5,19 @@
 
 import { lookup } from "node:dns/promises";
 import { messageOf } from "../base/message-of.ts";
-import { jsonObjectIn } from "../base/nesting.ts";
+import { parseJsonObject } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { http, type Route } from "../system/http.ts";
 import { type Answer, parseAnswer, parseQuestion, type Question } from "./presence.ts";
 import type { Seal } from "./sealed.ts";
 
 const DEADLINE_MS = 5_000;
-const PATH = "/v1/members/meet";
+const MEET_PATH = "/v1/members/meet";
 /**
  * The authenticated context with which questions are encrypted. The context of an answer is the encrypted
  * question itself, so an answer is valid for only that question.
  */
-const QUESTION = "question";
+const QUESTION_CONTEXT = "question";
 
 /**
  * Sends a question to another host, and decrypts the answer. The error says why there is no answer, worded to
@@ -30,18 +30,18 @@ export async function askMember(
   question: Question,
   route: Route = "direct",
 ): Promise<Result<Answer, string>> {
-  const asked = seal.close(JSON.stringify(question), QUESTION);
-  const answered = await http({
-    url: `https://${address}${PATH}?question=${asked}`,
+  const sealedQuestion = seal.encrypt(JSON.stringify(question), QUESTION_CONTEXT);
+  const response = await http({
+    url: `https://${address}${MEET_PATH}?question=${sealedQuestion}`,
     route,
     deadlineMs: DEADLINE_MS,
     // The encryption with the shared secret authenticates the answering host, so the TLS certificate is not
     // verified.
     tls: { rejectUnauthorized: false },
   });
-  if (!answered.ok) return err(`nothing answers (${answered.error.why})`);
-  const { isOk, status, text } = answered.value;
-  const { answer, detail, code } = jsonObjectIn<Record<string, unknown>>(text) ?? {};
+  if (!response.ok) return err(`nothing answers (${response.error.why})`);
+  const { isOk, status, text } = response.value;
+  const { answer, detail, code } = parseJsonObject<Record<string, unknown>>(text) ?? {};
   if (question.kind === "link" && code === "cluster-secret-unknown")
     return err(
       `it does not know the link's secret: it needs init = "auto", and a spec file that has this 'follow' with the same secret. 'guacamole doctor' there checks the file`,
@@ -49,23 +49,25 @@ export async function askMember(
   if (!isOk && typeof detail === "string") return err(detail.replace(/\.$/, ""));
   if (!isOk || typeof answer !== "string")
     return err(`something other than guacamole answers (HTTP ${status})`);
-  const opened = seal.open(answer, asked);
-  return opened === null ? err("the host that answers has another [cluster] secret") : parseAnswer(opened);
+  const decrypted = seal.decrypt(answer, sealedQuestion);
+  return decrypted === null
+    ? err("the host that answers has another [cluster] secret")
+    : parseAnswer(decrypted);
 }
 
 /** Decrypts a question, and returns the encrypted answer. Returns null if the sender has another secret. */
 export async function answerSealed(
   seal: Seal,
-  asked: string,
+  sealedQuestion: string,
   answer: (question: Question) => Promise<Answer>,
 ): Promise<string | null> {
-  const opened = seal.open(asked, QUESTION);
-  if (opened === null) return null;
-  const question = parseQuestion(opened);
-  const answered = question.ok
+  const decrypted = seal.decrypt(sealedQuestion, QUESTION_CONTEXT);
+  if (decrypted === null) return null;
+  const question = parseQuestion(decrypted);
+  const plainAnswer = question.ok
     ? await answer(question.value)
     : ({ kind: "refused", why: question.error } as const);
-  return seal.close(JSON.stringify(answered), asked);
+  return seal.encrypt(JSON.stringify(plainAnswer), sealedQuestion);
 }
 
 /**
@@ -79,9 +81,9 @@ export async function resolveAddresses(
   port: number,
 ): Promise<Result<readonly string[], string>> {
   try {
-    const found = await lookup(host, { all: true });
-    const first = found.filter(({ family }) => family === 4);
-    const addresses = (first.length > 0 ? first : found).map(({ address }) =>
+    const records = await lookup(host, { all: true });
+    const ipv4Records = records.filter(({ family }) => family === 4);
+    const addresses = (ipv4Records.length > 0 ? ipv4Records : records).map(({ address }) =>
       address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`,
     );
     return ok(addresses);

@@ -27,7 +27,7 @@ export class Seal {
    * @param context authenticated data that is not sent, and must be the same for decryption. It binds an
    * answer to one question.
    */
-  close(text: string, context: string): string {
+  encrypt(text: string, context: string): string {
     const nonce = randomBytes(NONCE_BYTES);
     const cipher = createCipheriv(ALGORITHM, this.#key, nonce).setAAD(Buffer.from(context));
     const body = Buffer.concat([cipher.update(text, "utf8"), cipher.final()]);
@@ -35,7 +35,7 @@ export class Seal {
   }
 
   /** Decrypts a text. Returns null if the secret or the context differs, or if the text is damaged. */
-  open(sealed: string, context: string): string | null {
+  decrypt(sealed: string, context: string): string | null {
     const bytes = Buffer.from(sealed, "base64url");
     if (bytes.length < NONCE_BYTES + TAG_BYTES) return null;
     const decipher = createDecipheriv(ALGORITHM, this.#key, bytes.subarray(0, NONCE_BYTES), {

@@ -14,8 +14,8 @@ import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
 import { beginExpiry, endExpiry, endRetentionGrace } from "./backup/apply-expiry.ts";
 import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
-import { noteStanza } from "./backup/apply-stanza.ts";
-import { unlessLiveInDrill } from "./backup/drill.ts";
+import { recordStanza } from "./backup/apply-stanza.ts";
+import { enforceDrillIsolation } from "./backup/drill.ts";
 import { withProtectionsRecorded } from "./backup/protections.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
@@ -24,90 +24,95 @@ import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.t
 import {
   allowResume,
   appoint,
-  changeCohort,
-  doubtWal,
+  changeSyncStandbys,
   fence,
   recordLineage,
   recordPhase,
   recordResumed,
-  settleCohort,
+  recordSuspectWal,
+  settleSyncStandbys,
 } from "./failover/apply-reign.ts";
 import {
   abortSwitchover,
   beginSwitchover,
   cancelSwitchover,
-  planReturn,
+  planFailback,
   scheduleSwitchover,
 } from "./failover/apply-switchover.ts";
 import { recordLost } from "./failover/failover-history.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "./feature-level.ts";
 import { finishOperation, progressOperation } from "./history/apply-operations.ts";
-import { audited } from "./history/audit.ts";
-import { advanceAuthority, replaceAuthority, steerAuthority } from "./identity/apply-authority.ts";
-import { createToken, noteTokenUse, revokeToken } from "./identity/apply-tokens.ts";
-import { advanceUpgrade, beginRollback, beginUpgrade, endWayBack } from "./major-upgrade/apply-upgrade.ts";
+import { withAuditEntry } from "./history/audit.ts";
+import { advanceAuthority, controlAuthorityChange, replaceAuthority } from "./identity/apply-authority.ts";
+import { createToken, recordTokenUse, revokeToken } from "./identity/apply-tokens.ts";
+import {
+  advanceUpgrade,
+  beginRollback,
+  beginUpgrade,
+  closeRollbackWindow,
+} from "./major-upgrade/apply-upgrade.ts";
 import { unlessLostInUpgrade } from "./major-upgrade/late-additions.ts";
 import { confirmRecovery } from "./members/apply-former.ts";
 import {
   addMember,
-  askPassword,
   createJoinToken,
   markDataReady,
   moveMember,
-  noteLog,
-  notePooler,
+  recordAsksPassword,
+  recordHasPooler,
+  recordLogPositions,
   reinitializeMember,
   setMemberTags,
   setMemberVoting,
   withTagsOfSpec,
 } from "./members/apply-members.ts";
 import {
-  noteDrift,
-  noteHook,
-  notePowerfulRoles,
-  noteReplayFreed,
-  recordPowerfulRoles,
+  recordConfigDrift,
+  recordHookResult,
+  recordLeftoverPrivilegedRoles,
+  recordPrivilegedRoles,
+  recordReplayUnblocked,
 } from "./members/apply-notes.ts";
-import { forgetMember, noteErased, removeMember } from "./members/apply-removal.ts";
-import { beginRestartStep, endRestartStep, planRestart, steerRestart } from "./members/apply-restart.ts";
-import { form, initialize, raiseFeatureLevel, recordSystem } from "./members/apply-setup.ts";
+import { forgetMember, recordSecretsErased, removeMember } from "./members/apply-removal.ts";
+import { controlRestart, finishRestartStep, planRestart, startRestartStep } from "./members/apply-restart.ts";
+import { form, initialize, raiseFeatureLevel, recordSystemIdentifier } from "./members/apply-setup.ts";
 import { startMember, stopMember } from "./members/apply-stop.ts";
-import { beginWindowRestart, noteWindow } from "./members/apply-window.ts";
+import { recordPendingRestart, startWindowRestart } from "./members/apply-window.ts";
 import { recoverGroup } from "./members/recover-group.ts";
-import { noteDelivery, noteWarnings } from "./monitoring/apply-monitoring.ts";
+import { recordDelivery, recordWarnings } from "./monitoring/apply-monitoring.ts";
 import { withConfirmed } from "./monitoring/apply-unconfirmed.ts";
-import { noteDeallocate } from "./pooler/apply-deallocate.ts";
+import { recordFailedDeallocate } from "./pooler/apply-deallocate.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
 import { forgetSlots } from "./replication/apply-slots.ts";
-import { noteLeftSlot } from "./replication/left-slots.ts";
+import { recordLeftoverSlot } from "./replication/left-slots.ts";
 import {
   approveBreakGlass,
   endBreakGlass,
   extendBreakGlass,
   requestBreakGlass,
 } from "./roles/apply-break-glass.ts";
-import { declare, noteDeclared } from "./roles/apply-declared.ts";
-import { noteDrops, withDropsFollowed } from "./roles/apply-drops.ts";
-import { noteLocalAccess } from "./roles/apply-local-access.ts";
+import { declare, recordDeclaredInForce } from "./roles/apply-declared.ts";
+import { recordDropTargets, withDropTargetsUpdated } from "./roles/apply-drops.ts";
+import { recordLocalAccess } from "./roles/apply-local-access.ts";
 import {
-  noteRoleCertificate,
-  revokedWithRoles,
+  recordRoleCertificate,
+  revokeCertificatesOfDroppedRoles,
   revokeRoleCertificates,
 } from "./roles/apply-role-certificates.ts";
 import {
   abortPromotion,
   beginPromotion,
   changeSource,
-  follow,
   haltFollowing,
-  moveHead,
+  initializeStandbyCluster,
+  moveStandbyLeader,
   recordSource,
 } from "./site/apply-following.ts";
 import {
   addLink,
-  beginHandover,
+  applySiteReport,
+  beginSiteSwitchover,
   cede,
-  hearSite,
   reclaim,
   refuseOffer,
   removeLink,
@@ -116,9 +121,9 @@ import {
 } from "./site/apply-link.ts";
 import { mirrorSite, unlessMirrored } from "./site/apply-mirror.ts";
 import { beginRenewal, renewSite } from "./site/apply-renewal.ts";
-import { versioned } from "./spec/spec-history.ts";
+import { withSpecVersion } from "./spec/spec-history.ts";
 import type { ClusterState } from "./state.ts";
-import { noteDamage } from "./status/damage.ts";
+import { applyDamageRecord } from "./status/damage.ts";
 
 export type { Applied } from "./applied.ts";
 
@@ -127,18 +132,18 @@ export type { Applied } from "./applied.ts";
  * API also creates an entry in the audit trail.
  */
 export function apply(state: ClusterState | null, command: Command): Applied {
-  if (levelOf(state) >= CODES_LEVEL) return applySafely(state, command);
+  if (featureLevelOf(state) >= CODES_FEATURE_LEVEL) return applySafely(state, command);
   const applied = applyAudited(state, command);
-  return levelOf(applied.state) >= CODES_LEVEL ? applied : asRelease020(state, applied);
+  return featureLevelOf(applied.state) >= CODES_FEATURE_LEVEL ? applied : asRelease020(state, applied);
 }
 
 /**
  * From this feature level on, outcomes and events contain codes. Below it they contain the exact sentences of
  * release 0.2.0.
  */
-const CODES_LEVEL = 5;
+const CODES_FEATURE_LEVEL = 5;
 
-function levelOf(state: ClusterState | null): number {
+function featureLevelOf(state: ClusterState | null): number {
   return state === null ? 0 : state.featureLevel;
 }
 
@@ -154,20 +159,24 @@ function applySafely(state: ClusterState | null, command: Command): Applied {
     return applyAudited(state, command);
   } catch (error) {
     const { change } = command;
-    const level = change.kind === "raise-feature-level" ? change.level : levelOf(state);
+    const level = change.kind === "raise-feature-level" ? change.level : featureLevelOf(state);
     if (level > FEATURE_LEVEL) throw error;
     return { ...refuse(state, "command-failed"), error };
   }
 }
 
 function applyAudited(state: ClusterState | null, command: Command): Applied {
-  const changed = withDropsFollowed(
+  const changed = withDropTargetsUpdated(
     state,
     command.change,
-    revokedWithRoles(state, command, applyUnaudited(state, command)),
+    revokeCertificatesOfDroppedRoles(state, command, applyUnaudited(state, command)),
   );
   const applied = withProtectionsRecorded(state, command, changed);
-  return withJobsRecorded(state, command, audited(state, command, versioned(state, command, applied)));
+  return withJobsRecorded(
+    state,
+    command,
+    withAuditEntry(state, command, withSpecVersion(state, command, applied)),
+  );
 }
 
 function applyUnaudited(state: ClusterState | null, command: Command): Applied {
@@ -178,50 +187,50 @@ function applyUnaudited(state: ClusterState | null, command: Command): Applied {
   // An unknown kind comes from a newer release. It must throw, and not be mistaken for any other kind.
   if (!Object.hasOwn(HANDLERS, change.kind)) return unreachable(change as never);
   // The cast is safe, because `HANDLERS` has the matching handler for each kind.
-  const handle = HANDLERS[change.kind] as Handler<FormedKind>;
-  return unlessLostInUpgrade(state, unlessLiveInDrill(state, handle(state, command, change)));
+  const handler = HANDLERS[change.kind] as Handler<KindAfterForm>;
+  return unlessLostInUpgrade(state, enforceDrillIsolation(state, handler(state, command, change)));
 }
 
-type FormedKind = Exclude<Change["kind"], "form">;
-type Handler<Kind extends FormedKind> = (
+type KindAfterForm = Exclude<Change["kind"], "form">;
+type Handler<Kind extends KindAfterForm> = (
   state: ClusterState,
   command: Command,
   change: ChangeOf<Kind>,
 ) => Applied;
 
 /** The handler of each kind of command, for a cluster that has been formed. */
-const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
+const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
   "create-join-token": createJoinToken,
   "create-token": createToken,
   "revoke-token": revokeToken,
-  "note-token-use": noteTokenUse,
+  "note-token-use": recordTokenUse,
   "sign-out": signOut,
   "sign-out-all": signOutAll,
   "add-member": addMember,
   "move-member": moveMember,
-  "ask-password": askPassword,
-  "note-pooler": notePooler,
-  "note-log": noteLog,
+  "ask-password": recordAsksPassword,
+  "note-pooler": recordHasPooler,
+  "note-log": recordLogPositions,
   "set-member-voting": setMemberVoting,
   "set-member-tags": setMemberTags,
   "remove-member": removeMember,
   "forget-member": forgetMember,
-  "note-erased": noteErased,
+  "note-erased": recordSecretsErased,
   "raise-feature-level": raiseFeatureLevel,
   "recover-group": recoverGroup,
   "confirm-recovery": confirmRecovery,
   initialize,
-  "record-system": recordSystem,
+  "record-system": recordSystemIdentifier,
   fence,
   appoint,
   "record-lineage": recordLineage,
-  "change-cohort": changeCohort,
-  "settle-cohort": settleCohort,
+  "change-cohort": changeSyncStandbys,
+  "settle-cohort": settleSyncStandbys,
   "record-phase": recordPhase,
   "record-lost": recordLost,
   "allow-resume": allowResume,
   "record-resumed": recordResumed,
-  "doubt-wal": doubtWal,
+  "doubt-wal": recordSuspectWal,
   "change-spec": (state, command, change) =>
     withTagsOfSpec(
       state,
@@ -229,9 +238,9 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
       change.tags ?? [],
       unlessMirrored(state, changeSpec(state, command, change)),
     ),
-  declare: (state, ...asked) => unlessMirrored(state, declare(state, ...asked)),
-  "note-declared": noteDeclared,
-  "note-drops": noteDrops,
+  declare: (state, ...commandAndChange) => unlessMirrored(state, declare(state, ...commandAndChange)),
+  "note-declared": recordDeclaredInForce,
+  "note-drops": recordDropTargets,
   "forget-slots": forgetSlots,
   pause,
   resume,
@@ -243,56 +252,56 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "begin-switchover": beginSwitchover,
   "schedule-switchover": scheduleSwitchover,
   "cancel-switchover": cancelSwitchover,
-  "note-hook": noteHook,
-  "note-drift": noteDrift,
-  "note-damage": (state, _command, change) => noteDamage(state, change),
-  "note-replay-freed": noteReplayFreed,
-  "note-left-slot": noteLeftSlot,
-  "note-deallocate": noteDeallocate,
-  "note-warnings": noteWarnings,
-  "note-delivery": noteDelivery,
+  "note-hook": recordHookResult,
+  "note-drift": recordConfigDrift,
+  "note-damage": (state, _command, change) => applyDamageRecord(state, change),
+  "note-replay-freed": recordReplayUnblocked,
+  "note-left-slot": recordLeftoverSlot,
+  "note-deallocate": recordFailedDeallocate,
+  "note-warnings": recordWarnings,
+  "note-delivery": recordDelivery,
   confirm: (state, { atMs }, { subjects }) => accept(withConfirmed(state, subjects, atMs)),
   "request-break-glass": requestBreakGlass,
   "approve-break-glass": approveBreakGlass,
   "extend-break-glass": extendBreakGlass,
-  "note-local-access": noteLocalAccess,
-  "note-powerful-roles": notePowerfulRoles,
-  "record-powerful-roles": recordPowerfulRoles,
+  "note-local-access": recordLocalAccess,
+  "note-powerful-roles": recordLeftoverPrivilegedRoles,
+  "record-powerful-roles": recordPrivilegedRoles,
   "end-break-glass": endBreakGlass,
-  "note-role-certificate": noteRoleCertificate,
+  "note-role-certificate": recordRoleCertificate,
   "revoke-role-certificates": revokeRoleCertificates,
   "plan-restart": planRestart,
-  "begin-restart-step": beginRestartStep,
-  "end-restart-step": endRestartStep,
-  "steer-restart": steerRestart,
-  "begin-window-restart": beginWindowRestart,
-  "note-window": noteWindow,
-  "plan-return": planReturn,
+  "begin-restart-step": startRestartStep,
+  "end-restart-step": finishRestartStep,
+  "steer-restart": controlRestart,
+  "begin-window-restart": startWindowRestart,
+  "note-window": recordPendingRestart,
+  "plan-return": planFailback,
   "replace-authority": replaceAuthority,
   "advance-authority": advanceAuthority,
-  "steer-authority": steerAuthority,
+  "steer-authority": controlAuthorityChange,
   "abort-switchover": abortSwitchover,
   "begin-host-operation": beginHostOperation,
   "begin-expiry": beginExpiry,
   "end-expiry": endExpiry,
   "end-retention-grace": endRetentionGrace,
-  "note-stanza": noteStanza,
+  "note-stanza": recordStanza,
   "cancel-host-operation": cancelHostOperation,
   "begin-job": beginJob,
-  follow,
+  follow: initializeStandbyCluster,
   "change-source": changeSource,
   "record-source": recordSource,
   "halt-following": haltFollowing,
   "begin-renewal": beginRenewal,
   "renew-site": renewSite,
-  "move-head": moveHead,
+  "move-head": moveStandbyLeader,
   "begin-promotion": beginPromotion,
   "abort-promotion": abortPromotion,
   "add-link": addLink,
   "update-link": updateLink,
   "remove-link": removeLink,
-  "hear-site": hearSite,
-  "begin-handover": beginHandover,
+  "hear-site": applySiteReport,
+  "begin-handover": beginSiteSwitchover,
   cede,
   "take-offer": takeOffer,
   "refuse-offer": refuseOffer,
@@ -301,7 +310,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "begin-upgrade": beginUpgrade,
   "advance-upgrade": advanceUpgrade,
   "begin-rollback": beginRollback,
-  "end-way-back": endWayBack,
+  "end-way-back": closeRollbackWindow,
   "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,

@@ -51,7 +51,7 @@ export function encodeOpenSession(client: string): Uint8Array {
  * understand, because its state would then differ from the other members' states.
  */
 export function decodeEntry(data: Uint8Array): EntryData {
-  const value = JSON.parse(new TextDecoder().decode(data)) as Encoded;
+  const value = JSON.parse(new TextDecoder().decode(data)) as EncodedEntry;
   switch (value.v) {
     case 1:
       return { kind: "command", command: value.command, session: null };
@@ -66,11 +66,11 @@ export function decodeEntry(data: Uint8Array): EntryData {
   }
 }
 
-type Encoded =
+type EncodedEntry =
   | { readonly v: 1; readonly command: Command }
   | { readonly v: 2; readonly command: Command; readonly session: ClientSession | null }
   | { readonly v: 2; readonly openSession: { readonly client: string } };
 
-function encode(value: Encoded): Uint8Array {
+function encode(value: EncodedEntry): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));
 }

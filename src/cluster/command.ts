@@ -5,8 +5,8 @@
  */
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
-import type { NotedStanza } from "./backup/backup-tool.ts";
-import type { DueRun, Job, Rehearsed } from "./backup/job-records.ts";
+import type { RecordedStanza } from "./backup/backup-tool.ts";
+import type { DueRun, Job, RestoreTestResult } from "./backup/job-records.ts";
 import type { HookResult } from "./failover/hooks-status.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind, OperationKind } from "./history/operation-kind.ts";
@@ -16,37 +16,37 @@ import type { UpgradeChange } from "./major-upgrade/upgrade-changes.ts";
 import type {
   CloneFrom,
   Damage,
-  DataNote,
   Member,
   MemberAddresses,
   MemberTags,
-  ShownTrust,
+  RecordedData,
+  ServerCertificateTrust,
   TagChange,
   VotingChoice,
 } from "./member.ts";
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
-import type { Subject } from "./monitoring/unconfirmed.ts";
+import type { ConfirmableSubject } from "./monitoring/unconfirmed.ts";
 import type { ConfigDrift } from "./observation.ts";
 import type { FailedDeallocate } from "./pooler/failed-deallocate.ts";
-import type { FreedReplay } from "./replication/freed-replay.ts";
+import type { UnblockedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
-import type { LeftSlot } from "./replication/subscriptions.ts";
+import type { LeftoverSlot } from "./replication/subscriptions.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./roles/declared.ts";
 import type { DroppedRoles, DropTargets } from "./roles/drop-targets.ts";
-import type { NotedLocalAccess } from "./roles/local-access.ts";
+import type { RecordedLocalAccess } from "./roles/local-access.ts";
 import type { SiteChange } from "./site/site-changes.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
 import type {
   ApiToken,
-  Cohort,
   FailoverPhase,
   FailoverPosition,
   InitdbOptions,
   Lineage,
-  LostBesides,
+  NonCommitLosses,
+  SyncStandbys,
 } from "./state.ts";
 
 /**
@@ -145,7 +145,7 @@ export type Change =
       readonly kind: "ask-password";
       readonly memberId: MemberId;
       readonly isAsked: boolean;
-      readonly shows?: ShownTrust;
+      readonly shows?: ServerCertificateTrust;
     }
   /** Records whether the member's host runs a pooler. */
   | { readonly kind: "note-pooler"; readonly memberId: MemberId; readonly hasPooler: boolean }
@@ -157,7 +157,7 @@ export type Change =
       readonly kind: "note-log";
       readonly memberId: MemberId;
       readonly index: LogIndex;
-      readonly data?: DataNote;
+      readonly data?: RecordedData;
       /**
        * The same facts for further members. They share one entry, because each entry makes every host write
        * several pages.
@@ -165,7 +165,7 @@ export type Change =
       readonly others?: readonly {
         readonly memberId: MemberId;
         readonly index: LogIndex;
-        readonly data: DataNote;
+        readonly data: RecordedData;
       }[];
     }
   /** Starts the removal of a member. */
@@ -219,7 +219,7 @@ export type Change =
    */
   | { readonly kind: "confirm-recovery" }
   /** An operator acknowledges what the warnings on these subjects report (`guacamole confirm`). */
-  | { readonly kind: "confirm"; readonly subjects: readonly Subject[] }
+  | { readonly kind: "confirm"; readonly subjects: readonly ConfirmableSubject[] }
   /** Creates PostgreSQL's data: this member runs `initdb`, and the other members clone it. */
   | {
       readonly kind: "initialize";
@@ -253,7 +253,7 @@ export type Change =
       readonly kind: "appoint";
       readonly memberId: MemberId;
       readonly previousEpoch: Epoch;
-      readonly cohort: Cohort;
+      readonly cohort: SyncStandbys;
       readonly position: Position | null;
       readonly timelines: readonly TimelineEpoch[];
       readonly reason: string;
@@ -301,7 +301,7 @@ export type Change =
    */
   | { readonly kind: "doubt-wal"; readonly epoch: Epoch; readonly lsn: Lsn }
   /** Records the unlogged tables and replication slots that were lost when this epoch started. */
-  | { readonly kind: "record-lost"; readonly epoch: Epoch; readonly lost: LostBesides }
+  | { readonly kind: "record-lost"; readonly epoch: Epoch; readonly lost: NonCommitLosses }
   /** Replaces the spec. The command is refused if the current spec is not of `generation`. */
   | {
       readonly kind: "change-spec";
@@ -357,7 +357,7 @@ export type Change =
    * Announces new synchronous standbys (`cohort`). Until `settle-cohort`, the primary may use the old or the
    * new set, so a failover must satisfy both.
    */
-  | { readonly kind: "change-cohort"; readonly epoch: Epoch; readonly cohort: Cohort }
+  | { readonly kind: "change-cohort"; readonly epoch: Epoch; readonly cohort: SyncStandbys }
   /**
    * Records that the announced synchronous standbys are in effect, and have all commits that the old ones
    * acknowledged.
@@ -365,9 +365,9 @@ export type Change =
   | {
       readonly kind: "settle-cohort";
       readonly epoch: Epoch;
-      readonly cohort: Cohort;
+      readonly cohort: SyncStandbys;
       /**
-       * The number of the announcement within its epoch (`CohortName`). It distinguishes two announcements of
+       * The number of the announcement within its epoch (`SyncStandbysId`). It distinguishes two announcements of
        * the same standbys.
        */
       readonly number?: number;
@@ -447,7 +447,7 @@ export type Change =
    * Records what a standby did to unblock its WAL replay, for which commits were waiting: resuming the
    * replay, terminating sessions, or restarting.
    */
-  | ({ readonly kind: "note-replay-freed"; readonly memberId: MemberId } & FreedReplay)
+  | ({ readonly kind: "note-replay-freed"; readonly memberId: MemberId } & UnblockedReplay)
   /**
    * Records failed `DEALLOCATE` statements that were found in the log of a member's PostgreSQL. If `moves` is
    * true, their role is switched to session pooling, unless a pooling mode was chosen for it.
@@ -462,7 +462,7 @@ export type Change =
    * Records a replication slot that a dropped subscription has left on its publisher. With `isGone`, records
    * that the slot does not exist any more.
    */
-  | { readonly kind: "note-left-slot"; readonly leftSlot: LeftSlot; readonly isGone: boolean }
+  | { readonly kind: "note-left-slot"; readonly leftSlot: LeftoverSlot; readonly isGone: boolean }
   /** Records that warnings were raised or cleared. A change that is already recorded is ignored. */
   | {
       readonly kind: "note-warnings";
@@ -491,7 +491,7 @@ export type Change =
   /** Extends the break-glass access by `durationMs`. */
   | { readonly kind: "extend-break-glass"; readonly grantId: string; readonly durationMs: number }
   /** Records local superuser access that was found on a host. */
-  | { readonly kind: "note-local-access"; readonly access: NotedLocalAccess }
+  | { readonly kind: "note-local-access"; readonly access: RecordedLocalAccess }
   /**
    * Records the roles that gained superuser privileges while this break-glass role existed, and still have
    * them.
@@ -639,7 +639,7 @@ export type Change =
    * Records that a member has seen pgBackRest's stanza, so that the stanza is never created again in these
    * repositories.
    */
-  | { readonly kind: "note-stanza"; readonly stanza: NotedStanza }
+  | { readonly kind: "note-stanza"; readonly stanza: RecordedStanza }
   /**
    * Completes a removal of backups and WAL, with what a new listing shows to be gone. `walBefore` is null if
    * no WAL was removed.
@@ -667,7 +667,7 @@ export type Change =
       readonly operationId: string;
       readonly status: "succeeded" | "failed";
       readonly message: string;
-      readonly rehearsed?: Rehearsed;
+      readonly rehearsed?: RestoreTestResult;
       /** For a failed `reinitialize`: the member keeps its existing data, which is considered ready again. */
       readonly keepsData?: true;
     };
@@ -682,7 +682,7 @@ export type Outcome =
        * The operation that blocks the command, if the code is `operation-running`. Present from feature level
        * 7 on.
        */
-      readonly holder?: Holder;
+      readonly holder?: BlockingOperation;
       /**
        * The refusal's sentence. Like `hint`, it is present only below feature level 5. At higher levels
        * `api/http/refusal-sentences.ts` supplies the sentence.
@@ -692,7 +692,7 @@ export type Outcome =
     };
 
 /** The running operation that blocks a command, with the name of its member. */
-export interface Holder {
+export interface BlockingOperation {
   readonly id: string;
   readonly kind: OperationKind;
   readonly member: string;

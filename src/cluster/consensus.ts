@@ -20,11 +20,11 @@ export interface Consensus {
   /**
    * Registers a listener that is called after any change of `state`, `raft` or `observations`, and whenever
    * this member publishes its status.
-   * @param listener receives `isNews`, which is false if nothing has changed except positions and times.
-   * @param hearsMoves if true, the listener is also called when only another member's positions have changed.
+   * @param listener receives `isSignificant`, which is false if nothing has changed except positions and times.
+   * @param includesPositionChanges if true, the listener is also called when only another member's positions have changed.
    * @returns a function that removes the listener.
    */
-  onChange(listener: (isNews?: boolean) => void, hearsMoves?: boolean): () => void;
+  onChange(listener: (isSignificant?: boolean) => void, includesPositionChanges?: boolean): () => void;
   /**
    * Proposes a command to whichever member is the leader, and resolves once the command is committed and
    * *this member* has applied it. Repeating a command is harmless. After the deadline the result is

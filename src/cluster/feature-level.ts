@@ -40,7 +40,7 @@ interface Addition {
   readonly level: number;
 }
 
-const CA_FILE = ["databases", "*", "subscriptions", "*", "source", "caFile"];
+const CA_FILE_FIELD = ["databases", "*", "subscriptions", "*", "source", "caFile"];
 
 /** Everything that has been added to the format of changes since the first release. */
 const ADDITIONS: readonly Addition[] = [
@@ -104,9 +104,9 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "set-member-tags", field: ["tags", "custom"], level: 6 },
   { kind: "reinitialize-member", field: ["dataId"], level: 6 },
   { kind: "reinitialize-member", field: ["from"], level: 6 },
-  { kind: "declare", field: ["changes", ...CA_FILE], level: 6 },
-  { kind: "change-spec", field: ["declares", ...CA_FILE], level: 6 },
-  { kind: "change-spec", field: ["spec", "declared", ...CA_FILE], level: 6 },
+  { kind: "declare", field: ["changes", ...CA_FILE_FIELD], level: 6 },
+  { kind: "change-spec", field: ["declares", ...CA_FILE_FIELD], level: 6 },
+  { kind: "change-spec", field: ["spec", "declared", ...CA_FILE_FIELD], level: 6 },
   { kind: "declare", field: ["changes", "resumes"], level: 6 },
   { kind: "sign-out", level: 6 },
   { kind: "sign-out-all", level: 6 },

@@ -14,9 +14,9 @@ export interface HostCall<Method extends string, Request, Answer> {
    * Parses the request on the called member, before the handler runs.
    * @throws {Error} that explains what is wrong with the request.
    */
-  readonly request: (sent: unknown) => Request;
+  readonly request: (payload: unknown) => Request;
   /** Parses the answer on the calling member. */
-  readonly answer: (sent: unknown) => Answer;
+  readonly answer: (payload: unknown) => Answer;
   /** If set, the answer is sent wrapped in an object, as the field with this name. */
   readonly answerField?: string;
 }
@@ -35,8 +35,8 @@ export function hostCall<Method extends string, Request, Answer>(
  * A parser that checks nothing, because a member of this cluster has written the value. The supervisor checks
  * each field that is passed on to it.
  */
-export function trusted<Value>(sent: unknown): Value {
-  return sent as Value;
+export function trusted<Value>(payload: unknown): Value {
+  return payload as Value;
 }
 
 /** The parser for a request that has no content. */

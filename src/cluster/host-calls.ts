@@ -48,7 +48,7 @@ export type AnswerOf<Method extends HostMethod> = ReturnType<CallOf<Method>["ans
  * A function that makes a host call to a member, which may be the calling member itself. The error explains
  * why there is no answer.
  */
-export type Ask = <Request, Answer>(
+export type CallHost = <Request, Answer>(
   memberId: MemberId,
   call: HostCall<HostMethod, Request, Answer>,
   request: NoInfer<Request>,

@@ -2,7 +2,7 @@
  * Declares the requests with which a member has its supervisor change the local PostgreSQL. References such
  * as F7 name the invariants in `roadmap/0002-failover.md`.
  */
-import type { StandbyToBe } from "./adopt/existing-data.ts";
+import type { EpochToFollow } from "./adopt/existing-data.ts";
 import { trusted } from "./host-call.ts";
 import {
   ancestors,
@@ -10,6 +10,7 @@ import {
   defaulted,
   epoch,
   flag,
+  ignoredBySupervisor,
   isTrue,
   kindAndValue,
   listOf,
@@ -24,9 +25,8 @@ import {
   text,
   texts,
   timelineId,
-  unread,
   upstream,
-  whole,
+  wholeNumber,
 } from "./messages/fields.ts";
 import { message, type RequestIn } from "./messages/message.ts";
 import { managedSettings } from "./messages/settings-fields.ts";
@@ -38,31 +38,37 @@ const HOUR_MS = 3_600_000;
  * How long a member waits for a shutdown that may continue while it makes progress. The limit can be this
  * long because the supervisor itself aborts a shutdown that makes no progress.
  */
-export const ADVANCING_MS = 24 * HOUR_MS;
-const RESTART = { epoch, withinMs: whole, whileAdvancing: flag, needsLease: isTrue, fromLsn: optional(lsn) };
+export const PROGRESSING_STOP_MS_MAX = 24 * HOUR_MS;
+const RESTART_FIELDS = {
+  epoch,
+  withinMs: wholeNumber,
+  whileAdvancing: flag,
+  needsLease: isTrue,
+  fromLsn: optional(lsn),
+};
 
 /**
  * How carefully the saved copy of diverged WAL is protected. With `lasting`, the copy is never removed to
  * make way for later ones. `whole` means the same, and the request is also refused if the beginning of the
  * diverged WAL has already been removed.
  */
-export type ForkCare = "lasting" | "whole";
+export type DivergedWalProtection = "lasting" | "whole";
 
 /** Reads a field as `flag` does, but its type lets the sender pass `false`. */
-const mayBeTrue: Reader<boolean | undefined> = flag;
-const forkCare = optional(oneOf<ForkCare>(["lasting", "whole"]));
+const booleanFlag: Reader<boolean | undefined> = flag;
+const forkCare = optional(oneOf<DivergedWalProtection>(["lasting", "whole"]));
 const timelines = listOf(object({ timeline: timelineId, epoch }));
 
-const PROMOTION = { needsLease: isTrue, takenTimeline: optional(timelineId) };
+const PROMOTION_FIELDS = { needsLease: isTrue, takenTimeline: optional(timelineId) };
 
 const initdbOptions: Reader<InitdbOptions> = object({
   encoding: text,
   locale: text,
-  walSegmentMb: optional(whole),
+  walSegmentMb: optional(wholeNumber),
   parameters: optional(parameters),
 });
 
-const standbyToBe: Reader<StandbyToBe> = object({
+const adoptedStandby: Reader<EpochToFollow> = object({
   systemIdentifier: text,
   epoch,
   timelines,
@@ -74,7 +80,7 @@ const standbyToBe: Reader<StandbyToBe> = object({
 
 const backupToClone: Reader<BackupToClone> = object({
   name: text,
-  bytes: whole,
+  bytes: wholeNumber,
   source: kindAndValue(["directory", "command"]),
   systemIdentifier: text,
   restoreCommand: text,
@@ -112,7 +118,7 @@ export const MACHINE_MESSAGES = {
        * If set, the server becomes a standby of this epoch's primary with its existing data. If absent, the
        * server becomes the first primary.
        */
-      asStandby: optional(standbyToBe),
+      asStandby: optional(adoptedStandby),
     },
     deadlineMs: HOUR_MS,
     lane: "queue",
@@ -138,7 +144,7 @@ export const MACHINE_MESSAGES = {
        * That is safe because the member is in none of the epoch's sets of synchronous standbys, so no
        * acknowledged commit depends on its data.
        */
-      mayRemoveFirst: mayBeTrue,
+      mayRemoveFirst: booleanFlag,
       /** If set, the diverged WAL from this position on is saved first, as before a rewind. */
       fork: optional(position),
       forkCare,
@@ -151,7 +157,7 @@ export const MACHINE_MESSAGES = {
        * The major version of the copy, if the present data has another one. The request is refused
        * (`program-failed`) unless that major version can start with `newParameters`.
        */
-      newMajor: optional(whole),
+      newMajor: optional(wholeNumber),
       newParameters: optional(parameters),
       /**
        * The WAL archive directory to create for the new major version. If absent, the archive does not
@@ -159,7 +165,7 @@ export const MACHINE_MESSAGES = {
        */
       newArchive: optional(text),
       /** The maximum transfer rate in bytes per second. If absent, the rate is unlimited. */
-      rateMax: optional(whole),
+      rateMax: optional(wholeNumber),
       /**
        * If set, the copy is restored from this backup and the archived WAL, and only the remaining WAL comes
        * from `source`, which is the primary. The request is refused (`program-failed`) if the backup is
@@ -167,7 +173,7 @@ export const MACHINE_MESSAGES = {
        */
       backup: optional(backupToClone),
       /** A text for people that explains why `backup` is absent although a clone from a backup was wanted. */
-      whyNoBackup: unread<string>,
+      whyNoBackup: ignoredBySupervisor<string>,
     },
     deadlineMs: 24 * HOUR_MS,
     lane: "queue",
@@ -212,9 +218,9 @@ export const MACHINE_MESSAGES = {
       epoch,
       timelines,
       settings: managedSettings,
-      needsLease: mayBeTrue,
+      needsLease: booleanFlag,
       reloads: flag,
-      promotes: optional(object(PROMOTION)),
+      promotes: optional(object(PROMOTION_FIELDS)),
       fork: optional(position),
     },
     answer: trusted<{ readonly wentOn?: true }>,
@@ -234,8 +240,8 @@ export const MACHINE_MESSAGES = {
    * `fromLsn`, the server has already shut down, and is started only if `fromLsn` is its shutdown checkpoint.
    */
   "restart-in-place": message({
-    request: RESTART,
-    deadlineMs: ({ whileAdvancing }) => (whileAdvancing ? ADVANCING_MS : 60_000),
+    request: RESTART_FIELDS,
+    deadlineMs: ({ whileAdvancing }) => (whileAdvancing ? PROGRESSING_STOP_MS_MAX : 60_000),
     lane: "queue",
   }),
   reload: message({ deadlineMs: 10_000 }),
@@ -246,7 +252,7 @@ export const MACHINE_MESSAGES = {
    * absent.
    */
   promote: message({
-    request: { epoch, timelines, ...PROMOTION },
+    request: { epoch, timelines, ...PROMOTION_FIELDS },
     deadlineMs: 10_000,
   }),
   /**

@@ -27,7 +27,7 @@ export interface Upstream {
  * Returns the upstream with these IP addresses in place of its present ones. Without addresses, its host name
  * will be resolved.
  */
-export function atAddresses(
+export function withIpAddresses(
   { addresses: _former, ...upstream }: Upstream,
   addresses: readonly string[] | undefined,
 ): Upstream {
@@ -43,7 +43,7 @@ export interface AccessLines {
 }
 
 /** The settings of a delayed standby, which replays WAL late (`delays.ts`). */
-export interface LateReplay {
+export interface DelayedReplay {
   /** The replay delay in milliseconds. */
   readonly ms: number;
   /**
@@ -129,7 +129,7 @@ export interface ManagedSettings {
   /** The access rules for clients other than members. If absent, applications log in with a password. */
   readonly access?: AccessLines;
   /** The settings of a delayed standby. If absent, WAL is replayed at once. */
-  readonly late?: LateReplay;
+  readonly late?: DelayedReplay;
   /**
    * The settings for synchronizing logical slots to standbys. If absent, logical slots exist only on the
    * server where they were created.
@@ -146,7 +146,7 @@ export function receivesWal({ upstream, late }: ManagedSettings): boolean {
  * Returns the settings without the upstream, its slot and the `restore_command`, for a server that must
  * receive no more WAL.
  */
-export function withoutSources({ late, logical, ...settings }: ManagedSettings): ManagedSettings {
+export function withoutWalSources({ late, logical, ...settings }: ManagedSettings): ManagedSettings {
   const { restoreCommand: _restoreCommand, ...delay } = late ?? { ms: 0 };
   return {
     ...settings,
@@ -157,4 +157,4 @@ export function withoutSources({ late, logical, ...settings }: ManagedSettings):
 }
 
 /** The addresses, port and socket directory on which a server listens. They change only with a restart. */
-export type ServerPlace = Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;
+export type ListenSettings = Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;

@@ -63,7 +63,7 @@ export interface Member extends MemberAddresses {
    * The member's data directory and WAL position as last recorded (`known-data.ts`). Absent if they were
    * never recorded, or if an operator has chosen other data since.
    */
-  readonly noted?: DataNote;
+  readonly noted?: RecordedData;
   /**
    * True if the member is being removed. It then belongs neither to the desired synchronous standbys nor to
    * the desired Raft configuration.
@@ -79,7 +79,7 @@ export interface Member extends MemberAddresses {
    * `asksPassword`, and while the cluster has poolers. If it is absent in that case, poolers cannot verify
    * the server.
    */
-  readonly shows?: ShownTrust;
+  readonly shows?: ServerCertificateTrust;
   /** True if the host's configuration file has a `[pooler]` section. */
   readonly hasPooler?: true;
   /**
@@ -112,11 +112,11 @@ export interface Damage extends ChecksumFailure {
 }
 
 /** Returns the member's damaged page, or null if there is none or an operator has confirmed it. */
-export function openDamageOf({ damage }: Member): Damage | null {
+export function unconfirmedDamageOf({ damage }: Member): Damage | null {
   return damage === undefined || damage.confirmedUntilMs !== undefined ? null : damage;
 }
 
-export function wordDamage({ database }: ChecksumFailure): string {
+export function formatDamagedPage({ database }: ChecksumFailure): string {
   return `a damaged page in ${database === null ? "a shared catalog" : `the database ${database}`}`;
 }
 
@@ -127,7 +127,7 @@ export type CloneFrom = "backup" | "primary";
  * A member's data as recorded in the Raft log: the id of the data directory, and the end of a WAL record that
  * was on its disk.
  */
-export interface DataNote {
+export interface RecordedData {
   readonly dataId: string;
   readonly position: EpochPosition;
   /**
@@ -141,7 +141,7 @@ export interface DataNote {
  * Returns the member without its recorded data. This applies after an operator has decided to trust the
  * member's present data, whatever it had before.
  */
-export function withoutNote({ noted: _noted, ...member }: Member): Member {
+export function withoutRecordedData({ noted: _noted, ...member }: Member): Member {
   return member;
 }
 
@@ -205,8 +205,8 @@ export interface TagChange {
 }
 
 /** Returns the member with these tags changed. An empty zone removes the zone. */
-export function withTags(member: Member, changed: Partial<MemberTags>): Member {
-  const { zone = "", ...others } = { ...member.tags, ...changed };
+export function withTags(member: Member, changedTags: Partial<MemberTags>): Member {
+  const { zone = "", ...others } = { ...member.tags, ...changedTags };
   return { ...member, tags: zone === "" ? others : { ...others, zone } };
 }
 
@@ -221,32 +221,32 @@ export const DEFAULT_TAGS: MemberTags = { failoverPriority: 0, isNoFailover: fal
 /**
  * The prefix of the new id that a major upgrade gives to a data directory, although its files are the same.
  */
-export const UPGRADED_DATA = "upgraded-";
+export const UPGRADED_DATA_ID_PREFIX = "upgraded-";
 
 /**
  * Checks whether an operator has requested a new clone of the member, and the data directory `dataId` is not
  * that clone yet.
  *
- * If either id is unknown, old data that was moved aside (`hasAside`) is taken as evidence that the clone is
+ * If either id is unknown, old data that was moved aside (`hasOldDataAside`) is taken as evidence that the clone is
  * done. That evidence is weaker, because the old data may be left over from an earlier clone that never
  * streamed.
  */
 export function isToBeReplaced(
   member: Member | undefined,
   dataId: string | undefined,
-  hasAside: boolean,
+  hasOldDataAside: boolean,
 ): boolean {
   if (member?.data !== "replace") return false;
-  if (dataId?.startsWith(UPGRADED_DATA)) return true;
+  if (dataId?.startsWith(UPGRADED_DATA_ID_PREFIX)) return true;
   const { givenUpDataId } = member;
-  return givenUpDataId === undefined || dataId === undefined ? !hasAside : dataId === givenUpDataId;
+  return givenUpDataId === undefined || dataId === undefined ? !hasOldDataAside : dataId === givenUpDataId;
 }
 
 /**
  * What a client needs to verify every certificate that a member's PostgreSQL presents, or is about to
  * present.
  */
-export interface ShownTrust {
+export interface ServerCertificateTrust {
   /**
    * The root certificates (PEM) that are needed besides the cluster's CA. Null if the host has no root to
    * which a valid chain leads.

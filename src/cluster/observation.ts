@@ -12,39 +12,39 @@ import { isSameAddress } from "../base/same-address.ts";
 import type { ExistingData } from "./adopt/existing-data.ts";
 import type { ArchiveStatus } from "./backup/archive.ts";
 import type { ToolReport } from "./backup/backup-tool.ts";
-import type { RetentionTrouble } from "./backup/expiry.ts";
-import type { FoundRestore } from "./backup/restore.ts";
+import type { RetentionWarning } from "./backup/expiry.ts";
+import type { ManualRestore } from "./backup/restore.ts";
 import type { HooksStatus } from "./failover/hooks-status.ts";
-import type { ReturnWait } from "./failover/placement.ts";
+import type { FailbackWait } from "./failover/placement.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { SyslogStatus } from "./history/syslog-status.ts";
 import type { CertificatesStatus } from "./identity/certificates-status.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
 import type { UpgradeReport } from "./major-upgrade/major-upgrade.ts";
-import type { EndingStatus } from "./members/ending.ts";
-import type { FormersReport } from "./members/former-clusters.ts";
-import type { ListenersReport } from "./monitoring/receivers.ts";
+import type { HostShutdownStatus } from "./members/ending.ts";
+import type { FormerMembersReport } from "./members/former-clusters.ts";
+import type { MonitoringReport } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
-import type { CopyTrouble } from "./replication/copies.ts";
+import type { CopyProblem } from "./replication/copies.ts";
 import type { CacheStatus } from "./replication/hot-blocks.ts";
-import type { KeptWalReport } from "./replication/kept-wal.ts";
-import type { LateStatus } from "./replication/late-status.ts";
+import type { RetainedWalReport } from "./replication/kept-wal.ts";
+import type { DelayedStatus } from "./replication/late-status.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
-import type { PauseSeen, SubscriptionPlace } from "./replication/paused-subscriptions.ts";
-import type { Refusals } from "./replication/replica-identity.ts";
+import type { ObservedRestorePause, SubscriptionRef } from "./replication/paused-subscriptions.ts";
+import type { IdentityMismatches } from "./replication/replica-identity.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
-import type { SubscriptionTrouble } from "./replication/subscriptions.ts";
+import type { SubscriptionProblem } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
 import type { SourceStatus } from "./site/following.ts";
 import type { LinkStatus, RivalSite } from "./site/link.ts";
-import type { TrialReport } from "./site/trials.ts";
-import type { CohortName } from "./state.ts";
-import type { Crowding } from "./status/crowding.ts";
+import type { ReadinessStatus } from "./site/trials.ts";
+import type { SyncStandbysId } from "./state.ts";
+import type { ConnectionShortages } from "./status/crowding.ts";
 import type { DatabasesStatus } from "./status/database-troubles.ts";
 import type { LowDisk } from "./status/disk-room.ts";
-import type { Headway } from "./status/headway.ts";
+import type { ProgressReport } from "./status/headway.ts";
 import type { LockWait, Obstacles } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { LastingRefusal } from "./status/refusal.ts";
@@ -55,12 +55,12 @@ import type { StartReport } from "./status/start-failure.ts";
  * written to the Raft log, which contains only decisions.
  */
 export interface MemberStatus
-  extends FormersReport,
-    KeptWalReport,
+  extends FormerMembersReport,
+    RetainedWalReport,
     StartReport,
     ToolReport,
-    ListenersReport,
-    TrialReport {
+    MonitoringReport,
+    ReadinessStatus {
   readonly memberId: MemberId;
   /**
    * An id that changes with each start of the member process, so that a status from an earlier process can be
@@ -84,33 +84,33 @@ export interface MemberStatus
    */
   readonly isRestored?: true;
   /** Set if evidence on the host shows that the data directory does not hold the data that the member had. */
-  readonly foundRestore?: FoundRestore;
+  readonly foundRestore?: ManualRestore;
   /**
    * The bounds on the end of the WAL, as read from the WAL files. They are set only while PostgreSQL itself
    * cannot report where its WAL ends, and may be unknown even then.
    */
-  readonly reach?: Reach;
+  readonly reach?: WalEndBounds;
   /**
    * When the supervisor has seen a server on the data volume. Absent if no server was seen yet. Older
    * releases omit it.
    */
-  readonly presence?: Presence;
+  readonly presence?: VolumePresence;
   /** The progress of long work that is running on this member, such as a clone. Null if there is none. */
   readonly work: WorkProgress | null;
   /** Set if a clone or a rewind keeps failing. Older releases omit it. */
-  readonly copyTrouble?: CopyTrouble;
+  readonly copyTrouble?: CopyProblem;
   /**
    * The progress of a checkpoint, shutdown, recovery or promotion that takes long. Absent if there is none.
    * Older releases omit it.
    */
-  readonly headway?: Headway;
+  readonly headway?: ProgressReport;
   /** A code for what the member is doing or waiting for (`decision/reasons.ts`). */
   readonly reason: string;
   readonly detail: string | null;
   /**
    * What the leader is doing or waiting for, as a code and a sentence. Null if this member is not the leader.
    */
-  readonly leading: Leading | null;
+  readonly leading: LeaderActivity | null;
   /** The version of the guacamole binary. */
   readonly version: string;
   /** The version and commit of the guacamole binary. Older releases omit it. */
@@ -184,7 +184,7 @@ export interface MemberStatus
    * Why the member cannot log in to PostgreSQL as superuser. Absent if the login works, or if that is
    * unknown.
    */
-  readonly entry?: EntryProblem;
+  readonly entry?: SuperuserLoginProblem;
   /** The few unused replication slots that retain the most WAL. Absent if no unused slot retains WAL. */
   readonly idleSlots?: readonly IdleSlot[];
   /**
@@ -208,7 +208,7 @@ export interface MemberStatus
    * Why old backups or WAL are not being removed. Only the leader reports this, and only if something is
    * wrong.
    */
-  readonly retention?: readonly RetentionTrouble[];
+  readonly retention?: readonly RetentionWarning[];
   /** Set if the WAL archive refuses files. Absent if archiving works, or if there is no archive. */
   readonly archiveFailure?: ArchiveFailure;
   /**
@@ -260,7 +260,7 @@ export interface MemberStatus
    * Set if the primary has too few free WAL senders or connections for the members. Only a primary reports
    * it, and older releases omit it.
    */
-  readonly crowding?: Crowding;
+  readonly crowding?: ConnectionShortages;
   /**
    * Why the member may miss a pooled client's failed `DEALLOCATE` in PostgreSQL's log. Only a primary reports
    * it. Absent if the member misses none, or does not watch the log.
@@ -296,7 +296,7 @@ export interface MemberStatus
    */
   readonly pooler?: PoolerStatus;
   /** Set while the member's host or pod is shutting down. Older releases omit it. */
-  readonly ending?: EndingStatus;
+  readonly ending?: HostShutdownStatus;
   /**
    * The status of the member's Kubernetes pod. Absent if the host's configuration file has no `[kubernetes]`
    * section.
@@ -314,18 +314,18 @@ export interface MemberStatus
    * status reports about `synchronous_standby_names` refers to that set. Absent if there is no primary. Older
    * releases omit it.
    */
-  readonly cohortKnown?: CohortName;
+  readonly cohortKnown?: SyncStandbysId;
   /**
    * The newest version of the spec that is completely applied on this member. Absent if none is yet. Older
    * releases omit it.
    */
-  readonly spec?: SpecInForce;
+  readonly spec?: AppliedSpecVersion;
   /** The lease under which PostgreSQL may run as primary. Absent or null if there is no lease. */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
 }
 
 /** The position at which a member's WAL ends at the latest, according to its WAL files. */
-export interface Reach extends Position {
+export interface WalEndBounds extends Position {
   /**
    * A position on the same timeline up to which the member certainly has complete WAL records. Absent if the
    * files do not show one.
@@ -342,14 +342,14 @@ export interface Reach extends Position {
  * The times at which a supervisor has seen a server run on the data volume, by the host's wall clock. They
  * help to recognize a volume that was restored from a snapshot.
  */
-export interface Presence {
+export interface VolumePresence {
   readonly seenAtMs: number;
   /** The periods in which no supervisor saw a server on the volume. */
   readonly gaps: readonly (readonly [fromMs: number, toMs: number])[];
 }
 
 /** Describes why PostgreSQL refuses the member's superuser login. */
-export interface EntryProblem {
+export interface SuperuserLoginProblem {
   /** PostgreSQL's error message. */
   readonly why: string;
   /** How an operator can repair the login. */
@@ -386,7 +386,7 @@ export interface SupervisorStatus {
 }
 
 /** Identifies the version of the spec that a member has applied. */
-export interface SpecInForce {
+export interface AppliedSpecVersion {
   readonly generation: number;
   /**
    * The checksum of the newest stored version of the spec, up to `generation`. Null if no version is stored.
@@ -441,14 +441,14 @@ export interface DeclaredStatus {
    * The subscriptions, declared or not, that were paused after a restore and are recorded as paused in the
    * data. Absent if there are none.
    */
-  readonly pausedSubscriptions?: readonly SubscriptionPlace[];
+  readonly pausedSubscriptions?: readonly SubscriptionRef[];
   /** The first few problems with subscriptions. Absent if there are none. */
-  readonly subscriptionTroubles?: readonly SubscriptionTrouble[];
+  readonly subscriptionTroubles?: readonly SubscriptionProblem[];
   /**
    * The published tables that refuse UPDATE or DELETE, from the first few databases. Absent if there are
    * none.
    */
-  readonly refusals?: readonly Refusals[];
+  readonly refusals?: readonly IdentityMismatches[];
 }
 
 /**
@@ -488,7 +488,7 @@ export interface DiskStatus {
  * The evidence that a stalled or full disk keeps PostgreSQL from working, and for how long it has lasted
  * (`agent/status/hindrance-watch.ts`).
  */
-export interface Hindrance {
+export interface DiskImpairment {
   /**
    * With `test`, the test logins or commits do not succeed. With `waits`, a client's statement or login keeps
    * waiting. With `rollbacks`, transactions keep being rolled back.
@@ -512,7 +512,7 @@ export interface Checks {
    * How a stalled or full disk affects this primary. Null if PostgreSQL works despite such a disk, and absent
    * if the server is not a primary with such a disk. Releases before 0.6.0 omit it.
    */
-  readonly hindrance?: Hindrance | null;
+  readonly hindrance?: DiskImpairment | null;
   /**
    * Why and for how long PostgreSQL has been refusing new sessions. Absent if it refuses nobody, or only the
    * member's own roles.
@@ -534,7 +534,7 @@ export interface Checks {
 }
 
 /** The leader's latest decisions about the cluster and about the Raft voters. */
-export interface Leading {
+export interface LeaderActivity {
   readonly reason: string;
   readonly text: string;
   /**
@@ -545,7 +545,7 @@ export interface Leading {
   /** The leader's latest decision about the voters. Absent if it has made none yet. */
   readonly voters?: { readonly reason: string; readonly text: string };
   /** What the primary's failback to its preferred zone is waiting for. Absent if no failback is waiting. */
-  readonly returnWaits?: ReturnWait;
+  readonly returnWaits?: FailbackWait;
 }
 
 /**
@@ -654,7 +654,7 @@ export interface Recovery {
   readonly isLate?: true;
 }
 
-export interface StandbyStatus extends PauseSeen {
+export interface StandbyStatus extends ObservedRestorePause {
   readonly kind: "standby";
   /** The start of the oldest WAL that the standby still has. Absent if unknown. */
   readonly walFromLsn?: Lsn;
@@ -700,7 +700,7 @@ export interface StandbyStatus extends PauseSeen {
    */
   readonly logicalSlots?: "own" | "copies";
   /** The state of a delayed standby. Absent if the standby replays WAL at once. */
-  readonly late?: LateStatus;
+  readonly late?: DelayedStatus;
   /** When the server started, by its host's wall clock. Absent if unknown. */
   readonly startedAtMs?: number;
   /**
@@ -746,7 +746,7 @@ export interface WalReceiver {
   readonly quiet?: { readonly forMs: number; readonly isReplayed: boolean };
 }
 
-export interface PrimaryStatus extends PauseSeen {
+export interface PrimaryStatus extends ObservedRestorePause {
   readonly kind: "primary";
   readonly systemIdentifier: string;
   readonly timeline: TimelineId;
@@ -899,12 +899,12 @@ export const REPLAYING_OWN_WAL = {
  * Returns the server's state as clients see it. If the supervisor does not answer but PostgreSQL does, that
  * is the state read through SQL.
  */
-export function servedAs(postgres: PostgresStatus): PostgresStatus {
+export function asSeenByClients(postgres: PostgresStatus): PostgresStatus {
   return postgres.kind === "unknown" ? (postgres.bySql ?? postgres) : postgres;
 }
 
 /** Checks whether the server accepted SQL sessions at the last probe. */
-export function isOpen(postgres: PostgresStatus | undefined): boolean {
+export function acceptsSessions(postgres: PostgresStatus | undefined): boolean {
   return postgres?.kind === "primary" || (postgres?.kind === "standby" && postgres.whyShut === undefined);
 }
 
@@ -933,7 +933,7 @@ export function positionOf(postgres: PostgresStatus): Position | null {
  * Returns the end of a complete WAL record on a member's disk, which the member therefore still has after a
  * crash. Returns null if no such position is known at present.
  */
-export function wholePositionOf(postgres: PostgresStatus): Position | null {
+export function completeRecordEndOf(postgres: PostgresStatus): Position | null {
   const end = positionOf(postgres);
   if (end !== null && !mayBeInsideRecord(end.lsn)) return end;
   return postgres.kind === "standby" ? { timeline: postgres.timeline, lsn: postgres.replayedLsn } : null;

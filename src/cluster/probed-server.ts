@@ -6,11 +6,11 @@ import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type {
   ArchiveFailure,
-  EntryProblem,
   IdleSlot,
   PrimaryStatus,
   ServerLimits,
   StandbyStatus,
+  SuperuserLoginProblem,
   WalSender,
 } from "./observation.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
@@ -21,7 +21,7 @@ import type { Refusal } from "./status/refusal.ts";
 /**
  * The options for one health check, which makes a test connection and, on a primary, may make a test write.
  */
-export interface CheckQuestion {
+export interface CheckRequest {
   readonly isPrimary: boolean;
   /**
    * Whether the check also finds the parameters with a pending restart, which requires reading every
@@ -29,7 +29,7 @@ export interface CheckQuestion {
    */
   readonly withParameters: boolean;
   /** If true, the check terminates a session that blocks logins while its commit waits for a standby. */
-  readonly freesLogins?: true;
+  readonly unblocksLogins?: true;
   /**
    * Whether the check writes a little WAL on a primary. If absent, the check writes unless other sessions
    * have written WAL since the previous check.
@@ -53,7 +53,7 @@ export interface CheckQuestion {
 }
 
 /** The effects that a stalled or full disk may have on the clients of a primary. */
-export interface ClientTrouble {
+export interface ClientSymptoms {
   /**
    * The statements and logins that are waiting for a disk, or for a process that may be waiting for one. Each
    * has the same identifier at every check.
@@ -67,7 +67,7 @@ export interface ClientTrouble {
  * The indicators from a cheap query of an idle server, which decide whether a health check is due. The
  * strings are only meant to be compared with their earlier values.
  */
-export interface Signs {
+export interface ChangeIndicators {
   /** A value that changes whenever WAL is written or replayed. */
   readonly wal: string;
   /** A value that changes when a file that logins may need is created or removed. */
@@ -116,24 +116,24 @@ export interface CheckResult {
   /** The WAL file that cannot be archived. Null if archiving works, or if there is no archive. */
   readonly archiveFailure?: ArchiveFailure | null;
   /** Why the superuser cannot log in. Null if the login works, and absent if this check did not test it. */
-  readonly entry?: EntryProblem | null;
+  readonly entry?: SuperuserLoginProblem | null;
   /** Why other roles cannot log in either. Null if they can, and absent if the check did not find out. */
   readonly refusal?: Refusal | null;
   /** Set if the check waited for a lock. */
   readonly lockWait?: LockWait;
   /**
-   * The process id of the session that was terminated because of `freesLogins`. Absent if none was
+   * The process id of the session that was terminated because of `unblocksLogins`. Absent if none was
    * terminated.
    */
   readonly endedPid?: number;
   /** The waits and rollbacks of clients. Absent if this check did not read them. */
-  readonly clients?: ClientTrouble;
+  readonly clients?: ClientSymptoms;
   /** True if the check opened a new session, instead of reusing one. */
   readonly isAdmitted?: true;
 }
 
 /** What a server reports over a replication connection, without a session in any database. */
-export interface OutsideLook {
+export interface ReplicationProbeResult {
   readonly isStandby: boolean;
   readonly systemIdentifier: string;
   /** The server's timeline. For a standby, this is the timeline that it replays. */
@@ -152,7 +152,7 @@ export type ProbedStatus =
   | {
       readonly kind: "closed";
       readonly detail: string;
-      readonly outside: OutsideLook | null;
+      readonly outside: ReplicationProbeResult | null;
       /** Why the server refuses other clients too. If absent, it may accept them. */
       readonly refusal?: Refusal;
     };

@@ -9,15 +9,15 @@
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
-import type { SignedOut } from "./console/signed-out.ts";
-import { patienceOf } from "./failover/patience.ts";
-import type { ZoneReturn } from "./failover/placement.ts";
+import type { SignedOutSession } from "./console/signed-out.ts";
+import { failureTimeoutsOf } from "./failover/patience.ts";
+import type { FailbackRecord } from "./failover/placement.ts";
 import type { Ancestor, EpochPosition, TimelineEpoch } from "./failover/timelines.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
 import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
-import type { MajorUpgrade, WayBack } from "./major-upgrade/major-upgrade.ts";
+import type { MajorUpgrade, RollbackWindow } from "./major-upgrade/major-upgrade.ts";
 import type { Member } from "./member.ts";
 import type { FormerCluster } from "./members/former-clusters.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";
@@ -32,9 +32,9 @@ import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts
 import type { BreakGlassGrant } from "./roles/break-glass.ts";
 import type { PowerfulRoles } from "./roles/declared.ts";
 import type { DropTargets } from "./roles/drop-targets.ts";
-import type { NotedLocalAccess } from "./roles/local-access.ts";
+import type { RecordedLocalAccess } from "./roles/local-access.ts";
 import type { RoleCertificate } from "./roles/role-certificate.ts";
-import type { Following } from "./site/following.ts";
+import type { StandbyClusterState } from "./site/following.ts";
 import type { Link } from "./site/link.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
 import type { SpecVersion } from "./spec/spec-version.ts";
@@ -96,7 +96,7 @@ export interface ClusterState {
   readonly tokens: readonly ApiToken[];
   readonly joinTokens: readonly JoinToken[];
   /** The console sessions that were signed out, up to a limit. Absent if there were none. */
-  readonly signedOut?: readonly SignedOut[];
+  readonly signedOut?: readonly SignedOutSession[];
   /** How often all console sessions were signed out at once. Absent if that never happened. */
   readonly signOutAllCount?: number;
   /**
@@ -113,10 +113,10 @@ export interface ClusterState {
    * The present epoch with its primary. Null until the first primary is appointed, and while this is a
    * standby cluster.
    */
-  readonly reign: Reign | null;
+  readonly reign: EpochState | null;
   readonly switchover: Switchover | null;
   /** Set while this is a standby cluster, which replicates from a remote primary and has no `reign`. */
-  readonly following?: Following | null;
+  readonly following?: StandbyClusterState | null;
   /** The link to another site. Absent or null if there is none. */
   readonly link?: Link | null;
   /**
@@ -127,7 +127,7 @@ export interface ClusterState {
   /** The major upgrade, or the rollback of one, that is under way. Absent or null if there is none. */
   readonly upgrade?: MajorUpgrade | null;
   /** The rollback window of the last major upgrade. Absent or null if that upgrade cannot be rolled back. */
-  readonly wayBack?: WayBack | null;
+  readonly wayBack?: RollbackWindow | null;
   /**
    * The system identifiers from before major upgrades and their rollbacks, oldest first, up to a limit.
    * Absent if there were none.
@@ -160,7 +160,7 @@ export interface ClusterState {
    */
   readonly replacedHistories?: readonly ReplacedHistory[];
   /** The last removal of old backups and WAL. Absent if there was none. */
-  readonly expiry?: Expiry;
+  readonly expiry?: BackupExpiry;
   /**
    * When the backup retention was last set or shortened, which starts a grace period for older backups.
    * Absent if a removal has been requested since, or if the change was made before feature level 7.
@@ -208,7 +208,7 @@ export interface ClusterState {
    * The primary's latest failback to its preferred zone. Absent if no failback has started since the
    * preferred zone was set.
    */
-  readonly zoneReturn?: ZoneReturn;
+  readonly zoneReturn?: FailbackRecord;
   /** The open and recent grants of break-glass access, oldest first. Absent if there were none. */
   readonly breakGlass?: readonly BreakGlassGrant[];
   /**
@@ -217,7 +217,7 @@ export interface ClusterState {
    */
   readonly droppedSlots?: readonly DroppedSlot[];
   /** The recent uses of local superuser access on members' hosts, oldest first. Absent if none is known. */
-  readonly localAccess?: readonly NotedLocalAccess[];
+  readonly localAccess?: readonly RecordedLocalAccess[];
   /** The role certificates that have not expired, oldest first. Absent if none was issued. */
   readonly roleCertificates?: readonly RoleCertificate[];
   /** How often role certificates were revoked. Absent if that never happened. */
@@ -273,7 +273,7 @@ export interface ScheduledSwitchover {
  * A removal of old backups. A removal starts only while no restore runs, and no restore can start from a
  * backup that is being removed.
  */
-export interface Expiry {
+export interface BackupExpiry {
   readonly id: string;
   /** The names of the backups that are being removed. Null once the removal has finished. */
   readonly backups: readonly string[] | null;
@@ -348,11 +348,11 @@ export interface FailoverRecord {
   /** Why acknowledged commits may have been lost. Null if none were lost. */
   readonly loss: string | null;
   /** The unlogged tables and replication slots that were lost. Absent if they were not looked up. */
-  readonly lost?: LostBesides;
+  readonly lost?: NonCommitLosses;
 }
 
 /** What a change of the primary has lost besides commits, as observed on the new primary. */
-export interface LostBesides {
+export interface NonCommitLosses {
   /**
    * The unlogged tables, which a promotion empties. All of them are counted, because nothing shows afterwards
    * which ones had rows.
@@ -460,7 +460,7 @@ export interface InitdbOptions {
 /**
  * A set of synchronous standbys. `k` of them must have flushed a commit before the commit is acknowledged.
  */
-export interface Cohort {
+export interface SyncStandbys {
   readonly standbyIds: readonly MemberId[];
   readonly k: number;
   /**
@@ -479,13 +479,13 @@ export interface Cohort {
  * Identifies a set of synchronous standbys by its epoch and its number within that epoch. The epoch's first
  * set has the number 0, and each announced change adds one.
  */
-export interface CohortName {
+export interface SyncStandbysId {
   readonly epoch: Epoch;
   readonly number: number;
 }
 
 /** The state of an epoch, which is one primary's term of office (`roadmap/0002-failover.md`). */
-export interface Reign {
+export interface EpochState {
   readonly epoch: Epoch;
   readonly primaryId: MemberId;
   /** The end of the primary's WAL at the time when it was chosen. Null for the first epoch. */
@@ -493,12 +493,12 @@ export interface Reign {
   readonly appointedAtWallMs: number;
   readonly reason: string;
   /** The settled synchronous standbys of this epoch. */
-  readonly cohort: Cohort;
+  readonly cohort: SyncStandbys;
   /**
    * The synchronous standbys that have been announced but are not settled yet. While this is set, the primary
    * may acknowledge commits under either `cohort` or `pendingCohort`, so a failover must satisfy both.
    */
-  readonly pendingCohort: Cohort | null;
+  readonly pendingCohort: SyncStandbys | null;
   /** How many changes of the synchronous standbys were announced in this epoch. Absent if there were none. */
   readonly cohortNumber?: number;
   /**
@@ -509,7 +509,7 @@ export interface Reign {
    * not yet on its standbys. Until enough standbys have caught up, a failover must satisfy the earlier sets
    * too, or find a member with all the WAL that the primary had at its appointment.
    */
-  readonly inheritedRules: readonly Cohort[];
+  readonly inheritedRules: readonly SyncStandbys[];
   /**
    * The WAL position at which this cluster took over from a remote primary, or from restored data
    * (`site/takeover-point.ts`). Absent if it never did.
@@ -551,7 +551,7 @@ export interface Reign {
    * The latest clean shutdown after which the primary may start again in this epoch. Absent if there was
    * none.
    */
-  readonly resume?: Resume;
+  readonly resume?: ResumePermission;
   /**
    * Set if WAL segments before this position have vanished from a running primary, so that standbys may have
    * confirmed zeros instead of WAL. Only a replay up to this position proves that a member has that WAL. The
@@ -564,7 +564,7 @@ export interface Reign {
  * The permission for one process (`bootId`) of the primary's member to start its server as primary from one
  * shutdown checkpoint (`decision/members/resume.ts`).
  */
-export interface Resume {
+export interface ResumePermission {
   readonly fromLsn: Lsn;
   readonly bootId: string;
   readonly atMs: number;
@@ -666,7 +666,7 @@ export interface Operation {
  * the leader.
  */
 export function leaseMsOf(state: Pick<ClusterState, "spec">): number {
-  return patienceOf(state.spec).leaseMs;
+  return failureTimeoutsOf(state.spec).leaseMs;
 }
 
 /**
@@ -701,8 +701,8 @@ export type NamedMembers = Pick<ClusterState, "members" | "removed" | "featureLe
  * chance.
  */
 export function standbyNameOf(state: NamedMembers, id: MemberId): string {
-  const known = memberById(state, id) ?? removedById(state, id);
-  const name = known?.standbyName ?? known?.name ?? id;
+  const knownMember = memberById(state, id) ?? removedById(state, id);
+  const name = knownMember?.standbyName ?? knownMember?.name ?? id;
   return state.featureLevel < 5 ? name : `guacamole:${name}`;
 }
 
@@ -714,16 +714,16 @@ function removedById(state: NamedMembers, id: MemberId): RemovedMember | undefin
  * Checks whether the present epoch still needs this member, because it is the primary or because a commit may
  * depend on its acknowledgement.
  */
-export function isNamedByReign({ reign }: ClusterState, id: MemberId): boolean {
+export function isNeededByEpoch({ reign }: ClusterState, id: MemberId): boolean {
   if (reign === null) return false;
-  return reign.primaryId === id || rulesOf(reign).some(({ standbyIds }) => standbyIds.includes(id));
+  return reign.primaryId === id || commitRulesOf(reign).some(({ standbyIds }) => standbyIds.includes(id));
 }
 
 /**
  * Returns the id of the epoch's newest set of synchronous standbys. An id is needed because two sets in one
  * epoch can have the same standbys.
  */
-export function newestCohort({ epoch, cohortNumber = 0 }: Reign): CohortName {
+export function newestSyncStandbysId({ epoch, cohortNumber = 0 }: EpochState): SyncStandbysId {
   return { epoch, number: cohortNumber };
 }
 
@@ -731,7 +731,7 @@ export function newestCohort({ epoch, cohortNumber = 0 }: Reign): CohortName {
  * Returns every set of synchronous standbys under which a commit may have been acknowledged. A failover must
  * satisfy all of them.
  */
-export function rulesOf(reign: Reign): readonly Cohort[] {
+export function commitRulesOf(reign: EpochState): readonly SyncStandbys[] {
   const { inheritedRules, cohort, pendingCohort } = reign;
   return pendingCohort === null ? [...inheritedRules, cohort] : [...inheritedRules, cohort, pendingCohort];
 }
@@ -746,9 +746,9 @@ export function restartStepOf(state: ClusterState, memberId: MemberId): RestartS
  * Returns the present step of a planned restart if that step restarts the present primary in place, and null
  * otherwise.
  */
-export function inPlaceStep(state: ClusterState): RestartStep | null {
+export function inPlaceRestartStep(state: ClusterState): RestartStep | null {
   const step = state.restart?.step ?? null;
   const { reign } = state;
-  const isThisReign = reign !== null && step?.memberId === reign.primaryId && step.epoch === reign.epoch;
-  return step?.method === "in-place" && isThisReign ? step : null;
+  const isThisEpoch = reign !== null && step?.memberId === reign.primaryId && step.epoch === reign.epoch;
+  return step?.method === "in-place" && isThisEpoch ? step : null;
 }

@@ -1,12 +1,12 @@
 /** Reads `[backup]` and `[postgres] backup-dir` of the host's configuration file. */
-import { type HostTool, STANZA } from "../cluster/backup/backup-tool.ts";
-import type { Keys } from "./config-keys.ts";
+import { type HostTool, STANZA_NAME_PATTERN } from "../cluster/backup/backup-tool.ts";
+import type { ConfigKeyReader } from "./config-keys.ts";
 
 const REPOSITORY_MAX = 256;
-const OF_PGBACKREST = ["backup.stanza", "backup.program", "backup.config-file"];
+const PGBACKREST_KEYS = ["backup.stanza", "backup.program", "backup.config-file"];
 
 /** Builds this host's backup tool. Returns null if the file configures none. */
-export function buildBackupTool(keys: Keys): HostTool | null {
+export function buildBackupTool(keys: ConfigKeyReader): HostTool | null {
   const pathOrNull = (key: string) => (keys.text(key) === null ? null : keys.path(key, ""));
   const [directory, walDirectory] = [pathOrNull("postgres.backup-dir"), pathOrNull("backup.wal-dir")];
   const [kind, repository] = [keys.text("backup.tool"), keys.number("backup.repository", Number.NaN)];
@@ -15,7 +15,7 @@ export function buildBackupTool(keys: Keys): HostTool | null {
       if (keys.text(key) !== null)
         keys.fail(key, "is only for pg_basebackup: set pgBackRest's repositories in pgbackrest.conf");
     const stanza = keys.text("backup.stanza");
-    if (stanza !== null && !STANZA.test(stanza))
+    if (stanza !== null && !STANZA_NAME_PATTERN.test(stanza))
       keys.fail(
         "backup.stanza",
         "must name pgBackRest's stanza: letters, digits, dots, dashes or underscores",
@@ -32,11 +32,11 @@ export function buildBackupTool(keys: Keys): HostTool | null {
   }
   if (kind !== null && kind !== "pg_basebackup")
     keys.fail("backup.tool", 'must be "pg_basebackup" or "pgbackrest"');
-  const strays = [
-    ...OF_PGBACKREST.filter((key) => keys.text(key) !== null),
+  const strayKeys = [
+    ...PGBACKREST_KEYS.filter((key) => keys.text(key) !== null),
     ...(Number.isNaN(repository) ? [] : ["backup.repository"]),
   ];
-  for (const key of strays) keys.fail(key, 'needs tool = "pgbackrest" under [backup]');
+  for (const key of strayKeys) keys.fail(key, 'needs tool = "pgbackrest" under [backup]');
   if (directory !== null) return { kind: "pg_basebackup", directory, walDirectory };
   if (kind === "pg_basebackup" || walDirectory !== null)
     keys.fail("postgres.backup-dir", "is required for backups with pg_basebackup");

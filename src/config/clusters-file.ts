@@ -5,13 +5,13 @@ import type { ClustersFile } from "../cli/client/ports.ts";
 import { readTextFile } from "../cli/client/read-text.ts";
 import { type Environment, parseToml } from "./config.ts";
 
-const OTHERS = 0o077;
+const GROUP_AND_OTHER_BITS = 0o077;
 
 /** Reads the user's `clusters.toml`, which names clusters and may hold their tokens. */
 export function readClusters(environment: Environment): Result<ClustersFile, string> {
-  const path = pathIn(environment);
+  const path = clustersFilePath(environment);
   if (!existsSync(path)) return err(`${path} does not exist. Create it, with a section for each cluster`);
-  if ((statSync(path).mode & OTHERS) !== 0)
+  if ((statSync(path).mode & GROUP_AND_OTHER_BITS) !== 0)
     return err(`${path} can be read by other users of this host, and may hold tokens: chmod 600 ${path}`);
   const text = readTextFile(path);
   if (!text.ok) return text;
@@ -19,8 +19,13 @@ export function readClusters(environment: Environment): Result<ClustersFile, str
   return clusters.ok ? ok({ path, clusters: clusters.value }) : err(`${path}: ${clusters.error}`);
 }
 
-function pathIn({ GUACAMOLE_CLUSTERS: named, XDG_CONFIG_HOME: configs, HOME: home }: Environment): string {
-  if (named !== undefined && named !== "") return named;
-  const directory = configs === undefined || configs === "" ? join(home ?? "/root", ".config") : configs;
+function clustersFilePath({
+  GUACAMOLE_CLUSTERS: explicitPath,
+  XDG_CONFIG_HOME: configHome,
+  HOME: home,
+}: Environment): string {
+  if (explicitPath !== undefined && explicitPath !== "") return explicitPath;
+  const directory =
+    configHome === undefined || configHome === "" ? join(home ?? "/root", ".config") : configHome;
   return join(directory, "guacamole", "clusters.toml");
 }

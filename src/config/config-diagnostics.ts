@@ -1,13 +1,13 @@
 /** Helps to find an error in a configuration file: the line of a key, and common mistakes. */
 
-import { hiddenCharacter } from "../base/plain-text.ts";
+import { describeHiddenCharacter } from "../base/plain-text.ts";
 
 /**
  * Finds the line of `section.key`, of a key without a section, or of a section in a TOML text. Lines are
  * numbered from 1. Returns null if no line matches.
  */
 export function findKeyLine(text: string, key: string): number | null {
-  const [first = "", second] = key.split(".");
+  const [sectionOrKey = "", keyInSection] = key.split(".");
   let section = "";
   for (const [index, line] of text.split("\n").entries()) {
     const header = /^\s*\[+\s*"?([^\]"]+?)"?\s*\]+/.exec(line)?.[1];
@@ -18,8 +18,9 @@ export function findKeyLine(text: string, key: string): number | null {
     }
     const name = /^\s*"?([A-Za-z0-9_.-]+)"?\s*=/.exec(line)?.[1];
     if (name === undefined) continue;
-    const full = section === "" ? name : `${section}.${name}`;
-    if (full === key || (second !== undefined && section === "" && name === first)) return index + 1;
+    const fullKey = section === "" ? name : `${section}.${name}`;
+    if (fullKey === key || (keyInSection !== undefined && section === "" && name === sectionOrKey))
+      return index + 1;
   }
   return null;
 }
@@ -28,8 +29,8 @@ export function findKeyLine(text: string, key: string): number | null {
  * Returns a hint, with a leading colon, if a line of invalid TOML has a common mistake. Otherwise returns an
  * empty text.
  */
-export function hintFor(line: string): string {
-  const hidden = hiddenCharacter(line);
+export function syntaxHintFor(line: string): string {
+  const hidden = describeHiddenCharacter(line);
   if (hidden !== null) return `: ${hidden} is in that line, type a plain space instead`;
   if (/=\s*(?:True|TRUE|False|FALSE)\s*(?:#|$)/.test(line)) return ": write true or false in lower case";
   return /=\s*[^\s"'[{\d]/.test(line) ? ": put text in double quotes" : "";

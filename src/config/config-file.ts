@@ -1,7 +1,7 @@
 import { existsSync, statSync } from "node:fs";
 import { err, ok, type Result } from "../base/result.ts";
 import { readTextFile } from "../cli/client/read-text.ts";
-import { keptName } from "../store/member-name.ts";
+import { readRecordedName } from "../store/member-name.ts";
 import {
   apiSocketPath,
   type Environment,
@@ -12,7 +12,7 @@ import {
 import { hostFacts } from "./host-facts.ts";
 
 /** The member's configuration file if none is specified. */
-export const USUAL_CONFIG = "/etc/guacamole/guacamole.toml";
+export const DEFAULT_CONFIG_PATH = "/etc/guacamole/guacamole.toml";
 
 /**
  * Loads a member's configuration from its file and the environment. If `configPath` is null, the default file
@@ -24,10 +24,10 @@ export function loadMemberConfig(
   configPath: string | null,
   environment: Environment,
 ): Result<MemberConfig, readonly string[]> {
-  const path = configPath ?? USUAL_CONFIG;
+  const path = configPath ?? DEFAULT_CONFIG_PATH;
   const text = configPath !== null || existsSync(path) ? readTextFile(path) : ok("");
   if (!text.ok) return err([text.error]);
-  const config = parseMemberConfig(text.value, environment, { ...hostFacts(), keptName });
+  const config = parseMemberConfig(text.value, environment, { ...hostFacts(), readRecordedName });
   if (config.ok) return ok(withWarnings(config.value, path, text.value));
   // An error that names a line is about the file, so it gets the file's path. Other errors may be about
   // environment variables.
@@ -42,8 +42,8 @@ const READABLE_BY_ALL = 0o004;
  */
 function withWarnings(config: MemberConfig, path: string, text: string): MemberConfig {
   const { founding, warnings } = config;
-  const isInFile = founding !== null && text.includes(founding.secret);
-  if (!isInFile || (statSync(path).mode & READABLE_BY_ALL) === 0) return config;
+  const isSecretInFile = founding !== null && text.includes(founding.secret);
+  if (!isSecretInFile || (statSync(path).mode & READABLE_BY_ALL) === 0) return config;
   const warning = `every user of this host can read the cluster's secret in ${path}: run 'chmod o-r ${path}'`;
   return { ...config, warnings: [...warnings, warning] };
 }
@@ -56,8 +56,8 @@ function withWarnings(config: MemberConfig, path: string, text: string): MemberC
  */
 export function dataDirIn(configPath: string | null, environment: Environment): Result<string, string> {
   if (configPath === null) {
-    const usual = dataDirIn(USUAL_CONFIG, environment);
-    return usual.ok ? usual : readDataDir("", environment);
+    const fromDefaultFile = dataDirIn(DEFAULT_CONFIG_PATH, environment);
+    return fromDefaultFile.ok ? fromDefaultFile : readDataDir("", environment);
   }
   const text = readTextFile(configPath);
   if (!text.ok) return text;

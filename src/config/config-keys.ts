@@ -1,12 +1,12 @@
 import type { HostPort } from "./host-port.ts";
 
-export type Kind = "string" | "integer" | "boolean" | "list";
+export type ValueType = "string" | "integer" | "boolean" | "list";
 
 /**
  * All keys of the configuration file, with the types of their values. A key in a section is written
  * `section.key`, and no name contains another dot.
  */
-export const KEYS: Readonly<Record<string, Kind>> = {
+export const KEYS: Readonly<Record<string, ValueType>> = {
   name: "string",
   "data-dir": "string",
   init: "string",
@@ -89,7 +89,7 @@ export const SECTIONS = [
  * Typed access to the keys of the configuration. `fail` records a problem and does not throw, so that one run
  * reports all problems.
  */
-export interface Keys {
+export interface ConfigKeyReader {
   text(key: string): string | null;
   number(key: string, fallback: number): number;
   list(key: string): readonly string[];

@@ -2,18 +2,18 @@
  * Parses and validates a member's configuration: `guacamole.toml`, overridden by `GUACAMOLE_*` environment
  * variables.
  *
- * The values of both sources are collected in one map, from which `build` creates a `MemberConfig`. An
+ * The values of both sources are collected in one map, from which `buildMemberConfig` creates a `MemberConfig`. An
  * invalid value is recorded as a problem and parsing continues, so that the user gets all errors in one run.
  */
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../base/ids.ts";
 import { parseIpAddress } from "../base/ip-network.ts";
 import { nearest } from "../base/nearest.ts";
-import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../base/nesting.ts";
+import { isTooDeep, NESTING_DEPTH_MAX, TOO_DEEP_MESSAGE } from "../base/nesting.ts";
 import { plainValue } from "../base/plain-text.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
-import type { FoundingConfig } from "../bootstrap/founder-options.ts";
+import type { BootstrapConfig } from "../bootstrap/founder-options.ts";
 import type { HostTool } from "../cluster/backup/backup-tool.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
 import type { PoolerHost } from "../cluster/pooler/pooler.ts";
@@ -23,19 +23,19 @@ import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervi
 import { defaultSocketPath } from "../supervisor/state-directory.ts";
 import type { Route } from "../system/http.ts";
 import { buildBackupTool } from "./backup-config.ts";
-import { findKeyLine, hintFor } from "./config-diagnostics.ts";
-import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";
+import { findKeyLine, syntaxHintFor } from "./config-diagnostics.ts";
+import { KEYS, SECTIONS, type ValueType } from "./config-keys.ts";
 import {
   buildCertificateFiles,
-  buildOwnTls,
+  buildCustomTls,
   type CertificateFiles,
-  type OwnTlsConfig,
+  type CustomTlsConfig,
 } from "./custom-tls-config.ts";
-import { buildFounding } from "./founding-config.ts";
+import { buildBootstrapConfig } from "./founding-config.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
 import { buildKubernetes, type KubernetesConfig } from "./kubernetes-config.ts";
 import { buildNotify, type NotifyConfig } from "./notify-config.ts";
-import { buildFirstMode, buildPooler } from "./pooler-config.ts";
+import { buildFirstPoolMode, buildPooler } from "./pooler-config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "./syslog-target.ts";
 
 /**
@@ -50,7 +50,7 @@ export interface MemberConfig {
    * The settings for the bootstrap, in which this member finds or forms its cluster automatically. If null,
    * an operator runs `form` or `join`.
    */
-  readonly founding: FoundingConfig | null;
+  readonly founding: BootstrapConfig | null;
   readonly api: Endpoint;
   /** The address on which the API accepts client certificates. Null if there is no such listener. */
   readonly certificateListen: HostPort | null;
@@ -118,7 +118,7 @@ export interface PostgresConfig extends Endpoint {
   /** Null if the file configures no backup tool for this host. */
   readonly backupTool: HostTool | null;
   /** The directory for restore tests. If null, they run beside the data directory. */
-  readonly rehearsalDir: string | null;
+  readonly restoreTestDir: string | null;
   readonly socketDir: string;
   /**
    * Further names and addresses for the server's certificate, under which clients reach PostgreSQL, such as a
@@ -129,7 +129,7 @@ export interface PostgresConfig extends Endpoint {
    * The user's custom certificate and client CAs. If absent, PostgreSQL uses only certificates of the
    * cluster's CA.
    */
-  readonly ownTls?: OwnTlsConfig;
+  readonly ownTls?: CustomTlsConfig;
   /** The system user that PostgreSQL runs as. */
   readonly user: string;
 }
@@ -181,7 +181,7 @@ export interface HostFacts {
    * Returns the name that the member in this directory already has in its cluster, or null if it has none. If
    * the function is absent, no name is looked up.
    */
-  readonly keptName?: (dataDir: string) => string | null;
+  readonly readRecordedName?: (dataDir: string) => string | null;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -191,7 +191,7 @@ type Value = string | number | boolean | readonly string[];
 const DEFAULT_DATA_DIR = "/var/lib/guacamole";
 
 /** The `GUACAMOLE_*` variables that are no configuration keys, such as those that the command line reads. */
-const OTHER_VARIABLES = [
+const NON_CONFIG_VARIABLES = [
   ...["TOKEN", "CA", "SOCKET", "ENDPOINT", "JOIN_TOKEN", "CONFIG"],
   ...["CLIENT_CERTIFICATE", "CLIENT_KEY", "STAND_IN", "STORE_KEY", "CLUSTER", "CLUSTERS"],
 ].map((each) => `GUACAMOLE_${each}`);
@@ -220,9 +220,14 @@ export function parseMemberConfig(
   if (!tree.ok) return err([tree.error]);
   const problems: string[] = [];
   const values = new Map<string, Value>();
-  readFile(tree.value, text, values, problems);
+  readFileValues(tree.value, text, values, problems);
   const warnings = readEnvironment(env, values, problems);
-  const config = build(new Reader(values, problems, placesIn(text, env)), facts, env, warnings);
+  const config = buildMemberConfig(
+    new ConfigReader(values, problems, errorPrefixesIn(text, env)),
+    facts,
+    env,
+    warnings,
+  );
   return problems.length === 0 ? ok(config) : err(problems.map(shortened));
 }
 
@@ -232,7 +237,7 @@ export function readDataDir(text: string, env: Environment): Result<string, stri
   if (!tree.ok) return tree;
   const value = env[environmentName("data-dir")] ?? tree.value["data-dir"] ?? DEFAULT_DATA_DIR;
   if (typeof value !== "string") return err("data-dir must be a string");
-  return value === plainValue(value) ? ok(value) : err(`data-dir ${AROUND}`);
+  return value === plainValue(value) ? ok(value) : err(`data-dir ${SURROUNDING_SPACE_PROBLEM}`);
 }
 
 /** Returns the path of the API's Unix socket. */
@@ -240,34 +245,36 @@ export function apiSocketPath(dataDir: string): string {
   return `${dataDir}/api.sock`;
 }
 
-type Tree = Readonly<Record<string, unknown>>;
+type TomlTable = Readonly<Record<string, unknown>>;
 
-const FLAT = "write [section], and below it key = value";
+const FLAT_SYNTAX_HINT = "write [section], and below it key = value";
 
 /** Parses TOML. The error for invalid syntax names the line. */
-export function parseToml(text: string): Result<Tree, string> {
+export function parseToml(text: string): Result<TomlTable, string> {
   try {
-    const tree = parse(text, { maxDepth: DEPTH_MAX });
+    const tree = parse(text, { maxDepth: NESTING_DEPTH_MAX });
     // The parser's `maxDepth` limits nested brackets and braces, but not nesting by dotted keys.
-    return isTooDeep(tree) ? err(`a key or its value ${TOO_DEEP}: ${FLAT}`) : ok(tree);
+    return isTooDeep(tree) ? err(`a key or its value ${TOO_DEEP_MESSAGE}: ${FLAT_SYNTAX_HINT}`) : ok(tree);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
     const [first = "cannot be read"] = error.message.split("\n");
     const why = first.replace(/^Invalid TOML document: /, "");
     if (why.includes("excessively nested"))
-      return err(`line ${error.line}, column ${error.column}: the value ${TOO_DEEP}: ${FLAT}`);
-    const hint = hintFor(text.split("\n")[error.line - 1] ?? "");
+      return err(
+        `line ${error.line}, column ${error.column}: the value ${TOO_DEEP_MESSAGE}: ${FLAT_SYNTAX_HINT}`,
+      );
+    const hint = syntaxHintFor(text.split("\n")[error.line - 1] ?? "");
     return err(`line ${error.line}, column ${error.column}: ${why}${hint}`);
   }
 }
 
-function readFile(tree: Tree, text: string, values: Map<string, Value>, problems: string[]): void {
+function readFileValues(tree: TomlTable, text: string, values: Map<string, Value>, problems: string[]): void {
   // The `[pooler]` section enables the pooler even if it is empty.
   if (isTable(tree["pooler"])) values.set("pooler.enabled", true);
   for (const [name, value] of Object.entries(tree)) {
     if (!SECTIONS.includes(name)) readKey(name, value, text, values, problems);
     else if (!isTable(value))
-      problems.push(`${at(text, name)}'${name}' is a section: write [${name}] and its keys below`);
+      problems.push(`${linePrefixOf(text, name)}'${name}' is a section: write [${name}] and its keys below`);
     else
       for (const [key, each] of Object.entries(value))
         readKey(`${name}.${key}`, each, text, values, problems);
@@ -285,30 +292,32 @@ function readKey(
   if (kind === undefined) {
     const guess = nearest(key, [...Object.keys(KEYS), ...SECTIONS]);
     problems.push(
-      `${at(text, key)}there is no key '${key}'${guess === null ? "" : `: did you mean '${guess}'?`}`,
+      `${linePrefixOf(text, key)}there is no key '${key}'${guess === null ? "" : `: did you mean '${guess}'?`}`,
     );
     return;
   }
   if (typeof value === "bigint" || !isOfKind(value, kind)) {
-    problems.push(`${at(text, key)}'${key}' must be ${ARTICLES[kind]}, but is ${describeType(value)}`);
+    problems.push(
+      `${linePrefixOf(text, key)}'${key}' must be ${TYPE_DESCRIPTIONS[kind]}, but is ${describeType(value)}`,
+    );
     return;
   }
   values.set(key, value);
 }
 
-const ARTICLES: Readonly<Record<Kind, string>> = {
+const TYPE_DESCRIPTIONS: Readonly<Record<ValueType, string>> = {
   string: "a string",
   integer: "a whole number",
   boolean: "true or false",
   list: "a list of strings",
 };
 
-function isOfKind(value: unknown, kind: Kind): value is Value {
+function isOfKind(value: unknown, kind: ValueType): value is Value {
   if (kind === "list") return Array.isArray(value) && value.every((each) => typeof each === "string");
   return kind === "integer" ? Number.isSafeInteger(value) : typeof value === kind;
 }
 
-function isTable(value: unknown): value is Tree {
+function isTable(value: unknown): value is TomlTable {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
 }
 
@@ -321,7 +330,7 @@ function describeType(value: unknown): string {
   return typeof value === "boolean" ? "true or false" : `a ${typeof value}`;
 }
 
-function at(text: string, key: string): string {
+function linePrefixOf(text: string, key: string): string {
   const line = findKeyLine(text, key);
   return line === null ? "" : `line ${line}: `;
 }
@@ -335,32 +344,34 @@ function readEnvironment(
   values: Map<string, Value>,
   problems: string[],
 ): readonly string[] {
-  const known = new Map(Object.entries(KEYS).map(([key, kind]) => [environmentName(key), { key, kind }]));
+  const keysByVariable = new Map(
+    Object.entries(KEYS).map(([key, kind]) => [environmentName(key), { key, kind }]),
+  );
   const warnings: string[] = [];
   for (const [name, text] of Object.entries(env)) {
     if (!name.startsWith("GUACAMOLE_") || text === undefined) continue;
-    const entry = known.get(name);
+    const entry = keysByVariable.get(name);
     if (entry === undefined) {
       // Kubernetes sets `…_SERVICE_…` and `…_PORT` variables in every pod for a Service that is named
       // guacamole.
-      const isForeign = OTHER_VARIABLES.includes(name) || /_(SERVICE|PORT)(_|$)/.test(name);
-      const guess = isForeign ? null : nearest(name, [...known.keys()]);
+      const hasOtherPurpose = NON_CONFIG_VARIABLES.includes(name) || /_(SERVICE|PORT)(_|$)/.test(name);
+      const guess = hasOtherPurpose ? null : nearest(name, [...keysByVariable.keys()]);
       if (guess !== null) warnings.push(`unknown environment variable ${name}: did you mean ${guess}?`);
       continue;
     }
     const value = parseVariable(text, entry.kind);
     if (text.includes("\ufffd")) problems.push(`the environment variable ${name} is not UTF-8`);
     else if (value === null)
-      problems.push(`the environment variable ${name} must be ${ARTICLES[entry.kind]}`);
+      problems.push(`the environment variable ${name} must be ${TYPE_DESCRIPTIONS[entry.kind]}`);
     else values.set(entry.key, value);
   }
   return warnings;
 }
 
-function parseVariable(said: string, kind: Kind): Value | null {
-  // A string is not trimmed yet, so that `Reader.path` can refuse a path with surrounding white space.
-  if (kind === "string") return said;
-  const text = plainValue(said);
+function parseVariable(rawValue: string, kind: ValueType): Value | null {
+  // A string is not trimmed yet, so that `ConfigReader.path` can refuse a path with surrounding white space.
+  if (kind === "string") return rawValue;
+  const text = plainValue(rawValue);
   if (kind === "list") return text.split(",").flatMap((each) => (each.trim() === "" ? [] : [each.trim()]));
   if (kind === "integer") return /^-?[0-9]{1,9}$/.test(text) ? Number(text) : null;
   if (text === "true" || text === "1") return true;
@@ -371,19 +382,23 @@ function parseVariable(said: string, kind: Kind): Value | null {
  * Typed access to the values from the file and the environment. An invalid value is recorded as a problem,
  * and reading continues.
  */
-class Reader {
+class ConfigReader {
   readonly #values: ReadonlyMap<string, Value>;
   readonly #problems: string[];
-  readonly #placeOf: (key: string) => string;
+  readonly #errorPrefixOf: (key: string) => string;
 
-  constructor(values: ReadonlyMap<string, Value>, problems: string[], placeOf: (key: string) => string) {
+  constructor(
+    values: ReadonlyMap<string, Value>,
+    problems: string[],
+    errorPrefixOf: (key: string) => string,
+  ) {
     this.#values = values;
     this.#problems = problems;
-    this.#placeOf = placeOf;
+    this.#errorPrefixOf = errorPrefixOf;
   }
 
   fail(key: string, sentence: string): void {
-    this.#problems.push(`${this.#placeOf(key)}'${key}' (${environmentName(key)}) ${sentence}`);
+    this.#problems.push(`${this.#errorPrefixOf(key)}'${key}' (${environmentName(key)}) ${sentence}`);
   }
 
   text(key: string): string | null {
@@ -413,7 +428,7 @@ class Reader {
   path(key: string, fallback: string): string {
     const value = this.#values.get(key);
     if (typeof value !== "string") return fallback;
-    if (value !== plainValue(value)) this.fail(key, AROUND);
+    if (value !== plainValue(value)) this.fail(key, SURROUNDING_SPACE_PROBLEM);
     if (!value.startsWith("/")) this.fail(key, "must be an absolute path");
     return value.length > 1 ? value.replace(/\/+$/, "") : value;
   }
@@ -423,31 +438,33 @@ class Reader {
     const given = this.text(key);
     if (given === null) return null;
     const parsed = parseHostPort(given);
-    if (parsed === null) this.fail(key, noHostPort(given, example));
+    if (parsed === null) this.fail(key, describeInvalidHostPort(given, example));
     return parsed;
   }
 
   endpoint(section: string, defaultPort: number, firstAddress: string | null): Endpoint {
     const listenKey = `${section}.listen`;
     const advertiseKey = `${section}.advertise`;
-    const given = this.text(advertiseKey);
+    const advertiseText = this.text(advertiseKey);
     // PostgreSQL listens only on IPv6 with "::", so it needs "*" to listen on both IPv4 and IPv6.
-    const both = section === "postgres" ? "*" : "[::]";
-    const said =
-      this.text(listenKey) ?? `${needsIpv6(given, firstAddress) ? both : "0.0.0.0"}:${defaultPort}`;
-    const isEvery = section === "postgres" && said.startsWith("*:");
-    const parsed = parseHostPort(isEvery ? said.replace("*", "0.0.0.0") : said);
-    const listen = isEvery && parsed !== null ? { ...parsed, host: "*" } : parsed;
+    const dualStackHost = section === "postgres" ? "*" : "[::]";
+    const listenText =
+      this.text(listenKey) ??
+      `${needsIpv6(advertiseText, firstAddress) ? dualStackHost : "0.0.0.0"}:${defaultPort}`;
+    const isAllAddresses = section === "postgres" && listenText.startsWith("*:");
+    const parsed = parseHostPort(isAllAddresses ? listenText.replace("*", "0.0.0.0") : listenText);
+    const listen = isAllAddresses && parsed !== null ? { ...parsed, host: "*" } : parsed;
     if (listen === null) {
-      this.fail(listenKey, noHostPort(said, "0.0.0.0:8008 or [::]:8008"));
+      this.fail(listenKey, describeInvalidHostPort(listenText, "0.0.0.0:8008 or [::]:8008"));
       return { listen: { host: "127.0.0.1", port: 1 }, advertise: "" };
     }
-    if (given !== null) {
-      const advertised = parseHostPort(given);
-      if (advertised === null) this.fail(advertiseKey, noHostPort(given, "10.0.0.1:8008"));
+    if (advertiseText !== null) {
+      const advertised = parseHostPort(advertiseText);
+      if (advertised === null)
+        this.fail(advertiseKey, describeInvalidHostPort(advertiseText, "10.0.0.1:8008"));
       else if (isWildcard(advertised.host))
         this.fail(advertiseKey, "must be an address that others can connect to");
-      return { listen, advertise: advertised === null ? given : formatHostPort(advertised) };
+      return { listen, advertise: advertised === null ? advertiseText : formatHostPort(advertised) };
     }
     if (!isWildcard(listen.host)) return { listen, advertise: formatHostPort(listen) };
     if (firstAddress === null) {
@@ -474,23 +491,23 @@ function needsIpv6(advertise: string | null, firstAddress: string | null): boole
  * A path with surrounding white space is refused, because it is a valid name of a different directory than
  * the intended one.
  */
-const AROUND =
+const SURROUNDING_SPACE_PROBLEM =
   "starts or ends with a blank or a line break: remove it (environment files from Windows have such line ends)";
 
-function noHostPort(said: string, example: string): string {
-  return `must be host:port, for instance ${example}, and is '${said.slice(0, 80)}'`;
+function describeInvalidHostPort(value: string, example: string): string {
+  return `must be host:port, for instance ${example}, and is '${value.slice(0, 80)}'`;
 }
 
 /**
  * Returns a function that gives the prefix "line N: " for an error about a key. The prefix is empty if the
  * key's value comes from the environment.
  */
-function placesIn(text: string, env: Environment): (key: string) => string {
-  return (key) => (env[environmentName(key)] === undefined ? at(text, key) : "");
+function errorPrefixesIn(text: string, env: Environment): (key: string) => string {
+  return (key) => (env[environmentName(key)] === undefined ? linePrefixOf(text, key) : "");
 }
 
-function build(
-  reader: Reader,
+function buildMemberConfig(
+  reader: ConfigReader,
   facts: HostFacts,
   env: Environment,
   warnings: readonly string[],
@@ -503,7 +520,7 @@ function build(
   const certificateListen = reader.hostPort("api.certificate-listen", "0.0.0.0:8010");
   const healthListen = reader.hostPort("api.health-listen", "0.0.0.0:8007");
   const pooler = buildPooler(reader, postgres);
-  const firstPoolMode = buildFirstMode(reader);
+  const firstPoolMode = buildFirstPoolMode(reader);
   refuseSharedPorts(reader, {
     "api.listen": api.listen,
     "peer.listen": peer.listen,
@@ -512,12 +529,13 @@ function build(
     ...(certificateListen === null ? {} : { "api.certificate-listen": certificateListen }),
     ...(healthListen === null ? {} : { "api.health-listen": healthListen }),
   });
-  const kept = facts.keptName?.(dataDir) ?? null;
-  const named = kept !== null && reader.text("name") === null ? kept : buildName(reader, facts);
+  const recordedName = facts.readRecordedName?.(dataDir) ?? null;
+  const configuredName =
+    recordedName !== null && reader.text("name") === null ? recordedName : buildName(reader, facts);
   return {
-    name: kept ?? named,
+    name: recordedName ?? configuredName,
     dataDir,
-    founding: buildFounding(reader, api.listen.port),
+    founding: buildBootstrapConfig(reader, api.listen.port),
     api,
     certificateListen,
     healthListen,
@@ -535,7 +553,10 @@ function build(
     tags: buildTags(reader),
     balancing: buildBalancing(reader),
     siteRoute: reader.flag("site.use-proxy", true) ? "environment" : "direct",
-    warnings: kept === null || kept === named ? warnings : [...warnings, notRenamed(kept, named)],
+    warnings:
+      recordedName === null || recordedName === configuredName
+        ? warnings
+        : [...warnings, describeIgnoredName(recordedName, configuredName)],
   };
 }
 
@@ -545,7 +566,7 @@ const HOOK_SECONDS_MAX = 20;
 const HOOK_ATTEMPTS = 3;
 const HOOK_ATTEMPTS_MAX = 10;
 
-function buildHooks(reader: Reader): HooksConfig | null {
+function buildHooks(reader: ConfigReader): HooksConfig | null {
   const pathOrNull = (key: string) => (reader.text(key) === null ? null : reader.path(key, ""));
   const onRoleChange = pathOrNull("hooks.on-role-change");
   const beforeSwitchover = pathOrNull("hooks.before-switchover");
@@ -564,7 +585,7 @@ function buildHooks(reader: Reader): HooksConfig | null {
 
 const SYSLOG_EXAMPLES = "unix:/dev/log, udp://10.0.0.9:514, tcp://log.example:601, tls://log.example:6514";
 
-function buildSyslog(reader: Reader): SyslogConfig | null {
+function buildSyslog(reader: ConfigReader): SyslogConfig | null {
   const given = reader.text("audit.syslog");
   const facilityName = reader.text("audit.syslog-facility") ?? "authpriv";
   const facility = Object.hasOwn(FACILITIES, facilityName) ? FACILITIES[facilityName] : undefined;
@@ -584,7 +605,7 @@ function buildSyslog(reader: Reader): SyslogConfig | null {
  * Builds the member's tags. An optional tag that is not set stays absent, because a member of an older
  * release admits only tags that it knows.
  */
-function buildTags(reader: Reader): MemberTags {
+function buildTags(reader: ConfigReader): MemberTags {
   const zone = reader.text("tags.zone");
   if (zone !== null && !ZONE.test(zone))
     reader.fail("tags.zone", "must be 1 to 60 letters, digits, dots, dashes or underscores");
@@ -597,7 +618,7 @@ function buildTags(reader: Reader): MemberTags {
   };
 }
 
-function buildBalancing(reader: Reader): Balancing {
+function buildBalancing(reader: ConfigReader): Balancing {
   const tags = parseCustomTags(reader.text("tags.custom") ?? "");
   if (tags === null) reader.fail("tags.custom", "must be names with values, for instance 'dc=ams, disk=ssd'");
   return {
@@ -606,7 +627,7 @@ function buildBalancing(reader: Reader): Balancing {
   };
 }
 
-function buildWatchdog(reader: Reader): WatchdogConfig {
+function buildWatchdog(reader: ConfigReader): WatchdogConfig {
   const mode = parseWatchdogMode(reader.text("watchdog.mode") ?? "off");
   if (mode === null) reader.fail("watchdog.mode", `must be one of ${WATCHDOG_MODES.join(", ")}`);
   return { mode: mode ?? "off", device: reader.path("watchdog.device", "/dev/watchdog") };
@@ -620,11 +641,11 @@ function supervisorSocketPath(dataDir: string, postgres: PostgresConfig | null):
   return postgres === null ? `${dataDir}/supervisor.sock` : defaultSocketPath(postgres.dataDir);
 }
 
-function notRenamed(kept: string, named: string): string {
-  return `this member is named ${kept} in its cluster, so the name '${named}' has no effect: to rename it, remove it and let it join again`;
+function describeIgnoredName(recordedName: string, configuredName: string): string {
+  return `this member is named ${recordedName} in its cluster, so the name '${configuredName}' has no effect: to rename it, remove it and let it join again`;
 }
 
-function buildName(reader: Reader, { hostName }: HostFacts): string {
+function buildName(reader: ConfigReader, { hostName }: HostFacts): string {
   const given = reader.text("name");
   const [label = ""] = hostName.toLowerCase().split(".");
   const name = parseMemberName(given ?? label);
@@ -638,7 +659,7 @@ function buildName(reader: Reader, { hostName }: HostFacts): string {
   return "";
 }
 
-function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string): PostgresConfig {
+function buildPostgres(reader: ConfigReader, facts: HostFacts, memberDataDir: string): PostgresConfig {
   const dataDir = reader.path("postgres.data-dir", "");
   if (dataDir === "") {
     reader.fail(
@@ -661,28 +682,28 @@ function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string):
     binDir: reader.text("postgres.bin-dir") === null ? null : reader.path("postgres.bin-dir", ""),
     dataDir,
     backupTool: buildBackupTool(reader),
-    rehearsalDir:
+    restoreTestDir:
       reader.text("backup.rehearsal-dir") === null ? null : reader.path("backup.rehearsal-dir", ""),
     socketDir: reader.path("postgres.socket-dir", "/run/postgresql"),
     certificateNames: buildCertificateNames(reader),
-    ...buildOwnTls(reader, dataDir),
+    ...buildCustomTls(reader, dataDir),
     user,
   };
 }
 
-function buildCertificateNames(reader: Reader): readonly string[] {
+function buildCertificateNames(reader: ConfigReader): readonly string[] {
   const names = reader.list("postgres.certificate-names");
-  const wrong = names.find((name) => !isHostName(name));
+  const invalidName = names.find((name) => !isHostName(name));
   const example = 'names and addresses without a port, such as "orders-db.example"';
-  if (wrong !== undefined)
-    reader.fail("postgres.certificate-names", `must list ${example}, not '${wrong.slice(0, 80)}'`);
+  if (invalidName !== undefined)
+    reader.fail("postgres.certificate-names", `must list ${example}, not '${invalidName.slice(0, 80)}'`);
   return names;
 }
 
-function refuseSharedPorts(reader: Reader, listens: Readonly<Record<string, HostPort>>): void {
-  const taken: { readonly key: string; readonly listen: HostPort }[] = [];
+function refuseSharedPorts(reader: ConfigReader, listens: Readonly<Record<string, HostPort>>): void {
+  const earlierListeners: { readonly key: string; readonly listen: HostPort }[] = [];
   for (const [key, listen] of Object.entries(listens)) {
-    const other = taken.find(
+    const other = earlierListeners.find(
       (each) =>
         each.listen.port === listen.port &&
         (each.listen.host === listen.host || isWildcard(each.listen.host) || isWildcard(listen.host)),
@@ -691,7 +712,7 @@ function refuseSharedPorts(reader: Reader, listens: Readonly<Record<string, Host
     if (other !== undefined && listen.port !== 1) {
       reader.fail(key, `uses port ${listen.port}, which '${other.key}' already uses`);
     }
-    taken.push({ key, listen });
+    earlierListeners.push({ key, listen });
   }
 }
 

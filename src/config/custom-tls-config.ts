@@ -15,7 +15,7 @@ export interface ClientAuthorityFiles {
 }
 
 /** The user's custom TLS files for PostgreSQL's port. */
-export interface OwnTlsConfig {
+export interface CustomTlsConfig {
   /**
    * The certificate that PostgreSQL presents to clients. If null, PostgreSQL presents the member's
    * certificate.
@@ -35,16 +35,22 @@ interface KeyReader {
 
 /** Reads `certificate-file` and `key-file` of a section. Returns null if the section has neither key. */
 export function buildCertificateFiles(reader: KeyReader, section: string): CertificateFiles | null {
-  const [certificateKey, keyKey] = [`${section}.certificate-file`, `${section}.key-file`] as const;
-  const [hasCertificate, hasKey] = [reader.text(certificateKey) !== null, reader.text(keyKey) !== null];
+  const [certificateKey, privateKeyKey] = [`${section}.certificate-file`, `${section}.key-file`] as const;
+  const [hasCertificate, hasKey] = [
+    reader.text(certificateKey) !== null,
+    reader.text(privateKeyKey) !== null,
+  ];
   if (!hasCertificate && !hasKey) return null;
-  if (!hasCertificate) reader.fail(certificateKey, `is needed where '${keyKey}' is given`);
-  if (!hasKey) reader.fail(keyKey, `is needed where '${certificateKey}' is given`);
-  return { certificateFile: reader.path(certificateKey, ""), keyFile: reader.path(keyKey, "") };
+  if (!hasCertificate) reader.fail(certificateKey, `is needed where '${privateKeyKey}' is given`);
+  if (!hasKey) reader.fail(privateKeyKey, `is needed where '${certificateKey}' is given`);
+  return { certificateFile: reader.path(certificateKey, ""), keyFile: reader.path(privateKeyKey, "") };
 }
 
 /** Reads the custom TLS files of `[postgres]`. The result is empty if none of their keys is set. */
-export function buildOwnTls(reader: KeyReader, dataDirectory: string): { readonly ownTls?: OwnTlsConfig } {
+export function buildCustomTls(
+  reader: KeyReader,
+  dataDirectory: string,
+): { readonly ownTls?: CustomTlsConfig } {
   const shown = buildCertificateFiles(reader, "postgres");
   const [caKey, crlKey] = ["postgres.client-ca-file", "postgres.client-crl-file"] as const;
   const [caFile = null, crlFile = null] = [caKey, crlKey].map((key) =>

@@ -1,6 +1,6 @@
 /** Reads the bootstrap settings of the host's configuration file: `init` and `[cluster]`. */
-import type { FoundingConfig } from "../bootstrap/founder-options.ts";
-import type { Keys } from "./config-keys.ts";
+import type { BootstrapConfig } from "../bootstrap/founder-options.ts";
+import type { ConfigKeyReader } from "./config-keys.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "./host-port.ts";
 
 /** A shorter secret could be guessed from captured network traffic. */
@@ -10,20 +10,20 @@ const SECRET_LENGTH_MIN = 20;
  * Builds the bootstrap settings. Returns null unless `init` is "auto", because an operator forms the cluster
  * then.
  */
-export function buildFounding(reader: Keys, apiPort: number): FoundingConfig | null {
+export function buildBootstrapConfig(reader: ConfigKeyReader, apiPort: number): BootstrapConfig | null {
   const init = reader.text("init") ?? "manual";
-  const hasFile = reader.text("cluster.spec-file") !== null;
+  const hasSpecFile = reader.text("cluster.spec-file") !== null;
   if (init !== "auto") {
-    if (hasFile)
+    if (hasSpecFile)
       reader.fail("cluster.spec-file", `needs init = "auto". Without that, run 'guacamole apply -f FILE'`);
     if (init !== "manual") reader.fail("init", 'must be "manual" or "auto"');
     return null;
   }
-  const named = reader.list("cluster.members");
-  const members = named.flatMap((each) => apiAt(each, apiPort) ?? []);
-  if (named.length === 0)
+  const memberTexts = reader.list("cluster.members");
+  const members = memberTexts.flatMap((each) => parseApiAddress(each, apiPort) ?? []);
+  if (memberTexts.length === 0)
     reader.fail("cluster.members", 'is needed with init = "auto": the hosts of the cluster, this one too');
-  else if (members.length < named.length)
+  else if (members.length < memberTexts.length)
     reader.fail(
       "cluster.members",
       'has hosts, with or without a port, for instance ["10.0.0.1", "db2:8008"]',
@@ -48,11 +48,11 @@ export function buildFounding(reader: Keys, apiPort: number): FoundingConfig | n
       "must be 1 to 63 letters, digits, dots, dashes or underscores, a letter first",
     );
   const backup = reader.text("cluster.backup");
-  const file = hasFile ? { specFile: reader.path("cluster.spec-file", "") } : {};
-  return { clusterName, members, size: size === 0 ? members.length : size, secret, backup, ...file };
+  const specFileField = hasSpecFile ? { specFile: reader.path("cluster.spec-file", "") } : {};
+  return { clusterName, members, size: size === 0 ? members.length : size, secret, backup, ...specFileField };
 }
 
 /** Parses the address of a host's API, with or without a port. Returns null if the text is no valid host. */
-function apiAt(named: string, usualPort: number): HostPort | null {
-  return parseHostPort(named) ?? parseHostPort(formatHostPort({ host: named, port: usualPort }));
+function parseApiAddress(text: string, defaultPort: number): HostPort | null {
+  return parseHostPort(text) ?? parseHostPort(formatHostPort({ host: text, port: defaultPort }));
 }

@@ -1,5 +1,5 @@
 /** Reads `[kubernetes]` of the host's configuration file. */
-import type { Keys } from "./config-keys.ts";
+import type { ConfigKeyReader } from "./config-keys.ts";
 
 export interface KubernetesConfig {
   readonly podIp: string;
@@ -19,18 +19,18 @@ const OBJECT_NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/;
 
 /** Returns null if the configuration names no Service and no Secret. */
 export function buildKubernetes(
-  keys: Keys,
+  keys: ConfigKeyReader,
   env: Readonly<Record<string, string | undefined>>,
 ): KubernetesConfig | null {
-  const named = (key: string) => {
+  const readObjectName = (key: string) => {
     const name = keys.text(key);
     if (name !== null && !OBJECT_NAME.test(name))
       keys.fail(key, "must be a Kubernetes name: lower-case letters, digits, dashes and dots");
     return name;
   };
-  const primaryService = named("kubernetes.primary-service");
-  const standbyService = named("kubernetes.standby-service");
-  const wantedSecret = named("kubernetes.wanted-secret");
+  const primaryService = readObjectName("kubernetes.primary-service");
+  const standbyService = readObjectName("kubernetes.standby-service");
+  const wantedSecret = readObjectName("kubernetes.wanted-secret");
   if (primaryService === null && standbyService === null && wantedSecret === null) return null;
   if (primaryService !== null && primaryService === standbyService)
     keys.fail("kubernetes.standby-service", "must not be the primary's Service");

@@ -1,14 +1,14 @@
 /** Reads `[notify]` and `[hooks] on-event` of the host's configuration file. */
 import { EVENT_SENTENCES } from "../api/history/event-sentences.ts";
-import { type Choice, matchesName } from "../api/monitoring/notification.ts";
+import { matchesName, type NotificationFilter } from "../api/monitoring/notification.ts";
 import { nearest } from "../base/nearest.ts";
 import { SEVERITIES } from "../cluster/monitoring/warning-codes.ts";
-import type { Keys } from "./config-keys.ts";
+import type { ConfigKeyReader } from "./config-keys.ts";
 
 /**
  * This host's receivers of notifications, and the filter for their events. At least one receiver is not null.
  */
-export interface NotifyConfig extends Choice {
+export interface NotifyConfig extends NotificationFilter {
   readonly webhook: WebhookConfig | null;
   readonly hook: EventHookConfig | null;
 }
@@ -30,28 +30,28 @@ export interface EventHookConfig {
 const URL_LENGTH_MAX = 2_000;
 
 /** Returns null if the file configures no receiver. */
-export function buildNotify(keys: Keys, hookTimeoutMs: number): NotifyConfig | null {
+export function buildNotify(keys: ConfigKeyReader, hookTimeoutMs: number): NotifyConfig | null {
   const program = pathOrNull(keys, "hooks.on-event");
   const hook = program === null ? null : { program, timeoutMs: hookTimeoutMs };
   const webhook = buildWebhook(keys);
-  const choice = buildChoice(keys);
-  return hook === null && webhook === null ? null : { ...choice, webhook, hook };
+  const eventFilter = buildEventFilter(keys);
+  return hook === null && webhook === null ? null : { ...eventFilter, webhook, hook };
 }
 
-function pathOrNull(keys: Keys, key: string): string | null {
+function pathOrNull(keys: ConfigKeyReader, key: string): string | null {
   return keys.text(key) === null ? null : keys.path(key, "");
 }
 
-function buildWebhook(keys: Keys): WebhookConfig | null {
-  const given = keys.text("notify.webhook-url");
+function buildWebhook(keys: ConfigKeyReader): WebhookConfig | null {
+  const urlText = keys.text("notify.webhook-url");
   const secretFile = pathOrNull(keys, "notify.webhook-secret-file");
   const caFile = pathOrNull(keys, "notify.webhook-ca-file");
-  if (given === null) {
+  if (urlText === null) {
     if (secretFile !== null || caFile !== null)
       keys.fail("notify.webhook-url", "is needed with the webhook's files");
     return null;
   }
-  const url = given.length > URL_LENGTH_MAX || /\s/.test(given) ? null : URL.parse(given);
+  const url = urlText.length > URL_LENGTH_MAX || /\s/.test(urlText) ? null : URL.parse(urlText);
   if (url === null || !["http:", "https:"].includes(url.protocol)) {
     keys.fail(
       "notify.webhook-url",
@@ -64,19 +64,19 @@ function buildWebhook(keys: Keys): WebhookConfig | null {
   return { url: url.href, secretFile, caFile };
 }
 
-function buildChoice(keys: Keys): Choice {
+function buildEventFilter(keys: ConfigKeyReader): NotificationFilter {
   const events = keys.list("notify.events");
   const names = Object.keys(EVENT_SENTENCES);
   for (const pattern of events.filter((each) => !names.some((name) => matchesName(each, name)))) {
     const guess = nearest(pattern.slice(0, 80), names);
-    const way =
+    const hint =
       guess === null
         ? 'write names of events, such as "primary.promoted" or "warning.*"'
         : `did you mean '${guess}'?`;
-    keys.fail("notify.events", `has '${pattern.slice(0, 80)}', which matches no event: ${way}`);
+    keys.fail("notify.events", `has '${pattern.slice(0, 80)}', which matches no event: ${hint}`);
   }
-  const said = keys.text("notify.min-severity") ?? "info";
-  const minSeverity = SEVERITIES.find((each) => each === said);
+  const severityText = keys.text("notify.min-severity") ?? "info";
+  const minSeverity = SEVERITIES.find((each) => each === severityText);
   if (minSeverity === undefined) keys.fail("notify.min-severity", `must be one of ${SEVERITIES.join(", ")}`);
   return { events, minSeverity: minSeverity ?? "info" };
 }

@@ -19,8 +19,8 @@ export function keysInData({ apiCertificate, postgres }: MemberConfig): string[]
     "postgres.backup-dir": backups?.directory,
     "backup.wal-dir": backups?.walDirectory,
   };
-  const inside = join(postgres.dataDir, "/");
+  const dataDirPrefix = join(postgres.dataDir, "/");
   return Object.entries(paths).flatMap(([key, path]) =>
-    join(path ?? "", "/").startsWith(inside) ? [key] : [],
+    join(path ?? "", "/").startsWith(dataDirPrefix) ? [key] : [],
   );
 }

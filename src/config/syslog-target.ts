@@ -28,7 +28,7 @@ export const FACILITIES: Readonly<Record<string, number>> = {
 };
 
 /** The registered default ports, from RFC 5426, RFC 6587 and RFC 5425. */
-const PORTS = { udp: 514, tcp: 601, tls: 6514 } as const;
+const DEFAULT_PORTS = { udp: 514, tcp: 601, tls: 6514 } as const;
 
 /**
  * Parses `unix:/dev/log`, `udp://10.0.0.9:514`, `tcp://log.example:601` or `tls://log.example`. Returns null
@@ -39,8 +39,8 @@ export function parseSyslogTarget(text: string): SyslogTarget | null {
   if (unix !== undefined) return { kind: "unix", path: unix };
   const [, kind, rest = ""] = /^(udp|tcp|tls):\/\/(.+)$/.exec(text) ?? [];
   if (kind !== "udp" && kind !== "tcp" && kind !== "tls") return null;
-  const at = parseHostPort(rest) ?? parseHostPort(`${rest}:${PORTS[kind]}`);
-  return at === null ? null : { kind, ...at };
+  const address = parseHostPort(rest) ?? parseHostPort(`${rest}:${DEFAULT_PORTS[kind]}`);
+  return address === null ? null : { kind, ...address };
 }
 
 /** Formats the address in the syntax of the configuration file. */

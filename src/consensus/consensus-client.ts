@@ -17,14 +17,14 @@ import type {
   StateBackup,
   StoredEvent,
 } from "../cluster/consensus.ts";
-import type { HeardFormer } from "../cluster/members/former-clusters.ts";
+import type { RunningFormerMember } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
 import { type KnownAddresses, knownAddresses, setKnownAddresses } from "../peer/known-addresses.ts";
-import type { PeerProof } from "../peer/transport-options.ts";
+import type { PeerCredentials } from "../peer/transport-options.ts";
 import { withParts } from "./state-parts.ts";
-import { withTimes } from "./status/observation-times.ts";
-import { contentOf, isNews } from "./status/status-content.ts";
+import { withSharedTimes } from "./status/observation-times.ts";
+import { isSignificantChange, statusContentOf } from "./status/status-content.ts";
 import {
   EXIT_CONSENSUS_BROKEN,
   EXIT_REMOVED,
@@ -41,7 +41,7 @@ export interface ConsensusOptions {
    */
   readonly databasePath: string;
   readonly memberId: MemberId;
-  readonly credentials: PeerProof;
+  readonly credentials: PeerCredentials;
   /** The host:port on which connections from other members are accepted. */
   readonly listen: string;
   readonly clock: Clock;
@@ -66,14 +66,14 @@ export interface ConsensusOptions {
 /** `Consensus` with the additions that the member's process needs, such as renewing its certificate. */
 export interface MemberConsensus extends Consensus {
   /** Uses this certificate for new connections. Established connections continue. */
-  renew(credentials: PeerProof): void;
+  renew(credentials: PeerCredentials): void;
   /** Replaces the known IP addresses of host names, in this thread and in the worker. */
   setAddresses(addresses: KnownAddresses): void;
   /**
    * The running members of the clusters from which this cluster was recovered, as far as this member has
    * contact with them.
    */
-  readonly formerMembers: readonly HeardFormer[];
+  readonly formerMembers: readonly RunningFormerMember[];
   /**
    * The id of the newest event that was in this member's store before this process had contact with any other
    * member. 0 if there was no event.
@@ -112,12 +112,12 @@ const CLOCK_MEASUREMENTS = 5;
  * The largest number of pending requests to the worker. Further requests are refused, so that a hanging
  * worker does not fill the memory.
  */
-const REQUESTS_MAX = 4096;
+const PENDING_REQUESTS_MAX = 4096;
 /** A worker that does not close within this time is terminated. */
 const CLOSE_DEADLINE_MS = 3000;
 
 class ConsensusClient implements MemberConsensus {
-  formerMembers: readonly HeardFormer[] = [];
+  formerMembers: readonly RunningFormerMember[] = [];
   eventIdAtStart = 0;
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
@@ -125,32 +125,32 @@ class ConsensusClient implements MemberConsensus {
    * Maps each listener to whether it also wants to be called when only other members' positions have
    * advanced.
    */
-  readonly #listeners = new Map<(isNews: boolean) => void, boolean>();
-  readonly #requests = new Map<RequestId, (message: FromWorker) => void>();
+  readonly #listeners = new Map<(isSignificant: boolean) => void, boolean>();
+  readonly #pendingRequests = new Map<RequestId, (message: FromWorker) => void>();
   readonly #observations = new Map<MemberId, Observation>();
   readonly #started = Promise.withResolvers<void>();
   readonly #closed = Promise.withResolvers<void>();
-  #handler: ((from: MemberId, method: string, payload: unknown) => Promise<unknown>) | null = null;
+  #callHandler: ((from: MemberId, method: string, payload: unknown) => Promise<unknown>) | null = null;
   #state: ClusterState | null = null;
   #raft: RaftStatus | null = null;
-  #reported: (FromWorker & { type: "observations" }) | null = null;
+  #observationsMessage: (FromWorker & { type: "observations" }) | null = null;
   #appliedIndex = 0 as LogIndex;
   /** The offset that converts a time of the worker's clock to a time of `clock`, by addition. */
-  #offsetMs = 0;
-  #nextRequest = 1;
+  #clockOffsetMs = 0;
+  #nextRequestId = 1;
   /**
    * The kinds of change of which the listeners have not been notified yet. `news` is a significant change.
    * `own` is a status of this member without a significant change. `move` means that only other members'
    * positions have advanced.
    */
-  readonly #untold = new Set<"news" | "own" | "move">();
-  #ownContent = "";
+  readonly #pendingChanges = new Set<"news" | "own" | "move">();
+  #ownStatusContent = "";
   /**
    * The queued messages for the worker. They are posted as one batch, because a batch costs as much as a
    * single message.
    */
-  #unsaid: ToWorker[] = [];
-  #isEnded = false;
+  #queuedMessages: ToWorker[] = [];
+  #isTerminated = false;
 
   constructor(options: ConsensusOptions) {
     this.#options = options;
@@ -169,7 +169,7 @@ class ConsensusClient implements MemberConsensus {
     const abort = () => this.#started.reject(signal?.reason);
     signal?.addEventListener("abort", abort, { once: true });
     try {
-      await this.#measureClock();
+      await this.#measureClockOffset();
       this.setAddresses(knownAddresses());
       this.#post({ type: "start", start: { databasePath, credentials, listen, seed, limits } });
       await this.#started.promise;
@@ -179,7 +179,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   terminate(): void {
-    this.#isEnded = true;
+    this.#isTerminated = true;
     this.#worker.terminate();
   }
 
@@ -198,28 +198,31 @@ class ConsensusClient implements MemberConsensus {
   }
 
   get observations(): ReadonlyMap<MemberId, Observation> {
-    this.#readTimes();
-    const own = this.#observations.get(this.#options.memberId);
+    this.#refreshObservationTimes();
+    const ownObservation = this.#observations.get(this.#options.memberId);
     // This member's last contact with itself is always the current time.
-    if (own !== undefined) {
-      this.#observations.set(this.#options.memberId, { ...own, heardAtMs: this.#options.clock.nowMs() });
+    if (ownObservation !== undefined) {
+      this.#observations.set(this.#options.memberId, {
+        ...ownObservation,
+        heardAtMs: this.#options.clock.nowMs(),
+      });
     }
     return this.#observations;
   }
 
-  onChange(listener: (isNews: boolean) => void, hearsMoves = false): () => void {
-    this.#listeners.set(listener, hearsMoves);
+  onChange(listener: (isSignificant: boolean) => void, wantsProgress = false): () => void {
+    this.#listeners.set(listener, wantsProgress);
     return () => this.#listeners.delete(listener);
   }
 
   propose(command: Command, deadlineMs: number): Promise<ProposeResult> {
-    if (this.#isEnded)
+    if (this.#isTerminated)
       return Promise.resolve({ kind: "not-proposed", reason: "this member is shutting down" });
-    if (this.#requests.size >= REQUESTS_MAX) {
+    if (this.#pendingRequests.size >= PENDING_REQUESTS_MAX) {
       return Promise.resolve({ kind: "overloaded", reason: "too many requests are waiting for Raft" });
     }
     return new Promise((resolve) => {
-      const requestId = this.#ask((message) => {
+      const requestId = this.#registerRequest((message) => {
         if (message.type === "proposed") resolve(message.result);
       });
       this.#post({ type: "propose", requestId, command, deadlineMs });
@@ -230,18 +233,18 @@ class ConsensusClient implements MemberConsensus {
     const { clock, memberId } = this.#options;
     const nowMs = clock.nowMs();
     this.#observations.set(memberId, { status, statusAtMs: nowMs, heardAtMs: nowMs, isConnected: true });
-    const [before, content] = [this.#ownContent, contentOf(status)];
-    this.#ownContent = content;
-    const told = content === before ? status.sequence : status;
-    this.#post({ type: "publish", status: told, atMs: nowMs - this.#offsetMs });
-    this.#notify(isNews(before, content) ? "news" : "own");
+    const [previousContent, content] = [this.#ownStatusContent, statusContentOf(status)];
+    this.#ownStatusContent = content;
+    const statusOrSequence = content === previousContent ? status.sequence : status;
+    this.#post({ type: "publish", status: statusOrSequence, atMs: nowMs - this.#clockOffsetMs });
+    this.#notify(isSignificantChange(previousContent, content) ? "news" : "own");
   }
 
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
-    const refusal = this.#whyNot();
+    const refusal = this.#whyNotRequest();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve, reject) => {
-      const requestId = this.#ask((message) => {
+      const requestId = this.#registerRequest((message) => {
         if (message.type !== "called") return;
         if (message.answer.ok) resolve(message.answer.value);
         else reject(new Error(message.answer.message));
@@ -251,10 +254,10 @@ class ConsensusClient implements MemberConsensus {
   }
 
   onCall(handler: (from: MemberId, method: string, payload: unknown) => Promise<unknown>): void {
-    this.#handler = handler;
+    this.#callHandler = handler;
   }
 
-  renew(credentials: PeerProof): void {
+  renew(credentials: PeerCredentials): void {
     this.#post({ type: "renew", credentials });
   }
 
@@ -268,10 +271,10 @@ class ConsensusClient implements MemberConsensus {
   }
 
   barrier(deadlineMs: number): Promise<BarrierResult> {
-    const refusal = this.#whyNot();
+    const refusal = this.#whyNotRequest();
     if (refusal !== null) return Promise.resolve({ kind: "unknown", reason: refusal });
     return new Promise((resolve) => {
-      const requestId = this.#ask((message) => {
+      const requestId = this.#registerRequest((message) => {
         if (message.type === "barred") resolve(message.result);
       });
       this.#post({ type: "barrier", requestId, deadlineMs });
@@ -279,10 +282,10 @@ class ConsensusClient implements MemberConsensus {
   }
 
   backup(): Promise<StateBackup> {
-    const refusal = this.#whyNot();
+    const refusal = this.#whyNotRequest();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve, reject) => {
-      const requestId = this.#ask((message) => {
+      const requestId = this.#registerRequest((message) => {
         if (message.type !== "backed-up") return;
         if (message.result.ok) resolve(message.result.backup);
         else reject(new Error(message.result.message));
@@ -296,10 +299,10 @@ class ConsensusClient implements MemberConsensus {
   }
 
   readEvents(afterId: number, countMax: number): Promise<readonly StoredEvent[]> {
-    const refusal = this.#whyNot();
+    const refusal = this.#whyNotRequest();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve) => {
-      const requestId = this.#ask((message) => {
+      const requestId = this.#registerRequest((message) => {
         if (message.type === "events") resolve(message.events);
       });
       this.#post({ type: "read-events", requestId, afterId, countMax });
@@ -307,9 +310,9 @@ class ConsensusClient implements MemberConsensus {
   }
 
   outcomeOf(commandId: string): Promise<Outcome | null> {
-    if (this.#whyNot() !== null) return Promise.resolve(null);
+    if (this.#whyNotRequest() !== null) return Promise.resolve(null);
     return new Promise((resolve) => {
-      const requestId = this.#ask((message) => {
+      const requestId = this.#registerRequest((message) => {
         if (message.type === "outcome") resolve(message.outcome);
       });
       this.#post({ type: "outcome-of", requestId, commandId });
@@ -317,7 +320,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   async close(): Promise<void> {
-    if (this.#isEnded) return;
+    if (this.#isTerminated) return;
     this.#post({ type: "close" });
     const deadline = setTimeout(() => this.#closed.resolve(), CLOSE_DEADLINE_MS);
     await this.#closed.promise;
@@ -329,36 +332,36 @@ class ConsensusClient implements MemberConsensus {
    * Measures the offset of the worker's clock, because each thread's monotonic clock starts with that thread.
    * The fastest round trip gives the most accurate offset.
    */
-  async #measureClock(): Promise<void> {
+  async #measureClockOffset(): Promise<void> {
     const { clock } = this.#options;
-    let bestMs = Number.POSITIVE_INFINITY;
+    let fastestRoundTripMs = Number.POSITIVE_INFINITY;
     for (let round = 0; round < CLOCK_MEASUREMENTS; round += 1) {
       const sentMs = clock.nowMs();
       const workerMs = await new Promise<number>((resolve) => {
-        const requestId = this.#ask((message) => {
+        const requestId = this.#registerRequest((message) => {
           if (message.type === "clock") resolve(message.nowMs);
         });
         this.#post({ type: "clock", requestId });
       });
       const receivedMs = clock.nowMs();
-      if (receivedMs - sentMs >= bestMs) continue;
-      bestMs = receivedMs - sentMs;
-      this.#offsetMs = (sentMs + receivedMs) / 2 - workerMs;
+      if (receivedMs - sentMs >= fastestRoundTripMs) continue;
+      fastestRoundTripMs = receivedMs - sentMs;
+      this.#clockOffsetMs = (sentMs + receivedMs) / 2 - workerMs;
     }
   }
 
   /** Adds the member's name to a log line of the worker, which identifies members only by their ids. */
-  #withName(fields: LogFields = {}): LogFields {
+  #withPeerName(fields: LogFields = {}): LogFields {
     const id = fields["peerId"] ?? fields["leaderId"] ?? fields["memberId"] ?? fields["to"] ?? fields["from"];
     if (typeof id !== "string") return fields;
     return { peer: this.#state === null ? id : memberName(this.#state, id as MemberId), ...fields };
   }
 
   #receive(message: FromWorker): void {
-    if (this.#isEnded) return;
+    if (this.#isTerminated) return;
     switch (message.type) {
       case "log":
-        this.#options.log[message.level](message.event, this.#withName(message.fields));
+        this.#options.log[message.level](message.event, this.#withPeerName(message.fields));
         return;
       case "failed":
         this.#started.reject(new ConsensusStartError(message.message));
@@ -380,7 +383,7 @@ class ConsensusClient implements MemberConsensus {
         this.#closed.resolve();
         return;
       case "incoming":
-        this.#answer(message);
+        this.#answerIncomingCall(message);
         return;
       case "state":
         this.#state = withParts(this.#state, message.parts);
@@ -391,18 +394,18 @@ class ConsensusClient implements MemberConsensus {
         this.#appliedIndex = message.appliedIndex;
         this.#raft = {
           ...message.raft,
-          leadingSinceMs: leadingSinceMs === null ? null : leadingSinceMs + this.#offsetMs,
+          leadingSinceMs: leadingSinceMs === null ? null : leadingSinceMs + this.#clockOffsetMs,
         };
         break;
       }
       case "observations":
-        this.#takeObservations(message);
+        this.#updateObservations(message);
         this.#notify(message.isNews ? "news" : "move");
         return;
       default: {
         const { requestId } = message;
-        const resolve = this.#requests.get(requestId);
-        this.#requests.delete(requestId);
+        const resolve = this.#pendingRequests.get(requestId);
+        this.#pendingRequests.delete(requestId);
         resolve?.(message);
         return;
       }
@@ -412,50 +415,56 @@ class ConsensusClient implements MemberConsensus {
     this.#notify("news");
   }
 
-  #takeObservations(message: FromWorker & { type: "observations" }): void {
+  #updateObservations(message: FromWorker & { type: "observations" }): void {
     const { memberId } = this.#options;
     const ids = new Set(message.observations.map(({ status }) => status.memberId));
     for (const id of this.#observations.keys()) {
       if (!ids.has(id) && id !== memberId) this.#observations.delete(id);
     }
-    this.#reported = message;
-    this.#readTimes();
+    this.#observationsMessage = message;
+    this.#refreshObservationTimes();
   }
 
   /**
    * Updates the observations with the latest times in shared memory. New times notify no listener, so a
    * caller with a deadline must read the observations again when the deadline is reached.
    */
-  #readTimes(): void {
-    if (this.#reported === null) return;
-    const { observations, times } = this.#reported;
-    observations.forEach((found, index) => {
-      this.#observations.set(found.status.memberId, withTimes(found, times, index, this.#offsetMs));
+  #refreshObservationTimes(): void {
+    if (this.#observationsMessage === null) return;
+    const { observations, times } = this.#observationsMessage;
+    observations.forEach((observation, index) => {
+      this.#observations.set(
+        observation.status.memberId,
+        withSharedTimes(observation, times, index, this.#clockOffsetMs),
+      );
     });
   }
 
   /** Schedules one notification of the listeners for all changes in the same iteration of the event loop. */
-  #notify(what: "news" | "own" | "move"): void {
-    const untold = this.#untold;
-    const isPlanned = untold.size > 0;
-    untold.add(what);
-    if (isPlanned) return;
-    (what === "own" ? queueMicrotask : setImmediate)(() => {
-      const [hasNews, isForAll] = [untold.has("news"), untold.has("news") || untold.has("own")];
-      untold.clear();
-      if (this.#isEnded) return;
-      for (const [listener, hearsMoves] of [...this.#listeners])
-        if (isForAll || hearsMoves) listener(hasNews);
+  #notify(change: "news" | "own" | "move"): void {
+    const pendingChanges = this.#pendingChanges;
+    const isScheduled = pendingChanges.size > 0;
+    pendingChanges.add(change);
+    if (isScheduled) return;
+    (change === "own" ? queueMicrotask : setImmediate)(() => {
+      const [hasSignificantChange, isForAllListeners] = [
+        pendingChanges.has("news"),
+        pendingChanges.has("news") || pendingChanges.has("own"),
+      ];
+      pendingChanges.clear();
+      if (this.#isTerminated) return;
+      for (const [listener, wantsProgress] of [...this.#listeners])
+        if (isForAllListeners || wantsProgress) listener(hasSignificantChange);
     });
   }
 
-  #answer({ requestId, from, method, payload }: FromWorker & { type: "incoming" }): void {
-    const handler = this.#handler;
-    const answered =
+  #answerIncomingCall({ requestId, from, method, payload }: FromWorker & { type: "incoming" }): void {
+    const handler = this.#callHandler;
+    const answerPromise =
       handler === null
         ? Promise.reject(new Error("this member is not ready to answer yet"))
         : handler(from, method, payload);
-    answered.then(
+    answerPromise.then(
       (value) => this.#post({ type: "answer", requestId, answer: { ok: true, value: value ?? null } }),
       (error: unknown) => {
         const text = messageOf(error);
@@ -465,34 +474,34 @@ class ConsensusClient implements MemberConsensus {
   }
 
   /** Returns why no request can be sent to the worker at the moment, or null if one can. */
-  #whyNot(): string | null {
-    if (this.#isEnded) return "this member is shutting down";
-    return this.#requests.size < REQUESTS_MAX
+  #whyNotRequest(): string | null {
+    if (this.#isTerminated) return "this member is shutting down";
+    return this.#pendingRequests.size < PENDING_REQUESTS_MAX
       ? null
       : "overloaded: too many requests are already waiting for Raft";
   }
 
-  #ask(resolve: (message: FromWorker) => void): RequestId {
-    const requestId = this.#nextRequest;
-    this.#nextRequest += 1;
-    this.#requests.set(requestId, resolve);
+  #registerRequest(resolve: (message: FromWorker) => void): RequestId {
+    const requestId = this.#nextRequestId;
+    this.#nextRequestId += 1;
+    this.#pendingRequests.set(requestId, resolve);
     return requestId;
   }
 
   #post(message: ToWorker): void {
-    if (this.#isEnded) return;
-    if (this.#unsaid.length === 0) queueMicrotask(() => this.#tell());
-    this.#unsaid.push(message);
+    if (this.#isTerminated) return;
+    if (this.#queuedMessages.length === 0) queueMicrotask(() => this.#flushMessages());
+    this.#queuedMessages.push(message);
   }
 
-  #tell(): void {
-    const messages = this.#unsaid;
-    this.#unsaid = [];
-    if (!this.#isEnded) this.#worker.postMessage(messages);
+  #flushMessages(): void {
+    const messages = this.#queuedMessages;
+    this.#queuedMessages = [];
+    if (!this.#isTerminated) this.#worker.postMessage(messages);
   }
 
   #fatal(exitCode: number, message: string): void {
-    if (this.#isEnded) return;
+    if (this.#isTerminated) return;
     this.terminate();
     this.#options.log.error("consensus.fatal", { exitCode, message });
     this.#started.reject(new ConsensusStartError(message));

@@ -3,7 +3,7 @@
  * sockets. The main thread can therefore hang for seconds while heartbeats are still sent.
  *
  * An incoming event, such as a message, a proposal or a tick, only changes the engine's memory and schedules
- * an *iteration* (`#turn`). The iteration writes all accumulated changes in one transaction, sends the
+ * an *iteration* (`#runIteration`). The iteration writes all accumulated changes in one transaction, sends the
  * resulting messages, and reports to the main thread. The main thread always receives a new cluster state
  * before the result of the command that caused it.
  *
@@ -17,7 +17,7 @@ import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import { patienceOf } from "../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../cluster/failover/patience.ts";
 import { DEFAULT_SPEC, type Timing } from "../cluster/spec/spec.ts";
 import { ERASED_METHOD } from "../peer/say-erased.ts";
 import { PeerTransport } from "../peer/transport.ts";
@@ -28,15 +28,15 @@ import { commandReply } from "../store/command-reply.ts";
 import { openDatabase } from "../store/database.ts";
 import { type StoreIdentity, verifyIdentity } from "../store/identity.ts";
 import { SqliteLogStore } from "../store/sqlite-log-store.ts";
-import { DiskFullError, REJOIN, StoreError } from "../store/store-error.ts";
-import { FormerWatch } from "./former-watch.ts";
+import { DiskFullError, REJOIN_REMEDY, StoreError } from "../store/store-error.ts";
+import { FormerClusterWatch } from "./former-watch.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { IncomingCalls } from "./incoming-calls.ts";
-import { lastWorkOf } from "./last-work.ts";
+import { lastCommandTimeOf } from "./last-work.ts";
 import type { LeaderContact } from "./leadership/leader-contact.ts";
 import type { LeaderWatch } from "./leadership/leader-watch.ts";
 import { type StepDownPorts, stepDownThen } from "./leadership/step-down.ts";
-import { LifeEvidence } from "./life-evidence.ts";
+import { RecoveryEvidence } from "./life-evidence.ts";
 import { loggedRules } from "./logged-rules.ts";
 import { peersOf } from "./peer-list.ts";
 import { PendingConfigChange } from "./pending-config-change.ts";
@@ -44,28 +44,28 @@ import { ProposalQueue } from "./proposals/proposal-queue.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { Reads } from "./reads.ts";
 import {
-  otherDiskMessage,
+  diskMismatchMessage,
   type Replacement,
   removalMessage,
   replacementMessage,
   whyRemoved,
-  writeRemovalNote,
-  writeReplacementNote,
+  writeRemovalRecord,
+  writeReplacementRecord,
 } from "./removal-note.ts";
 import { RequestHandler } from "./request-handler.ts";
 import { seededRandom } from "./seeded-random.ts";
 import type { SnapshotTraffic } from "./snapshots/snapshot-traffic.ts";
 import type { StatusExchange } from "./status/status-exchange.ts";
 import { StatusPublisher } from "./status-publisher.ts";
-import { type DueTicks, followerTicks, type TickTiming, ticksOf } from "./tick-schedule.ts";
+import { type DueTicks, followerSleepTicks, type TickTiming, ticksOf } from "./tick-schedule.ts";
 import { TickTimer } from "./tick-timer.ts";
 import {
-  makeContact,
-  makeExchange,
-  makeProposals,
-  makeReads,
-  makeSnapshots,
-  makeWatch,
+  createLeaderContact,
+  createLeaderWatch,
+  createProposals,
+  createReads,
+  createSnapshotTraffic,
+  createStatusExchange,
   type WorkerCore,
 } from "./worker-parts.ts";
 import {
@@ -82,13 +82,13 @@ import {
  * The number of applied entries that a member with a full disk retains in its Raft log. A follower that is
  * further behind gets a snapshot.
  */
-const TRAILING_ON_FULL_DISK = 64;
+const ENTRIES_RETAINED_ON_FULL_DISK = 64;
 
 /**
  * How long the main thread has to exit after this member was removed. The main thread may still be starting,
  * and must stop PostgreSQL.
  */
-const RETIRE_MS_MAX = 30_000;
+const REMOVAL_GRACE_MS = 30_000;
 
 export interface WorkerPorts {
   post(message: FromWorker): void;
@@ -100,36 +100,36 @@ export interface WorkerPorts {
 }
 
 export class ConsensusWorker {
-  readonly #start: WorkerStart;
+  readonly #startOptions: WorkerStart;
   readonly #ports: WorkerPorts;
   readonly #log: Log;
   readonly #identity: StoreIdentity;
   readonly #store: SqliteLogStore;
-  readonly #guarded: GuardedStore;
+  readonly #guardedStore: GuardedStore;
   readonly #transport: PeerTransport;
-  readonly #formers: FormerWatch;
-  readonly #exchange: StatusExchange;
-  readonly #desk: ProposalQueue;
+  readonly #formerClusterWatch: FormerClusterWatch;
+  readonly #statusExchange: StatusExchange;
+  readonly #proposalQueue: ProposalQueue;
   readonly #proposals: Proposals;
   readonly #reads: Reads;
-  readonly #pendingChange = new PendingConfigChange();
+  readonly #pendingConfigChange = new PendingConfigChange();
   readonly #snapshots: SnapshotTraffic;
-  readonly #incoming: IncomingCalls;
-  readonly #news: StatusPublisher;
-  readonly #watch: LeaderWatch;
-  readonly #contact: LeaderContact;
-  readonly #waker: TickTimer;
-  readonly #questions: RequestHandler;
+  readonly #incomingCalls: IncomingCalls;
+  readonly #statusPublisher: StatusPublisher;
+  readonly #leaderWatch: LeaderWatch;
+  readonly #leaderContact: LeaderContact;
+  readonly #tickTimer: TickTimer;
+  readonly #requestHandler: RequestHandler;
   #node: RaftNode;
   #timing: Timing;
-  #ticks: TickTiming;
-  #raft: NodeStatus;
+  #tickTiming: TickTiming;
+  #raftStatus: NodeStatus;
   #leadingSinceMs: number | null = null;
   /** True if the leader has a significant status change that it has not yet sent to the followers. */
-  #isDigestOwed = false;
-  #isTurnPlanned = false;
+  #isDigestPending = false;
+  #isIterationScheduled = false;
   #isLeaving = false;
-  #isEnded = false;
+  #isStopped = false;
 
   /**
    * Opens the database and reads the Raft log.
@@ -138,11 +138,11 @@ export class ConsensusWorker {
    * removed.
    */
   constructor(start: WorkerStart, ports: WorkerPorts, log: Log) {
-    this.#start = start;
+    this.#startOptions = start;
     this.#ports = ports;
     this.#log = log;
-    const removed = whyRemoved(start.databasePath);
-    if (removed !== null) throw new StoreError(removed);
+    const removalReason = whyRemoved(start.databasePath);
+    if (removalReason !== null) throw new StoreError(removalReason);
     const database = openDatabase(start.databasePath);
     const identity = verifyIdentity(database);
     if (identity === null) {
@@ -151,45 +151,45 @@ export class ConsensusWorker {
     }
     this.#identity = identity;
     this.#store = new SqliteLogStore(database, loggedRules(log));
-    this.#waker = this.#makeWaker();
-    this.#guarded = new GuardedStore({
+    this.#tickTimer = this.#createTickTimer();
+    this.#guardedStore = new GuardedStore({
       store: this.#store,
       keepReserve: () => this.#store.keepReserve(),
       reuseSpace: () => this.#store.reuseSpace(),
       nowMs: () => this.#ports.nowMs(),
       log,
     });
-    this.#transport = this.#makeTransport();
-    this.#formers = this.#makeFormers();
-    const core = this.#asCore();
-    this.#exchange = makeExchange(core);
-    this.#contact = makeContact(core);
-    this.#incoming = new IncomingCalls((requestId, from, method, payload) =>
+    this.#transport = this.#createTransport();
+    this.#formerClusterWatch = this.#createFormerClusterWatch();
+    const core = this.#createCore();
+    this.#statusExchange = createStatusExchange(core);
+    this.#leaderContact = createLeaderContact(core);
+    this.#incomingCalls = new IncomingCalls((requestId, from, method, payload) =>
       this.#ports.post({ type: "incoming", requestId, from, method, payload }),
     );
     this.#timing = this.#store.state?.spec.timing ?? DEFAULT_SPEC.timing;
-    this.#ticks = ticksOf(this.#timing);
-    this.#snapshots = makeSnapshots(core);
-    this.#node = this.#makeNode();
-    this.#raft = this.#node.status();
-    this.#desk = new ProposalQueue({
+    this.#tickTiming = ticksOf(this.#timing);
+    this.#snapshots = createSnapshotTraffic(core);
+    this.#node = this.#createRaftNode();
+    this.#raftStatus = this.#node.status();
+    this.#proposalQueue = new ProposalQueue({
       state: () => this.#store.state,
-      isDiskFull: () => this.#guarded.isFull,
-      propose: (data) => this.#orFail(() => this.#node.propose([data])),
+      isDiskFull: () => this.#guardedStore.isFull,
+      propose: (data) => this.#runOrFail(() => this.#node.propose([data])),
     });
-    this.#proposals = makeProposals(core, this.#desk);
-    this.#reads = makeReads(core);
-    this.#news = new StatusPublisher({
+    this.#proposals = createProposals(core, this.#proposalQueue);
+    this.#reads = createReads(core);
+    this.#statusPublisher = new StatusPublisher({
       post: (message) => this.#ports.post(message),
       nowMs: () => this.#ports.nowMs(),
       state: () => this.#store.state,
       stateHash: () => this.#store.stateHash(),
       appliedIndex: () => this.#store.appliedIndex,
-      isDiskFull: () => this.#guarded.isFull,
-      board: this.#exchange.board,
+      isDiskFull: () => this.#guardedStore.isFull,
+      board: this.#statusExchange.board,
     });
-    this.#watch = makeWatch(core, this.#exchange);
-    this.#questions = this.#makeQuestions();
+    this.#leaderWatch = createLeaderWatch(core, this.#statusExchange);
+    this.#requestHandler = this.#createRequestHandler();
   }
 
   /** Opens the peer port and starts to take part in Raft. Rejects if the port cannot be used. */
@@ -197,12 +197,12 @@ export class ConsensusWorker {
     const port = await this.#transport.listen();
     this.#ports.post({ type: "listening", port, lastEventId: this.#store.lastEventId });
     this.#connectPeers();
-    void this.#formers.look();
+    void this.#formerClusterWatch.poll();
     this.#guard(() => {
       this.#node.campaign();
-      this.#turn();
-      this.#postRaft();
-      this.#waker.sleep();
+      this.#runIteration();
+      this.#postRaftStatus();
+      this.#tickTimer.sleep();
     });
   }
 
@@ -211,31 +211,31 @@ export class ConsensusWorker {
    */
   receive(message: ToWorker): void {
     this.#guard(() => {
-      if (this.#raft.role === "leader") this.#catchUp();
-      this.#questions.fromMain(message);
+      if (this.#raftStatus.role === "leader") this.#tickElapsedTime();
+      this.#requestHandler.handleMainThreadMessage(message);
     });
   }
 
   // --- Time -------------------------------------------------------------------------------------------------------
 
-  #wake({ ticks, lostTicks }: DueTicks): void {
+  #onTimer({ ticks, lostTicks }: DueTicks): void {
     if (ticks > 0) this.#node.tick(ticks + lostTicks, ticks);
-    this.#turn();
-    this.#snapshots.look();
+    this.#runIteration();
+    this.#snapshots.checkUploads();
     if (this.#leadingSinceMs !== null) {
       const status = this.#node.status();
-      this.#watch.look(status, this.#leadingSinceMs);
-      if (this.#news.hasNewsOfFollowers(status)) this.#postRaft();
+      this.#leaderWatch.look(status, this.#leadingSinceMs);
+      if (this.#statusPublisher.isFollowerReportDue(status)) this.#postRaftStatus();
     }
-    this.#waker.sleep();
+    this.#tickTimer.sleep();
   }
 
   /**
    * Advances Raft's clock by the time that the thread has slept so far. Otherwise that time would be charged
    * to timeouts that the interrupting event starts.
    */
-  #catchUp(): void {
-    const ticks = this.#waker.takePassed();
+  #tickElapsedTime(): void {
+    const ticks = this.#tickTimer.takeElapsedTicks();
     if (ticks > 0) this.#node.tick(ticks, ticks);
   }
 
@@ -244,45 +244,47 @@ export class ConsensusWorker {
    * the leader's heartbeats are overdue.
    */
   #sleepTicks(): number | null {
-    const isLed = this.#raft.role === "follower" && this.#raft.leaderId !== null;
-    if (isLed) return followerTicks(this.#ticks, this.#contact.quietMs);
-    const ticks = this.#node.ticksUntilBeat;
-    return ticks !== null && this.#isDigestOwed ? Math.min(ticks, this.#ticks.heartbeatTicks) : ticks;
+    const hasLeader = this.#raftStatus.role === "follower" && this.#raftStatus.leaderId !== null;
+    if (hasLeader) return followerSleepTicks(this.#tickTiming, this.#leaderContact.silenceMs);
+    const ticks = this.#node.ticksUntilHeartbeat;
+    return ticks !== null && this.#isDigestPending ? Math.min(ticks, this.#tickTiming.heartbeatTicks) : ticks;
   }
 
   // --- One turn ---------------------------------------------------------------------------------------------------
 
-  #planTurn(): void {
-    if (this.#isTurnPlanned || this.#isEnded) return;
-    this.#isTurnPlanned = true;
+  #scheduleIteration(): void {
+    if (this.#isIterationScheduled || this.#isStopped) return;
+    this.#isIterationScheduled = true;
     setImmediate(() => {
-      this.#isTurnPlanned = false;
-      this.#guard(() => this.#turn());
+      this.#isIterationScheduled = false;
+      this.#guard(() => this.#runIteration());
     });
   }
 
-  #inTurn(step: () => void): void {
+  #runThenIterate(step: () => void): void {
     this.#guard(step);
-    this.#planTurn();
+    this.#scheduleIteration();
   }
 
-  #turn(): void {
-    if (this.#isEnded) return;
-    if (this.#pendingChange.attempt(this.#node, this.#raft)) this.#postRaft();
-    this.#write(() => this.#node.process());
-    this.#write(() => {
-      if (this.#guarded.keepRoom(() => this.#node.compact(TRAILING_ON_FULL_DISK))) this.#postRaft();
+  #runIteration(): void {
+    if (this.#isStopped) return;
+    if (this.#pendingConfigChange.attempt(this.#node, this.#raftStatus)) this.#postRaftStatus();
+    this.#writeOrFail(() => this.#node.process());
+    this.#writeOrFail(() => {
+      if (this.#guardedStore.checkFreeSpace(() => this.#node.compact(ENTRIES_RETAINED_ON_FULL_DISK)))
+        this.#postRaftStatus();
     });
-    this.#followTiming();
-    this.#isDigestOwed = this.#raft.role === "leader" && this.#exchange.sendDigest(this.#timing.heartbeatMs);
+    this.#applyTimingChange();
+    this.#isDigestPending =
+      this.#raftStatus.role === "leader" && this.#statusExchange.sendDigest(this.#timing.heartbeatMs);
     this.#postState();
-    this.#news.postObservations();
-    if (this.#raft.role === "leader") this.#waker.hurry();
-    this.#transport.lookIfDue();
+    this.#statusPublisher.postObservations();
+    if (this.#raftStatus.role === "leader") this.#tickTimer.wakeEarlierIfNeeded();
+    this.#transport.checkIfDue();
   }
 
   /** Runs a step that writes to the Raft log. Any error stops the worker. */
-  #write(step: () => void): void {
+  #writeOrFail(step: () => void): void {
     try {
       step();
     } catch (error) {
@@ -291,7 +293,7 @@ export class ConsensusWorker {
       } else {
         this.#fail(EXIT_DISK_FAILED, `the Raft log could not be written to disk: ${messageOf(error)}`, error);
       }
-      throw new EndedError("this member has ended");
+      throw new WorkerStoppedError("this member has ended");
     }
   }
 
@@ -302,184 +304,192 @@ export class ConsensusWorker {
   }
 
   #onStatus(status: NodeStatus): void {
-    const before = this.#raft;
-    this.#raft = status;
+    const previousStatus = this.#raftStatus;
+    this.#raftStatus = status;
     const isLeading = status.role === "leader";
-    if (isLeading !== (before.role === "leader")) {
+    if (isLeading !== (previousStatus.role === "leader")) {
       this.#leadingSinceMs = isLeading ? this.#ports.nowMs() : null;
-      this.#watch.reset();
+      this.#leaderWatch.reset();
       if (!isLeading) {
-        this.#pendingChange.drop();
+        this.#pendingConfigChange.clear();
         this.#snapshots.stopSending();
       }
     }
-    if (status.leaderId !== before.leaderId || status.term !== before.term) {
+    if (status.leaderId !== previousStatus.leaderId || status.term !== previousStatus.term) {
       this.#snapshots.leaderChanged(status.leaderId, status.term);
     }
-    if (status.leaderId !== before.leaderId || status.role !== before.role) {
+    if (status.leaderId !== previousStatus.leaderId || status.role !== previousStatus.role) {
       this.#log.info("raft.role", { role: status.role, term: status.term, leaderId: status.leaderId });
-      this.#exchange.leaderChanged();
-      this.#waker.sleep();
+      this.#statusExchange.leaderChanged();
+      this.#tickTimer.sleep();
     }
     // A snapshot changes the state without applying any command, and waiting reads must see the new state.
     this.#postState();
     this.#proposals.raftChanged(status.term, status.leaderId, status.appliedIndex);
     this.#reads.raftChanged();
     // The proposals that were just retried are written in the next iteration.
-    if (isLeading) this.#planTurn();
-    this.#postRaft();
+    if (isLeading) this.#scheduleIteration();
+    this.#postRaftStatus();
   }
 
   #onMessage(message: Message): void {
     const { type } = message;
-    if ((type === "heartbeat" || type === "append") && message.term >= this.#raft.term) {
-      this.#contact.heard();
-      this.#waker.leaderHeard(this.#ports.nowMs());
-      if (type === "heartbeat") this.#waker.sleep();
-    } else this.#catchUp();
+    if ((type === "heartbeat" || type === "append") && message.term >= this.#raftStatus.term) {
+      this.#leaderContact.recordContact();
+      this.#tickTimer.onLeaderContact(this.#ports.nowMs());
+      if (type === "heartbeat") this.#tickTimer.sleep();
+    } else this.#tickElapsedTime();
     this.#node.receive(message);
-    this.#planTurn();
+    this.#scheduleIteration();
   }
 
   // --- The parts --------------------------------------------------------------------------------------------------
 
-  #makeNode(): RaftNode {
+  #createRaftNode(): RaftNode {
     return new RaftNode({
       id: this.#identity.memberId,
-      store: this.#guarded,
-      transport: { send: (message) => this.#transport.send(message, this.#exchange.agesBeside(message)) },
-      random: seededRandom(this.#start.seed),
-      timing: this.#ticks,
-      limits: this.#start.limits ?? {},
+      store: this.#guardedStore,
+      transport: {
+        send: (message) => this.#transport.send(message, this.#statusExchange.agesToSendWith(message)),
+      },
+      random: seededRandom(this.#startOptions.seed),
+      timing: this.#tickTiming,
+      limits: this.#startOptions.limits ?? {},
       onApplied: (applied) => this.#onApplied(applied),
-      onReads: (reads) => this.#reads.confirmed(reads),
-      onSnapshotNeeded: (to) => this.#snapshots.wanted(to),
+      onReads: (reads) => this.#reads.onLocalIndexes(reads),
+      onSnapshotNeeded: (to) => this.#snapshots.onSnapshotNeeded(to),
       onStatus: (status) => this.#onStatus(status),
     });
   }
 
-  #makeWaker(): TickTimer {
+  #createTickTimer(): TickTimer {
     return new TickTimer({
       nowMs: () => this.#ports.nowMs(),
       sleepTicks: () => this.#sleepTicks(),
       lateLimitMs: () => this.#timing.electionMsMin / 2,
-      onWake: (due) => this.#guard(() => this.#wake(due)),
+      onWake: (due) => this.#guard(() => this.#onTimer(due)),
     });
   }
 
-  #makeQuestions(): RequestHandler {
+  #createRequestHandler(): RequestHandler {
     return new RequestHandler({
       proposals: this.#proposals,
       reads: this.#reads,
-      desk: this.#desk,
+      desk: this.#proposalQueue,
       snapshots: this.#snapshots,
-      incoming: this.#incoming,
+      incoming: this.#incomingCalls,
       post: (message) => this.#ports.post(message),
-      planTurn: () => this.#planTurn(),
+      planTurn: () => this.#scheduleIteration(),
       publish: (status, atMs) => {
         // A follower's timer never fires while heartbeats arrive. The delay of this message from the main
         // thread therefore measures how late the worker wakes.
         const nowMs = this.#ports.nowMs();
-        this.#waker.lateness.add(nowMs - atMs, nowMs, this.#timing.electionMsMin / 2);
-        this.#exchange.publish(status, atMs);
+        this.#tickTimer.lateness.add(nowMs - atMs, nowMs, this.#timing.electionMsMin / 2);
+        this.#statusExchange.publish(status, atMs);
       },
       renew: (credentials) => this.#transport.renew(credentials),
       call: (to, method, payload, deadlineMs) =>
         to === null
           ? this.#transport.callAll(method, payload, deadlineMs)
           : this.#transport.call(to, method, payload, deadlineMs),
-      wantConfig: (target) => this.#pendingChange.want(target),
-      transfer: (to) => {
+      setConfigTarget: (target) => this.#pendingConfigChange.setTarget(target),
+      transferLeadership: (to) => {
         const answer = this.#node.transferLeadership(to);
         if (!answer.ok) this.#log.warn("raft.transfer-refused", { to, reason: answer.reason });
       },
       readEvents: (afterId, countMax) => this.#store.readEvents(afterId, countMax),
       outcomeOf: (commandId) => this.#store.outcomeOf(commandId),
       close: () => this.#close(),
-      leaderId: () => this.#raft.leaderId,
+      leaderId: () => this.#raftStatus.leaderId,
       isMember: (id) => {
         const { state, appliedIndex } = this.#store;
         return peersOf(this.#identity, state, appliedIndex).some((peer) => peer.id === id);
       },
       stateHashAt: (index) => this.#store.stateHashAt(index),
-      endDiverged: (index) => this.#endDiverged(index),
+      failAsDiverged: (index) => this.#failAsDiverged(index),
     });
   }
 
-  #asCore(): WorkerCore {
+  #createCore(): WorkerCore {
     return {
-      databasePath: this.#start.databasePath,
+      databasePath: this.#startOptions.databasePath,
       identity: this.#identity,
       store: this.#store,
-      guarded: this.#guarded,
+      guardedStore: this.#guardedStore,
       transport: this.#transport,
-      lateness: this.#waker.lateness,
+      lateness: this.#tickTimer.lateness,
       log: this.#log,
       nowMs: () => this.#ports.nowMs(),
       node: () => this.#node,
-      raft: () => this.#raft,
+      raft: () => this.#raftStatus,
       heartbeatMs: () => this.#timing.heartbeatMs,
-      planTurn: () => this.#planTurn(),
-      turn: () => this.#turn(),
+      planTurn: () => this.#scheduleIteration(),
+      runIteration: () => this.#runIteration(),
       guard: (step) => this.#guard(step),
-      orFail: (step) => this.#orFail(step),
-      endDiverged: (index) => this.#endDiverged(index),
+      runOrFail: (step) => this.#runOrFail(step),
+      failAsDiverged: (index) => this.#failAsDiverged(index),
     };
   }
 
-  #makeTransport(): PeerTransport {
+  #createTransport(): PeerTransport {
     const { clusterId, memberId, recoveryEpoch } = this.#identity;
     return new PeerTransport({
-      identity: { clusterId, memberId, recoveryEpoch, ...this.#start.credentials },
-      listen: this.#start.listen,
+      identity: { clusterId, memberId, recoveryEpoch, ...this.#startOptions.credentials },
+      listen: this.#startOptions.listen,
       log: this.#log,
-      onStranger: (socket, stranger) => void this.#formers.meet(socket, stranger),
-      patienceMs: () => (this.#store.state === null ? 0 : patienceOf(this.#store.state.spec).hostMs),
-      isAtRest: () => this.#ticks.slackTicks > 0 && this.#sleepTicks() !== null,
-      onLook: () => void this.#formers.look(),
+      onStranger: (socket, foreignMember) =>
+        void this.#formerClusterWatch.handleForeignMember(socket, foreignMember),
+      patienceMs: () => (this.#store.state === null ? 0 : failureTimeoutsOf(this.#store.state.spec).hostMs),
+      isAtRest: () => this.#tickTiming.slackTicks > 0 && this.#sleepTicks() !== null,
+      onLook: () => void this.#formerClusterWatch.poll(),
       disk: {
         life: crypto.randomUUID(),
         logIndex: () => this.#node.status().lastIndex,
-        knownOf: (id) => {
-          const known = this.#store.state?.members.find((each) => each.id === id);
-          return known?.logIndex ?? (0 as LogIndex);
+        recordedLogIndexOf: (id) => {
+          const member = this.#store.state?.members.find((each) => each.id === id);
+          return member?.logIndex ?? (0 as LogIndex);
         },
       },
       events: {
         onMessage: (message) => this.#guard(() => this.#onMessage(message)),
-        onStatus: (from, status) => this.#inTurn(() => this.#exchange.takeStatus(from, status)),
-        onDigest: (from, digest) => this.#inTurn(() => this.#exchange.takeDigest(from, digest)),
-        onAges: (from, ages) => this.#inTurn(() => this.#exchange.takeAges(from, ages)),
-        onMissed: (id, address) => void this.#contact.missed(id, address),
-        onCall: (from, method, payload) => this.#questions.fromMember(from, method, payload),
+        onStatus: (from, status) =>
+          this.#runThenIterate(() => this.#statusExchange.receiveStatus(from, status)),
+        onDigest: (from, digest) =>
+          this.#runThenIterate(() => this.#statusExchange.receiveDigest(from, digest)),
+        onAges: (from, ages) => this.#runThenIterate(() => this.#statusExchange.receiveAges(from, ages)),
+        onConnectionFailed: (id, address) => void this.#leaderContact.onConnectionFailed(id, address),
+        onCall: (from, method, payload) => this.#requestHandler.handleMemberCall(from, method, payload),
         onBulkCall: (from, method, payload) => this.#snapshots.onBulkCall(from, method, payload),
-        onRemoved: (_, index) => this.#guard(() => this.#leave(index)),
+        onRemoved: (_, index) => this.#guard(() => this.#onRemoved(index)),
         onErased: (from) =>
-          void this.#incoming
-            .ask(from, ERASED_METHOD, null)
+          void this.#incomingCalls
+            .forwardCall(from, ERASED_METHOD, null)
             .catch((error: unknown) => this.#log.warn("peer.erasure-not-noted", { why: messageOf(error) })),
-        onOtherDisk: (told) => this.#guard(() => this.#retire(otherDiskMessage(told, this.#asNamed()))),
-        onHeard: (from) => this.#exchange.board.heard(from, this.#ports.nowMs()),
+        onDiskMismatch: (mismatch) =>
+          this.#guard(() =>
+            this.#shutDownAsRemoved(diskMismatchMessage(mismatch, this.#nameAndDataDirectory())),
+          ),
+        onContact: (from) => this.#statusExchange.board.recordContact(from, this.#ports.nowMs()),
         onConnected: (id, isConnected) => this.#guard(() => this.#onConnected(id, isConnected)),
-        onHungUp: (id) => this.#exchange.board.noteHangUp(id),
+        onHungUp: (id) => this.#statusExchange.board.recordHangUp(id),
       },
     });
   }
 
-  #makeFormers(): FormerWatch {
-    return new FormerWatch({
+  #createFormerClusterWatch(): FormerClusterWatch {
+    return new FormerClusterWatch({
       clusterId: this.#identity.clusterId,
       selfId: this.#identity.memberId,
-      workedAtMs: lastWorkOf(this.#store),
-      evidence: new LifeEvidence(dirname(this.#start.databasePath), this.#log),
+      workedAtMs: lastCommandTimeOf(this.#store),
+      evidence: new RecoveryEvidence(dirname(this.#startOptions.databasePath), this.#log),
       state: () => this.#store.state,
       credentials: () => this.#transport.credentials(),
       isConnected: (id) => this.#transport.isConnected(id),
       hasLeader: () => this.#sleepTicks() !== null,
       nowMs: () => this.#ports.nowMs(),
       wallMs: () => this.#ports.wallMs(),
-      onHeard: (formers) => this.#ports.post({ type: "formers", formers }),
-      onReplaced: (replacement) => this.#guard(() => this.#giveWay(replacement)),
+      onFormerMembersChanged: (formers) => this.#ports.post({ type: "formers", formers }),
+      onReplaced: (replacement) => this.#guard(() => this.#onReplacedByRecovery(replacement)),
       log: this.#log,
     });
   }
@@ -490,56 +500,60 @@ export class ConsensusWorker {
    * Applies a change of the spec's timing. This replaces the `RaftNode`, so it may be called only between two
    * calls of `process()`.
    */
-  #followTiming(): void {
+  #applyTimingChange(): void {
     const timing = this.#store.state?.spec.timing;
     if (timing === undefined || timing === this.#timing) return;
-    const isSame = JSON.stringify(timing) === JSON.stringify(this.#timing);
+    const isUnchanged = JSON.stringify(timing) === JSON.stringify(this.#timing);
     this.#timing = timing;
-    if (isSame) return;
-    this.#ticks = ticksOf(timing);
+    if (isUnchanged) return;
+    this.#tickTiming = ticksOf(timing);
     this.#log.info("raft.timing-changed", { ...timing });
     // Replacing the `RaftNode` is as safe as a restart, because all state that Raft must not lose is on disk.
-    this.#node = this.#makeNode();
-    this.#reads.forgetQuestions();
+    this.#node = this.#createRaftNode();
+    this.#reads.failLocalRequests();
     this.#node.campaign();
     this.#onStatus(this.#node.status());
-    this.#waker.sleep();
+    this.#tickTimer.sleep();
   }
 
   #connectPeers(): void {
     const { state, appliedIndex } = this.#store;
-    const removed = state?.removed ?? [];
+    const removedMembers = state?.removed ?? [];
     // `setRemoved` must come first, because it notifies removed members over the connections that `setPeers`
     // closes.
-    this.#transport.setRemoved(new Map(removed.map(({ id }) => [id, appliedIndex])));
+    this.#transport.setRemoved(new Map(removedMembers.map(({ id }) => [id, appliedIndex])));
     this.#transport.setPeers(peersOf(this.#identity, state, appliedIndex));
-    if (removed.some(({ id }) => id === this.#identity.memberId)) this.#leave(appliedIndex);
+    if (removedMembers.some(({ id }) => id === this.#identity.memberId)) this.#onRemoved(appliedIndex);
   }
 
   #onConnected(id: MemberId, isConnected: boolean): void {
-    this.#exchange.connected(id, isConnected);
-    const isLeaderLost = !isConnected && id === this.#raft.leaderId;
-    if (isLeaderLost) this.#catchUp();
-    if (isConnected) this.#snapshots.connected(id);
+    this.#statusExchange.onConnectionChanged(id, isConnected);
+    const isLeaderLost = !isConnected && id === this.#raftStatus.leaderId;
+    if (isLeaderLost) this.#tickElapsedTime();
+    if (isConnected) this.#snapshots.onConnected(id);
     else this.#node.reportUnreachable(id);
     if (isLeaderLost) {
-      this.#contact.broke();
-      this.#waker.sleep();
+      this.#leaderContact.recordDisconnect();
+      this.#tickTimer.sleep();
     }
-    this.#planTurn();
+    this.#scheduleIteration();
   }
 
   // --- To the main thread -----------------------------------------------------------------------------------------
 
-  #postRaft(): void {
+  #postRaftStatus(): void {
     this.#postState();
-    this.#news.postRaft(this.#node.status(), this.#leadingSinceMs, this.#pendingChange.refusal);
+    this.#statusPublisher.postRaftStatus(
+      this.#node.status(),
+      this.#leadingSinceMs,
+      this.#pendingConfigChange.refusal,
+    );
   }
 
   #postState(): void {
-    const state = this.#news.postState();
+    const state = this.#statusPublisher.postState();
     if (state === null) return;
-    this.#exchange.keepOnly(new Set(state.members.map(({ id }) => id)));
+    this.#statusExchange.keepOnly(new Set(state.members.map(({ id }) => id)));
     this.#connectPeers();
   }
 
@@ -549,7 +563,7 @@ export class ConsensusWorker {
     const ports: StepDownPorts = {
       node: () => this.#node,
       nowMs: () => this.#ports.nowMs(),
-      planTurn: () => this.#planTurn(),
+      planTurn: () => this.#scheduleIteration(),
       guard: (step) => this.#guard(step),
     };
     stepDownThen(ports, finish);
@@ -557,35 +571,35 @@ export class ConsensusWorker {
 
   #close(): void {
     this.#stepDownThen(() => {
-      this.#end();
+      this.#stopComponents();
       this.#store.close();
       this.#ports.post({ type: "closed" });
     });
   }
 
   /** Records that this member was removed from its cluster, and shuts the member down. */
-  #leave(index: LogIndex): void {
+  #onRemoved(index: LogIndex): void {
     if (this.#isLeaving) return;
-    const { databasePath } = this.#start;
-    writeRemovalNote(databasePath, index);
-    this.#retire(removalMessage(index, dirname(databasePath)));
+    const { databasePath } = this.#startOptions;
+    writeRemovalRecord(databasePath, index);
+    this.#shutDownAsRemoved(removalMessage(index, dirname(databasePath)));
   }
 
   /** Records that a recovery has replaced this member's cluster, and shuts the member down. */
-  #giveWay(replacement: Replacement): void {
+  #onReplacedByRecovery(replacement: Replacement): void {
     if (this.#isLeaving) return;
-    const { databasePath } = this.#start;
+    const { databasePath } = this.#startOptions;
     try {
-      writeReplacementNote(databasePath, replacement);
+      writeReplacementRecord(databasePath, replacement);
     } catch (error) {
       // The member stops nevertheless. The recovered cluster will notify it again after its next start.
       this.#log.warn("member.replacement-not-kept", { problem: messageOf(error) });
     }
-    this.#retire(replacementMessage(replacement, databasePath));
+    this.#shutDownAsRemoved(replacementMessage(replacement, databasePath));
   }
 
   /** Stops taking part in Raft, and makes the main thread stop PostgreSQL and exit. */
-  #retire(message: string): void {
+  #shutDownAsRemoved(message: string): void {
     if (this.#isLeaving) return;
     this.#isLeaving = true;
     this.#log.warn("raft.removed", { message });
@@ -594,49 +608,49 @@ export class ConsensusWorker {
     setImmediate(() =>
       this.#guard(() =>
         this.#stepDownThen(() => {
-          this.#end();
+          this.#stopComponents();
           this.#ports.post({ type: "removed", message });
-          this.#ports.killProcess(RETIRE_MS_MAX);
+          this.#ports.killProcess(REMOVAL_GRACE_MS);
         }),
       ),
     );
   }
 
-  #asNamed(): { readonly name: string; readonly dataDirectory: string } {
+  #nameAndDataDirectory(): { readonly name: string; readonly dataDirectory: string } {
     const { memberId } = this.#identity;
     const name = this.#store.state?.members.find(({ id }) => id === memberId)?.name ?? memberId;
-    return { name, dataDirectory: dirname(this.#start.databasePath) };
+    return { name, dataDirectory: dirname(this.#startOptions.databasePath) };
   }
 
-  #endDiverged(index: LogIndex): void {
-    const message = `the cluster state on this member differs from the majority's (at Raft log entry ${index}), so guacamole stops here. To recover, ${REJOIN}`;
+  #failAsDiverged(index: LogIndex): void {
+    const message = `the cluster state on this member differs from the majority's (at Raft log entry ${index}), so guacamole stops here. To recover, ${REJOIN_REMEDY}`;
     this.#fail(EXIT_DIVERGED, message, null);
   }
 
   /** Closes the database and releases its lock, after the worker has failed to start. */
   abandon(): void {
-    this.#end();
+    this.#stopComponents();
     this.#store.close();
   }
 
-  #end(): void {
+  #stopComponents(): void {
     this.#proposals.close();
     this.#reads.close();
-    this.#incoming.close();
-    this.#isEnded = true;
-    this.#waker.stop();
+    this.#incomingCalls.close();
+    this.#isStopped = true;
+    this.#tickTimer.stop();
     this.#snapshots.close();
-    this.#formers.close();
+    this.#formerClusterWatch.close();
     this.#transport.close();
   }
 
   /** Runs a step, unless the worker has stopped. An exception in the step stops the worker. */
   #guard(step: () => void): void {
-    if (this.#isEnded) return;
+    if (this.#isStopped) return;
     try {
-      this.#orFail(step);
+      this.#runOrFail(step);
     } catch (error) {
-      if (!(error instanceof EndedError)) throw error;
+      if (!(error instanceof WorkerStoppedError)) throw error;
     }
   }
 
@@ -644,13 +658,13 @@ export class ConsensusWorker {
    * Runs a step. An exception from Raft is a bug in guacamole, so it stops the worker and terminates the
    * process.
    */
-  #orFail<Result>(step: () => Result): Result {
+  #runOrFail<Result>(step: () => Result): Result {
     try {
       return step();
     } catch (error) {
-      if (error instanceof EndedError) throw error;
+      if (error instanceof WorkerStoppedError) throw error;
       this.#fail(EXIT_CONSENSUS_BROKEN, `Raft cannot continue: ${messageOf(error)}`, error);
-      throw new EndedError("this member has ended");
+      throw new WorkerStoppedError("this member has ended");
     }
   }
 
@@ -664,13 +678,13 @@ export class ConsensusWorker {
       message,
       stack: error instanceof Error ? (error.stack ?? null) : null,
     });
-    this.#end();
+    this.#stopComponents();
     this.#ports.post({ type: "fatal", exitCode, message });
     this.#ports.killProcess();
   }
 }
 
 /** Thrown after the worker has stopped, only to unwind the stack. */
-class EndedError extends Error {
+class WorkerStoppedError extends Error {
   override readonly name = "EndedError";
 }

@@ -16,24 +16,24 @@ import type { ClusterId, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import {
   type FormerCluster,
-  type HeardFormer,
   isObjection,
   judgeNotice,
-  type OwnKnowledge,
+  type LocalClusterKnowledge,
+  type RunningFormerMember,
 } from "../cluster/members/former-clusters.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { parseAddress } from "../peer/address.ts";
 import { LogLimiter } from "../peer/log-limiter.ts";
 import { type Credentials, dialSecurely, type SecureSocket } from "../peer/secure-socket.ts";
 import {
+  type ForeignMember,
+  foreignMemberOf,
   parseNotice,
   parseVerdict,
-  readLine,
-  type Stranger,
-  strangerAt,
-  writeLine,
+  readJsonLine,
+  writeJsonLine,
 } from "../peer/stranger.ts";
-import type { LifeEvidence } from "./life-evidence.ts";
+import type { RecoveryEvidence } from "./life-evidence.ts";
 import type { Replacement } from "./removal-note.ts";
 
 const DIAL_DEADLINE_MS = 1000;
@@ -41,19 +41,19 @@ const DIAL_DEADLINE_MS = 1000;
  * For this long after a recovery, the former members' addresses are dialed at every poll, and afterwards less
  * often. A former member that dials this cluster is always notified immediately.
  */
-const EAGER_MS = 30 * 24 * 3_600_000;
-const LATE_ROUND_MS = 10_000;
+const FREQUENT_DIAL_PERIOD_MS = 30 * 24 * 3_600_000;
+const SLOW_DIAL_INTERVAL_MS = 10_000;
 /** A former member is considered stopped after this long without contact. */
-const SILENT_MS = 15_000;
-const MEETINGS_MAX = 64;
-const HEARD_MAX = 64;
+const CONTACT_TIMEOUT_MS = 15_000;
+const OPEN_SOCKETS_MAX = 64;
+const TRACKED_MEMBERS_MAX = 64;
 
-export interface FormerWatchOptions {
+export interface FormerClusterWatchOptions {
   readonly clusterId: ClusterId;
   readonly selfId: MemberId;
   /** The time of the newest command in the Raft log when this process started. Null if there was none. */
   readonly workedAtMs: number | null;
-  readonly evidence: LifeEvidence;
+  readonly evidence: RecoveryEvidence;
   readonly state: () => Pick<ClusterState, "members" | "formerClusters"> | null;
   readonly credentials: () => Credentials;
   readonly isConnected: (id: MemberId) => boolean;
@@ -61,7 +61,7 @@ export interface FormerWatchOptions {
   readonly nowMs: () => number;
   readonly wallMs: () => number;
   /** Called when the list of running former members changes. */
-  readonly onHeard: (formers: readonly HeardFormer[]) => void;
+  readonly onFormerMembersChanged: (formers: readonly RunningFormerMember[]) => void;
   /**
    * Called when this member must stop, because a recovery has replaced its cluster. The verdict is sent after
    * this call.
@@ -70,26 +70,26 @@ export interface FormerWatchOptions {
   readonly log: Log;
 }
 
-interface Heard extends HeardFormer {
+interface FormerMemberContact extends RunningFormerMember {
   readonly clusterId: ClusterId;
   readonly atMs: number;
 }
 
-export class FormerWatch {
-  readonly #options: FormerWatchOptions;
-  readonly #heard = new Map<MemberId, Heard>();
+export class FormerClusterWatch {
+  readonly #options: FormerClusterWatchOptions;
+  readonly #contacts = new Map<MemberId, FormerMemberContact>();
   /** The former clusters whose reachable members have all had the chance to object. */
-  readonly #asked = new Set<ClusterId>();
+  readonly #askedClusters = new Set<ClusterId>();
   readonly #sockets = new Set<SecureSocket>();
-  readonly #complaints = new LogLimiter();
+  readonly #logLimiter = new LogLimiter();
   /** When this process first and last had a Raft leader. Null if it has never had one. */
-  #led: OwnKnowledge["led"] = null;
-  #round: Promise<void> | null = null;
-  #roundAtMs = Number.NEGATIVE_INFINITY;
-  #reported = "[]";
+  #leaderPeriod: LocalClusterKnowledge["led"] = null;
+  #dialRound: Promise<void> | null = null;
+  #dialRoundAtMs = Number.NEGATIVE_INFINITY;
+  #lastReportJson = "[]";
   #isClosed = false;
 
-  constructor(options: FormerWatchOptions) {
+  constructor(options: FormerClusterWatchOptions) {
     this.#options = options;
   }
 
@@ -97,32 +97,37 @@ export class FormerWatch {
    * Records whether this member has a leader, and dials the former members' addresses if that is due. Must be
    * called about once a second. Resolves when all addresses have been tried.
    */
-  look(): Promise<void> {
+  poll(): Promise<void> {
     const { state, evidence, hasLeader, nowMs, wallMs } = this.#options;
     const untilMs = wallMs();
     if (hasLeader()) {
-      this.#led = { fromMs: this.#led?.fromMs ?? untilMs, untilMs };
-      void evidence.noteLed(untilMs);
+      this.#leaderPeriod = { fromMs: this.#leaderPeriod?.fromMs ?? untilMs, untilMs };
+      void evidence.recordHasLeader(untilMs);
     }
     evidence.flush();
-    const newest = state()?.formerClusters?.at(-1);
-    if (newest === undefined || this.#isClosed) return Promise.resolve();
-    this.#forgetSilent();
-    const isEager = untilMs - newest.recoveredAtMs < EAGER_MS || this.#heard.size > 0;
-    if (isEager || nowMs() - this.#roundAtMs >= LATE_ROUND_MS)
-      this.#round ??= this.#tryAll().finally(() => {
-        this.#round = null;
+    const newestFormerCluster = state()?.formerClusters?.at(-1);
+    if (newestFormerCluster === undefined || this.#isClosed) return Promise.resolve();
+    this.#forgetSilentMembers();
+    const shouldDialOften =
+      untilMs - newestFormerCluster.recoveredAtMs < FREQUENT_DIAL_PERIOD_MS || this.#contacts.size > 0;
+    if (shouldDialOften || nowMs() - this.#dialRoundAtMs >= SLOW_DIAL_INTERVAL_MS)
+      this.#dialRound ??= this.#dialFormerAddresses().finally(() => {
+        this.#dialRound = null;
       });
-    return this.#round ?? Promise.resolve();
+    return this.#dialRound ?? Promise.resolve();
   }
 
   /** Exchanges a notice and a verdict with a member of another cluster, and then closes the socket. */
-  async meet(socket: SecureSocket, stranger: Stranger): Promise<void> {
+  async handleForeignMember(socket: SecureSocket, foreignMember: ForeignMember): Promise<void> {
     try {
-      if (this.#isClosed || this.#sockets.size >= MEETINGS_MAX) return;
+      if (this.#isClosed || this.#sockets.size >= OPEN_SOCKETS_MAX) return;
       this.#sockets.add(socket);
-      const former = this.#formers().find(({ clusterId }) => clusterId === stranger.clusterId);
-      await (former === undefined ? this.#answer(socket, stranger) : this.#tell(socket, stranger, former));
+      const formerCluster = this.#formerClusters().find(
+        ({ clusterId }) => clusterId === foreignMember.clusterId,
+      );
+      await (formerCluster === undefined
+        ? this.#answerNotice(socket, foreignMember)
+        : this.#sendNotice(socket, foreignMember, formerCluster));
     } finally {
       this.#sockets.delete(socket);
       socket.destroy();
@@ -134,130 +139,154 @@ export class FormerWatch {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  #formers(): readonly FormerCluster[] {
+  #formerClusters(): readonly FormerCluster[] {
     return this.#options.state()?.formerClusters ?? [];
   }
 
-  async #tryAll(): Promise<void> {
+  async #dialFormerAddresses(): Promise<void> {
     const { state, nowMs } = this.#options;
-    const taken = new Set(state()?.members.map(({ peerAddress }) => peerAddress));
-    const addresses = new Set(this.#formers().flatMap(({ members }) => members.map((m) => m.peerAddress)));
-    const free = [...addresses].filter((address) => !taken.has(address));
-    const tryEach = () => Promise.all(free.map((address) => this.#try(address)));
-    this.#roundAtMs = nowMs();
-    await tryEach();
-    const fresh = [...this.#running()].filter((id) => !this.#asked.has(id));
-    for (const id of fresh) this.#asked.add(id);
+    const currentAddresses = new Set(state()?.members.map(({ peerAddress }) => peerAddress));
+    const addresses = new Set(
+      this.#formerClusters().flatMap(({ members }) => members.map((m) => m.peerAddress)),
+    );
+    const unusedAddresses = [...addresses].filter((address) => !currentAddresses.has(address));
+    const dialEach = () => Promise.all(unusedAddresses.map((address) => this.#dialAddress(address)));
+    this.#dialRoundAtMs = nowMs();
+    await dialEach();
+    const newlyAskedIds = [...this.#runningClusterIds()].filter((id) => !this.#askedClusters.has(id));
+    for (const id of newlyAskedIds) this.#askedClusters.add(id);
     // The second round follows immediately, because the members that have agreed to stop are about to accept
     // writes.
-    if (fresh.length > 0) await tryEach();
+    if (newlyAskedIds.length > 0) await dialEach();
   }
 
   /**
    * Dials one former address. A failure is the desired result, because it means that nothing answers there,
    * or only a host without a certificate of this cluster's CA.
    */
-  #try(text: string): Promise<void> {
-    const address = parseAddress(text);
+  #dialAddress(addressText: string): Promise<void> {
+    const address = parseAddress(addressText);
     if (!address.ok || this.#isClosed) return Promise.resolve();
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(() => {
-      giveUp();
+      cancelDial();
       resolve();
     }, DIAL_DEADLINE_MS);
-    const giveUp = dialSecurely(address.value, this.#options.credentials(), {
+    const cancelDial = dialSecurely(address.value, this.#options.credentials(), {
       onFailed: () => resolve(),
       onSecure: (socket) => {
         clearTimeout(timer);
-        const stranger = strangerAt(socket, this.#options.clusterId);
-        if (stranger === null) socket.destroy();
-        resolve(stranger === null ? undefined : this.#meetAt(text, socket, stranger));
+        const foreignMember = foreignMemberOf(socket, this.#options.clusterId);
+        if (foreignMember === null) socket.destroy();
+        resolve(
+          foreignMember === null ? undefined : this.#handleDialedMember(addressText, socket, foreignMember),
+        );
       },
     });
     return promise.finally(() => clearTimeout(timer));
   }
 
-  #meetAt(address: string, socket: SecureSocket, stranger: Stranger): Promise<void> {
-    const formers = this.#formers();
-    if (!formers.some(({ clusterId }) => clusterId === stranger.clusterId)) {
-      const before = formers.flatMap(({ members }) => members).findLast((m) => m.peerAddress === address);
-      this.#hear(stranger, "other-recovery", before?.name);
+  #handleDialedMember(address: string, socket: SecureSocket, foreignMember: ForeignMember): Promise<void> {
+    const formerClusters = this.#formerClusters();
+    if (!formerClusters.some(({ clusterId }) => clusterId === foreignMember.clusterId)) {
+      const formerMember = formerClusters
+        .flatMap(({ members }) => members)
+        .findLast((m) => m.peerAddress === address);
+      this.#recordContact(foreignMember, "other-recovery", formerMember?.name);
     }
-    return this.meet(socket, stranger);
+    return this.handleForeignMember(socket, foreignMember);
   }
 
-  async #tell(socket: SecureSocket, stranger: Stranger, former: FormerCluster): Promise<void> {
-    const { members, claim, ...facts } = former;
-    const { memberId, clusterId } = stranger;
+  async #sendNotice(
+    socket: SecureSocket,
+    foreignMember: ForeignMember,
+    formerCluster: FormerCluster,
+  ): Promise<void> {
+    const { members, claim, ...recoveryFacts } = formerCluster;
+    const { memberId, clusterId } = foreignMember;
     const name = members.find(({ id }) => id === memberId)?.name;
-    if (claim === "none") return this.#hear(stranger, "not-told", name);
+    if (claim === "none") return this.#recordContact(foreignMember, "not-told", name);
     const { evidence } = this.#options;
-    const objection = evidence.objectionTo(former);
-    const isUndisputed = this.#asked.has(clusterId) && objection === null;
+    const objection = evidence.objectionTo(formerCluster);
+    const isUndisputed = this.#askedClusters.has(clusterId) && objection === null;
     const force = claim === "confirmed" || isUndisputed ? claim : "question";
-    const answer = readLine(socket);
-    writeLine(socket, { ...facts, force, ...(objection === null ? {} : { objection }) });
+    const answer = readJsonLine(socket);
+    writeJsonLine(socket, { ...recoveryFacts, force, ...(objection === null ? {} : { objection }) });
     const verdict = parseVerdict(await answer);
-    if (isObjection(verdict)) evidence.keep(former, verdict);
-    if (verdict !== "stops") return this.#hear(stranger, verdict ?? "no-answer", name);
+    if (isObjection(verdict)) evidence.recordObjection(formerCluster, verdict);
+    if (verdict !== "stops") return this.#recordContact(foreignMember, verdict ?? "no-answer", name);
     this.#options.log.warn("former-member.stops", { member: name ?? memberId });
-    this.#heard.delete(memberId);
-    this.#report();
+    this.#contacts.delete(memberId);
+    this.#reportFormerMembers();
   }
 
-  async #answer(socket: SecureSocket, stranger: Stranger): Promise<void> {
-    const { clusterId, selfId, workedAtMs, evidence, state, isConnected, onReplaced, nowMs, log } =
-      this.#options;
-    const notice = parseNotice(await readLine(socket));
+  async #answerNotice(socket: SecureSocket, foreignMember: ForeignMember): Promise<void> {
+    const {
+      clusterId,
+      selfId,
+      workedAtMs: lastCommandAtMs,
+      evidence,
+      state,
+      isConnected,
+      onReplaced,
+      nowMs,
+      log,
+    } = this.#options;
+    const notice = parseNotice(await readJsonLine(socket));
     if (notice?.clusterId !== clusterId || this.#isClosed) return;
     const verdict = judgeNotice(notice, {
       selfId,
       members: state()?.members ?? [],
       isSurvivorConnected: isConnected(notice.survivorId),
-      workedAtMs: Math.max(workedAtMs ?? 0, evidence.ledBeforeMs ?? 0),
-      led: this.#led,
+      workedAtMs: Math.max(lastCommandAtMs ?? 0, evidence.lastHadLeaderAtMs ?? 0),
+      led: this.#leaderPeriod,
       objection: evidence.objectionTo(notice),
     });
-    if (isObjection(verdict)) evidence.keep(notice, verdict);
+    if (isObjection(verdict)) evidence.recordObjection(notice, verdict);
     if (verdict === "stops")
       onReplaced({
-        by: stranger.clusterId,
+        by: foreignMember.clusterId,
         address: socket.remoteAddress,
         recoveredAt: new Date(notice.recoveredAtMs).toISOString(),
       });
-    else if (verdict !== "agrees" && this.#complaints.isNew(stranger.clusterId, verdict, nowMs()))
+    else if (verdict !== "agrees" && this.#logLimiter.isNew(foreignMember.clusterId, verdict, nowMs()))
       log.warn("member.not-replaced", {
-        by: stranger.clusterId,
+        by: foreignMember.clusterId,
         address: socket.remoteAddress,
         why: verdict,
       });
-    writeLine(socket, { verdict });
+    writeJsonLine(socket, { verdict });
   }
 
-  #hear({ memberId, clusterId }: Stranger, why: HeardFormer["why"], name: string = memberId): void {
-    if (!this.#heard.has(memberId) && this.#heard.size >= HEARD_MAX) return;
+  #recordContact(
+    { memberId, clusterId }: ForeignMember,
+    why: RunningFormerMember["why"],
+    name: string = memberId,
+  ): void {
+    if (!this.#contacts.has(memberId) && this.#contacts.size >= TRACKED_MEMBERS_MAX) return;
     const atMs = this.#options.nowMs();
-    this.#heard.set(memberId, { name, why, clusterId, atMs });
-    this.#report();
+    this.#contacts.set(memberId, { name, why, clusterId, atMs });
+    this.#reportFormerMembers();
   }
 
-  #forgetSilent(): void {
+  #forgetSilentMembers(): void {
     const nowMs = this.#options.nowMs();
-    for (const [id, { atMs }] of this.#heard) if (nowMs - atMs > SILENT_MS) this.#heard.delete(id);
-    const running = this.#running();
-    for (const id of this.#asked) if (!running.has(id)) this.#asked.delete(id);
-    this.#report();
+    for (const [id, { atMs }] of this.#contacts)
+      if (nowMs - atMs > CONTACT_TIMEOUT_MS) this.#contacts.delete(id);
+    const runningIds = this.#runningClusterIds();
+    for (const id of this.#askedClusters) if (!runningIds.has(id)) this.#askedClusters.delete(id);
+    this.#reportFormerMembers();
   }
 
-  #running(): ReadonlySet<ClusterId> {
-    return new Set([...this.#heard.values()].map(({ clusterId }) => clusterId));
+  #runningClusterIds(): ReadonlySet<ClusterId> {
+    return new Set([...this.#contacts.values()].map(({ clusterId }) => clusterId));
   }
 
-  #report(): void {
-    const formers = [...this.#heard.values()].map(({ name, why }) => ({ name, why }));
-    const text = JSON.stringify(formers);
-    if (text === this.#reported || this.#isClosed) return;
-    this.#reported = text;
-    this.#options.onHeard(formers);
+  #reportFormerMembers(): void {
+    const formers = [...this.#contacts.values()].map(({ name, why }) => ({ name, why }));
+    const json = JSON.stringify(formers);
+    if (json === this.#lastReportJson || this.#isClosed) return;
+    this.#lastReportJson = json;
+    this.#options.onFormerMembersChanged(formers);
   }
 }

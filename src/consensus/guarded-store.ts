@@ -15,26 +15,26 @@ import { SlidingMax } from "./status/sliding-max.ts";
  * The interval between checks of the free space, because another program may fill the disk or free space at
  * any time.
  */
-const LOOK_EVERY_MS = 10_000;
+const SPACE_CHECK_INTERVAL_MS = 10_000;
 
 /**
  * The free space is checked early after this many bytes were written, because the Raft log grows into the
  * reserved space.
  */
-const LOOK_EVERY_BYTES = 256 * 1024;
+const SPACE_CHECK_INTERVAL_BYTES = 256 * 1024;
 
 /**
  * The approximate space that a log entry needs in addition to its data, including its reply and its event.
  */
-const ENTRY_BYTES = 512;
+const ENTRY_OVERHEAD_BYTES = 512;
 
 /**
  * The number of entries that one transaction deletes on a full disk. Each entry may change a page, and all
  * changed pages must fit into the reserved space of SQLite's WAL.
  */
-const COMPACTED_AT_ONCE_ON_FULL_DISK = 256;
+const FULL_DISK_COMPACTION_BATCH = 256;
 
-export interface GuardOptions {
+export interface GuardedStoreOptions {
   readonly store: LogStore;
   /**
    * Refills the disk space that the store reserves.
@@ -48,14 +48,14 @@ export interface GuardOptions {
 }
 
 export class GuardedStore implements LogStore {
-  readonly commits = new SlidingMax(COMMIT_SLOW_MS);
-  readonly #options: GuardOptions;
+  readonly commitDurations = new SlidingMax(COMMIT_SLOW_MS);
+  readonly #options: GuardedStoreOptions;
   #isFull = false;
   #mustCompact = false;
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
-  #bytesSinceLook = 0;
+  #spaceCheckedAtMs = Number.NEGATIVE_INFINITY;
+  #bytesSinceSpaceCheck = 0;
 
-  constructor(options: GuardOptions) {
+  constructor(options: GuardedStoreOptions) {
     this.#options = options;
   }
 
@@ -82,23 +82,24 @@ export class GuardedStore implements LogStore {
    */
   commit(batch: StoreBatch): readonly Applied[] {
     const { nowMs, store } = this.#options;
-    const beganMs = nowMs();
-    const applied = this.#withRoom(() => store.commit(batch));
-    const endedMs = nowMs();
-    this.commits.add(endedMs - beganMs, endedMs);
-    for (const { data } of batch.entries) this.#bytesSinceLook += ENTRY_BYTES + data.byteLength;
-    if (batch.snapshot !== null) this.#bytesSinceLook += LOOK_EVERY_BYTES;
+    const startedAtMs = nowMs();
+    const applied = this.#retryOnFullDisk(() => store.commit(batch));
+    const finishedAtMs = nowMs();
+    this.commitDurations.add(finishedAtMs - startedAtMs, finishedAtMs);
+    for (const { data } of batch.entries)
+      this.#bytesSinceSpaceCheck += ENTRY_OVERHEAD_BYTES + data.byteLength;
+    if (batch.snapshot !== null) this.#bytesSinceSpaceCheck += SPACE_CHECK_INTERVAL_BYTES;
     return applied;
   }
 
   /** @throws the same errors as `commit`. */
   compact(upTo: LogIndex): EntryId {
     const { store } = this.#options;
-    return this.#withRoom(() => {
-      const step = COMPACTED_AT_ONCE_ON_FULL_DISK;
+    return this.#retryOnFullDisk(() => {
+      const batchSize = FULL_DISK_COMPACTION_BATCH;
       if (this.#isFull)
-        for (let at = store.load().floor.index + step; at < upTo; at += step)
-          this.#withRoom(() => store.compact(at as LogIndex));
+        for (let batchEnd = store.load().floor.index + batchSize; batchEnd < upTo; batchEnd += batchSize)
+          this.#retryOnFullDisk(() => store.compact(batchEnd as LogIndex));
       return store.compact(upTo);
     });
   }
@@ -111,12 +112,15 @@ export class GuardedStore implements LogStore {
    * @returns whether `isFull` has changed.
    * @throws the same errors as `commit`.
    */
-  keepRoom(compact: () => void): boolean {
+  checkFreeSpace(compact: () => void): boolean {
     const { keepReserve, log, nowMs } = this.#options;
     const wasFull = this.#isFull;
-    if (nowMs() - this.#lookedAtMs >= LOOK_EVERY_MS || this.#bytesSinceLook >= LOOK_EVERY_BYTES) {
-      this.#lookedAtMs = nowMs();
-      this.#bytesSinceLook = 0;
+    if (
+      nowMs() - this.#spaceCheckedAtMs >= SPACE_CHECK_INTERVAL_MS ||
+      this.#bytesSinceSpaceCheck >= SPACE_CHECK_INTERVAL_BYTES
+    ) {
+      this.#spaceCheckedAtMs = nowMs();
+      this.#bytesSinceSpaceCheck = 0;
       if (!keepReserve()) {
         this.#becomeFull("the disk with guacamole's own files is full: free space on it");
       } else if (wasFull) {
@@ -134,11 +138,11 @@ export class GuardedStore implements LogStore {
     if (this.#isFull) return;
     this.#isFull = true;
     this.#mustCompact = true;
-    this.#lookedAtMs = this.#options.nowMs();
+    this.#spaceCheckedAtMs = this.#options.nowMs();
     this.#options.log.error("disk.full", { message });
   }
 
-  #withRoom<Result>(write: () => Result): Result {
+  #retryOnFullDisk<Result>(write: () => Result): Result {
     try {
       return write();
     } catch (error) {

@@ -10,45 +10,48 @@ export const INCOMING_CALLS_MAX = 256;
 /** If the main thread does not answer within this time, the calling member gets an error. */
 const DEADLINE_MS = 30_000;
 
-type Pass = (requestId: RequestId, from: MemberId, method: string, payload: unknown) => void;
+type ForwardToMainThread = (requestId: RequestId, from: MemberId, method: string, payload: unknown) => void;
 
 export class IncomingCalls {
-  readonly #pass: Pass;
+  readonly #forward: ForwardToMainThread;
   readonly #countMax: number;
-  readonly #open = new Map<RequestId, (answer: Answer) => void>();
+  readonly #pendingCalls = new Map<RequestId, (answer: Answer) => void>();
   #nextId = 1;
 
-  constructor(pass: Pass, countMax = INCOMING_CALLS_MAX) {
-    this.#pass = pass;
+  constructor(forward: ForwardToMainThread, countMax = INCOMING_CALLS_MAX) {
+    this.#forward = forward;
     this.#countMax = countMax;
   }
 
-  ask(from: MemberId, method: string, payload: unknown): Promise<unknown> {
-    if (this.#open.size >= this.#countMax) {
+  forwardCall(from: MemberId, method: string, payload: unknown): Promise<unknown> {
+    if (this.#pendingCalls.size >= this.#countMax) {
       return Promise.reject(
-        new Error(`overloaded: ${this.#open.size} calls are being worked on already, try again later`),
+        new Error(
+          `overloaded: ${this.#pendingCalls.size} calls are being worked on already, try again later`,
+        ),
       );
     }
     const requestId = this.#nextId;
     this.#nextId += 1;
     return new Promise((resolve, reject) => {
-      const end = (answer: Answer) => {
+      const settle = (answer: Answer) => {
         clearTimeout(timer);
-        this.#open.delete(requestId);
+        this.#pendingCalls.delete(requestId);
         if (answer.ok) resolve(answer.value);
         else reject(new Error(answer.message));
       };
-      const timer = setTimeout(() => end({ ok: false, message: "no answer in time" }), DEADLINE_MS);
-      this.#open.set(requestId, end);
-      this.#pass(requestId, from, method, payload);
+      const timer = setTimeout(() => settle({ ok: false, message: "no answer in time" }), DEADLINE_MS);
+      this.#pendingCalls.set(requestId, settle);
+      this.#forward(requestId, from, method, payload);
     });
   }
 
   answer(requestId: RequestId, answer: Answer): void {
-    this.#open.get(requestId)?.(answer);
+    this.#pendingCalls.get(requestId)?.(answer);
   }
 
   close(): void {
-    for (const end of [...this.#open.values()]) end({ ok: false, message: "this member is shutting down" });
+    for (const settle of [...this.#pendingCalls.values()])
+      settle({ ok: false, message: "this member is shutting down" });
   }
 }

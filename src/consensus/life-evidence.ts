@@ -9,45 +9,45 @@ import { join } from "node:path";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
-import { type Notice, OBJECTIONS, type Objection } from "../cluster/members/former-clusters.ts";
+import { OBJECTIONS, type Objection, type ReplacementNotice } from "../cluster/members/former-clusters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 
 /** Identifies one recovery, even after the recovered cluster has itself been recovered. */
-type Recovery = Pick<Notice, "clusterId" | "survivorId" | "recoveredAtMs">;
+type RecoveryId = Pick<ReplacementNotice, "clusterId" | "survivorId" | "recoveredAtMs">;
 
 /**
  * The number of stored objections, which is enough for a daily drill over more than two years. The oldest
  * objections are dropped.
  */
 const OBJECTIONS_MAX = 1000;
-const LED_NOTE_MS = 10_000;
+const LEADER_RECORD_INTERVAL_MS = 10_000;
 
-export class LifeEvidence {
+export class RecoveryEvidence {
   /** When an earlier process of this member last had a Raft leader. Null if none ever had one. */
-  readonly ledBeforeMs: number | null;
+  readonly lastHadLeaderAtMs: number | null;
   readonly #objectionsFile: string;
-  readonly #ledFile: string;
+  readonly #leaderTimeFile: string;
   readonly #log: Log;
   /**
    * The objection to each recovery. Null if the file cannot be read, in which case every recovery is treated
    * as objected to.
    */
   readonly #objections: Map<string, Objection> | null;
-  readonly #failing = new Set<string>();
-  #isUnwritten = false;
-  #isNoting = false;
-  #notedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #failingFiles = new Set<string>();
+  #hasUnwrittenObjections = false;
+  #isRecordingLeader = false;
+  #leaderRecordedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(directory: string, log: Log) {
     this.#objectionsFile = join(directory, "objections.json");
-    this.#ledFile = join(directory, "last-led");
+    this.#leaderTimeFile = join(directory, "last-led");
     this.#log = log;
-    this.#objections = this.#read();
-    this.ledBeforeMs = statSync(this.#ledFile, { throwIfNoEntry: false })?.mtimeMs ?? null;
+    this.#objections = this.#readObjections();
+    this.lastHadLeaderAtMs = statSync(this.#leaderTimeFile, { throwIfNoEntry: false })?.mtimeMs ?? null;
   }
 
   /** Returns the recorded objection to a recovery, or null if no member is known to have objected. */
-  objectionTo(recovery: Recovery): Objection | null {
+  objectionTo(recovery: RecoveryId): Objection | null {
     return this.#objections === null ? "lived-on" : (this.#objections.get(keyOf(recovery)) ?? null);
   }
 
@@ -55,23 +55,23 @@ export class LifeEvidence {
    * Records an objection. The first objection to a recovery is final. If the write fails, the objection
    * exists only in this process's memory until `flush` succeeds.
    */
-  keep(recovery: Recovery, objection: Objection): void {
+  recordObjection(recovery: RecoveryId, objection: Objection): void {
     if (this.#objections === null || this.objectionTo(recovery) !== null) return;
     this.#objections.set(keyOf(recovery), objection);
     for (const key of [...this.#objections.keys()].slice(0, -OBJECTIONS_MAX)) this.#objections.delete(key);
-    this.#isUnwritten = true;
+    this.#hasUnwrittenObjections = true;
     this.flush();
   }
 
   /** Writes the objections that are not on disk yet. */
   flush(): void {
-    if (!this.#isUnwritten || this.#objections === null) return;
+    if (!this.#hasUnwrittenObjections || this.#objections === null) return;
     try {
       writeDurably(this.#objectionsFile, `${JSON.stringify(Object.fromEntries(this.#objections))}\n`);
-      this.#isUnwritten = false;
-      this.#failing.delete(this.#objectionsFile);
+      this.#hasUnwrittenObjections = false;
+      this.#failingFiles.delete(this.#objectionsFile);
     } catch (error) {
-      this.#complain(this.#objectionsFile, error);
+      this.#logWriteFailure(this.#objectionsFile, error);
     }
   }
 
@@ -80,27 +80,30 @@ export class LifeEvidence {
    * PostgreSQL write no entry to it. The time is stored as the modification time of an empty file, which
    * needs no disk space and no sync, and Raft does not wait for it. Never rejects.
    */
-  async noteLed(wallMs: number): Promise<void> {
-    if (this.#isNoting || Math.abs(wallMs - this.#notedAtMs) < LED_NOTE_MS) return;
-    this.#isNoting = true;
-    this.#notedAtMs = wallMs;
+  async recordHasLeader(wallMs: number): Promise<void> {
+    if (this.#isRecordingLeader || Math.abs(wallMs - this.#leaderRecordedAtMs) < LEADER_RECORD_INTERVAL_MS)
+      return;
+    this.#isRecordingLeader = true;
+    this.#leaderRecordedAtMs = wallMs;
     try {
-      await using file = await open(this.#ledFile, "a", 0o600);
+      await using file = await open(this.#leaderTimeFile, "a", 0o600);
       await file.utimes(new Date(wallMs), new Date(wallMs));
-      this.#failing.delete(this.#ledFile);
+      this.#failingFiles.delete(this.#leaderTimeFile);
     } catch (error) {
-      this.#complain(this.#ledFile, error);
+      this.#logWriteFailure(this.#leaderTimeFile, error);
     } finally {
-      this.#isNoting = false;
+      this.#isRecordingLeader = false;
     }
   }
 
-  #read(): Map<string, Objection> | null {
+  #readObjections(): Map<string, Objection> | null {
     const file = this.#objectionsFile;
     try {
-      const kept = Object.entries(parseJson(readFileSync(file, "utf8")) as Record<string, unknown>);
+      const storedEntries = Object.entries(parseJson(readFileSync(file, "utf8")) as Record<string, unknown>);
       // An unknown reason is still an objection, because a later release may have written it.
-      return new Map(kept.map(([key, why]) => [key, OBJECTIONS.find((each) => each === why) ?? "lived-on"]));
+      return new Map(
+        storedEntries.map(([key, why]) => [key, OBJECTIONS.find((each) => each === why) ?? "lived-on"]),
+      );
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "ENOENT") return new Map();
       this.#log.warn("member.objections-unreadable", { file, problem: messageOf(error) });
@@ -108,13 +111,13 @@ export class LifeEvidence {
     }
   }
 
-  #complain(file: string, error: unknown): void {
-    if (this.#failing.has(file)) return;
-    this.#failing.add(file);
+  #logWriteFailure(file: string, error: unknown): void {
+    if (this.#failingFiles.has(file)) return;
+    this.#failingFiles.add(file);
     this.#log.warn("member.evidence-not-kept", { file, problem: messageOf(error) });
   }
 }
 
-function keyOf({ clusterId, survivorId, recoveredAtMs }: Recovery): string {
+function keyOf({ clusterId, survivorId, recoveredAtMs }: RecoveryId): string {
   return `${clusterId} ${survivorId} ${recoveredAtMs}`;
 }

@@ -5,22 +5,29 @@ import type { PeerAddress } from "../peer/link.ts";
 import type { StoreIdentity } from "../store/identity.ts";
 
 export function peersOf(
-  { memberId, promotableFrom, peers: known }: Pick<StoreIdentity, "memberId" | "promotableFrom" | "peers">,
+  {
+    memberId,
+    promotableFrom,
+    peers: storedPeers,
+  }: Pick<StoreIdentity, "memberId" | "promotableFrom" | "peers">,
   state: Pick<ClusterState, "members"> | null,
   appliedIndex: LogIndex,
 ): readonly PeerAddress[] {
   const peers = new Map<MemberId, PeerAddress>();
   // While a joining member replays old entries, the state may list members that have since moved or were
   // removed, and may not list the leader yet. So the peers that are stored with its identity are used too.
-  if (appliedIndex <= promotableFrom) for (const { id, address } of known) peers.set(id, { id, address });
+  if (appliedIndex <= promotableFrom)
+    for (const { id, address } of storedPeers) peers.set(id, { id, address });
   for (const { id, peerAddress } of state?.members ?? []) {
-    const here = known.filter(({ insteadOf }) => insteadOf === peerAddress);
+    const overrides = storedPeers.filter(({ insteadOf }) => insteadOf === peerAddress);
     // An operator has set a new address in place of the member's address in the state. The override also
     // applies to another member id at that address, because a new member may have replaced the one that
     // moved. Both addresses are dialed, because the member may have moved back since.
-    const moved = here.find((each) => each.id === id) ?? here[0];
+    const override = overrides.find((each) => each.id === id) ?? overrides[0];
     const peer =
-      moved === undefined ? { address: peerAddress } : { address: moved.address, formerAddress: peerAddress };
+      override === undefined
+        ? { address: peerAddress }
+        : { address: override.address, formerAddress: peerAddress };
     peers.set(id, { id, ...peer });
   }
   peers.delete(memberId);

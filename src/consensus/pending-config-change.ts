@@ -5,10 +5,10 @@
 import type { ConfigTarget } from "../cluster/consensus.ts";
 import type { NodeStatus, RaftNode } from "../raft/node.ts";
 
-type Answer = ReturnType<RaftNode["changeConfig"]>;
-type Refusal = Extract<Answer, { readonly ok: false }>["reason"];
+type ConfigChangeAnswer = ReturnType<RaftNode["changeConfig"]>;
+type RefusalReason = Extract<ConfigChangeAnswer, { readonly ok: false }>["reason"];
 
-const SENTENCES: Readonly<Record<Refusal, string>> = {
+const REFUSAL_MESSAGES: Readonly<Record<RefusalReason, string>> = {
   "not-leader": "this member is not the Raft leader",
   transferring: "the Raft leadership is being transferred",
   "not-ready": "the Raft leader is new and has not committed anything yet",
@@ -30,11 +30,11 @@ export class PendingConfigChange {
     return this.#refusal;
   }
 
-  want(target: ConfigTarget): void {
+  setTarget(target: ConfigTarget): void {
     this.#target = target;
   }
 
-  drop(): void {
+  clear(): void {
     this.#target = null;
     this.#refusal = null;
   }
@@ -43,15 +43,15 @@ export class PendingConfigChange {
   attempt(node: RaftNode, status: NodeStatus): boolean {
     if (this.#target === null) return false;
     if (status.role !== "leader") {
-      this.drop();
+      this.clear();
       return true;
     }
     const answer = node.changeConfig(this.#target);
-    const before = this.#refusal;
+    const previousRefusal = this.#refusal;
     // The target configuration is in effect, so no further attempt is needed.
     if (answer.ok && answer.id === null && !status.isConfigPending && status.config.outgoing.length === 0)
       this.#target = null;
-    this.#refusal = answer.ok ? null : SENTENCES[answer.reason];
-    return this.#refusal !== before;
+    this.#refusal = answer.ok ? null : REFUSAL_MESSAGES[answer.reason];
+    return this.#refusal !== previousRefusal;
   }
 }

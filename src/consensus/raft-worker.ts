@@ -9,25 +9,25 @@ import { EXIT_CONSENSUS_BROKEN, type FromWorker, type ToWorker } from "./worker-
 declare const self: Worker;
 
 /** How long the main thread has to exit cleanly before the worker kills the process. */
-const GRACE_MS = 1000;
+const EXIT_GRACE_MS = 1000;
 
 let worker: ConsensusWorker | null = null;
 
 /** The messages that have not been posted to the main thread yet. */
-let unsaid: FromWorker[] = [];
+let queuedMessages: FromWorker[] = [];
 
 /**
  * Queues a message for the main thread. The queue is posted as one batch, because a batch costs the main
  * thread as much as a single message.
  */
 function post(message: FromWorker): void {
-  if (unsaid.length === 0) queueMicrotask(tell);
-  unsaid.push(message);
+  if (queuedMessages.length === 0) queueMicrotask(flushMessages);
+  queuedMessages.push(message);
 }
 
-function tell(): void {
-  const messages = unsaid;
-  unsaid = [];
+function flushMessages(): void {
+  const messages = queuedMessages;
+  queuedMessages = [];
   self.postMessage(messages);
 }
 
@@ -35,15 +35,20 @@ function nowMs(): number {
   return performance.now();
 }
 
-function killProcess(graceMs = GRACE_MS): void {
+function killProcess(graceMs = EXIT_GRACE_MS): void {
   setTimeout(() => process.kill(process.pid, "SIGKILL"), graceMs);
 }
 
-function write(level: "error" | "warn" | "info" | "debug") {
+function loggerAt(level: "error" | "warn" | "info" | "debug") {
   return (event: string, fields: LogFields = {}) => post({ type: "log", level, event, fields });
 }
 
-const log: Log = { error: write("error"), warn: write("warn"), info: write("info"), debug: write("debug") };
+const log: Log = {
+  error: loggerAt("error"),
+  warn: loggerAt("warn"),
+  info: loggerAt("info"),
+  debug: loggerAt("debug"),
+};
 
 async function start(message: ToWorker & { type: "start" }): Promise<void> {
   try {
@@ -56,10 +61,10 @@ async function start(message: ToWorker & { type: "start" }): Promise<void> {
 }
 
 self.onmessage = ({ data }: MessageEvent<readonly ToWorker[]>) => {
-  for (const message of data) hear(message);
+  for (const message of data) handleMessage(message);
 };
 
-function hear(data: ToWorker): void {
+function handleMessage(data: ToWorker): void {
   if (data.type === "clock") post({ type: "clock", requestId: data.requestId, nowMs: nowMs() });
   else if (data.type === "addresses") setKnownAddresses(data.addresses);
   else if (data.type === "start") void start(data);

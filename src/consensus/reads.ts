@@ -15,24 +15,24 @@ export interface ReadPorts {
   /** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
   leader(): MemberId | null | undefined;
   /**
-   * Requests a read index from this member's own Raft engine, which answers through `confirmed`.
+   * Requests a read index from this member's own Raft engine, which answers through `onLocalIndexes`.
    * @returns why Raft refuses the request, or null if it accepts it.
    */
-  readHere(id: ReadId): string | null;
+  requestLocalIndex(id: ReadId): string | null;
   /** Requests a read index from the leader over the network. Rejects if the leader does not answer. */
-  readThere(leader: MemberId, deadlineMs: number): Promise<LogIndex>;
+  requestLeaderIndex(leader: MemberId, deadlineMs: number): Promise<LogIndex>;
   appliedIndex(): LogIndex;
 }
 
 /** The largest number of pending reads. Further reads are refused. */
 export const READS_MAX = 4096;
-const RETRY_MS = 50;
+const RETRY_DELAY_MS = 50;
 /** If the leader does not answer within this time, the request is sent again. */
-const ASK_MS = 1000;
+const LEADER_ANSWER_TIMEOUT_MS = 1000;
 
-interface Read {
+interface PendingRead {
   readonly done: (result: BarrierResult) => void;
-  readonly deadline: ReturnType<typeof setTimeout>;
+  readonly deadlineTimer: ReturnType<typeof setTimeout>;
   /** The log index that must be applied before the read completes. Null until the leader has answered. */
   index: LogIndex | null;
   /** Why the read has not completed yet. */
@@ -42,14 +42,15 @@ interface Read {
 export class Reads {
   readonly #ports: ReadPorts;
   readonly #countMax: number;
-  readonly #open = new Set<Read>();
+  readonly #pendingReads = new Set<PendingRead>();
   /** The reads for which no read index has been requested yet. */
-  #waiting = new Set<Read>();
-  #asking: { readonly reads: ReadonlySet<Read>; readonly leader: MemberId | null } | null = null;
+  #unrequestedReads = new Set<PendingRead>();
+  #requestInFlight: { readonly reads: ReadonlySet<PendingRead>; readonly leader: MemberId | null } | null =
+    null;
   /** The callbacks of the pending requests to this member's own Raft engine. */
-  readonly #here = new Map<ReadId, (index: LogIndex | null) => void>();
+  readonly #localRequests = new Map<ReadId, (index: LogIndex | null) => void>();
   #nextId = 1;
-  #retry: ReturnType<typeof setTimeout> | null = null;
+  #retryTimer: ReturnType<typeof setTimeout> | null = null;
 
   constructor(ports: ReadPorts, countMax = READS_MAX) {
     this.#ports = ports;
@@ -58,19 +59,25 @@ export class Reads {
 
   /** Starts a read, and calls `done` exactly once, within `deadlineMs`. */
   add(deadlineMs: number, done: (result: BarrierResult) => void): void {
-    if (this.#open.size >= this.#countMax) {
-      done({ kind: "unknown", reason: `overloaded: ${this.#open.size} reads are waiting on this member` });
+    if (this.#pendingReads.size >= this.#countMax) {
+      done({
+        kind: "unknown",
+        reason: `overloaded: ${this.#pendingReads.size} reads are waiting on this member`,
+      });
       return;
     }
-    const read: Read = {
+    const read: PendingRead = {
       done,
-      deadline: setTimeout(() => this.#finish(read, { kind: "unknown", reason: read.reason }), deadlineMs),
+      deadlineTimer: setTimeout(
+        () => this.#finish(read, { kind: "unknown", reason: read.reason }),
+        deadlineMs,
+      ),
       index: null,
       reason: "no Raft leader is known",
     };
-    this.#open.add(read);
-    this.#waiting.add(read);
-    this.#ask();
+    this.#pendingReads.add(read);
+    this.#unrequestedReads.add(read);
+    this.#requestReadIndex();
   }
 
   /**
@@ -78,16 +85,16 @@ export class Reads {
    * leader.
    */
   async indexForOther(): Promise<LogIndex> {
-    const index = await this.#readHere();
+    const index = await this.#requestLocalIndex();
     if (index === null) throw new Error("the Raft leader changed: try again");
     return index;
   }
 
   /** Handles the read indexes with which this member's own Raft engine has answered. */
-  confirmed(reads: readonly ReadState[]): void {
+  onLocalIndexes(reads: readonly ReadState[]): void {
     for (const { id, index } of reads) {
-      const resolve = this.#here.get(id);
-      this.#here.delete(id);
+      const resolve = this.#localRequests.get(id);
+      this.#localRequests.delete(id);
       resolve?.(index);
     }
   }
@@ -96,59 +103,62 @@ export class Reads {
    * Fails the pending requests to this member's own Raft engine, because the engine was replaced or is
    * stopping, and will never answer them.
    */
-  forgetQuestions(): void {
-    this.confirmed([...this.#here.keys()].map((id) => ({ id, index: null })));
+  failLocalRequests(): void {
+    this.onLocalIndexes([...this.#localRequests.keys()].map((id) => ({ id, index: null })));
   }
 
   /** Must be called when entries were applied or the leader has changed. */
   raftChanged(): void {
     const appliedIndex = this.#ports.appliedIndex();
-    for (const read of this.#open) {
+    for (const read of this.#pendingReads) {
       if (read.index !== null && read.index <= appliedIndex)
         this.#finish(read, { kind: "reached", index: appliedIndex });
     }
     const leader = this.#ports.leader();
-    if (this.#asking !== null && leader !== undefined && leader !== this.#asking.leader)
-      this.#askAgain(this.#asking.reads, "the Raft leader changed");
-    this.#ask();
+    if (this.#requestInFlight !== null && leader !== undefined && leader !== this.#requestInFlight.leader)
+      this.#requeue(this.#requestInFlight.reads, "the Raft leader changed");
+    this.#requestReadIndex();
   }
 
   close(): void {
-    if (this.#retry !== null) clearTimeout(this.#retry);
-    for (const read of this.#open)
+    if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
+    for (const read of this.#pendingReads)
       this.#finish(read, { kind: "unknown", reason: "this member is shutting down" });
-    this.forgetQuestions();
+    this.failLocalRequests();
   }
 
-  #ask(): void {
-    if (this.#asking !== null || this.#waiting.size === 0) return;
-    if (this.#retry !== null) clearTimeout(this.#retry);
-    this.#retry = null;
+  #requestReadIndex(): void {
+    if (this.#requestInFlight !== null || this.#unrequestedReads.size === 0) return;
+    if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
+    this.#retryTimer = null;
     const leader = this.#ports.leader();
     if (leader === undefined) {
-      this.#later();
+      this.#scheduleRetry();
       return;
     }
-    const reads = this.#waiting;
-    this.#waiting = new Set();
-    const asking = { reads, leader };
-    this.#asking = asking;
-    const question = leader === null ? this.#readHere() : this.#ports.readThere(leader, ASK_MS);
-    question.then(
+    const reads = this.#unrequestedReads;
+    this.#unrequestedReads = new Set();
+    const request = { reads, leader };
+    this.#requestInFlight = request;
+    const indexPromise =
+      leader === null
+        ? this.#requestLocalIndex()
+        : this.#ports.requestLeaderIndex(leader, LEADER_ANSWER_TIMEOUT_MS);
+    indexPromise.then(
       (index) => {
-        if (this.#asking !== asking) return;
-        if (index === null) this.#askAgain(reads, "the Raft leadership was lost");
-        else this.#known(reads, index);
+        if (this.#requestInFlight !== request) return;
+        if (index === null) this.#requeue(reads, "the Raft leadership was lost");
+        else this.#onReadIndex(reads, index);
       },
       (error: unknown) => {
-        if (this.#asking !== asking) return;
-        this.#askAgain(reads, messageOf(error));
+        if (this.#requestInFlight !== request) return;
+        this.#requeue(reads, messageOf(error));
       },
     );
   }
 
-  #known(reads: ReadonlySet<Read>, index: LogIndex): void {
-    this.#asking = null;
+  #onReadIndex(reads: ReadonlySet<PendingRead>, index: LogIndex): void {
+    this.#requestInFlight = null;
     for (const read of reads) {
       read.index = index;
       read.reason = "earlier changes are not applied here yet";
@@ -156,40 +166,40 @@ export class Reads {
     this.raftChanged();
   }
 
-  #askAgain(reads: ReadonlySet<Read>, reason: string): void {
-    this.#asking = null;
+  #requeue(reads: ReadonlySet<PendingRead>, reason: string): void {
+    this.#requestInFlight = null;
     for (const read of reads) {
-      if (!this.#open.has(read)) continue;
+      if (!this.#pendingReads.has(read)) continue;
       read.reason = reason;
-      this.#waiting.add(read);
+      this.#unrequestedReads.add(read);
     }
-    this.#later();
+    this.#scheduleRetry();
   }
 
-  #later(): void {
-    if (this.#waiting.size === 0) return;
-    this.#retry ??= setTimeout(() => {
-      this.#retry = null;
-      this.#ask();
-    }, RETRY_MS);
+  #scheduleRetry(): void {
+    if (this.#unrequestedReads.size === 0) return;
+    this.#retryTimer ??= setTimeout(() => {
+      this.#retryTimer = null;
+      this.#requestReadIndex();
+    }, RETRY_DELAY_MS);
   }
 
-  #readHere(): Promise<LogIndex | null> {
+  #requestLocalIndex(): Promise<LogIndex | null> {
     const id = this.#nextId;
     this.#nextId += 1;
     return new Promise((resolve, reject) => {
-      this.#here.set(id, resolve);
-      const refusal = this.#ports.readHere(id);
+      this.#localRequests.set(id, resolve);
+      const refusal = this.#ports.requestLocalIndex(id);
       if (refusal === null) return;
-      this.#here.delete(id);
+      this.#localRequests.delete(id);
       reject(new Error(refusal));
     });
   }
 
-  #finish(read: Read, result: BarrierResult): void {
-    if (!this.#open.delete(read)) return;
-    this.#waiting.delete(read);
-    clearTimeout(read.deadline);
+  #finish(read: PendingRead, result: BarrierResult): void {
+    if (!this.#pendingReads.delete(read)) return;
+    this.#unrequestedReads.delete(read);
+    clearTimeout(read.deadlineTimer);
     read.done(result);
   }
 }

@@ -9,16 +9,16 @@ import { dirname, join } from "node:path";
 import type { ClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import type { OtherDisk } from "../peer/other-disk.ts";
+import type { DiskMismatch } from "../peer/other-disk.ts";
 
-function pathOf(databasePath: string): string {
+function removalRecordPathOf(databasePath: string): string {
   return join(dirname(databasePath), "removed.json");
 }
 
 /** Records that this member was removed. Never throws. */
-export function writeRemovalNote(databasePath: string, index: number): void {
+export function writeRemovalRecord(databasePath: string, index: number): void {
   try {
-    writeDurably(pathOf(databasePath), `${JSON.stringify({ removedAtIndex: index })}\n`);
+    writeDurably(removalRecordPathOf(databasePath), `${JSON.stringify({ removedAtIndex: index })}\n`);
   } catch {
     // Without the file, the other members report the removal again at the next start.
   }
@@ -32,7 +32,7 @@ export interface Replacement {
   readonly recoveredAt: string;
 }
 
-interface Note {
+interface RemovalRecord {
   readonly removedAtIndex?: unknown;
   readonly replaced?: Replacement;
 }
@@ -42,21 +42,21 @@ interface Note {
  * they do not take part either.
  * @throws if the file cannot be written.
  */
-export function writeReplacementNote(databasePath: string, replaced: Replacement): void {
-  writeDurably(pathOf(databasePath), `${JSON.stringify({ replaced })}\n`);
+export function writeReplacementRecord(databasePath: string, replaced: Replacement): void {
+  writeDurably(removalRecordPathOf(databasePath), `${JSON.stringify({ replaced })}\n`);
 }
 
 /**
  * Deletes the record of a replacement after a recovery on this host, because the member then belongs to a new
  * cluster instead of the replaced one.
  */
-export function liftReplacement(databasePath: string): void {
-  if (readNote(databasePath)?.replaced !== undefined) rmSync(pathOf(databasePath));
+export function deleteReplacementRecord(databasePath: string): void {
+  if (readRemovalRecord(databasePath)?.replaced !== undefined) rmSync(removalRecordPathOf(databasePath));
 }
 
-function readNote(databasePath: string): Note | null {
+function readRemovalRecord(databasePath: string): RemovalRecord | null {
   try {
-    return parseJson(readFileSync(pathOf(databasePath), "utf8")) as Note | null;
+    return parseJson(readFileSync(removalRecordPathOf(databasePath), "utf8")) as RemovalRecord | null;
   } catch {
     // The file is missing or incomplete.
     return null;
@@ -68,20 +68,20 @@ function readNote(databasePath: string): Note | null {
  * cluster, because the member's state must then be retained in case the operator returns to the old cluster.
  */
 export function wasRemoved(databasePath: string): boolean {
-  return typeof readNote(databasePath)?.removedAtIndex === "number";
+  return typeof readRemovalRecord(databasePath)?.removedAtIndex === "number";
 }
 
 /** Returns why this member must not start, or null if it may start. */
 export function whyRemoved(databasePath: string): string | null {
-  const note = readNote(databasePath);
-  if (note === null) return null;
-  const { removedAtIndex: index, replaced } = note;
+  const record = readRemovalRecord(databasePath);
+  if (record === null) return null;
+  const { removedAtIndex: index, replaced } = record;
   if (replaced != null) return replacementMessage(replaced, databasePath);
   return removalMessage(typeof index === "number" ? index : 0, dirname(databasePath));
 }
 
 export function replacementMessage({ by, address, recoveredAt }: Replacement, databasePath: string): string {
-  return `this member's cluster was replaced by a recovery at ${recoveredAt} (cluster ${by}, reported by ${address}), so PostgreSQL is stopped here. Its data is kept. To use this host in the recovered cluster, run 'guacamole member add' there, empty ${dirname(databasePath)} here (not PostgreSQL's data), start guacamole, and run the 'guacamole join' command that was printed: commits that only this host has are rewound then. To go on with the old cluster instead, stop the recovered one for good, delete ${pathOf(databasePath)} on each old member, and start guacamole`;
+  return `this member's cluster was replaced by a recovery at ${recoveredAt} (cluster ${by}, reported by ${address}), so PostgreSQL is stopped here. Its data is kept. To use this host in the recovered cluster, run 'guacamole member add' there, empty ${dirname(databasePath)} here (not PostgreSQL's data), start guacamole, and run the 'guacamole join' command that was printed: commits that only this host has are rewound then. To go on with the old cluster instead, stop the recovered one for good, delete ${removalRecordPathOf(databasePath)} on each old member, and start guacamole`;
 }
 
 export function removalMessage(index: number, dataDirectory: string): string {
@@ -89,8 +89,8 @@ export function removalMessage(index: number, dataDirectory: string): string {
 }
 
 /** Explains why a host must not take part after it was copied, or restored from a snapshot. */
-export function otherDiskMessage(
-  { hadIndex }: OtherDisk,
+export function diskMismatchMessage(
+  { hadIndex }: DiskMismatch,
   { name, dataDirectory }: { readonly name: string; readonly dataDirectory: string },
 ): string {
   return hadIndex === null

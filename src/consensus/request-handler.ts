@@ -7,7 +7,7 @@ import { messageOf } from "../base/message-of.ts";
 import type { Outcome } from "../cluster/command.ts";
 import type { ConfigTarget, StoredEvent } from "../cluster/consensus.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
-import type { PeerProof } from "../peer/transport-options.ts";
+import type { PeerCredentials } from "../peer/transport-options.ts";
 import type { IncomingCalls } from "./incoming-calls.ts";
 import type { ProposalQueue } from "./proposals/proposal-queue.ts";
 import type { Proposals } from "./proposals/proposals.ts";
@@ -33,9 +33,9 @@ export interface RequestPorts {
   planTurn(): void;
   publish(status: MemberStatus | number, atMs: number): void;
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown>;
-  renew(credentials: PeerProof): void;
-  wantConfig(target: ConfigTarget): void;
-  transfer(to: MemberId): void;
+  renew(credentials: PeerCredentials): void;
+  setConfigTarget(target: ConfigTarget): void;
+  transferLeadership(to: MemberId): void;
   readEvents(afterId: number, countMax: number): readonly StoredEvent[];
   outcomeOf(commandId: string): Outcome | null;
   close(): void;
@@ -43,7 +43,7 @@ export interface RequestPorts {
   /** Checks whether `id` is a member of the cluster, as far as this member knows. */
   isMember(id: MemberId): boolean;
   stateHashAt(index: LogIndex): string | null;
-  endDiverged(index: LogIndex): void;
+  failAsDiverged(index: LogIndex): void;
 }
 
 export class RequestHandler {
@@ -56,7 +56,7 @@ export class RequestHandler {
   /**
    * Handles a message from the main thread. `raft-worker.ts` itself handles `clock`, `addresses` and `start`.
    */
-  fromMain(message: ToWorker): void {
+  handleMainThreadMessage(message: ToWorker): void {
     const { proposals, reads, snapshots, incoming, post } = this.#ports;
     switch (message.type) {
       case "propose": {
@@ -76,16 +76,16 @@ export class RequestHandler {
         this.#ports.publish(message.status, message.atMs);
         break;
       case "call":
-        this.#call(message);
+        this.#callMember(message);
         return;
       case "answer":
         incoming.answer(message.requestId, message.answer);
         return;
       case "change-config":
-        this.#ports.wantConfig(message.target);
+        this.#ports.setConfigTarget(message.target);
         break;
       case "transfer":
-        this.#ports.transfer(message.to);
+        this.#ports.transferLeadership(message.to);
         break;
       case "read-events": {
         const { requestId, afterId, countMax } = message;
@@ -115,32 +115,32 @@ export class RequestHandler {
    * Handles a call from another member. An error is the fault of the request, so it is returned to the caller
    * and does not stop the worker.
    */
-  async fromMember(from: MemberId, method: string, payload: unknown): Promise<unknown> {
-    const { desk, reads, snapshots, incoming, planTurn } = this.#ports;
+  async handleMemberCall(from: MemberId, method: string, payload: unknown): Promise<unknown> {
+    const { desk: proposalQueue, reads, snapshots, incoming, planTurn: scheduleIteration } = this.#ports;
     // Snapshot calls are accepted before the check of membership, like Raft's messages, because a member that
     // was down may not know its leader yet.
-    const ofRaft = snapshots.onCall(from, method, payload);
-    if (ofRaft !== null) return await ofRaft;
+    const snapshotAnswer = snapshots.onCall(from, method, payload);
+    if (snapshotAnswer !== null) return await snapshotAnswer;
     if (!this.#ports.isMember(from)) throw new Error(`${from} is not a member of this cluster`);
     switch (method) {
       case PROPOSE_METHOD: {
         const data = parseProposal(payload);
         if (data === null) throw new Error("a proposal without a command");
-        const acceptance = desk.take(data);
-        planTurn();
+        const acceptance = proposalQueue.submit(data);
+        scheduleIteration();
         return acceptance;
       }
       case READ_INDEX_METHOD:
         return await reads.indexForOther();
       case DIVERGED_METHOD:
-        this.#onAccused(from, payload);
+        this.#onDivergenceReport(from, payload);
         return null;
       default:
-        return await incoming.ask(from, method, payload);
+        return await incoming.forwardCall(from, method, payload);
     }
   }
 
-  #call({ requestId, to, method, payload, deadlineMs }: ToWorker & { type: "call" }): void {
+  #callMember({ requestId, to, method, payload, deadlineMs }: ToWorker & { type: "call" }): void {
     const { post } = this.#ports;
     this.#ports.call(to, method, payload, deadlineMs).then(
       (value) => post({ type: "called", requestId, answer: { ok: true, value } }),
@@ -156,10 +156,10 @@ export class RequestHandler {
    * Reports from other members are ignored, and so are reports on an index whose hash this member does not
    * have.
    */
-  #onAccused(from: MemberId, payload: unknown): void {
-    const told = parseDivergence(payload);
-    if (told === null || from !== this.#ports.leaderId()) return;
-    const own = this.#ports.stateHashAt(told.index);
-    if (own !== null && own !== told.hash) this.#ports.endDiverged(told.index);
+  #onDivergenceReport(from: MemberId, payload: unknown): void {
+    const report = parseDivergence(payload);
+    if (report === null || from !== this.#ports.leaderId()) return;
+    const ownHash = this.#ports.stateHashAt(report.index);
+    if (ownHash !== null && ownHash !== report.hash) this.#ports.failAsDiverged(report.index);
   }
 }

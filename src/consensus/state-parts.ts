@@ -14,17 +14,17 @@ export interface StateParts {
  * Returns the fields in which `after` differs from `before`. `before` is null if the receiver has no state
  * yet.
  */
-export function partsToTell(before: ClusterState | null, after: ClusterState): StateParts {
-  const known = new Map<string, unknown>(Object.entries(before ?? {}));
+export function changedPartsOf(before: ClusterState | null, after: ClusterState): StateParts {
+  const previousFields = new Map<string, unknown>(Object.entries(before ?? {}));
   const changed = Object.entries(after).filter(
-    ([name, value]) => !known.has(name) || known.get(name) !== value,
+    ([name, value]) => !previousFields.has(name) || previousFields.get(name) !== value,
   );
-  const gone = [...known.keys()].filter((name) => !Object.hasOwn(after, name));
+  const gone = [...previousFields.keys()].filter((name) => !Object.hasOwn(after, name));
   return { changed: Object.fromEntries(changed), gone };
 }
 
 /** Applies the received changes to the receiver's copy of the state. */
 export function withParts(before: ClusterState | null, { changed, gone }: StateParts): ClusterState {
-  const kept = Object.entries(before ?? {}).filter(([name]) => !gone.includes(name));
-  return { ...Object.fromEntries(kept), ...changed } as ClusterState;
+  const retainedFields = Object.entries(before ?? {}).filter(([name]) => !gone.includes(name));
+  return { ...Object.fromEntries(retainedFields), ...changed } as ClusterState;
 }

@@ -6,16 +6,16 @@ import type { LogIndex } from "../base/ids.ts";
 import type { RaftStatus, StateHash } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { NodeStatus } from "../raft/node.ts";
-import { partsToTell } from "./state-parts.ts";
+import { changedPartsOf } from "./state-parts.ts";
 import type { ObservationBoard } from "./status/observation-board.ts";
-import { newTimes, type ObservationTimes, writeTimes } from "./status/observation-times.ts";
+import { createSharedTimes, type ObservationTimes, writeSharedTimes } from "./status/observation-times.ts";
 import type { FromWorker } from "./worker-protocol.ts";
 
 /**
  * The shortest interval between two reports in which only the followers' progress has changed, because that
  * changes constantly.
  */
-const FOLLOWERS_EVERY_MS = 500;
+const FOLLOWER_REPORT_INTERVAL_MS = 500;
 
 export interface PublisherPorts {
   post(message: FromWorker): void;
@@ -29,11 +29,14 @@ export interface PublisherPorts {
 
 export class StatusPublisher {
   readonly #ports: PublisherPorts;
-  #state: ClusterState | null = null;
-  #posted: { readonly version: number; readonly news: number; readonly times: ObservationTimes } | null =
-    null;
-  #followers = "";
-  #followersAtMs = Number.NEGATIVE_INFINITY;
+  #postedState: ClusterState | null = null;
+  #postedObservations: {
+    readonly version: number;
+    readonly significantVersion: number;
+    readonly times: ObservationTimes;
+  } | null = null;
+  #postedFollowers = "";
+  #followersPostedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(ports: PublisherPorts) {
     this.#ports = ports;
@@ -45,14 +48,14 @@ export class StatusPublisher {
    */
   postState(): ClusterState | null {
     const state = this.#ports.state();
-    if (state === null || state === this.#state) return null;
-    const parts = partsToTell(this.#state, state);
-    this.#state = state;
+    if (state === null || state === this.#postedState) return null;
+    const parts = changedPartsOf(this.#postedState, state);
+    this.#postedState = state;
     this.#ports.post({ type: "state", parts, appliedIndex: this.#ports.appliedIndex() });
     return state;
   }
 
-  postRaft(status: NodeStatus, leadingSinceMs: number | null, configRefusal: string | null): void {
+  postRaftStatus(status: NodeStatus, leadingSinceMs: number | null, configRefusal: string | null): void {
     const { role, term, leaderId, isReady, commitIndex, lastIndex, floorIndex, config, isConfigPending } =
       status;
     const raft: RaftStatus = {
@@ -77,8 +80,8 @@ export class StatusPublisher {
       stateHash: this.#ports.stateHash(),
       isDiskFull: this.#ports.isDiskFull(),
     };
-    this.#followers = describeFollowers(status);
-    this.#followersAtMs = this.#ports.nowMs();
+    this.#postedFollowers = describeFollowers(status);
+    this.#followersPostedAtMs = this.#ports.nowMs();
     this.#ports.post({ type: "raft", raft, appliedIndex: this.#ports.appliedIndex() });
   }
 
@@ -86,25 +89,25 @@ export class StatusPublisher {
    * Checks whether the followers' progress or activity has changed, and a report of it is due. Raft does not
    * report such changes by itself.
    */
-  hasNewsOfFollowers(status: NodeStatus): boolean {
+  isFollowerReportDue(status: NodeStatus): boolean {
     if (status.followers.length === 0) return false;
-    const isDue = this.#ports.nowMs() - this.#followersAtMs >= FOLLOWERS_EVERY_MS;
-    return isDue && describeFollowers(status) !== this.#followers;
+    const isDue = this.#ports.nowMs() - this.#followersPostedAtMs >= FOLLOWER_REPORT_INTERVAL_MS;
+    return isDue && describeFollowers(status) !== this.#postedFollowers;
   }
 
   postObservations(): void {
     const { board } = this.#ports;
-    const { version, news } = board.ofOthers;
-    const own = board.own?.status;
-    const observations = board.observations(this.#ports.nowMs()).filter(({ status }) => status !== own);
-    if (version === this.#posted?.version) {
-      writeTimes(this.#posted.times, observations);
+    const { version, significantVersion } = board.versionsOfOthers;
+    const ownStatus = board.own?.status;
+    const observations = board.observations(this.#ports.nowMs()).filter(({ status }) => status !== ownStatus);
+    if (version === this.#postedObservations?.version) {
+      writeSharedTimes(this.#postedObservations.times, observations);
       return;
     }
-    const times = newTimes(observations);
-    const isNews = news !== this.#posted?.news;
-    this.#posted = { version, news, times };
-    this.#ports.post({ type: "observations", observations, times, isNews });
+    const times = createSharedTimes(observations);
+    const isSignificant = significantVersion !== this.#postedObservations?.significantVersion;
+    this.#postedObservations = { version, significantVersion, times };
+    this.#ports.post({ type: "observations", observations, times, isNews: isSignificant });
   }
 }
 

@@ -5,7 +5,7 @@
  * Time during which the process did not run is not charged to the election timeout. Otherwise a follower that
  * was paused could depose a leader whose heartbeats are waiting in the follower's sockets.
  */
-import { beatSlackMsOf, quorumMsOf } from "../cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../cluster/failover/patience.ts";
 import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
 
 /**
@@ -16,7 +16,7 @@ export const TICK_MS = 5;
 /**
  * The interval at which a member wakes while it has no leader, or two of the leader's heartbeats are overdue.
  */
-const WATCHFUL_MS = 10;
+const LEADERLESS_WAKE_INTERVAL_MS = 10;
 
 /**
  * The number of heartbeat intervals that a follower sleeps in addition to `slackTicks`. The shortest election
@@ -41,20 +41,23 @@ export function ticksOf(timing: SpecTiming): TickTiming {
     heartbeatTicks: Math.max(1, Math.round(heartbeatMs / TICK_MS)),
     electionTicksMin: Math.max(1, Math.round(electionMsMin / TICK_MS)),
     electionTicksMax: Math.max(1, Math.round(electionMsMax / TICK_MS)),
-    quorumTicks: Math.max(1, Math.round(quorumMsOf(timing) / TICK_MS)),
-    slackTicks: Math.floor(beatSlackMsOf(timing) / TICK_MS),
+    quorumTicks: Math.max(1, Math.round(quorumTimeoutMsOf(timing) / TICK_MS)),
+    slackTicks: Math.floor(idleHeartbeatExtraMsOf(timing) / TICK_MS),
   };
 }
 
 /**
  * Returns the number of ticks for which a follower sleeps after a message from its leader.
  *
- * @param quietMs the time since that message.
+ * @param silenceMs the time since that message.
  * @returns null if two heartbeats are overdue.
  */
-export function followerTicks({ heartbeatTicks, slackTicks }: TickTiming, quietMs: number): number | null {
-  const isLed = quietMs < (slackTicks + 2 * heartbeatTicks) * TICK_MS;
-  return isLed ? slackTicks + FOLLOWER_SLEEP_HEARTBEATS * heartbeatTicks : null;
+export function followerSleepTicks(
+  { heartbeatTicks, slackTicks }: TickTiming,
+  silenceMs: number,
+): number | null {
+  const hasRecentHeartbeat = silenceMs < (slackTicks + 2 * heartbeatTicks) * TICK_MS;
+  return hasRecentHeartbeat ? slackTicks + FOLLOWER_SLEEP_HEARTBEATS * heartbeatTicks : null;
 }
 
 export interface DueTicks {
@@ -74,7 +77,7 @@ export class TickSchedule {
   /** All time before this moment has been converted to ticks, or discarded. */
   #countedToMs: number;
   #wakeAtMs: number;
-  /** The delay of late wake-ups that `takeDue` has not returned yet. */
+  /** The delay of late wake-ups that `takeDueTicks` has not returned yet. */
   #lostMs = 0;
 
   constructor(nowMs: number) {
@@ -86,8 +89,8 @@ export class TickSchedule {
    * Discards the time before a message from the leader, including any pause of this process. This member may
    * become the leader before it next wakes, and the pause must not be charged to its leadership.
    */
-  leaderHeard(nowMs: number): void {
-    this.#loseLateness(nowMs);
+  onLeaderContact(nowMs: number): void {
+    this.#accountForDelay(nowMs);
     this.#lostMs = 0;
     this.#countedToMs = Math.max(this.#countedToMs, nowMs);
   }
@@ -104,8 +107,9 @@ export class TickSchedule {
    * may start at any time.
    */
   plan(nowMs: number, ticks: number | null): number {
-    this.#loseLateness(nowMs);
-    const wakeAtMs = ticks === null ? nowMs + WATCHFUL_MS : this.#countedToMs + ticks * TICK_MS;
+    this.#accountForDelay(nowMs);
+    const wakeAtMs =
+      ticks === null ? nowMs + LEADERLESS_WAKE_INTERVAL_MS : this.#countedToMs + ticks * TICK_MS;
     this.#wakeAtMs = Math.max(wakeAtMs, nowMs);
     return this.#wakeAtMs - nowMs;
   }
@@ -127,15 +131,15 @@ export class TickSchedule {
    * Counts and returns the ticks that have elapsed in the current sleep. Time beyond the planned wake-up is
    * not included, because the wake-up must read the sockets first.
    */
-  takePassed(nowMs: number): number {
+  takeElapsedTicks(nowMs: number): number {
     const ticks = Math.max(0, Math.floor((Math.min(nowMs, this.#wakeAtMs) - this.#countedToMs) / TICK_MS));
     this.#countedToMs += ticks * TICK_MS;
     return ticks;
   }
 
   /** Counts and returns the ticks that have elapsed since the last counted tick. */
-  takeDue(nowMs: number): DueTicks {
-    this.#loseLateness(nowMs);
+  takeDueTicks(nowMs: number): DueTicks {
+    this.#accountForDelay(nowMs);
     const ticks = Math.max(0, Math.floor((nowMs - this.#countedToMs) / TICK_MS));
     const lostTicks = Math.floor(this.#lostMs / TICK_MS);
     this.#countedToMs += ticks * TICK_MS;
@@ -147,7 +151,7 @@ export class TickSchedule {
    * Moves the delay of an overdue wake-up to `#lostMs`, exactly once. Every caller that changes the plan does
    * this first, because a message may change the plan before the next tick.
    */
-  #loseLateness(nowMs: number): void {
+  #accountForDelay(nowMs: number): void {
     if (!this.isLate(nowMs)) return;
     const lostMs = nowMs - (this.#wakeAtMs + TICK_MS);
     this.#lostMs += lostMs;

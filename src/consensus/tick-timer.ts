@@ -2,7 +2,7 @@
 import { EventLoopDelay } from "./status/event-loop-delay.ts";
 import { type DueTicks, TickSchedule } from "./tick-schedule.ts";
 
-export interface WakerPorts {
+export interface TickTimerPorts {
   nowMs(): number;
   /** Returns the number of ticks until Raft has work, or null if an election may start at any time. */
   sleepTicks(): number | null;
@@ -20,12 +20,12 @@ export interface WakerPorts {
 
 export class TickTimer {
   readonly lateness = new EventLoopDelay();
-  readonly #ports: WakerPorts;
+  readonly #ports: TickTimerPorts;
   readonly #schedule: TickSchedule;
   #timer: ReturnType<typeof setTimeout> | null = null;
   #isStopped = false;
 
-  constructor(ports: WakerPorts) {
+  constructor(ports: TickTimerPorts) {
     this.#ports = ports;
     this.#schedule = new TickSchedule(ports.nowMs());
   }
@@ -33,23 +33,23 @@ export class TickTimer {
   /**
    * Discards the time before a message from the leader, so that it is not charged to the election timeout.
    */
-  leaderHeard(nowMs: number): void {
-    this.#schedule.leaderHeard(nowMs);
+  onLeaderContact(nowMs: number): void {
+    this.#schedule.onLeaderContact(nowMs);
   }
 
   /**
    * Returns the ticks that have elapsed in the current sleep. Raft must get them before the event that
    * interrupts the sleep.
    */
-  takePassed(): number {
-    return this.#schedule.takePassed(this.#ports.nowMs());
+  takeElapsedTicks(): number {
+    return this.#schedule.takeElapsedTicks(this.#ports.nowMs());
   }
 
   /**
    * Moves the next wake-up forward if Raft has work before it. The wake-up is never postponed, so that a
    * stream of events cannot prevent it.
    */
-  hurry(): void {
+  wakeEarlierIfNeeded(): void {
     if (this.#timer !== null && this.#schedule.sleepsBeyond(this.#ports.sleepTicks() ?? 0)) this.sleep();
   }
 
@@ -63,11 +63,11 @@ export class TickTimer {
     const sleepMs = Math.ceil(this.#schedule.plan(nowMs(), sleepTicks())) + 1;
     this.#timer = setTimeout(() => {
       this.#timer = null;
-      const wokenMs = nowMs();
-      this.lateness.add(this.#schedule.lateMs(wokenMs), wokenMs, lateLimitMs());
+      const wokenAtMs = nowMs();
+      this.lateness.add(this.#schedule.lateMs(wokenAtMs), wokenAtMs, lateLimitMs());
       // After a pause of the process, heartbeats may be waiting in the sockets. Two iterations of the event
       // loop later they have been read.
-      if (this.#schedule.isLate(wokenMs)) setImmediate(() => setImmediate(() => this.#wake()));
+      if (this.#schedule.isLate(wokenAtMs)) setImmediate(() => setImmediate(() => this.#wake()));
       else this.#wake();
     }, sleepMs);
   }
@@ -78,6 +78,6 @@ export class TickTimer {
   }
 
   #wake(): void {
-    if (!this.#isStopped) this.#ports.onWake(this.#schedule.takeDue(this.#ports.nowMs()));
+    if (!this.#isStopped) this.#ports.onWake(this.#schedule.takeDueTicks(this.#ports.nowMs()));
   }
 }

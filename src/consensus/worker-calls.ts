@@ -16,7 +16,7 @@ export const READ_INDEX_METHOD = "consensus.read-index";
 export const DIVERGED_METHOD = "consensus.diverged";
 
 /** The largest length of a session's client id. */
-const CLIENT_LENGTH_MAX = 64;
+const CLIENT_ID_LENGTH_MAX = 64;
 
 export function formatProposal(data: EntryData): unknown {
   if (data.kind === "open-session") return { openSession: data.client };
@@ -26,7 +26,7 @@ export function formatProposal(data: EntryData): unknown {
 /** Parses the payload of `PROPOSE_METHOD`. Returns null if it is invalid. */
 export function parseProposal(value: unknown): EntryData | null {
   const { command, session, openSession } = asRecord(value);
-  if (isClient(openSession)) return { kind: "open-session", client: openSession };
+  if (isClientId(openSession)) return { kind: "open-session", client: openSession };
   if (!isCommand(command)) return null;
   if (session === undefined) return { kind: "command", command, session: null };
   return isSession(session) ? { kind: "command", command, session } : null;
@@ -68,7 +68,7 @@ function isCommand(value: unknown): value is Command {
 function isSession(value: unknown): value is ClientSession {
   const { client, sequence, acknowledged } = asRecord(value);
   return (
-    isClient(client) &&
+    isClientId(client) &&
     Number.isSafeInteger(sequence) &&
     Number.isSafeInteger(acknowledged) &&
     (acknowledged as number) >= 0 &&
@@ -76,8 +76,8 @@ function isSession(value: unknown): value is ClientSession {
   );
 }
 
-function isClient(value: unknown): value is string {
-  return typeof value === "string" && value.length > 0 && value.length <= CLIENT_LENGTH_MAX;
+function isClientId(value: unknown): value is string {
+  return typeof value === "string" && value.length > 0 && value.length <= CLIENT_ID_LENGTH_MAX;
 }
 
 function asRecord(value: unknown): Record<string, unknown> {

@@ -35,7 +35,7 @@ export interface WorkerCore {
   readonly databasePath: string;
   readonly identity: StoreIdentity;
   readonly store: SqliteLogStore;
-  readonly guarded: GuardedStore;
+  readonly guardedStore: GuardedStore;
   readonly transport: PeerTransport;
   readonly lateness: EventLoopDelay;
   readonly log: Log;
@@ -51,18 +51,18 @@ export interface WorkerCore {
   /** Schedules an iteration of the worker, which does Raft's pending work. */
   planTurn(): void;
   /** Runs an iteration of the worker immediately. */
-  turn(): void;
+  runIteration(): void;
   /** Runs a step, unless the worker has stopped. An exception in the step stops the worker. */
   guard(step: () => void): void;
   /** Runs a step and returns its result. An exception in the step stops the worker, and the call throws. */
-  orFail<Result>(step: () => Result): Result;
-  endDiverged(index: LogIndex): void;
+  runOrFail<Result>(step: () => Result): Result;
+  failAsDiverged(index: LogIndex): void;
 }
 
 /** The time limit for notifying a member that its cluster state differs from the majority's. */
-const ACCUSE_MS = 2000;
+const DIVERGENCE_NOTICE_DEADLINE_MS = 2000;
 
-export function makeExchange(core: WorkerCore): StatusExchange {
+export function createStatusExchange(core: WorkerCore): StatusExchange {
   const { store, transport } = core;
   const selfId = core.identity.memberId;
   return new StatusExchange({
@@ -70,49 +70,49 @@ export function makeExchange(core: WorkerCore): StatusExchange {
     nowMs: () => core.nowMs(),
     leaderId: () => core.raft().leaderId,
     otherIds: () => (store.state?.members ?? []).map(({ id }) => id).filter((id) => id !== selfId),
-    host: () => hostOf(core),
+    host: () => hostReportOf(core),
     sendStatus: (to, status) => transport.sendStatus(to, status),
     sendDigest: (to, digest) => transport.sendDigest(to, digest),
     takesAges: (id) => transport.takesAges(id),
   });
 }
 
-export function makeContact(core: WorkerCore): LeaderContact {
+export function createLeaderContact(core: WorkerCore): LeaderContact {
   return new LeaderContact({
     nowMs: () => core.nowMs(),
     leaderId: () => core.raft().leaderId,
     isRefusing: isPortRefusing,
-    onGone: (leaderId) =>
+    onLeaderExited: (leaderId) =>
       core.guard(() => {
         core.log.info("raft.leader-gone", { leaderId });
         core.node().reportGone(leaderId);
-        core.turn();
+        core.runIteration();
       }),
   });
 }
 
-export function makeProposals(core: WorkerCore, desk: ProposalQueue): Proposals {
+export function createProposals(core: WorkerCore, proposalQueue: ProposalQueue): Proposals {
   const { transport } = core;
   return new Proposals({
     nowMs: () => core.nowMs(),
     leader: () => leaderOf(core),
-    proposeHere: (data) => desk.take(data),
-    proposeThere: async (leader, data, deadlineMs) =>
+    proposeLocally: (data) => proposalQueue.submit(data),
+    proposeToLeader: async (leader, data, deadlineMs) =>
       parseAcceptance(await transport.call(leader, PROPOSE_METHOD, formatProposal(data), deadlineMs)),
     newClientId: () => crypto.randomUUID(),
   });
 }
 
-export function makeReads(core: WorkerCore): Reads {
+export function createReads(core: WorkerCore): Reads {
   return new Reads({
     leader: () => leaderOf(core),
     appliedIndex: () => core.store.appliedIndex,
-    readHere: (id) => {
-      const answer = core.orFail(() => core.node().readIndex(id));
+    requestLocalIndex: (id) => {
+      const answer = core.runOrFail(() => core.node().readIndex(id));
       core.planTurn();
       return answer.ok ? null : `the Raft leader cannot confirm the current state (${answer.reason})`;
     },
-    readThere: async (leader, deadlineMs) => {
+    requestLeaderIndex: async (leader, deadlineMs) => {
       const index = parseIndex(await core.transport.call(leader, READ_INDEX_METHOD, null, deadlineMs));
       if (index === null) throw new Error("the Raft leader did not answer");
       return index;
@@ -120,7 +120,7 @@ export function makeReads(core: WorkerCore): Reads {
   });
 }
 
-export function makeSnapshots(core: WorkerCore): SnapshotTraffic {
+export function createSnapshotTraffic(core: WorkerCore): SnapshotTraffic {
   const { identity, store, transport, log } = core;
   return new SnapshotTraffic({
     dataDirectory: dirname(core.databasePath),
@@ -130,7 +130,7 @@ export function makeSnapshots(core: WorkerCore): SnapshotTraffic {
     log,
     nowMs: () => core.nowMs(),
     raft: () => core.raft(),
-    soon: (step) => setImmediate(() => core.guard(step)),
+    defer: (step) => setImmediate(() => core.guard(step)),
     reportSnapshot: (to) => {
       core.node().reportSnapshot(to);
       core.planTurn();
@@ -139,21 +139,21 @@ export function makeSnapshots(core: WorkerCore): SnapshotTraffic {
       core.guard(() => {
         const message = { type: "snapshot", from, to: identity.memberId, term, meta } as const;
         core.node().receiveSnapshot(message, path);
-        core.turn();
+        core.runIteration();
       }),
   });
 }
 
-export function makeWatch(core: WorkerCore, exchange: StatusExchange): LeaderWatch {
-  const { guarded, lateness, log, store, transport } = core;
+export function createLeaderWatch(core: WorkerCore, exchange: StatusExchange): LeaderWatch {
+  const { guardedStore, lateness, log, store, transport } = core;
   return new LeaderWatch({
     selfId: core.identity.memberId,
     log,
     nowMs: () => core.nowMs(),
     heartbeatMs: () => core.heartbeatMs(),
     own: () => ({
-      ...hostOf(core),
-      slowCommits: guarded.commits.slowCount(core.nowMs()),
+      ...hostReportOf(core),
+      slowCommits: guardedStore.commitDurations.slowCount(core.nowMs()),
       lateSinceMs: lateness.lateSinceMs,
     }),
     health: () => exchange.health,
@@ -164,21 +164,23 @@ export function makeWatch(core: WorkerCore, exchange: StatusExchange): LeaderWat
       core.planTurn();
       return answer.ok ? null : answer.reason;
     },
-    accuse: (memberId, index, hash) => {
-      transport.call(memberId, DIVERGED_METHOD, { index, hash }, ACCUSE_MS).catch((error: unknown) => {
-        const reason = messageOf(error);
-        log.warn("state.not-told", { memberId, reason });
-      });
+    notifyDiverged: (memberId, index, hash) => {
+      transport
+        .call(memberId, DIVERGED_METHOD, { index, hash }, DIVERGENCE_NOTICE_DEADLINE_MS)
+        .catch((error: unknown) => {
+          const reason = messageOf(error);
+          log.warn("state.not-told", { memberId, reason });
+        });
     },
-    endSelf: (index) => core.endDiverged(index),
+    failAsDiverged: (index) => core.failAsDiverged(index),
   });
 }
 
-function hostOf({ guarded, lateness, nowMs, store }: WorkerCore): HostReport {
+function hostReportOf({ guardedStore, lateness, nowMs, store }: WorkerCore): HostReport {
   return {
-    commitWorstMs: guarded.commits.worstMs(nowMs()),
+    commitWorstMs: guardedStore.commitDurations.worstMs(nowMs()),
     latenessMs: lateness.p99Ms(nowMs()),
-    isDiskFull: guarded.isFull,
+    isDiskFull: guardedStore.isFull,
     stateHash: store.stateHash(),
   };
 }

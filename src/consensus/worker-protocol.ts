@@ -15,17 +15,17 @@ import type {
   StateBackup,
   StoredEvent,
 } from "../cluster/consensus.ts";
-import type { HeardFormer } from "../cluster/members/former-clusters.ts";
+import type { RunningFormerMember } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { KnownAddresses } from "../peer/known-addresses.ts";
-import type { PeerProof } from "../peer/transport-options.ts";
+import type { PeerCredentials } from "../peer/transport-options.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
 import type { StateParts } from "./state-parts.ts";
 import type { ObservationTimes } from "./status/observation-times.ts";
 
 export interface WorkerStart {
   readonly databasePath: string;
-  readonly credentials: PeerProof;
+  readonly credentials: PeerCredentials;
   /** The host:port on which connections from other members are accepted. */
   readonly listen: string;
   /** The seed of Raft's random election timeouts. It must differ between members and between starts. */
@@ -71,7 +71,7 @@ export type ToWorker =
       readonly countMax: number;
     }
   | { readonly type: "outcome-of"; readonly requestId: RequestId; readonly commandId: string }
-  | { readonly type: "renew"; readonly credentials: PeerProof }
+  | { readonly type: "renew"; readonly credentials: PeerCredentials }
   | { readonly type: "close" };
 
 /** The result of a call between members. */
@@ -118,7 +118,7 @@ export type FromWorker =
       readonly fields: LogFields;
     }
   /** The list of running members of former clusters, from which this cluster was recovered, has changed. */
-  | { readonly type: "formers"; readonly formers: readonly HeardFormer[] }
+  | { readonly type: "formers"; readonly formers: readonly RunningFormerMember[] }
   /**
    * This member was removed, a recovery has replaced its cluster, or its host is a copy or was restored from
    * a snapshot. The member must exit, and must not be restarted.

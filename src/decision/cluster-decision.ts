@@ -1,6 +1,6 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
-import type { HandOverQuestion } from "./cluster-view.ts";
+import type { SwitchoverHookRequest } from "./cluster-view.ts";
 import type { Reason } from "./reasons.ts";
 
 /** The leader's next step. The leader does one thing at a time, and waiting (a hold) is a decision too. */
@@ -11,7 +11,7 @@ export type ClusterDecision =
    * The `before-switchover` hook on the primary's host must approve first. The leader does not block on the
    * hook, whose answer arrives in a later view.
    */
-  | { readonly kind: "ask-hand-over"; readonly question: HandOverQuestion; readonly reason: Reason }
+  | { readonly kind: "ask-hand-over"; readonly question: SwitchoverHookRequest; readonly reason: Reason }
   /**
    * The leader does nothing for now. If `atMs` is set, the leader decides again at that time even if nothing
    * has changed.

@@ -1,17 +1,28 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
-import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
-import { whyOutside } from "../cluster/failover/outside-cohort.ts";
+import { whyNotSynchronous } from "../cluster/failover/outside-cohort.ts";
 import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
-import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
-import { asFarAsKnown } from "../cluster/replication/standby-progress.ts";
+import {
+  asSeenByClients,
+  type MemberStatus,
+  type Observation,
+  type PrimaryStatus,
+} from "../cluster/observation.ts";
+import { withLatestKnownPositions } from "../cluster/replication/standby-progress.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
-import { type ClusterState, longestLeaseMs, memberName, type Reign } from "../cluster/state.ts";
+import { type ClusterState, type EpochState, longestLeaseMs, memberName } from "../cluster/state.ts";
 import { whyUnfit } from "../cluster/status/fitness.ts";
 import { stopsWrites } from "../cluster/status/obstacles.ts";
-import { keepsAllOut } from "../cluster/status/refusal.ts";
-import { cohortInForce, isReigning, isWritable, MUTE_MS, streamingOf } from "../cluster/status/writable.ts";
+import { refusesAllClients } from "../cluster/status/refusal.ts";
+import {
+  isUnfencedPrimary,
+  isWritable,
+  STANDBY_STUCK_MS,
+  streamingStandbysOf,
+  syncStandbysInEffect,
+} from "../cluster/status/writable.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
 /**
@@ -94,11 +105,11 @@ export function isUnreachable(
  * Returns the PostgreSQL status of the appointed primary, or null unless that member is reachable and its
  * PostgreSQL has left recovery.
  */
-export function seenPrimary(snapshot: ClusterSnapshot): PrimaryStatus | null {
+export function reachablePrimaryOf(snapshot: ClusterSnapshot): PrimaryStatus | null {
   const { reign } = snapshot.state;
   if (reign === null || isUnreachable(snapshot, reign.primaryId)) return null;
   const status = statusOf(snapshot, reign.primaryId);
-  const postgres = status === null ? null : servedAs(status.postgres);
+  const postgres = status === null ? null : asSeenByClients(status.postgres);
   return postgres?.kind === "primary" ? postgres : null;
 }
 
@@ -107,29 +118,32 @@ export function seenPrimary(snapshot: ClusterSnapshot): PrimaryStatus | null {
  * The second group consists of unfit standbys, which are left out of the synchronous standbys only while
  * enough others are available.
  */
-export function ableToAcknowledge(
+export function standbysAbleToAcknowledge(
   snapshot: ClusterSnapshot,
-  { cohort, primaryId }: Reign,
+  { cohort, primaryId }: EpochState,
   primary: PrimaryStatus,
 ): readonly MemberId[] {
   const { state } = snapshot;
-  const able = state.members.filter((member) => {
-    const isSpare =
+  const candidates = state.members.filter((member) => {
+    const isUnfitReserve =
       whyUnfit(snapshot, statusOf(snapshot, member.id)) !== null &&
-      whyOutside(state, primaryId, member) === null;
-    return isSpare || cohort.standbyIds.includes(member.id);
+      whyNotSynchronous(state, primaryId, member) === null;
+    return isUnfitReserve || cohort.standbyIds.includes(member.id);
   });
-  return streamingOf(state, { ...cohort, standbyIds: able.map(({ id }) => id) }, primary);
+  return streamingStandbysOf(state, { ...cohort, standbyIds: candidates.map(({ id }) => id) }, primary);
 }
 
 /** Returns the synchronous standbys whose own statuses show that they stream from the primary. */
-function streamingFrom(snapshot: ClusterSnapshot, { epoch, cohort }: Reign): readonly MemberId[] {
+function syncStandbysReportingStream(
+  snapshot: ClusterSnapshot,
+  { epoch, cohort }: EpochState,
+): readonly MemberId[] {
   return cohort.standbyIds.filter((id) => {
     const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
     if (status?.postgres.kind !== "standby" || status.promises.walEpoch !== epoch) return false;
     const { walReceiver } = status.postgres;
-    const isHeard = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
-    return isHeard && status.promises.pledgedEpoch < epoch;
+    const isStreaming = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
+    return isStreaming && status.promises.pledgedEpoch < epoch;
   });
 }
 
@@ -138,60 +152,64 @@ export function writability(snapshot: ClusterSnapshot): {
   readonly isWritable: boolean;
   readonly reason: string;
 } {
-  const no = (reason: string) => ({ isWritable: false, reason });
+  const notWritable = (reason: string) => ({ isWritable: false, reason });
   const { state } = snapshot;
   const { reign } = state;
-  if (state.initialization === null) return no(`not initialized: ${firstStep(snapshot)}`);
-  const other = state.link?.other?.name;
+  if (state.initialization === null) return notWritable(`not initialized: ${adviceWithoutPrimary(snapshot)}`);
+  const otherSiteName = state.link?.other?.name;
   if (state.following != null)
-    return no(
+    return notWritable(
       state.following.ending === null
-        ? `this standby cluster replicates from ${other ?? "a remote primary"}, and is read-only`
+        ? `this standby cluster replicates from ${otherSiteName ?? "a remote primary"}, and is read-only`
         : "this site is being promoted",
     );
-  if (state.link?.own.offer != null) return no(`this site has stopped for a site switchover to ${other}`);
-  if (reign === null) return no("being initialized: no primary has been chosen yet");
+  if (state.link?.own.offer != null)
+    return notWritable(`this site has stopped for a site switchover to ${otherSiteName}`);
+  if (reign === null) return notWritable("being initialized: no primary has been chosen yet");
   const name = memberName(state, reign.primaryId);
   if (reign.fence !== null && isPausedForUpgrade(state))
-    return no(`${name} has stopped for a change of the major version`);
-  if (reign.fence !== null) return no(`a failover is running: ${name} is being replaced`);
+    return notWritable(`${name} has stopped for a change of the major version`);
+  if (reign.fence !== null) return notWritable(`a failover is running: ${name} is being replaced`);
   const status = statusOf(snapshot, reign.primaryId);
-  if (status === null) return no(`the primary ${name} has not reported yet`);
+  if (status === null) return notWritable(`the primary ${name} has not reported yet`);
   if (isUnreachable(snapshot, reign.primaryId)) {
-    const standbys = streamingFrom(snapshot, reign);
+    const standbys = syncStandbysReportingStream(snapshot, reign);
     if (standbys.length === 0 || standbys.length < reign.cohort.k)
-      return no(`the primary ${name} cannot be reached`);
+      return notWritable(`the primary ${name} cannot be reached`);
     const names = standbys.map((id) => memberName(state, id)).join(" and ");
     const reason = `${name} accepts writes: ${names} ${standbys.length > 1 ? "stream" : "streams"} from it. guacamole is not responding on that host`;
     return { isWritable: true, reason };
   }
-  const postgres = servedAs(status.postgres);
-  if (postgres.kind === "standby") return no(`${name} is being promoted`);
+  const postgres = asSeenByClients(status.postgres);
+  if (postgres.kind === "standby") return notWritable(`${name} is being promoted`);
   const refusal = status.checks?.refusal;
-  if (keepsAllOut(refusal)) return no(`PostgreSQL on ${name} refuses new sessions: ${refusal.why}`);
+  if (refusesAllClients(refusal))
+    return notWritable(`PostgreSQL on ${name} refuses new sessions: ${refusal.why}`);
   if (postgres.kind !== "primary")
-    return no(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
-  if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);
+    return notWritable(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
+  if (!isUnfencedPrimary(reign, status)) return notWritable(`${name} has given up its role as primary`);
   if (status.reason === "cut-off")
-    return no(`${name} can reach neither a Raft majority nor a standby, and is read-only`);
+    return notWritable(`${name} can reach neither a Raft majority nor a standby, and is read-only`);
   if (stopsWrites(status.obstacles?.wraparound))
-    return no(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
-  const cohort = cohortInForce(state, reign, postgres);
-  const streaming = streamingOf(state, cohort, postgres).length;
+    return notWritable(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
+  const cohort = syncStandbysInEffect(state, reign, postgres);
+  const streamingCount = streamingStandbysOf(state, cohort, postgres).length;
   const { k } = cohort;
   if (!isWritable(state, reign.primaryId, postgres)) {
-    return no(
-      streaming < k
-        ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streaming === 0 ? "none streams" : `only ${streaming} can stream`} from ${name}`
+    return notWritable(
+      streamingCount < k
+        ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streamingCount === 0 ? "none streams" : `only ${streamingCount} can stream`} from ${name}`
         : `${name} is primary, and waits for its standbys to receive its WAL`,
     );
   }
-  const standbys = postgres.standbys.filter(({ stuckMs = 0 }) => stuckMs < MUTE_MS);
+  const standbys = postgres.standbys.filter(({ stuckMs = 0 }) => stuckMs < STANDBY_STUCK_MS);
   if (!isWritable(state, reign.primaryId, { ...postgres, standbys }))
-    return no(`commits are blocked: the standbys of ${name} are connected, but too few acknowledge its WAL`);
+    return notWritable(
+      `commits are blocked: the standbys of ${name} are connected, but too few acknowledge its WAL`,
+    );
   return {
     isWritable: true,
-    reason: `${name} accepts writes, and ${streaming} synchronous ${streaming === 1 ? "standby streams" : "standbys stream"}`,
+    reason: `${name} accepts writes, and ${streamingCount} synchronous ${streamingCount === 1 ? "standby streams" : "standbys stream"}`,
   };
 }
 
@@ -201,12 +219,14 @@ export function writability(snapshot: ClusterSnapshot): {
  */
 export function newestLsnOf(snapshot: ClusterSnapshot): Lsn | null {
   const { following } = snapshot.state;
-  if (following == null) return seenPrimary(snapshot)?.writtenLsn ?? null;
-  const head = isUnreachable(snapshot, following.headId) ? null : statusOf(snapshot, following.headId);
-  const seenLsn = head?.source?.primary?.lsn ?? null;
-  return seenLsn === null || head?.postgres.kind !== "standby"
-    ? seenLsn
-    : (Math.max(seenLsn, head.postgres.receivedLsn) as Lsn);
+  if (following == null) return reachablePrimaryOf(snapshot)?.writtenLsn ?? null;
+  const standbyLeader = isUnreachable(snapshot, following.headId)
+    ? null
+    : statusOf(snapshot, following.headId);
+  const remoteLsn = standbyLeader?.source?.primary?.lsn ?? null;
+  return remoteLsn === null || standbyLeader?.postgres.kind !== "standby"
+    ? remoteLsn
+    : (Math.max(remoteLsn, standbyLeader.postgres.receivedLsn) as Lsn);
 }
 
 /**
@@ -219,7 +239,7 @@ export function lagOf(
 ): { readonly receivedBytes: number; readonly replayedBytes: number; readonly replayedMs: number } | null {
   const newestLsn = newestLsnOf(snapshot);
   if (newestLsn === null || status === null || status.postgres.kind !== "standby") return null;
-  const { receivedLsn, replayedLsn } = asFarAsKnown(snapshot, status.memberId, status.postgres);
+  const { receivedLsn, replayedLsn } = withLatestKnownPositions(snapshot, status.memberId, status.postgres);
   // The lag in time is the age of the oldest WAL that the standby had not replayed at its last status. So the
   // lag is 0 behind an idle primary.
   const atMs = snapshot.observations.get(status.memberId)?.statusAtMs ?? snapshot.nowMs;
@@ -231,7 +251,7 @@ export function lagOf(
 }
 
 /** Returns what the Raft leader reports about its decisions, or null if this member does not know. */
-export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
+export function leaderActivityOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
   const { leaderId } = snapshot.raft;
   return leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
 }
@@ -240,22 +260,23 @@ export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
  * Returns advice, without a full stop, for a cluster that has no primary yet. The advice is `guacamole init`
  * only if that command would work and no automatic bootstrap will run it.
  */
-export function firstStep(snapshot: ClusterSnapshot): string {
+export function adviceWithoutPrimary(snapshot: ClusterSnapshot): string {
   const { state, founding } = snapshot;
   if (state.following != null)
     return state.link == null
       ? "Use the source's primary, which 'guacamole site show' names. 'guacamole site promote' promotes this standby cluster"
       : "Use the primary site, which 'guacamole site show' names. 'guacamole site handover' moves the primary here";
   if (state.initialization !== null) return "'guacamole status' shows the progress of the initialization";
-  const occupied = state.members.flatMap(({ id, name }) => {
+  const withForeignData = state.members.flatMap(({ id, name }) => {
     const postgres = statusOf(snapshot, id)?.postgres;
     return postgres?.kind === "foreign" ? [{ name, ...postgres }] : [];
   });
-  const serving = occupied.find(({ existing }) => existing?.serves === "primary");
-  if (serving !== undefined)
-    return `'guacamole adopt ${serving.name}' takes over the PostgreSQL that runs on ${serving.name}`;
-  const [first] = occupied;
-  if (first !== undefined) return `${first.name} has other data: ${first.detail}. ${MAKE_ROOM}`;
+  const runningPrimary = withForeignData.find(({ existing }) => existing?.serves === "primary");
+  if (runningPrimary !== undefined)
+    return `'guacamole adopt ${runningPrimary.name}' takes over the PostgreSQL that runs on ${runningPrimary.name}`;
+  const [first] = withForeignData;
+  if (first !== undefined)
+    return `${first.name} has other data: ${first.detail}. ${OCCUPIED_DIRECTORY_REMEDY}`;
   return founding === undefined
     ? "'guacamole init' creates the PostgreSQL cluster"
     : `init = "auto" creates the PostgreSQL cluster by itself: ${founding}`;

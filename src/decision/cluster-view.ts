@@ -1,19 +1,19 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
-import { doubtOfMember } from "../cluster/failover/known-data.ts";
-import type { PriceFacts } from "../cluster/failover/price-facts.ts";
+import { whyMemberDataUnknown } from "../cluster/failover/known-data.ts";
+import type { ImpactFacts } from "../cluster/failover/price-facts.ts";
 import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
 import type { MemberStatus, Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec/spec.ts";
-import { type ClusterState, memberById, type Reign } from "../cluster/state.ts";
-import type { Hosts } from "../cluster/status/fitness.ts";
-import type { ReplaySeen } from "./failover/replay-seen.ts";
-import type { RestartSeen } from "./members/restart-seen.ts";
-import type { WaitsSeen } from "./members/waits-seen.ts";
+import { type ClusterState, type EpochState, memberById } from "../cluster/state.ts";
+import type { FitnessView } from "../cluster/status/fitness.ts";
+import type { PromotionProgress } from "./failover/replay-seen.ts";
+import type { RestartObservation } from "./members/restart-seen.ts";
+import type { OperationWaits } from "./members/waits-seen.ts";
 
 /** Everything that the leader's decisions may depend on. */
-export interface ClusterView extends Pick<Hosts, "lastReports"> {
+export interface ClusterView extends Pick<FitnessView, "lastReports"> {
   readonly state: ClusterState;
   readonly selfId: MemberId;
   readonly observations: ReadonlyMap<MemberId, Observation>;
@@ -55,39 +55,39 @@ export interface ClusterView extends Pick<Hosts, "lastReports"> {
    * When this leader first saw the present epoch's primary accept writes. Absent or null if it has not seen
    * that yet.
    */
-  readonly writableSeen?: WritableSeen | null;
+  readonly writableSince?: WritableSince | null;
   /**
    * When this leader first saw the other site's offer of the primary role in a site switchover. Absent or
    * null if there is no offer to decide on.
    */
   readonly offerSinceMs?: number | null;
   /** The call of the `before-switchover` hook, with its answer. Absent or null if the hook was not called. */
-  readonly handOver?: HandOver | null;
+  readonly handOver?: SwitchoverHookCall | null;
   /**
    * How long the present step of a planned restart has taken, as this leader has observed it. Absent if it
    * has observed no step.
    */
-  readonly restartSeen?: RestartSeen;
+  readonly restartSeen?: RestartObservation;
   /** For how long each running operation has made no progress. Absent if the leader has observed none. */
-  readonly waitsSeen?: WaitsSeen;
+  readonly waitsSeen?: OperationWaits;
   /**
    * The replay progress of the appointed member until its promotion completes. Absent or null if none was
    * observed.
    */
-  readonly replaySeen?: ReplaySeen | null;
+  readonly promotionProgress?: PromotionProgress | null;
   /** The members in the preferred zone to which the primary could fail back. Absent if none was observed. */
-  readonly ableSeen?: readonly AbleSeen[];
+  readonly failbackCandidates?: readonly FailbackCandidate[];
   /**
    * This leader's latest lookups of the facts that determine the impact of a change of primary. Absent if
    * there are none.
    */
-  readonly priceLooks?: readonly PriceLook[];
+  readonly priceLooks?: readonly ImpactLookup[];
   /** The last statuses of this epoch's primary and of the previous primary. Absent if none was received. */
-  readonly primariesSeen?: readonly PrimarySeen[];
+  readonly primariesSeen?: readonly LastPrimaryStatus[];
 }
 
 /** Records since when this leader has seen that a member could take over in a failback. */
-export interface AbleSeen {
+export interface FailbackCandidate {
   readonly memberId: MemberId;
   /**
    * A key made of the epoch and the member's server instance. When the key changes, the member's time starts
@@ -104,25 +104,25 @@ export interface AbleSeen {
  * lookup, because tables that were empty when they were checked for the failover history may have rows a
  * second later.
  */
-export interface PriceLook {
+export interface ImpactLookup {
   readonly key: string;
   /** When the result of the lookup arrived. */
   readonly atMs: number;
-  readonly facts: PriceFacts;
+  readonly facts: ImpactFacts;
 }
 
 /**
  * The last status of an epoch's primary. Every member retains these for two epochs, because it may become the
  * leader after that primary is gone.
  */
-export interface PrimarySeen {
-  readonly epoch: Reign["epoch"];
+export interface LastPrimaryStatus {
+  readonly epoch: EpochState["epoch"];
   readonly status: MemberStatus;
 }
 
 /** Records when the leader first saw an epoch's primary accept writes. */
-export interface WritableSeen {
-  readonly epoch: Reign["epoch"];
+export interface WritableSince {
+  readonly epoch: EpochState["epoch"];
   readonly atMs: number;
 }
 
@@ -130,14 +130,14 @@ export interface WritableSeen {
  * The request to the `before-switchover` hook on the primary's host, which asks whether a switchover to
  * `targetId` is allowed.
  */
-export interface HandOverQuestion {
+export interface SwitchoverHookRequest {
   readonly scheduleId: string;
   readonly primaryId: MemberId;
   readonly targetId: MemberId;
 }
 
-export interface HandOver {
-  readonly question: HandOverQuestion;
+export interface SwitchoverHookCall {
+  readonly question: SwitchoverHookRequest;
   /**
    * The hook's answer, or null while the hook is still running. An error is the hook's reason for refusing.
    */
@@ -160,7 +160,7 @@ export function silentMs(view: ClusterView, id: MemberId): number {
  * Checks whether the last contact with the member is within the heartbeat timeout, so that its status can be
  * relied on.
  */
-export function isHeard(view: ClusterView, id: MemberId): boolean {
+export function hasRecentContact(view: ClusterView, id: MemberId): boolean {
   return view.observations.has(id) && silentMs(view, id) < view.state.spec.timing.suspectMs;
 }
 
@@ -168,17 +168,17 @@ export function isHeard(view: ClusterView, id: MemberId): boolean {
  * Returns the member's status, or undefined if the last contact with the member is too old to rely on that
  * status.
  */
-export function statusIfHeard(view: ClusterView, id: MemberId): MemberStatus | undefined {
-  return isHeard(view, id) ? view.observations.get(id)?.status : undefined;
+export function recentStatusOf(view: ClusterView, id: MemberId): MemberStatus | undefined {
+  return hasRecentContact(view, id) ? view.observations.get(id)?.status : undefined;
 }
 
 /**
  * Returns the member's standby status if the member is responsive and there is no doubt about its data
  * (`known-data.ts`). Returns null otherwise.
  */
-export function heardStandby(view: ClusterView, id: MemberId): StandbyStatus | null {
+export function responsiveStandbyOf(view: ClusterView, id: MemberId): StandbyStatus | null {
   const postgres = view.observations.get(id)?.status.postgres;
-  return isHeard(view, id) && postgres?.kind === "standby" && doubtOfMember(view, id) === null
+  return hasRecentContact(view, id) && postgres?.kind === "standby" && whyMemberDataUnknown(view, id) === null
     ? postgres
     : null;
 }
@@ -189,11 +189,11 @@ export function heardStandby(view: ClusterView, id: MemberId): StandbyStatus | n
  */
 export function couldPledge(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;
-  if (status === undefined || !isHeard(view, id)) return false;
-  const waitingMs = status.disks?.find(({ place }) => place === "state")?.pendingMs ?? 0;
+  if (status === undefined || !hasRecentContact(view, id)) return false;
+  const diskPendingMs = status.disks?.find(({ place }) => place === "state")?.pendingMs ?? 0;
   const { timing } = view.state.spec;
-  const isAnswered = (status.unansweredMs ?? 0) < timing.suspectMs;
-  return isAnswered && waitingMs < failoverOf(view.state.spec).diskStallMs;
+  const isSupervisorResponsive = (status.unansweredMs ?? 0) < timing.suspectMs;
+  return isSupervisorResponsive && diskPendingMs < failoverOf(view.state.spec).diskStallMs;
 }
 
 /** Returns the address of a member's PostgreSQL, or null if no member has this id. */
@@ -217,7 +217,7 @@ export function runningDataMembers(state: ClusterState): readonly Member[] {
 }
 
 /** Checks whether the member's host is under maintenance. */
-export function isHostAway(state: ClusterState, id: MemberId): boolean {
+export function isHostInMaintenance(state: ClusterState, id: MemberId): boolean {
   return memberById(state, id)?.stopped?.isHostAway === true;
 }
 

@@ -1,12 +1,12 @@
-import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
-import { reignOf } from "./desired-settings.ts";
-import { forkToKeep, keepData } from "./failover/data-gate.ts";
+import { type EpochState, isNeededByEpoch, memberById } from "../cluster/state.ts";
+import { epochFieldsOf } from "./desired-settings.ts";
+import { divergedWalToSave, planToKeepData } from "./failover/data-gate.ts";
 import type { MemberView } from "./member-view.ts";
 import { type Action, type Plan, wait } from "./plan.ts";
 import { planClone } from "./replication/clone-from-backup.ts";
 import { chooseCloneSource } from "./replication/clone-source.ts";
-import { mayCopyFeeder, seenSource } from "./site/follow-source.ts";
-import { forkCare } from "./site/keep-followed-data.ts";
+import { mayCloneSiteUpstream, observedSourcePrimary } from "./site/follow-source.ts";
+import { divergedWalCareOf } from "./site/keep-followed-data.ts";
 
 /**
  * Plans a clone of this member's data, or waits until a clone is allowed and the primary is ready for it.
@@ -15,10 +15,10 @@ import { forkCare } from "./site/keep-followed-data.ts";
 export function decideClone(view: MemberView, why: string | null): Plan {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null) return wait("waiting-for-initialization");
-  const kept = why === null ? null : keepData(view, reign, why);
-  if (kept !== null) return kept;
+  const keepDataPlan = why === null ? null : planToKeepData(view, reign, why);
+  if (keepDataPlan !== null) return keepDataPlan;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
-  if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
+  if (!isPrimaryReady(view, reign) || !mayCloneSiteUpstream(view)) return wait("waiting-for-primary");
   // A member that has just started first waits for contact with the leader. A power cut may have undone the
   // last changes to its copy of the cluster state, such as the record that it has data, and the data volume
   // may only be mounted late.
@@ -28,17 +28,17 @@ export function decideClone(view: MemberView, why: string | null): Plan {
   // The supervisor expects the reason on one line, but a message from PostgreSQL's programs may have several.
   const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
-  const fork = forkToKeep(view, reign);
+  const fork = divergedWalToSave(view, reign);
   const formerDataId = memberById(view.state, view.selfId)?.noted?.dataId;
   const clone: Action = {
     kind: "clone",
     clusterId: view.state.clusterId,
-    ...reignOf(reign),
+    ...epochFieldsOf(reign),
     source,
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
-    ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
-    ...(fork === null ? {} : { fork, ...forkCare(view, reign) }),
+    ...(replace === null || isNeededByEpoch(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
+    ...(fork === null ? {} : { fork, ...divergedWalCareOf(view, reign) }),
     ...(formerDataId === undefined ? {} : { formerDataId }),
   };
   return planClone(view, reign, clone);
@@ -48,14 +48,14 @@ export function decideClone(view: MemberView, why: string | null): Plan {
  * Checks whether the primary runs and has everything that a clone or a rewind needs, which is the members'
  * roles and a checkpoint on its present timeline.
  */
-export function isPrimaryReady(view: MemberView, reign: Reign): boolean {
-  if (view.state.following != null) return seenSource(view)?.hasCheckpointed === true;
+export function isPrimaryReady(view: MemberView, reign: EpochState): boolean {
+  if (view.state.following != null) return observedSourcePrimary(view)?.hasCheckpointed === true;
   const primary = view.primary?.status.postgres;
   if (primary?.kind !== "primary" || reign.lineage === null) return false;
   // After WAL has vanished from the primary, each attempt to copy it starts a new segment there, and fails
   // until a checkpoint succeeds.
   if (view.primary?.status.reason === "wal-vanished") return false;
-  const isOfThisReign = view.primary?.status.promises.walEpoch === reign.epoch;
+  const isOfThisEpoch = view.primary?.status.promises.walEpoch === reign.epoch;
   const hasCheckpointed = primary.checkpointTimeline === reign.lineage.timeline;
-  return isOfThisReign && primary.isProvisioned && hasCheckpointed;
+  return isOfThisEpoch && primary.isProvisioned && hasCheckpointed;
 }

@@ -13,80 +13,80 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO } from "../base/ids.ts";
-import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
-import { hasPhase, recordOf } from "../cluster/failover/failover-history.ts";
-import { whyOutside } from "../cluster/failover/outside-cohort.ts";
-import { patienceOf } from "../cluster/failover/patience.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
+import { failoverRecordOf, hasPhase } from "../cluster/failover/failover-history.ts";
+import { whyNotSynchronous } from "../cluster/failover/outside-cohort.ts";
+import { failureTimeoutsOf } from "../cluster/failover/patience.ts";
 import { replayObjection } from "../cluster/failover/replay-objection.ts";
 import { downForMs } from "../cluster/failover/write-pause.ts";
 import { isHostOperation } from "../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf } from "../cluster/observation.ts";
-import { followedReign } from "../cluster/site/followed-reign.ts";
-import type { Following } from "../cluster/site/following.ts";
+import { sourceEpochStateOf } from "../cluster/site/followed-reign.ts";
+import type { StandbyClusterState } from "../cluster/site/following.ts";
 import { isLeased, synchronousStandbysOf } from "../cluster/spec/spec.ts";
 import {
   type ClusterState,
+  type EpochState,
   type FailoverPhase,
-  inPlaceStep,
+  inPlaceRestartStep,
   memberName,
   type Operation,
-  type Reign,
   type Switchover,
 } from "../cluster/state.ts";
 import { isWritable } from "../cluster/status/writable.ts";
-import { decideTakeoverEnd } from "./adopt/takeover-end.ts";
-import { endAdoption } from "./backup/end-adoption.ts";
+import { decideAdoptionOutcome } from "./adopt/takeover-end.ts";
+import { decideAdoptionEnd } from "./backup/end-adoption.ts";
 import { type ClusterDecision, finish, hold, progress, propose } from "./cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
-  heardStandby,
   isAboutToBeReplaced,
-  isHostAway,
+  isHostInMaintenance,
+  recentStatusOf,
+  responsiveStandbyOf,
   runningDataMembers,
   silentMs,
-  statusIfHeard,
 } from "./cluster-view.ts";
 import { chooseSuccessor } from "./failover/choose-successor.ts";
-import { decideCohort } from "./failover/decide-cohort.ts";
-import { decideReturn } from "./failover/decide-return.ts";
+import { decideSyncStandbys } from "./failover/decide-cohort.ts";
+import { decideFailback } from "./failover/decide-return.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
 import { awaitSuccessor, withholdFailover } from "./failover/holds.ts";
-import { type Lost, lost, type Suspect } from "./failover/judgement.ts";
-import { pausedBeforeMs } from "./failover/paused-before.ts";
-import { isLeasedReign } from "./failover/quorum.ts";
-import { prefersReturn } from "./failover/restart-first.ts";
-import { isShuttingDown, judgePrimary, PROMOTION_STILL_MS } from "./failover/suspicion.ts";
-import { decideLost } from "./failover/tell-lost.ts";
+import { type LostVerdict, lost, type SuspectVerdict } from "./failover/judgement.ts";
+import { downtimeSoFarMs } from "./failover/paused-before.ts";
+import { isLeasedEpoch } from "./failover/quorum.ts";
+import { shouldPreferOldPrimary } from "./failover/restart-first.ts";
+import { isShuttingDown, judgePrimary, PROMOTION_STALL_MS_MAX } from "./failover/suspicion.ts";
+import { decideRecordLosses } from "./failover/tell-lost.ts";
 import { decideAuthority } from "./identity/decide-authority.ts";
-import { decidePausedUpgrade, decideUpgrade } from "./major-upgrade/decide-upgrade.ts";
-import { decideWayBack } from "./major-upgrade/decide-way-back.ts";
+import { decideUpgrade, decideUpgradeDowntime } from "./major-upgrade/decide-upgrade.ts";
+import { decideRollbackWindow } from "./major-upgrade/decide-way-back.ts";
 import { decideOverdue } from "./members/decide-overdue.ts";
 import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
 import { decideStop } from "./members/decide-stop.ts";
 import { decideWindow } from "./members/decide-window.ts";
 import { decideAfterRecovery } from "./members/going-on.ts";
-import { decideResume, decideResumed, isPrimarySetBack } from "./members/resume.ts";
+import { decideResume, decideResumed, isPrimaryFromSnapshot } from "./members/resume.ts";
 import type { Reason } from "./reasons.ts";
-import { decideSlots } from "./replication/decide-slots.ts";
-import { awaitReplay } from "./replication/held-replay.ts";
+import { decideForgetSlots } from "./replication/decide-slots.ts";
+import { holdForReplay } from "./replication/held-replay.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
-import { decideEnd } from "./roles/decide-break-glass.ts";
-import { decideFollowing } from "./site/decide-following.ts";
-import { decideCeding, isCeding, unrecordedMark } from "./site/decide-handover.ts";
+import { decideGrantEnd } from "./roles/decide-break-glass.ts";
+import { decideStandbyCluster } from "./site/decide-following.ts";
+import { decideCeding, isCeding, unrecordedFingerprintOf } from "./site/decide-handover.ts";
 
-const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
+const LACK_OF_STANDBYS_REASONS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 
 export function decideCluster(view: ClusterView): ClusterDecision {
-  const urgent = decideDoubt(view) ?? decideUrgent(view);
+  const urgent = decideVanishedWalRecord(view) ?? decideUrgent(view);
   if (urgent.kind === "propose") return urgent;
   const scheduled = decideSchedule(view, urgent);
   return (
     decideLostSwitchover(view) ??
-    decideLost(view) ??
+    decideRecordLosses(view) ??
     decideUpgrade(view) ??
-    decideWayBack(view) ??
+    decideRollbackWindow(view) ??
     decideOverdue(view, urgent) ??
     // A scheduled switchover may hold for minutes, so the other work continues meanwhile.
     (scheduled?.kind === "hold" ? null : scheduled) ??
@@ -95,9 +95,9 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideWindow(view, urgent) ??
     decideRestart(view, urgent) ??
     decideAuthority(view, urgent) ??
-    decideSlots(view) ??
-    decideReturn(view, urgent) ??
-    (LACK_OF_STANDBYS.includes(urgent.reason) ? awaitReplay(view) : null) ??
+    decideForgetSlots(view) ??
+    decideFailback(view, urgent) ??
+    (LACK_OF_STANDBYS_REASONS.includes(urgent.reason) ? holdForReplay(view) : null) ??
     scheduled ??
     urgent
   );
@@ -107,7 +107,10 @@ export function decideCluster(view: ClusterView): ClusterDecision {
  * Records the position before which WAL has vanished from the primary's `pg_wal`. The last status of a
  * primary that has died since is valid evidence too, so this check comes before the choice of a successor.
  */
-function decideDoubt({ state: { reign, featureLevel }, observations }: ClusterView): ClusterDecision | null {
+function decideVanishedWalRecord({
+  state: { reign, featureLevel },
+  observations,
+}: ClusterView): ClusterDecision | null {
   if (reign === null || featureLevel < 8) return null;
   const { postgres, promises } = observations.get(reign.primaryId)?.status ?? {};
   const lsn =
@@ -123,16 +126,16 @@ function decideDoubt({ state: { reign, featureLevel }, observations }: ClusterVi
  */
 function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
   const { reign, switchover, operations } = state;
-  const open = operations.find(
+  const orphanedSwitchover = operations.find(
     ({ id, kind, status, memberId }) =>
       kind === "switchover" &&
       status === "running" &&
       id !== switchover?.operationId &&
       (reign?.primaryId !== memberId || reign.fence !== null),
   );
-  if (open === undefined) return null;
-  const message = `${memberName(state, open.memberId)} was chosen for promotion, but was replaced before it accepted writes`;
-  return finish(open.id, "failed", message, "switchover-target-lost");
+  if (orphanedSwitchover === undefined) return null;
+  const message = `${memberName(state, orphanedSwitchover.memberId)} was chosen for promotion, but was replaced before it accepted writes`;
+  return finish(orphanedSwitchover.id, "failed", message, "switchover-target-lost");
 }
 
 /**
@@ -141,7 +144,7 @@ function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
  */
 function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): ClusterDecision | null {
   const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId);
-  const change = decideEnd(state.breakGlass ?? [], primary?.status.breakGlass, nowWallMs);
+  const change = decideGrantEnd(state.breakGlass ?? [], primary?.status.breakGlass, nowWallMs);
   return change === null ? null : propose(change, "break-glass-over");
 }
 
@@ -150,8 +153,8 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
  * cluster, and `ceding` is a site that hands the primary role to the other site.
  */
 type Mode =
-  | { readonly kind: "following"; readonly following: Following }
-  | { readonly kind: "ceding" | "upgrading" | "changing-primary" | "serving"; readonly reign: Reign }
+  | { readonly kind: "following"; readonly following: StandbyClusterState }
+  | { readonly kind: "ceding" | "upgrading" | "changing-primary" | "serving"; readonly reign: EpochState }
   | { readonly kind: "initializing"; readonly memberId: Member["id"] }
   | { readonly kind: "uninitialized" };
 
@@ -177,20 +180,20 @@ function decideUrgent(view: ClusterView): ClusterDecision {
     case "serving":
       return decideServing(view, mode.reign);
     case "changing-primary":
-      return decideChange(view, mode.reign);
+      return decidePrimaryChange(view, mode.reign);
     // If a site switchover or a major upgrade cannot continue, an ordinary failover follows.
     case "ceding":
       return (
         decideCeding(view, mode.reign) ??
-        decidePausedUpgrade(view, mode.reign) ??
-        decideChange(view, mode.reign)
+        decideUpgradeDowntime(view, mode.reign) ??
+        decidePrimaryChange(view, mode.reign)
       );
     case "upgrading":
-      return decidePausedUpgrade(view, mode.reign) ?? decideChange(view, mode.reign);
+      return decideUpgradeDowntime(view, mode.reign) ?? decidePrimaryChange(view, mode.reign);
     case "following":
-      return withLeaderMove(view, mode.following, decideFollowing(view, mode.following));
+      return withLeadershipTransfer(view, mode.following, decideStandbyCluster(view, mode.following));
     case "initializing":
-      return decideFirstReign(view, mode.memberId);
+      return decideFirstEpoch(view, mode.memberId);
     case "uninitialized":
       return hold("not-initialized");
     default:
@@ -198,7 +201,7 @@ function decideUrgent(view: ClusterView): ClusterDecision {
   }
 }
 
-function decideChange(view: ClusterView, reign: Reign): ClusterDecision {
+function decidePrimaryChange(view: ClusterView, reign: EpochState): ClusterDecision {
   if (reign.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
   return decideAfterRecovery(view, reign) ?? decideSuccession(view, reign);
 }
@@ -207,20 +210,20 @@ function decideChange(view: ClusterView, reign: Reign): ClusterDecision {
  * Decides while the epoch is not fenced. If the primary has a problem but still works, other pending changes
  * continue, because one of them may solve the problem, for example by making a standby synchronous.
  */
-function decideServing(view: ClusterView, reign: Reign): ClusterDecision {
-  const failover = decideEndOfReign(view, reign);
-  if (failover === null) return decideReign(view, reign);
-  const isServing = statusIfHeard(view, reign.primaryId)?.postgres.kind === "primary";
+function decideServing(view: ClusterView, reign: EpochState): ClusterDecision {
+  const failover = decideEndOfEpoch(view, reign);
+  if (failover === null) return decideRoutineWork(view, reign);
+  const isServing = recentStatusOf(view, reign.primaryId)?.postgres.kind === "primary";
   if (failover.kind !== "hold" || !isServing || view.state.switchover !== null) return failover;
-  const due = decideReign(view, reign);
-  return due.kind === "propose" ? due : failover;
+  const routineDecision = decideRoutineWork(view, reign);
+  return routineDecision.kind === "propose" ? routineDecision : failover;
 }
 
 /**
  * Decides while the epoch is fenced. Appoints the next primary as soon as the old one can acknowledge no more
  * commits and a member with every acknowledged commit is found.
  */
-function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
+function decideSuccession(view: ClusterView, reign: EpochState): ClusterDecision {
   const succession = chooseSuccessor(view, reign);
   if (succession.kind !== "chosen") return awaitSuccessor(view, reign, succession);
   return propose(
@@ -233,14 +236,14 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
       timelines: succession.timelines,
       reason: reign.fence?.reason ?? "most-advanced-appointed",
       passedOver: succession.passedOver,
-      ...tellAppointment(view, reign, succession.loss),
+      ...describeAppointment(view, reign, succession.loss),
     },
     "most-advanced-appointed",
   );
 }
 
 /** Returns the details of an appointment for the failover history. */
-function tellAppointment(view: ClusterView, reign: Reign, loss: string | null) {
+function describeAppointment(view: ClusterView, reign: EpochState, loss: string | null) {
   const positions = dataMembers(view.state).map(({ id, name }) => {
     const status = view.observations.get(id)?.status;
     return {
@@ -249,14 +252,14 @@ function tellAppointment(view: ClusterView, reign: Reign, loss: string | null) {
       hasPledged: status !== undefined && status.promises.pledgedEpoch >= reign.epoch,
     };
   });
-  const sinceFenceMs = since(view, view.fenceSinceMs);
+  const sinceFenceMs = elapsedMs(view, view.fenceSinceMs);
   return { positions, sinceFenceMs, ...(loss === null ? {} : { loss }) };
 }
 
 /**
  * Returns the time since `fromMs` in whole milliseconds, or null if this leader did not see the event itself.
  */
-function since(view: ClusterView, fromMs: number | null): number | null {
+function elapsedMs(view: ClusterView, fromMs: number | null): number | null {
   return fromMs === null ? null : Math.max(0, Math.round(view.nowMs - fromMs));
 }
 
@@ -264,19 +267,20 @@ function since(view: ClusterView, fromMs: number | null): number | null {
  * Decides whether the present epoch must end, because the primary has stopped for a switchover or is lost.
  * Returns null if the primary is healthy and no switchover is running.
  */
-function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | null {
+function decideEndOfEpoch(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const { switchover } = view.state;
   if (switchover !== null) return decideSwitchover(view, reign, switchover);
   const judgement = judgePrimary(view, reign);
   if (judgement.kind === "healthy") return null;
-  const replay = judgement.reason === "commits-stalled" ? awaitReplay(view) : null;
-  if (replay !== null) return replay;
+  const replayHold = judgement.reason === "commits-stalled" ? holdForReplay(view) : null;
+  if (replayHold !== null) return replayHold;
   if (judgement.kind === "suspect")
     return awaitLeaseEnd(view, reign, judgement) ?? hold(judgement.reason, judgement.detail, judgement.atMs);
-  const same = decideInPlace(view, judgement) ?? decideResume(view, reign, judgement);
-  if (same !== null && typeof same !== "string") return same;
-  const evidence = [...judgement.evidence, ...(same === null ? [] : [same])];
-  const reason = isPrimarySetBack(view, reign) ? "primary-set-back" : judgement.reason;
+  const samePrimaryDecision =
+    decideDuringInPlaceRestart(view, judgement) ?? decideResume(view, reign, judgement);
+  if (samePrimaryDecision !== null && typeof samePrimaryDecision !== "string") return samePrimaryDecision;
+  const evidence = [...judgement.evidence, ...(samePrimaryDecision === null ? [] : [samePrimaryDecision])];
+  const reason = isPrimaryFromSnapshot(view, reign) ? "primary-set-back" : judgement.reason;
   return withholdFailover(view) ?? fence(view, reign, { ...judgement, reason, evidence });
 }
 
@@ -286,8 +290,12 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
  * supervisor is gone too, the streams are the only evidence that the primary still acknowledges commits
  * (invariant F6). Fencing the epoch would interrupt the streams, and hide that evidence.
  */
-function awaitLeaseEnd(view: ClusterView, reign: Reign, { reason, detail }: Suspect): ClusterDecision | null {
-  if (reason !== "primary-silent-but-streaming" || !isLeasedReign(reign)) return null;
+function awaitLeaseEnd(
+  view: ClusterView,
+  reign: EpochState,
+  { reason, detail }: SuspectVerdict,
+): ClusterDecision | null {
+  if (reason !== "primary-silent-but-streaming" || !isLeasedEpoch(reign)) return null;
   return view.nowMs < view.leaseUntilMs
     ? hold("waiting-for-lease-end", detail, view.leaseUntilMs)
     : hold("primary-outlives-lease", detail);
@@ -297,67 +305,80 @@ function awaitLeaseEnd(view: ClusterView, reign: Reign, { reason, detail }: Susp
  * Waits for a limited time while the primary restarts in place. After that time the restart is treated as
  * failed, and a failover may follow.
  */
-function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | null {
-  const step = inPlaceStep(view.state);
+function decideDuringInPlaceRestart(view: ClusterView, { reason }: LostVerdict): ClusterDecision | null {
+  const step = inPlaceRestartStep(view.state);
   if (step === null || view.state.restart == null) return null;
-  const awaited = awaitInPlace(view, step, reason === "postmaster-died" || reason === "lease-ended");
+  const restartHold = awaitInPlace(view, step, reason === "postmaster-died" || reason === "lease-ended");
   const status = view.observations.get(step.memberId)?.status;
-  return awaited ?? giveUpInPlace(view.state.restart, memberName(view.state, step.memberId), status);
+  return restartHold ?? giveUpInPlace(view.state.restart, memberName(view.state, step.memberId), status);
 }
 
-function fence(view: ClusterView, reign: Reign, judgement: Lost): ClusterDecision {
+function fence(view: ClusterView, reign: EpochState, judgement: LostVerdict): ClusterDecision {
   const { reason, evidence } = judgement;
-  const preferredId = prefersReturn(view.state.spec, judgement) ? reign.primaryId : null;
-  const told = { evidence, detectionMs: pausedBeforeMs(view, reign, judgement) };
-  return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId, ...told }, reason);
+  const preferredId = shouldPreferOldPrimary(view.state.spec, judgement) ? reign.primaryId : null;
+  const historyDetails = { evidence, detectionMs: downtimeSoFarMs(view, reign, judgement) };
+  return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId, ...historyDetails }, reason);
 }
 
-function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchover): ClusterDecision {
+function decideSwitchover(view: ClusterView, reign: EpochState, switchover: Switchover): ClusterDecision {
   // The fence must wait for the primary's shutdown. Standbys that pledged now would lack the primary's last
   // WAL, and the target might not be the standby that has all of it.
   if (isShuttingDown(view, reign)) return hold("switchover-stopping");
   const judgement = judgePrimary(view, reign);
   if (judgement.kind === "lost") {
     const detectionMs = downForMs(view.observations.get(reign.primaryId), view.nowMs);
-    const told = detectionMs === null ? {} : { detectionMs };
+    const historyDetails = detectionMs === null ? {} : { detectionMs };
     return propose(
-      { kind: "fence", epoch: reign.epoch, reason: "switchover", preferredId: switchover.targetId, ...told },
+      {
+        kind: "fence",
+        epoch: reign.epoch,
+        reason: "switchover",
+        preferredId: switchover.targetId,
+        ...historyDetails,
+      },
       "switchover",
     );
   }
-  const giveUp = (reason: string, why: Reason) =>
+  const abortSwitchover = (reason: string, why: Reason) =>
     propose({ kind: "abort-switchover", operationId: switchover.operationId, reason }, why);
   // The primary's member is unresponsive, so it may never learn of the switchover.
   if (judgement.kind === "suspect" && judgement.reason === "primary-silent-but-streaming")
-    return giveUp(`${memberName(view.state, reign.primaryId)} is not responding`, judgement.reason);
+    return abortSwitchover(`${memberName(view.state, reign.primaryId)} is not responding`, judgement.reason);
   if (switchover.targetId === reign.primaryId) return hold("switchover-stopping");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const isServing = primary?.kind === "primary";
-  const target = heardStandby(view, switchover.targetId);
+  const target = responsiveStandbyOf(view, switchover.targetId);
   const objection = target === null ? "is not a reachable standby" : replayObjection(target);
   if (isServing && objection !== null)
-    return giveUp(`${memberName(view.state, switchover.targetId)} ${objection}`, "switchover-target-lost");
+    return abortSwitchover(
+      `${memberName(view.state, switchover.targetId)} ${objection}`,
+      "switchover-target-lost",
+    );
   return hold("switchover-stopping");
 }
 
 /** Matches the error messages of `initdb`, in the C locale, for invalid options that no retry can fix. */
-const WRONG_OPTIONS =
+const INVALID_INITDB_OPTIONS =
   /invalid locale name|is not a valid server encoding|encoding mismatch|requires unsupported encoding|could not find suitable encoding/;
 
-function decideFirstReign(view: ClusterView, memberId: Member["id"]): ClusterDecision {
+function decideFirstEpoch(view: ClusterView, memberId: Member["id"]): ClusterDecision {
   const status = view.observations.get(memberId)?.status;
   const postgres = status?.postgres;
-  const hasTried = status?.reason === "initdb" && status.work === null && postgres?.kind === "absent";
-  if (hasTried && view.state.systemIdentifier === null && WRONG_OPTIONS.test(status.detail ?? ""))
-    return giveUpInitialization(
+  const hasInitdbFailed = status?.reason === "initdb" && status.work === null && postgres?.kind === "absent";
+  if (
+    hasInitdbFailed &&
+    view.state.systemIdentifier === null &&
+    INVALID_INITDB_OPTIONS.test(status.detail ?? "")
+  )
+    return failInitialization(
       view,
       `${status.detail} Nothing was created. Correct the locale or the encoding, or install the locale on every host`,
     );
   const isExisting = view.state.initialization?.options.isExisting === true;
   if (postgres?.kind === "foreign" && !isExisting && view.state.systemIdentifier === null)
-    return giveUpInitialization(
+    return failInitialization(
       view,
-      `${postgres.detail}; nothing was changed. ${MAKE_ROOM}. Then run 'guacamole init' again`,
+      `${postgres.detail}; nothing was changed. ${OCCUPIED_DIRECTORY_REMEDY}. Then run 'guacamole init' again`,
     );
   if (postgres?.kind !== "stopped" && postgres?.kind !== "standby") return hold("initializing");
   if (view.state.systemIdentifier === null) {
@@ -382,7 +403,7 @@ function decideFirstReign(view: ClusterView, memberId: Member["id"]): ClusterDec
 }
 
 /** Fails the initialization. The data directory stays untouched, and the cluster can be initialized again. */
-function giveUpInitialization(view: ClusterView, message: string): ClusterDecision {
+function failInitialization(view: ClusterView, message: string): ClusterDecision {
   const operationId = view.state.initialization?.operationId;
   if (operationId === undefined) return hold("not-initialized");
   return finish(operationId, "failed", message, "initialization-given-up");
@@ -392,7 +413,7 @@ function giveUpInitialization(view: ClusterView, message: string): ClusterDecisi
  * Decides while the primary needs no failover. Records the progress of its promotion, adapts the synchronous
  * standbys, and finishes operations.
  */
-function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
+function decideRoutineWork(view: ClusterView, reign: EpochState): ClusterDecision {
   const observation = view.observations.get(reign.primaryId);
   const primary = observation?.status.postgres;
   // The leader has no status from the primary yet, as after a start of all members. The promotion is already
@@ -405,30 +426,30 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
   ) {
     return decidePromotion(view, reign);
   }
-  const mark = unrecordedMark(view.state, reign, primary);
-  if (reign.lineage === null || mark !== null) {
+  const timelineFingerprint = unrecordedFingerprintOf(view.state, reign, primary);
+  if (reign.lineage === null || timelineFingerprint !== null) {
     return propose(
       {
         kind: "record-lineage",
         epoch: reign.epoch,
         timeline: primary.timeline,
         ancestors: primary.ancestors,
-        ...(mark === null ? {} : { mark }),
-        sinceFenceMs: since(view, view.lastFenceSinceMs),
+        ...(timelineFingerprint === null ? {} : { mark: timelineFingerprint }),
+        sinceFenceMs: elapsedMs(view, view.lastFenceSinceMs),
       },
       "promotion-seen",
     );
   }
-  const streams = decideResumed(view, reign, primary) ?? awaitStreams(view, reign, primary);
-  if (streams !== null) return streams;
-  const cohort = decideCohort(view, reign, primary);
-  if (cohort?.kind === "propose") return cohort;
+  const streamsDecision = decideResumed(view, reign, primary) ?? awaitStreams(view, reign, primary);
+  if (streamsDecision !== null) return streamsDecision;
+  const syncStandbysDecision = decideSyncStandbys(view, reign, primary);
+  if (syncStandbysDecision?.kind === "propose") return syncStandbysDecision;
   return (
-    decideData(view, reign, primary) ??
+    decideDataReady(view, reign, primary) ??
     decideOperations(view, reign, primary) ??
-    decidePhase(view, reign, primary) ??
-    cohort ??
-    decideLeaderMove(view, reign) ??
+    decideFailoverPhase(view, reign, primary) ??
+    syncStandbysDecision ??
+    decideLeadershipTransfer(view, reign) ??
     hold("steady")
   );
 }
@@ -437,21 +458,25 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
  * Records in the failover history that the new primary accepts writes, and later that all other members have
  * rejoined.
  */
-function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): ClusterDecision | null {
-  const record = recordOf(view.state, reign.epoch);
+function decideFailoverPhase(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): ClusterDecision | null {
+  const record = failoverRecordOf(view.state, reign.epoch);
   if (record === undefined) return null;
-  const tell = (phase: FailoverPhase, nowMs = view.nowMs) => {
-    const sinceFenceMs = since({ ...view, nowMs }, view.lastFenceSinceMs);
+  const recordPhase = (phase: FailoverPhase, nowMs = view.nowMs) => {
+    const sinceFenceMs = elapsedMs({ ...view, nowMs }, view.lastFenceSinceMs);
     return propose({ kind: "record-phase", epoch: reign.epoch, phase, sinceFenceMs }, "history-told");
   };
   if (!hasPhase(record, "writable"))
     return isWritable(view.state, reign.primaryId, primary)
-      ? tell("writable", view.writableSeen?.atMs)
+      ? recordPhase("writable", view.writableSince?.atMs)
       : null;
   if (hasPhase(record, "rejoined")) return null;
   const others = runningDataMembers(view.state).filter(({ id }) => id !== reign.primaryId);
-  const areAllBack = others.every((member) => isReceivingWal(view, reign, primary, member));
-  return areAllBack ? tell("rejoined") : null;
+  const haveAllRejoined = others.every((member) => isReceivingWal(view, reign, primary, member));
+  return haveAllRejoined ? recordPhase("rejoined") : null;
 }
 
 /**
@@ -462,13 +487,17 @@ function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): C
  * do. But if the server stops during its promotion, the epoch is fenced at once, because the other members
  * need no crash recovery.
  */
-function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
-  if (view.replaySeen?.hasEnded === true && reign.appointedAt !== null && withholdFailover(view) === null) {
+function decidePromotion(view: ClusterView, reign: EpochState): ClusterDecision {
+  if (
+    view.promotionProgress?.hasEnded === true &&
+    reign.appointedAt !== null &&
+    withholdFailover(view) === null
+  ) {
     const evidence = `PostgreSQL on ${memberName(view.state, reign.primaryId)} stopped during its promotion`;
     return fence(view, reign, lost("postmaster-died", 0, [evidence]));
   }
-  const movedAtMs = view.replaySeen?.sinceMs ?? view.reignSinceMs;
-  const stuckAtMs = Math.max(view.leadingSinceMs, view.reignSinceMs, movedAtMs) + PROMOTION_STILL_MS;
+  const progressAtMs = view.promotionProgress?.sinceMs ?? view.reignSinceMs;
+  const stuckAtMs = Math.max(view.leadingSinceMs, view.reignSinceMs, progressAtMs) + PROMOTION_STALL_MS_MAX;
   if (view.nowMs < stuckAtMs || reign.appointedAt === null)
     return hold("promotion-under-way", null, stuckAtMs);
   return propose(
@@ -481,18 +510,28 @@ function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
  * Records that a member's data is ready, once the member is the primary or streams with data that is not
  * about to be replaced.
  */
-function decideData(view: ClusterView, reign: Reign, primary: PrimaryStatus): ClusterDecision | null {
-  const ready = dataMembers(view.state).find((member) => {
+function decideDataReady(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): ClusterDecision | null {
+  const readyMember = dataMembers(view.state).find((member) => {
     const { id, data } = member;
     if (data === "ready") return false;
     if (id === reign.primaryId) return true;
     const isStreaming = isReceivingWal(view, reign, primary, member);
-    return isStreaming && heardStandby(view, id) !== null && !isAboutToBeReplaced(view, id);
+    return isStreaming && responsiveStandbyOf(view, id) !== null && !isAboutToBeReplaced(view, id);
   });
-  return ready === undefined ? null : propose({ kind: "mark-data-ready", memberId: ready.id }, "data-ready");
+  return readyMember === undefined
+    ? null
+    : propose({ kind: "mark-data-ready", memberId: readyMember.id }, "data-ready");
 }
 
-function decideOperations(view: ClusterView, reign: Reign, primary: PrimaryStatus): ClusterDecision | null {
+function decideOperations(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): ClusterDecision | null {
   const isServing = isWritable(view.state, reign.primaryId, primary) && primary.isProvisioned;
   for (const operation of view.state.operations) {
     if (operation.status !== "running") continue;
@@ -508,55 +547,55 @@ function decideOperation(
   view: ClusterView,
   operation: Operation,
   isServing: boolean,
-  streams: (member: Member) => boolean,
+  isStreaming: (member: Member) => boolean,
 ): ClusterDecision | null {
   const { state } = view;
-  if (operation.kind === "restore-adopt") return endAdoption(state, operation, streams);
+  if (operation.kind === "restore-adopt") return decideAdoptionEnd(state, operation, isStreaming);
   if (isHostOperation(operation.kind)) return null;
   const name = memberName(state, operation.memberId);
-  const done = (message: string, status: "succeeded" | "failed" = "succeeded") =>
+  const finishWith = (message: string, status: "succeeded" | "failed" = "succeeded") =>
     finish(operation.id, status, message);
   switch (operation.kind) {
     case "initialize": {
       if (!isServing) return null;
       if (state.initialization?.options.isExisting === true)
-        return decideTakeoverEnd(view, operation, streams, isCohortComplete(state));
-      const waiting = dataMembers(state).filter(({ data }) => data !== "ready");
+        return decideAdoptionOutcome(view, operation, isStreaming, areSyncStandbysComplete(state));
+      const membersWithoutData = dataMembers(state).filter(({ data }) => data !== "ready");
       // The initialization is complete only when another member could take over with every acknowledged
       // commit.
-      if (waiting.length === 0 && isCohortComplete(state))
-        return done(`${name} accepts writes, ${dataMembers(state).length - 1} standbys stream`);
-      if (waiting.length === 0 || operation.phase === "cloning") return null;
-      const names = waiting.map((member) => member.name).join(", ");
+      if (membersWithoutData.length === 0 && areSyncStandbysComplete(state))
+        return finishWith(`${name} accepts writes, ${dataMembers(state).length - 1} standbys stream`);
+      if (membersWithoutData.length === 0 || operation.phase === "cloning") return null;
+      const names = membersWithoutData.map((member) => member.name).join(", ");
       return progress(operation.id, "cloning", `${name} accepts writes; cloning to ${names}`);
     }
     case "switchover": {
       if (!isServing || state.reign?.primaryId !== operation.memberId) return null;
-      const record = recordOf(state, state.reign.epoch);
+      const record = failoverRecordOf(state, state.reign.epoch);
       return record?.loss == null
-        ? done(`${name} accepts writes`)
-        : done(
+        ? finishWith(`${name} accepts writes`)
+        : finishWith(
             `${name} accepts writes, but ${record.from} did not complete the switchover: ${record.loss}`,
             "failed",
           );
     }
     case "promotion":
       return isServing
-        ? done(`${memberName(state, state.reign?.primaryId ?? operation.memberId)} accepts writes`)
+        ? finishWith(`${memberName(state, state.reign?.primaryId ?? operation.memberId)} accepts writes`)
         : null;
     // If the switchover is over, this site has the primary again, without having learnt that the other site
     // accepted writes in between.
     case "handover":
       return state.switchover === null
-        ? done("the other site took over, and has since been replaced by this site", "failed")
+        ? finishWith("the other site took over, and has since been replaced by this site", "failed")
         : null;
     case "reinitialize": {
       // A failover does not wait for operations, so the member can become primary first. A primary's data is
       // recorded as ready whether or not it was cloned, so that must not be taken for success.
       if (state.reign?.primaryId === operation.memberId)
-        return done(`${name} has become primary before it streamed from a new copy`, "failed");
+        return finishWith(`${name} has become primary before it streamed from a new copy`, "failed");
       const isReady = state.members.some(({ id, data }) => id === operation.memberId && data === "ready");
-      return isReady ? done(`${name} streams`) : null;
+      return isReady ? finishWith(`${name} streams`) : null;
     }
     // `decide-membership.ts` finishes removals, and a recovery is already finished when it is recorded.
     case "remove":
@@ -580,20 +619,20 @@ function decideOperation(
  * them, and no pending or inherited set applies any more. With asynchronous replication, the epoch must use a
  * lease instead.
  */
-function isCohortComplete(state: ClusterState): boolean {
+function areSyncStandbysComplete(state: ClusterState): boolean {
   const { reign, spec, members } = state;
   if (reign === null || reign.pendingCohort !== null || reign.inheritedRules.length > 0) return false;
   if (isLeased(spec)) return reign.cohort.isLeased === true;
-  const awaited = members.filter(
+  const eligibleMembers = members.filter(
     (member) =>
       member.kind === "data" &&
       shouldRun(member) &&
       member.id !== reign.primaryId &&
-      whyOutside(state, reign.primaryId, member) === null,
+      whyNotSynchronous(state, reign.primaryId, member) === null,
   );
   const { standbyIds, k } = reign.cohort;
   return (
-    awaited.every(({ id }) => standbyIds.includes(id)) &&
+    eligibleMembers.every(({ id }) => standbyIds.includes(id)) &&
     k === Math.min(synchronousStandbysOf(spec), standbyIds.length)
   );
 }
@@ -602,14 +641,14 @@ function isCohortComplete(state: ClusterState): boolean {
  * Replaces a standby cluster's hold with a leadership transfer if one is due. The leadership must leave a
  * host under maintenance in a standby cluster too, whether or not the remote primary is reachable.
  */
-function withLeaderMove(
+function withLeadershipTransfer(
   view: ClusterView,
-  following: Following,
+  following: StandbyClusterState,
   otherwise: ClusterDecision,
 ): ClusterDecision {
   if (otherwise.kind !== "hold" || following.ending !== null) return otherwise;
-  const move = decideLeaderMove(view, followedReign(view.state, following));
-  return move?.kind === "transfer-leadership" ? move : otherwise;
+  const transfer = decideLeadershipTransfer(view, sourceEpochStateOf(view.state, following));
+  return transfer?.kind === "transfer-leadership" ? transfer : otherwise;
 }
 
 /**
@@ -622,22 +661,22 @@ const LEADING_MS_MIN = 2_000;
  * Transfers the Raft leadership to another voter if the leader is on the primary's host, or on a host under
  * maintenance.
  */
-function decideLeaderMove(view: ClusterView, reign: Reign): ClusterDecision | null {
-  const isBesidePrimary = reign.primaryId === view.selfId;
-  const hasSettledIn = view.nowMs - view.leadingSinceMs >= LEADING_MS_MIN;
-  if (!isBesidePrimary && !isHostAway(view.state, view.selfId)) return null;
+function decideLeadershipTransfer(view: ClusterView, reign: EpochState): ClusterDecision | null {
+  const isOnPrimaryHost = reign.primaryId === view.selfId;
+  const hasLedLongEnough = view.nowMs - view.leadingSinceMs >= LEADING_MS_MIN;
+  if (!isOnPrimaryHost && !isHostInMaintenance(view.state, view.selfId)) return null;
   // Nothing can be proposed during a transfer. So the target must have had very recent contact with the
   // leader, and being within the heartbeat timeout is not enough.
-  const { hearsayMs } = patienceOf(view.state.spec);
-  const others = view.voterIds.filter((id) => {
-    const stays = view.state.members.some((member) => member.id === id && !member.isLeaving);
-    const isReached = silentMs(view, id) < hearsayMs && view.observations.get(id)?.isConnected === true;
-    const isGoing = isHostAway(view.state, id) || statusIfHeard(view, id)?.ending !== undefined;
-    return id !== view.selfId && stays && isReached && !isGoing;
+  const { relayedContactMs: hearsayMs } = failureTimeoutsOf(view.state.spec);
+  const candidateIds = view.voterIds.filter((id) => {
+    const isStaying = view.state.members.some((member) => member.id === id && !member.isLeaving);
+    const isReachable = silentMs(view, id) < hearsayMs && view.observations.get(id)?.isConnected === true;
+    const isGoingDown = isHostInMaintenance(view.state, id) || recentStatusOf(view, id)?.ending !== undefined;
+    return id !== view.selfId && isStaying && isReachable && !isGoingDown;
   });
-  const other = others.find((id) => id !== reign.primaryId) ?? others[0];
-  if (other === undefined) return null;
-  if (!hasSettledIn) return hold("steady", null, view.leadingSinceMs + LEADING_MS_MIN);
-  const reason = isBesidePrimary ? "leader-beside-primary" : "leader-in-maintenance";
-  return { kind: "transfer-leadership", to: other, reason };
+  const targetId = candidateIds.find((id) => id !== reign.primaryId) ?? candidateIds[0];
+  if (targetId === undefined) return null;
+  if (!hasLedLongEnough) return hold("steady", null, view.leadingSinceMs + LEADING_MS_MIN);
+  const reason = isOnPrimaryHost ? "leader-beside-primary" : "leader-in-maintenance";
+  return { kind: "transfer-leadership", to: targetId, reason };
 }

@@ -12,12 +12,23 @@ import type { TimelineId } from "../base/ids.ts";
 import { formatLsn, type Position } from "../base/lsn.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { StandbyStatus } from "../cluster/observation.ts";
-import { memberById, type Reign } from "../cluster/state.ts";
+import { type EpochState, memberById } from "../cluster/state.ts";
 import { decideClone, isPrimaryReady } from "./decide-clone.ts";
 import { isConfigured } from "./decide-primary.ts";
-import { delayInForce, followingSettings, reignOf, standbySettings, upstreamOf } from "./desired-settings.ts";
-import { keepData } from "./failover/data-gate.ts";
-import { forkOf, mayHaveFollowedAlone, type Relation, relate } from "./failover/lineage.ts";
+import {
+  effectiveDelayOf,
+  epochFieldsOf,
+  followingSettings,
+  standbySettings,
+  upstreamOf,
+} from "./desired-settings.ts";
+import { planToKeepData } from "./failover/data-gate.ts";
+import {
+  mayHaveFollowedUnrecorded,
+  relateToHistory,
+  switchPointOf,
+  type WalRelation,
+} from "./failover/lineage.ts";
 import type { MemberView } from "./member-view.ts";
 import { restartStandby } from "./members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
@@ -25,19 +36,23 @@ import { REASONS } from "./reasons.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
-import { afterSpentRewind, describeFailure, spentCopy } from "./replication/failed-copies.ts";
-import { isReplayHeld } from "./replication/held-replay.ts";
-import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
 import {
-  clonedBefore,
+  decideAfterFailedRewind,
+  describeFailure,
+  exhaustingFailureOf,
+} from "./replication/failed-copies.ts";
+import { isReplayBlocked } from "./replication/held-replay.ts";
+import { archiveFetchOf, type MissingWal, missingWalOf } from "./replication/missing-wal.ts";
+import {
   mayRefetchDamage,
+  memberToCloneFirst,
   restartIfStuck,
-  whyBeyondReplay,
+  whyDamageNeedsClone,
 } from "./replication/stuck-standby.ts";
 import { whyOtherTimeline } from "./site/follow-source.ts";
-import { forkCare } from "./site/keep-followed-data.ts";
+import { divergedWalCareOf } from "./site/keep-followed-data.ts";
 
-const BEHIND: Relation = { kind: "behind" };
+const BEHIND: WalRelation = { kind: "behind" };
 
 /**
  * Checks whether the standby is on the primary's timeline. Two different timelines can have the same number,
@@ -45,59 +60,71 @@ const BEHIND: Relation = { kind: "behind" };
  */
 function isOnPrimarysTimeline(
   { state, timelineMark, primary }: MemberView,
-  reign: Reign,
-  own: StandbyStatus,
+  reign: EpochState,
+  standby: StandbyStatus,
 ): boolean {
   // The standby has switched to the timeline but has no record of it yet, so its WAL ends exactly where the
   // timeline starts.
-  if (timelineMark == null && own.receivedLsn === reign.lineage?.ancestors.at(-1)?.endLsn) return true;
+  if (timelineMark == null && standby.receivedLsn === reign.lineage?.ancestors.at(-1)?.endLsn) return true;
   if (state.following != null) return timelineMark != null && timelineMark === state.following.history.mark;
-  const theirs = primary?.status.postgres;
-  if (timelineMark == null || theirs?.kind !== "primary") return false;
-  const isOfThisReign = primary?.status.promises.walEpoch === reign.epoch;
-  return isOfThisReign && theirs.timeline === own.timeline && theirs.timelineMark === timelineMark;
+  const primaryPostgres = primary?.status.postgres;
+  if (timelineMark == null || primaryPostgres?.kind !== "primary") return false;
+  const isOfThisEpoch = primary?.status.promises.walEpoch === reign.epoch;
+  return (
+    isOfThisEpoch &&
+    primaryPostgres.timeline === standby.timeline &&
+    primaryPostgres.timelineMark === timelineMark
+  );
 }
 
 /**
  * Chooses the cheapest method that gets the standby streaming: following the primary as it is, else a rewind,
  * else a clone.
  */
-export function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
-  const other = whyOtherTimeline(view, postgres.timeline);
-  if (other !== null) return decideClone(view, other);
-  const own = { timeline: postgres.timeline, replayedLsn: postgres.replayedLsn, promises: view.promises };
-  const byBooks = relate(own, reign);
-  const isOpen = byBooks.kind === "alien" && mayHaveFollowedAlone(own, reign);
-  const relation = isOpen && isOnPrimarysTimeline(view, reign, postgres) ? BEHIND : byBooks;
+export function decideFollow(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
+  const otherTimelineReason = whyOtherTimeline(view, postgres.timeline);
+  if (otherTimelineReason !== null) return decideClone(view, otherTimelineReason);
+  const localWal = {
+    timeline: postgres.timeline,
+    replayedLsn: postgres.replayedLsn,
+    promises: view.promises,
+  };
+  const recordedRelation = relateToHistory(localWal, reign);
+  const isInconclusive = recordedRelation.kind === "alien" && mayHaveFollowedUnrecorded(localWal, reign);
+  const relation = isInconclusive && isOnPrimarysTimeline(view, reign, postgres) ? BEHIND : recordedRelation;
   // Without a fingerprint of the timeline, only the end of the standby's WAL shows which timeline it is on.
   // That end is unknown until the standby has replayed its own WAL.
   const isEndUnknown = postgres.isReplayingOwnWal === true && postgres.late === undefined;
-  if (isOpen && view.timelineMark == null && isEndUnknown) return decideReplay(postgres);
+  if (isInconclusive && view.timelineMark == null && isEndUnknown) return decideOwnWalReplay(postgres);
   switch (relation.kind) {
     case "unknown":
       return wait("waiting-for-lineage");
     case "alien":
       return decideClone(view, relation.detail);
     case "forked": {
-      const kept = keepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
-      if (kept !== null) return kept;
+      const keepDataPlan = planToKeepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
+      if (keepDataPlan !== null) return keepDataPlan;
       if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
-      const cutOff = cutOffFirst(view, reign, postgres);
-      if (cutOff !== null) return cutOff;
+      const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres);
+      if (disconnectPlan !== null) return disconnectPlan;
       const source = upstreamOf(view.state, reign.primaryId);
-      const spent = spentCopy(view, "rewind", source);
-      if (spent !== null) {
-        const [next, why] = [afterSpentRewind(view, spent), describeFailure(spent)];
+      const failedRewind = exhaustingFailureOf(view, "rewind", source);
+      if (failedRewind !== null) {
+        const [next, why] = [decideAfterFailedRewind(view, failedRewind), describeFailure(failedRewind)];
         if (next === "wait") return wait("disk-full", why);
         if (next === "clone") return decideClone(view, `${CLONE_REASONS.notRewound}: ${why}`);
       }
       const settings = followingSettings(view, reign.primaryId);
-      const fork = { forkTimeline: relation.timeline, forkLsn: relation.atLsn, ...forkCare(view, reign) };
+      const divergence = {
+        forkTimeline: relation.timeline,
+        forkLsn: relation.atLsn,
+        ...divergedWalCareOf(view, reign),
+      };
       return act(
         "rewinding",
         { kind: "stop", mode: "fast" },
-        { kind: "rewind", ...reignOf(reign), source, ...fork },
-        { kind: "configure", ...reignOf(reign), settings },
+        { kind: "rewind", ...epochFieldsOf(reign), source, ...divergence },
+        { kind: "configure", ...epochFieldsOf(reign), settings },
         { kind: "start", epoch: reign.epoch },
       );
     }
@@ -117,15 +144,19 @@ export function decideFollow(view: MemberView, reign: Reign, postgres: StandbySt
  * timeline with the same number as the present one. That WAL would later be mistaken for the present
  * primary's.
  */
-function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
+function disconnectFromFormerPrimary(
+  view: MemberView,
+  reign: EpochState,
+  postgres: StandbyStatus,
+): Plan | null {
   if (view.promises.walEpoch === reign.epoch) return null;
   const settings = standbySettings(view, null);
   const isPledged = view.promises.pledgedEpoch >= view.promises.walEpoch;
-  if (!isPledged && !isConfigured(view, settings)) return followAsConfigured(reign, settings);
+  if (!isPledged && !isConfigured(view, settings)) return configureAndReload(reign, settings);
   // A delayed standby never finishes replaying its own WAL, and receives none meanwhile, so there is no WAL
   // receiver to wait for.
-  const isHeldBack = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
-  if (postgres.walReceiver === null || isHeldBack) return null;
+  const isDelayedReplay = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
+  if (postgres.walReceiver === null || isDelayedReplay) return null;
   // The WAL receiver may have connected once more between the reload and its exit, so it needs another
   // reload.
   if (!isPledged && postgres.walReceiver.status === "waiting") return act("configuring", { kind: "reload" });
@@ -134,21 +165,22 @@ function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): P
     : wait("configuring", "the old WAL receiver is still stopping", "urgent");
 }
 
-function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
-  const cutOff = cutOffFirst(view, reign, postgres);
-  if (cutOff !== null) return cutOff;
-  const damage = whyBeyondReplay(view, reign, postgres);
-  const stuck = damage === null ? restartIfStuck(view, reign, postgres) : decideDamaged(view, reign, damage);
-  if (stuck !== null) return stuck;
+function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
+  const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres);
+  if (disconnectPlan !== null) return disconnectPlan;
+  const damage = whyDamageNeedsClone(view, reign, postgres);
+  const repairPlan =
+    damage === null ? restartIfStuck(view, reign, postgres) : decideDamagedWal(view, reign, damage);
+  if (repairPlan !== null) return repairPlan;
   const isDisconnected = view.dialled === null || isConfigured(view, standbySettings(view, null));
   if (isDisconnected && mayRefetchDamage(view, reign, postgres.replayedLsn))
     return wait("wal-damaged", null, "soon");
   const upstreamId = chooseUpstream(view, reign);
   const settings = followingSettings(view, upstreamId);
-  const late = decideDelayed(postgres, delayInForce(view));
-  if (late === "restart") return restartStandby(view, reign);
+  const delayPlan = decideDelayed(postgres, effectiveDelayOf(view));
+  if (delayPlan === "restart") return restartStandby(view, reign);
   if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, postgres.timeline);
-  if (late !== null) return late;
+  if (delayPlan !== null) return delayPlan;
   if (postgres.damagedAtLsn !== undefined) return wait("wal-damaged", null, "soon");
   if (postgres.walReceiver?.status !== "streaming") {
     // If another standby is the upstream and sends no WAL, the primary will be tried next.
@@ -157,28 +189,30 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
     // standby.
     if (view.lacksWalRoom === true)
       return wait("disk-full", "the disk with its WAL has no space for another segment", "soon");
-    const lack = whatIsGone(view, reign);
+    const missingWal = missingWalOf(view, reign);
     // Nobody needs this member's status before the promotion is recorded, and that record wakes the member,
     // so it need not poll until then.
     const pace = reign.lineage === null ? "calm" : "soon";
-    return lack === null ? wait("connecting", null, pace) : decideLack(view, reign, lack);
+    return missingWal === null ? wait("connecting", null, pace) : decideMissingWal(view, reign, missingWal);
   }
-  const isSettled = memberById(view.state, view.selfId)?.data === "ready";
-  return view.hasAside && isSettled ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");
+  const isDataReady = memberById(view.state, view.selfId)?.data === "ready";
+  return view.hasAside && isDataReady ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");
 }
 
 /**
  * Plans the clone of a standby whose WAL is damaged. A standby that cannot replay must acknowledge no further
  * commit, so it is disconnected first, and stays disconnected while it waits for its clone.
  */
-export function decideDamaged(view: MemberView, reign: Reign, why: string): Plan {
+export function decideDamagedWal(view: MemberView, reign: EpochState, why: string): Plan {
   const settings = standbySettings(view, null);
-  if (!isConfigured(view, settings)) return followAsConfigured(reign, settings);
+  if (!isConfigured(view, settings)) return configureAndReload(reign, settings);
   // The clone waits while replay is paused, because the pause may be all that preserves a dropped table.
   if (view.postgres.kind === "standby" && view.postgres.isPaused === true)
     return wait("wal-damaged", "it is cloned once its replay is resumed");
-  const first = clonedBefore(view);
-  return first === null ? decideClone(view, why) : wait("wal-damaged", `${first} is cloned first`);
+  const precedingMemberName = memberToCloneFirst(view);
+  return precedingMemberName === null
+    ? decideClone(view, why)
+    : wait("wal-damaged", `${precedingMemberName} is cloned first`);
 }
 
 /**
@@ -187,16 +221,18 @@ export function decideDamaged(view: MemberView, reign: Reign, why: string): Plan
  * data exists next to it, and that copy contains every commit that the standby has acknowledged in this
  * epoch.
  */
-export function decideLack(view: MemberView, reign: Reign, lack: Lack): Plan {
-  const fetch = fetchOf(view, reign, lack);
-  return fetch === null ? decideClone(view, lack.why) : { ...act("fetching-wal", fetch), detail: lack.why };
+export function decideMissingWal(view: MemberView, reign: EpochState, missingWal: MissingWal): Plan {
+  const fetch = archiveFetchOf(view, reign, missingWal);
+  return fetch === null
+    ? decideClone(view, missingWal.why)
+    : { ...act("fetching-wal", fetch), detail: missingWal.why };
 }
 
 /**
  * Checks whether the standby is configured with these settings, and has recorded the present epoch in its
  * fencing state.
  */
-export function isFollowing(view: MemberView, reign: Reign, settings: ManagedSettings): boolean {
+export function isFollowing(view: MemberView, reign: EpochState, settings: ManagedSettings): boolean {
   return isConfigured(view, settings) && view.promises.walEpoch === reign.epoch;
 }
 
@@ -207,14 +243,14 @@ export function isFollowing(view: MemberView, reign: Reign, settings: ManagedSet
  */
 export function follow(
   view: MemberView,
-  reign: Reign,
+  reign: EpochState,
   settings: ManagedSettings,
   timeline: TimelineId,
 ): Plan {
-  return followAsConfigured(
+  return configureAndReload(
     reign,
     settings,
-    view.promises.walEpoch === reign.epoch ? null : forkOf(reign, timeline),
+    view.promises.walEpoch === reign.epoch ? null : switchPointOf(reign, timeline),
   );
 }
 
@@ -222,8 +258,12 @@ export function follow(
  * Writes a standby's settings and reloads PostgreSQL. `fork` is the position at which the primary's history
  * left the standby's timeline.
  */
-function followAsConfigured(reign: Reign, settings: ManagedSettings, fork: Position | null = null): Plan {
-  const configure: Action = { kind: "configure", ...reignOf(reign), settings, ...(fork && { fork }) };
+function configureAndReload(
+  reign: EpochState,
+  settings: ManagedSettings,
+  fork: Position | null = null,
+): Plan {
+  const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings, ...(fork && { fork }) };
   return act("configuring", configure, { kind: "reload" });
 }
 
@@ -231,9 +271,9 @@ function followAsConfigured(reign: Reign, settings: ManagedSettings, fork: Posit
  * Waits for the standby to replay the WAL that it has. A failover waits for this replay, so a query or a
  * pause that blocks it is ended.
  */
-export function decideReplay(postgres: StandbyStatus): Plan {
+export function decideOwnWalReplay(postgres: StandbyStatus): Plan {
   const { replayedLsn } = postgres;
-  return isReplayHeld(postgres)
+  return isReplayBlocked(postgres)
     ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
     : wait("replaying-own-wal", `replayed up to ${formatLsn(replayedLsn)}`, "urgent");
 }

@@ -13,118 +13,123 @@
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
-import { patienceOf } from "../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
-import { memberById, type Reign } from "../cluster/state.ts";
-import { decideForeign, decideTakeover, isTakingOver } from "./adopt/decide-existing.ts";
+import { type EpochState, memberById } from "../cluster/state.ts";
+import { decideForeign, decidePrimaryAdoption, isAdoptingPrimary } from "./adopt/decide-existing.ts";
 import { decideClone, isPrimaryReady } from "./decide-clone.ts";
 import {
-  decideDamaged,
+  decideDamagedWal,
   decideFollow,
-  decideLack,
-  decideReplay,
+  decideMissingWal,
+  decideOwnWalReplay,
   follow,
   isFollowing,
 } from "./decide-follow.ts";
 import { decidePrimary, holdsLease, isConfigured } from "./decide-primary.ts";
 import {
-  delayInForce,
+  effectiveDelayOf,
+  epochFieldsOf,
   followingSettings,
   primarySettings,
-  reignOf,
   standbySettings,
 } from "./desired-settings.ts";
-import { awaitOperator, keepData, ownDoubt } from "./failover/data-gate.ts";
-import { commitsRestOn, decideSickStandby } from "./failover/decide-sick.ts";
-import { hasReignedBefore, relateRecovery } from "./failover/lineage.ts";
-import { isLeasedReign, needsLease } from "./failover/quorum.ts";
+import { awaitOperator, doubtOfOwnData, planToKeepData } from "./failover/data-gate.ts";
+import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-sick.ts";
+import { relateRecoveringServer, wasPromotedInEpoch } from "./failover/lineage.ts";
+import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
 import { isAwaitedAfterUpgrade } from "./major-upgrade/awaited-primary.ts";
 import { decideOtherSystem } from "./major-upgrade/other-system.ts";
 import { decideUpgradeStop, withUpgradeWork } from "./major-upgrade/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";
-import { unlessEnding } from "./members/decide-ending.ts";
+import { unlessShuttingDown } from "./members/decide-ending.ts";
 import { decideStoppedMember } from "./members/decide-stopped-member.ts";
-import { decideGoingOn } from "./members/going-on.ts";
-import { decideLeaving, isReleased } from "./members/leaving-member.ts";
+import { decideSurvivingPrimary } from "./members/going-on.ts";
+import { decideLeaving, isFreeToLeave } from "./members/leaving-member.ts";
 import {
-  decideHandOver,
   decideRestartInPlace,
-  isToRestart,
+  decideSwitchoverStop,
+  isDueForRestart,
   restartStandby,
-  stopSickStandby,
+  stopUnresponsiveStandby,
 } from "./members/planned-stops.ts";
 import { decideOwnResume } from "./members/resume.ts";
-import { unlessSpent } from "./members/spent-remedy.ts";
+import { withRemedyBackoff } from "./members/spent-remedy.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import type { Reason } from "./reasons.ts";
-import { decideGivingUp } from "./replication/clone-from-backup.ts";
+import { decideAbortBackupClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
-import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
-import { whatIsGone } from "./replication/missing-wal.ts";
+import { decideBlockedReplay, isReplayBlocked } from "./replication/held-replay.ts";
+import { missingWalOf } from "./replication/missing-wal.ts";
 import { mayRefetchDamage, mustReplayDoubtedWal, whyNeverConsistent } from "./replication/stuck-standby.ts";
-import { decideCopied, decideRenewingHead } from "./site/decide-renewal.ts";
-import { asFollower, decideFollower, inHandover, withWhyStarved } from "./site/follow-source.ts";
-import { decideOldSlots } from "./site/left-by-reign.ts";
+import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-renewal.ts";
+import {
+  decideStandbyClusterPledge,
+  withHandoverPace,
+  withSourceAsPrimary,
+  withWhyNoWalArrives,
+} from "./site/follow-source.ts";
+import { decideDropStaleSlots } from "./site/left-by-reign.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;
 
-export function decideMember(given: MemberView): Plan {
-  const view = asFollower(given);
-  const isRequested = isToBeReplaced(
+export function decideMember(originalView: MemberView): Plan {
+  const view = withSourceAsPrimary(originalView);
+  const isCloneRequested = isToBeReplaced(
     memberById(view.state, view.selfId),
     view.promises.dataId,
     view.hasAside,
   );
-  const plan = unlessSpent(decideServer(view), isRequested ? null : view.triedRemedy);
-  return withUpgradeWork(view, unlessEnding(view, plan));
+  const plan = withRemedyBackoff(decideServer(view), isCloneRequested ? null : view.triedRemedy);
+  return withUpgradeWork(view, unlessShuttingDown(view, plan));
 }
 
 function decideServer(view: MemberView): Plan {
   const { state, postgres } = view;
   if (postgres.kind === "witness") return wait("witness");
   if (postgres.kind === "unknown")
-    return decideStalled(view, postgres) ?? wait("supervisor-unreachable", postgres.detail);
+    return decideStalledSupervisor(view, postgres) ?? wait("supervisor-unreachable", postgres.detail);
   if (state.initialization === null) return wait("not-initialized");
   // A host that has just joined reads the Raft log from its beginning. Until it reaches the entry that adds
   // this member, it does not know its own settings, such as a replay delay.
   if (![...state.members, ...(state.removed ?? [])].some(({ id }) => id === view.selfId))
     return wait("meeting-others", null, "soon");
-  if (isTakingOver(view)) return decideTakeover(view);
-  const upgrading = decideUpgradeStop(view);
-  if (upgrading !== null) return upgrading;
+  if (isAdoptingPrimary(view)) return decidePrimaryAdoption(view);
+  const upgradePlan = decideUpgradeStop(view);
+  if (upgradePlan !== null) return upgradePlan;
   // After an interrupted rewind the data directory does not show which cluster it belongs to, and so looks
   // foreign. But the supervisor remembers that the directory needs a clone.
   const isBroken = view.needsClone !== null;
   if (postgres.kind === "foreign" && !isBroken) return decideForeign(view, postgres, isPrimaryReady);
-  const other = decideCopied(view) ?? decideOtherSystem(view, decideClone);
-  if (other !== null) return other;
-  if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
-    return wait("promises-missing", PROMISES_LEFT_BEHIND);
-  const promise =
-    decideOldSlots(view) ??
-    decideGoingOn(view) ??
-    decidePromise(view) ??
-    decideFollower(view) ??
-    decideGivingUp(view);
-  if (promise !== null) return promise;
-  if (isReleased(view)) return decideLeaving(view);
-  const stopped =
-    decideStoppedMember(view) ?? decideSickStandby(view) ?? decideRenewingHead(view, decideClone);
-  if (stopped !== null) return stopped;
+  const otherDataPlan = decideFinishedReclone(view) ?? decideOtherSystem(view, decideClone);
+  if (otherDataPlan !== null) return otherDataPlan;
+  if (doubtOfOwnData(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
+    return wait("promises-missing", MISSING_FENCING_STATE_REMEDY);
+  const urgentPlan =
+    decideDropStaleSlots(view) ??
+    decideSurvivingPrimary(view) ??
+    decideFencing(view) ??
+    decideStandbyClusterPledge(view) ??
+    decideAbortBackupClone(view);
+  if (urgentPlan !== null) return urgentPlan;
+  if (isFreeToLeave(view)) return decideLeaving(view);
+  const stopPlan =
+    decideStoppedMember(view) ?? decideRefusingStandby(view) ?? decideStandbyLeaderReclone(view, decideClone);
+  if (stopPlan !== null) return stopPlan;
   switch (postgres.kind) {
     case "absent":
-      return decideAbsent(view);
+      return decideAbsentData(view);
     case "stopped":
     case "foreign":
       return decideStart(view);
     case "starting":
-      return decideRemedy(view) ?? decideStarting(view, postgres);
+      return decideRequestedRemedy(view) ?? decideStarting(view, postgres);
     case "unresponsive":
-      return decideRemedy(view) ?? decideMute(view, postgres.detail);
+      return decideRequestedRemedy(view) ?? decideUnresponsive(view, postgres.detail);
     case "standby":
       return decideStandby(view, postgres);
     case "primary":
@@ -139,39 +144,40 @@ function decideServer(view: MemberView): Plan {
  * that state. Otherwise a primary whose WAL is on another disk would keep acknowledging commits after its
  * epoch, until its lease expires. The shutdown is immediate, because a checkpoint needs the stalled disk.
  */
-function decideStalled(view: MemberView, postgres: UnknownStatus): Plan | null {
+function decideStalledSupervisor(view: MemberView, postgres: UnknownStatus): Plan | null {
   const { reign } = view.state;
   if (view.waitsForDisk !== true || reign === null || reign.epoch < view.promises.walEpoch) return null;
-  const isOver = reign.primaryId === view.selfId ? reign.fence !== null : postgres.bySql?.kind === "primary";
-  return isOver
+  const isSuperseded =
+    reign.primaryId === view.selfId ? reign.fence !== null : postgres.bySql?.kind === "primary";
+  return isSuperseded
     ? { ...act("superseded", { kind: "stop", mode: "immediate" }), detail: postgres.detail }
     : null;
 }
 
-const PROMISES_LEFT_BEHIND =
+const MISSING_FENCING_STATE_REMEDY =
   "if the data directory was moved, stop guacamole and 'guacamole supervise' here, move that directory beside it too, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
 
 /**
  * Pledges for a fenced epoch, and stops a PostgreSQL that runs as primary without being appointed. This takes
  * precedence over starting, following and promoting.
  */
-function decidePromise(view: MemberView): Plan | null {
+function decideFencing(view: MemberView): Plan | null {
   const { reign } = view.state;
-  const mayReign =
+  const mayBePrimary =
     view.postgres.kind === "primary" ||
     isPromoting(view.postgres) ||
-    isMutePrimary(view) ||
+    isUnresponsivePrimary(view) ||
     isStartingPrimary(view);
   if (reign?.fence && view.promises.pledgedEpoch < reign.epoch) {
     const pledge: Action = { kind: "pledge", epoch: reign.epoch };
-    if (mayReign) return act("pledging", endOfReign(reign), pledge);
+    if (mayBePrimary) return act("pledging", stopFencedPrimary(reign), pledge);
     return mayStillReceive(view, reign) ? wait("draining", null, "urgent") : act("pledging", pledge);
   }
-  if (mayReign && !isAppointed(view)) return act("superseded", { kind: "stop", mode: "immediate" });
+  if (mayBePrimary && !isAppointed(view)) return act("superseded", { kind: "stop", mode: "immediate" });
   // If this member is the primary, but its data is not the data with which it served, it pledges because its
   // epoch is over.
-  const isReplaced = reign?.primaryId === view.selfId && awaitOperator(view, reign) !== null;
-  if (isReplaced && view.promises.pledgedEpoch < reign.epoch)
+  const isPrimaryDataReplaced = reign?.primaryId === view.selfId && awaitOperator(view, reign) !== null;
+  if (isPrimaryDataReplaced && view.promises.pledgedEpoch < reign.epoch)
     return act("pledging", { kind: "pledge", epoch: reign.epoch });
   return null;
 }
@@ -192,8 +198,8 @@ const DRAIN_MS_MAX = 1_500;
  * primary that acknowledged commits without standbys shuts down cleanly, because any WAL that its standbys
  * have not received is lost.
  */
-function endOfReign(reign: Reign): Action {
-  return isLeasedReign(reign)
+function stopFencedPrimary(reign: EpochState): Action {
+  return isLeasedEpoch(reign)
     ? { kind: "stop", mode: "fast", withinMs: DRAIN_MS_MAX }
     : { kind: "stop", mode: "immediate" };
 }
@@ -203,23 +209,23 @@ function endOfReign(reign: Reign): Action {
  * epoch, and not the pledges. So standbys keep receiving until that stop, for a limited time, and fewer
  * commits are lost.
  */
-function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign: Reign): boolean {
-  if (!isLeasedReign(reign) || primary === null) return false;
-  const { promises, postgres: theirs, disks = [] } = primary.status;
+function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign: EpochState): boolean {
+  if (!isLeasedEpoch(reign) || primary === null) return false;
+  const { promises, postgres: primaryPostgres, disks = [] } = primary.status;
   // The primary's member also stops PostgreSQL when a stalled disk has blocked Raft on that host, so this
   // case needs no connection to the member.
-  const waitsForDisk = theirs.kind === "unknown" && disks.length > 0;
-  const mayWrite = waitsForDisk || (primary.isConnected && theirs.kind === "primary");
-  const isEnding = promises.pledgedEpoch < reign.epoch && mayWrite;
+  const waitsForDisk = primaryPostgres.kind === "unknown" && disks.length > 0;
+  const mayWrite = waitsForDisk || (primary.isConnected && primaryPostgres.kind === "primary");
+  const isPrimaryDraining = promises.pledgedEpoch < reign.epoch && mayWrite;
   const isReceiving = postgres.kind === "standby" && postgres.walReceiver !== null;
-  return isEnding && isReceiving && (fenceKnownMs ?? 0) < 2 * DRAIN_MS_MAX;
+  return isPrimaryDraining && isReceiving && (fenceKnownMs ?? 0) < 2 * DRAIN_MS_MAX;
 }
 
 /**
  * Checks whether the server was promoted and does not answer. If it is only frozen, it would continue as a
  * primary.
  */
-function isMutePrimary({ postgres, hasStandbySignal }: MemberView): boolean {
+function isUnresponsivePrimary({ postgres, hasStandbySignal }: MemberView): boolean {
   return postgres.kind === "unresponsive" && !hasStandbySignal;
 }
 
@@ -235,14 +241,14 @@ function isStartingPrimary({ postgres, hasStandbySignal, instance }: MemberView)
  * Carries out a switchover, restart or clone that an operator has requested while the server is `starting` or
  * `unresponsive`. Returns null if nothing is requested, or if the request cannot be carried out now.
  */
-function decideRemedy(view: MemberView): Plan | null {
+function decideRequestedRemedy(view: MemberView): Plan | null {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null || view.instance == null) return null;
   if (reign.primaryId === view.selfId) {
-    const reigns = isAppointed(view) && !view.hasStandbySignal;
-    return reigns ? (decideHandOver(view, reign) ?? decideRestartInPlace(view, reign)) : null;
+    const isActingPrimary = isAppointed(view) && !view.hasStandbySignal;
+    return isActingPrimary ? (decideSwitchoverStop(view, reign) ?? decideRestartInPlace(view, reign)) : null;
   }
-  if (isToRestart(view, "standby")) return stopSickStandby();
+  if (isDueForRestart(view, "standby")) return stopUnresponsiveStandby();
   if (whyReplace(view) !== CLONE_REASONS.requested) return null;
   const clone = decideClone(view, CLONE_REASONS.requested);
   return clone.actions.length > 0 || clone.reason === "leaving-cohort" || clone.reason === "clone-failed"
@@ -253,16 +259,16 @@ function decideRemedy(view: MemberView): Plan | null {
 /**
  * How long a standby must be unresponsive before it is restarted, unless the cluster's timeouts are longer.
  */
-const MUTE_MS_MIN = 10_000;
+const UNRESPONSIVE_MS_MIN = 10_000;
 
 /** Stops a standby that hangs. A primary that hangs is left running, because the leader decides about it. */
-function decideMute(view: MemberView, detail: string): Plan {
-  const isOther = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
-  const { hostMs, serverMs } = patienceOf(view.state.spec);
-  const hangs = (view.unansweredMs ?? 0) >= Math.max(MUTE_MS_MIN, hostMs, serverMs);
+function decideUnresponsive(view: MemberView, detail: string): Plan {
+  const isAnotherMemberPrimary = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
+  const { hostMs, serverMs } = failureTimeoutsOf(view.state.spec);
+  const isHung = (view.unansweredMs ?? 0) >= Math.max(UNRESPONSIVE_MS_MIN, hostMs, serverMs);
   // A delayed standby is not restarted. It may be waiting at a commit whose lock blocks new sessions, and
   // would do the same after a restart.
-  if (!isOther || !hangs || delayInForce(view) !== null || commitsRestOn(view))
+  if (!isAnotherMemberPrimary || !isHung || effectiveDelayOf(view) !== null || isNeededForCommits(view))
     return wait("not-answering", detail);
   return { ...act("not-answering", { kind: "stop", mode: "immediate" }), detail };
 }
@@ -281,19 +287,19 @@ function isAppointed({ state: { reign }, selfId, promises }: MemberView): boolea
  * Checks whether the Raft group was recovered without its primary, so that there is no server to follow or to
  * compare with.
  */
-function isPrimaryLeftBehind(view: MemberView, reign: Reign): boolean {
+function isRecoveredWithoutPrimary(view: MemberView, reign: EpochState): boolean {
   return view.state.following == null && memberById(view.state, reign.primaryId) === undefined;
 }
 
-function decideAbsent(view: MemberView): Plan {
+function decideAbsentData(view: MemberView): Plan {
   const { state, selfId } = view;
   const { initialization, reign } = state;
   if (initialization?.memberId === selfId && state.systemIdentifier === null) {
     return act("initdb", { kind: "initdb", clusterId: state.clusterId, options: initialization.options });
   }
-  const mayBeMade = memberById(state, selfId)?.data !== "ready" && reign?.primaryId !== selfId;
-  if (!mayBeMade && view.foundRestore != null) return wait("restored", view.foundRestore.problem);
-  if (!mayBeMade) return wait("data-directory-missing");
+  const mayCreateData = memberById(state, selfId)?.data !== "ready" && reign?.primaryId !== selfId;
+  if (!mayCreateData && view.foundRestore != null) return wait("restored", view.foundRestore.problem);
+  if (!mayCreateData) return wait("data-directory-missing");
   return decideClone(view, null);
 }
 
@@ -302,31 +308,34 @@ const FAILED_STARTS_MAX = 10;
 
 function decideStart(view: MemberView): Plan {
   const { reign } = view.state;
-  const replacement = whyReplace(view);
-  if (replacement !== null) return decideClone(view, replacement);
+  const cloneReason = whyReplace(view);
+  if (cloneReason !== null) return decideClone(view, cloneReason);
   if (reign === null) return wait("initdb-done");
-  const isKept = awaitOperator(view, reign) !== null;
-  const resume = isKept ? null : decideOwnResume(view, reign);
+  const isAwaitingOperator = awaitOperator(view, reign) !== null;
+  const resume = isAwaitingOperator ? null : decideOwnResume(view, reign);
   if (resume !== null) return resume;
-  if (!isKept && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
+  if (!isAwaitingOperator && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
   const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
   const isBeyondRepair = view.isDamaged === true && view.failedStarts >= FAILED_STARTS_MAX;
   if (isBeyondRepair && isFollower && isPrimaryReady(view, reign)) {
     const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;
-    if (keepData(view, reign, why) === null) return decideClone(view, why);
+    if (planToKeepData(view, reign, why) === null) return decideClone(view, why);
   }
   // If this server has already followed the present primary (after a clone, a rewind or a restart), it may
   // need that primary's WAL to become consistent. Otherwise the server starts without an upstream, so that
   // the end of its own WAL is known before it receives anything.
   const mayReceive =
-    isFollower && !isKept && view.promises.walEpoch === reign.epoch && !isPrimaryLeftBehind(view, reign);
+    isFollower &&
+    !isAwaitingOperator &&
+    view.promises.walEpoch === reign.epoch &&
+    !isRecoveredWithoutPrimary(view, reign);
   const isPledged = view.promises.pledgedEpoch >= reign.epoch;
-  const connects = mayReceive && !isPledged && !mayRefetchDamage(view, reign);
-  const settings = connects ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
+  const shouldConnect = mayReceive && !isPledged && !mayRefetchDamage(view, reign);
+  const settings = shouldConnect ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
   if (view.isUnproven === true) return wait("meeting-others", null, "soon");
   return act(
     "starting",
-    { kind: "configure", ...reignOf(reign), settings },
+    { kind: "configure", ...epochFieldsOf(reign), settings },
     { kind: "start", epoch: reign.epoch },
   );
 }
@@ -346,35 +355,35 @@ const INCONSISTENT_MS_MAX = 60_000;
  */
 function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }: StartingStatus): Plan {
   const { reign } = view.state;
-  const starting = wait("starting", detail, "soon");
+  const keepWaiting = wait("starting", detail, "soon");
   // An operator has removed this standby's delay so that it can be promoted, and that takes a restart.
-  if (recovery?.isLate === true && reign?.fence && delayInForce(view) === null)
+  if (recovery?.isLate === true && reign?.fence && effectiveDelayOf(view) === null)
     return restartStandby(view, reign);
   if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
-    return starting;
-  if (reign.primaryId === view.selfId || isPrimaryLeftBehind(view, reign)) return starting;
-  if (awaitOperator(view, reign) !== null) return starting;
-  const relation = relateRecovery(recovery, view.promises, reign);
+    return keepWaiting;
+  if (reign.primaryId === view.selfId || isRecoveredWithoutPrimary(view, reign)) return keepWaiting;
+  if (awaitOperator(view, reign) !== null) return keepWaiting;
+  const relation = relateRecoveringServer(recovery, view.promises, reign);
   if (relation.kind === "behind") {
     const { walEpoch, pledgedEpoch } = view.promises;
     // The standby may still receive WAL from an earlier primary, and that WAL would be mistaken for the
-    // present epoch's (see `cutOffFirst`).
+    // present epoch's (see `disconnectFromFormerPrimary`).
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
     if (mayRefetchDamage(view, reign, recovery.consistentAt.lsn)) {
       const damage = isWaitingForWal === true ? whyNeverConsistent(view, recovery) : null;
-      return damage === null ? starting : decideDamaged(view, reign, damage);
+      return damage === null ? keepWaiting : decideDamagedWal(view, reign, damage);
     }
     const settings = followingSettings(view, reign.primaryId);
     if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, recovery.newestTimeline);
     // A delayed standby can get the WAL that it needs from the archive, even if the primary has removed that
     // WAL.
-    if (delayInForce(view) !== null && (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return starting;
-    const lack = whatIsGone(view, reign);
-    return lack === null ? starting : decideLack(view, reign, lack);
+    if (effectiveDelayOf(view) !== null && (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return keepWaiting;
+    const missingWal = missingWalOf(view, reign);
+    return missingWal === null ? keepWaiting : decideMissingWal(view, reign, missingWal);
   }
-  const isHopeless = relation.kind === "forked" || relation.kind === "alien";
-  if (!isHopeless || (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return starting;
+  const isOutsideHistory = relation.kind === "forked" || relation.kind === "alien";
+  if (!isOutsideHistory || (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return keepWaiting;
   const { timeline, lsn } = recovery.consistentAt;
   return decideClone(
     view,
@@ -383,20 +392,23 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
 }
 
 /** How long a crashed primary delays its start in favour of its successor's promotion. */
-const YIELD_MS = 500;
+const CRASH_RECOVERY_DELAY_MS = 500;
 
 /**
  * Checks whether starting PostgreSQL now could slow down a failover. Crash recovery would compete with the
  * successor's promotion for disk and CPU. So a crashed primary starts a little later, as a standby that can
  * prove which commits it acknowledged. It starts at once if the cluster is waiting for it.
  */
-function mayHinderFailover({ state, selfId, reignKnownMs, fenceKnownMs }: MemberView, reign: Reign): boolean {
+function mayHinderFailover(
+  { state, selfId, reignKnownMs, fenceKnownMs }: MemberView,
+  reign: EpochState,
+): boolean {
   if (reign.primaryId === selfId) {
-    const hasReigned = reign.lineage !== null;
+    const wasPromoted = reign.lineage !== null;
     if (isRestartFirst(state.spec, reign.fence) || isAwaitedAfterUpgrade(state, reign)) return false;
-    return hasReigned && (fenceKnownMs === null || fenceKnownMs < YIELD_MS);
+    return wasPromoted && (fenceKnownMs === null || fenceKnownMs < CRASH_RECOVERY_DELAY_MS);
   }
-  return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < YIELD_MS;
+  return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < CRASH_RECOVERY_DELAY_MS;
 }
 
 /** Returns the reason why a clone must replace this member's data, or null if the data stays. */
@@ -404,67 +416,73 @@ function whyReplace(view: MemberView): string | null {
   const { reign } = view.state;
   if (reign?.primaryId === view.selfId) return null;
   if (view.needsClone !== null) return view.needsClone;
-  const isAsked = isToBeReplaced(memberById(view.state, view.selfId), view.promises.dataId, view.hasAside);
+  const isCloneRequested = isToBeReplaced(
+    memberById(view.state, view.selfId),
+    view.promises.dataId,
+    view.hasAside,
+  );
   // While an epoch is fenced, this data may be the only copy that remains, so a requested clone waits. Data
   // without a recorded epoch is exempt, because it cannot be compared with other members' data.
   const mayBeNeeded = reign != null && reign.fence !== null && view.promises.walEpoch > 0;
-  if (isAsked && !mayBeNeeded) return CLONE_REASONS.requested;
+  if (isCloneRequested && !mayBeNeeded) return CLONE_REASONS.requested;
   // Untrusted data that no operator has chosen must be cloned, because it can have a different timeline with
   // the same number as the primary's.
-  const isPassedOver = reign != null && ownDoubt(view) !== null && awaitOperator(view, reign) === null;
-  return isPassedOver ? CLONE_REASONS.notAdopted : null;
+  const isUntrustedAndNotChosen =
+    reign != null && doubtOfOwnData(view) !== null && awaitOperator(view, reign) === null;
+  return isUntrustedAndNotChosen ? CLONE_REASONS.notAdopted : null;
 }
 
 /** The reasons with which a following standby has nothing left to do but wait for PostgreSQL. */
-const FOLLOWING: readonly Reason[] = ["configuring", "connecting", "streaming"];
+const FOLLOWING_REASONS: readonly Reason[] = ["configuring", "connecting", "streaming"];
 
 function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
   if (reign.fence !== null) {
     // An operator has removed this standby's delay so that it can be promoted, and that takes a restart.
-    const isStillLate = postgres.late !== undefined && delayInForce(view) === null;
-    if (isStillLate && !isConfigured(view, standbySettings(view, null))) return restartStandby(view, reign);
-    if (postgres.isReplayingOwnWal) return decideReplay(postgres);
-    if (mustReplayDoubtedWal(view, reign, postgres)) return decideReplay(postgres);
+    const hasObsoleteDelay = postgres.late !== undefined && effectiveDelayOf(view) === null;
+    if (hasObsoleteDelay && !isConfigured(view, standbySettings(view, null)))
+      return restartStandby(view, reign);
+    if (postgres.isReplayingOwnWal) return decideOwnWalReplay(postgres);
+    if (mustReplayDoubtedWal(view, reign, postgres)) return decideOwnWalReplay(postgres);
     return postgres.walReceiver === null
       ? wait("pledged")
       : wait("pledging", "the WAL receiver is stopping", "urgent");
   }
-  if (isPrimaryLeftBehind(view, reign)) return wait("primary-left-behind");
-  const waiting = awaitOperator(view, reign);
-  if (waiting !== null) return waiting;
+  if (isRecoveredWithoutPrimary(view, reign)) return wait("primary-left-behind");
+  const operatorWait = awaitOperator(view, reign);
+  if (operatorWait !== null) return operatorWait;
   if (reign.primaryId === view.selfId) {
     // A member is promoted only once per epoch. After a crash it waits for the leader, which ends the epoch
     // and appoints a primary for the next one.
-    return hasReignedBefore(postgres, view.promises, reign)
+    return wasPromotedInEpoch(postgres, view.promises, reign)
       ? wait("waiting-for-primary")
       : decidePromotion(view, reign, postgres);
   }
-  const replacement = whyReplace(view);
-  if (replacement !== null) return decideClone(view, replacement);
-  if (isToRestart(view, "standby") || view.lacksLimits === true) return restartStandby(view, reign);
+  const cloneReason = whyReplace(view);
+  if (cloneReason !== null) return decideClone(view, cloneReason);
+  if (isDueForRestart(view, "standby") || view.lacksLimits === true) return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
-  if (view.state.following != null) return inHandover(view, withWhyStarved(view, plan));
-  const isSetUp = plan.actions.length === 0 && FOLLOWING.includes(plan.reason);
-  return (isSetUp ? decideHeldReplay(view, reign, postgres) : null) ?? plan;
+  if (view.state.following != null) return withHandoverPace(view, withWhyNoWalArrives(view, plan));
+  const isSetUp = plan.actions.length === 0 && FOLLOWING_REASONS.includes(plan.reason);
+  return (isSetUp ? decideBlockedReplay(view, reign, postgres) : null) ?? plan;
 }
 
 /** After this time the promotion is requested again, because the signal may have been lost. */
-const PROMOTE_AGAIN_MS = 1_000;
+const PROMOTE_RETRY_MS = 1_000;
 
 /**
  * Promotes the appointed member. The member sets `synchronous_standby_names` first, and is promoted
  * afterwards (invariants F1 and F4). That happens once per epoch. If the server has crashed since its
  * promotion, the member waits for the leader to end the epoch.
  */
-function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
+function decidePromotion(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
   if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
   const settings = primarySettings(view);
   const isLeaseNeeded = needsLease(view.state);
   const promote: Action = {
     kind: "promote",
-    ...reignOf(reign),
+    ...epochFieldsOf(reign),
     needsLease: isLeaseNeeded,
     ...timelinesToSkip(view.state, reign),
   };
@@ -473,34 +491,35 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
     // If the primary needs a lease, it must hold the lease before the promotion (invariant F6).
     if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
     // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
-    if (isReplayHeld(postgres) && view.promises.walEpoch === reign.epoch)
+    if (isReplayBlocked(postgres) && view.promises.walEpoch === reign.epoch)
       return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
-    const wasAsked = view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_AGAIN_MS;
-    return wasAsked ? wait("promoting", null, "soon") : act("promoting", promote);
+    const wasRecentlyRequested =
+      view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_RETRY_MS;
+    return wasRecentlyRequested ? wait("promoting", null, "soon") : act("promoting", promote);
   }
-  const configure: Action = { kind: "configure", ...reignOf(reign), settings };
+  const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings };
   const reload: Action = { kind: "reload" };
   // If `synchronous_standby_names` is already non-empty, only the names change. Otherwise a checkpoint must
   // prove that the checkpointer has read the new setting (see `configurePrimary`).
-  const isPrepared =
+  const canSkipCheckpoint =
     settings.synchronousStandbyNames === null ||
     view.hasRule === true ||
     isConfigured(view, standbySettings(view, null));
   // A server that accepts no session cannot be asked for a checkpoint. It is restarted instead, because a
   // server that starts with `synchronous_standby_names` set needs no checkpoint.
-  const isShut = postgres.whyShut !== undefined && postgres.isPromoting !== true;
-  if (!isPrepared && isShut) return restartWith(reign, settings);
-  const prepare: readonly Action[] = isPrepared
+  const refusesSessions = postgres.whyShut !== undefined && postgres.isPromoting !== true;
+  if (!canSkipCheckpoint && refusesSessions) return restartForPromotion(reign, settings);
+  const prepare: readonly Action[] = canSkipCheckpoint
     ? [configure, reload]
     : [configure, reload, { kind: "checkpoint" }];
   return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
 }
 
-function restartWith(reign: Reign, settings: ManagedSettings): Plan {
+function restartForPromotion(reign: EpochState, settings: ManagedSettings): Plan {
   return act(
     "promoting",
     { kind: "stop", mode: "fast" },
-    { kind: "configure", ...reignOf(reign), settings },
+    { kind: "configure", ...epochFieldsOf(reign), settings },
     { kind: "start", epoch: reign.epoch },
   );
 }

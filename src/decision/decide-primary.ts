@@ -1,13 +1,13 @@
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { PrimaryStatus } from "../cluster/observation.ts";
-import type { Reign } from "../cluster/state.ts";
+import type { EpochState } from "../cluster/state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/status/writable.ts";
-import { primarySettings, reignOf } from "./desired-settings.ts";
+import { epochFieldsOf, primarySettings } from "./desired-settings.ts";
 import { settingsIfCutOff } from "./failover/cut-off.ts";
-import { isLeasedReign, needsLease } from "./failover/quorum.ts";
+import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
 import type { MemberView } from "./member-view.ts";
-import { isSettled } from "./members/decide-stopped-member.ts";
-import { decideHandOver, decideRestartInPlace } from "./members/planned-stops.ts";
+import { isEpochSettled } from "./members/decide-stopped-member.ts";
+import { decideRestartInPlace, decideSwitchoverStop } from "./members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 
 /** Decides the next step of a member whose PostgreSQL runs as the appointed primary. */
@@ -17,13 +17,14 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   const repair = repairVanishedWal(view, reign, postgres);
   // A switchover waits until vanished WAL is repaired, because a server that is stopped without its WAL does
   // not start again.
-  const handOver = repair === null ? decideHandOver(view, reign) : null;
-  if (handOver !== null) return handOver;
-  const writable = primarySettings(view);
-  const settings = settingsIfCutOff(view, writable);
-  const isInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
-  if (!isConfigured(view, settings) || !isInEffect) return configurePrimary(view, reign, settings, postgres);
-  if (settings !== writable) return wait("cut-off");
+  const switchoverPlan = repair === null ? decideSwitchoverStop(view, reign) : null;
+  if (switchoverPlan !== null) return switchoverPlan;
+  const writableSettings = primarySettings(view);
+  const settings = settingsIfCutOff(view, writableSettings);
+  const areSyncStandbysInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
+  if (!isConfigured(view, settings) || !areSyncStandbysInEffect)
+    return configurePrimary(view, reign, settings, postgres);
+  if (settings !== writableSettings) return wait("cut-off");
   if (repair !== null) return repair;
   if (view.lease !== null && view.lease !== undefined && !needsLease(view.state)) {
     return act("configuring", { kind: "release-lease", epoch: reign.epoch });
@@ -37,7 +38,7 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
   // Until the synchronous standbys are settled, the epoch also depends on earlier sets of them, so the member
   // checks again soon.
-  return isSettled(reign) ? wait("serving") : wait("serving", null, "soon");
+  return isEpochSettled(reign) ? wait("serving") : wait("serving", null, "soon");
 }
 
 /**
@@ -48,7 +49,7 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
  */
 function repairVanishedWal(
   view: MemberView,
-  { epoch, lineage }: Reign,
+  { epoch, lineage }: EpochState,
   postgres: PrimaryStatus,
 ): Plan | null {
   if (view.vanishedWal === "segments")
@@ -61,7 +62,7 @@ function repairVanishedWal(
 }
 
 /** How long the first checkpoint of an epoch is delayed in favour of the first commits. */
-const CHECKPOINT_PATIENCE_MS = 1_000;
+const FIRST_CHECKPOINT_DELAY_MS_MAX = 1_000;
 
 /**
  * Checks whether the epoch's first checkpoint may run. A checkpoint slows down the first commits of an epoch,
@@ -69,7 +70,7 @@ const CHECKPOINT_PATIENCE_MS = 1_000;
  * wait for may need the checkpoint for a rewind.
  */
 function mayCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
-  return view.reignKnownMs > CHECKPOINT_PATIENCE_MS || isWritable(view.state, view.selfId, postgres);
+  return view.reignKnownMs > FIRST_CHECKPOINT_DELAY_MS_MAX || isWritable(view.state, view.selfId, postgres);
 }
 
 /**
@@ -80,20 +81,20 @@ function mayCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
  */
 function configurePrimary(
   view: MemberView,
-  reign: Reign,
+  reign: EpochState,
   settings: ManagedSettings,
   postgres: PrimaryStatus,
 ): Plan {
-  const isAlone = isLeasedReign(reign) && settings.synchronousStandbyNames === null;
-  if (isAlone && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
+  const isAsynchronous = isLeasedEpoch(reign) && settings.synchronousStandbyNames === null;
+  if (isAsynchronous && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
   const configure: Action = {
     kind: "configure",
-    ...reignOf(reign),
+    ...epochFieldsOf(reign),
     settings,
-    ...(isAlone ? { needsLease: isAlone } : {}),
+    ...(isAsynchronous ? { needsLease: isAsynchronous } : {}),
   };
-  const isFirstRule = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
-  const actions: readonly Action[] = isFirstRule
+  const becomesSynchronous = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
+  const actions: readonly Action[] = becomesSynchronous
     ? [configure, { kind: "reload" }, { kind: "checkpoint" }]
     : [configure, { kind: "reload" }];
   return act("configuring", ...actions);
@@ -105,6 +106,6 @@ export function isConfigured(view: MemberView, settings: ManagedSettings): boole
 }
 
 /** Checks whether the supervisor holds an unexpired lease for this epoch. */
-export function holdsLease({ lease }: MemberView, { epoch }: Reign): boolean {
+export function holdsLease({ lease }: MemberView, { epoch }: EpochState): boolean {
   return lease?.epoch === epoch && lease.remainingMs > 0;
 }

@@ -5,37 +5,41 @@
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
 import { isSameAddress } from "../base/same-address.ts";
-import { accessLinesFor, givenAccess } from "../cluster/hba/hba-own.ts";
+import { accessForMembers, accessLinesFor } from "../cluster/hba/hba-own.ts";
 import type { HbaRole } from "../cluster/hba/hba-rule.ts";
 import {
-  atAddresses,
   type ManagedSettings,
   SITE_NAME_PREFIX,
   type Upstream,
+  withIpAddresses,
 } from "../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { memberSlotOf, wantsLogicalSlots } from "../cluster/replication/logical-slots.ts";
-import { doneMarkOf } from "../cluster/replication/paused-subscriptions.ts";
+import { appliedPauseOriginOf } from "../cluster/replication/paused-subscriptions.ts";
 import { SITE_SLOT } from "../cluster/site/carried-slots.ts";
 import { SOURCE_ID, sourceOf } from "../cluster/site/followed-reign.ts";
 import type { Source } from "../cluster/site/following.ts";
 import {
   type ClusterState,
-  isNamedByReign,
+  type EpochState,
+  isNeededByEpoch,
   memberById,
   memberName,
-  type Reign,
   standbyNameOf,
 } from "../cluster/state.ts";
 import { dataMembers } from "./cluster-view.ts";
 import type { MemberView } from "./member-view.ts";
-import { type DelayInForce, forkStep, lateReplay } from "./replication/decide-delayed.ts";
+import {
+  delayedReplaySettingsOf,
+  type EffectiveDelay,
+  timelineSwitchStepOf,
+} from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
-import { isCopier, mayCopySlots } from "./site/copy-slots.ts";
-import { feederId, mayFollowFeeder, seenSource } from "./site/follow-source.ts";
+import { isSlotSynchronizer, mayCopySlots } from "./site/copy-slots.ts";
+import { mayStreamFromSiteUpstream, observedSourcePrimary, siteUpstreamIdOf } from "./site/follow-source.ts";
 import { awaitsComparison } from "./site/same-history.ts";
 
 /**
@@ -56,41 +60,41 @@ export function standbySettings(
   const names = others.map(({ id }) => standbyNameOf(view.state, id)).sort();
   // After a recovery the cluster may have no other data member, and `ANY 1 ()` would keep PostgreSQL from
   // starting.
-  const most = Math.min(k, names.length);
-  const rule = most === 0 ? null : { k: most, names };
-  const delay = delayInForce(view);
-  const awaitedSlots = awaitedAtPromotion(view);
+  const cappedK = Math.min(k, names.length);
+  const syncStandbyNames = cappedK === 0 ? null : { k: cappedK, names };
+  const delay = effectiveDelayOf(view);
+  const awaitedSlots = slotsAwaitedAtPromotion(view);
   return {
-    ...settings(view, "standby", upstream, rule),
-    ...(delay === null ? {} : { late: lateReplay(view, delay, restoreCommand) }),
-    ...(keepsLogicalSlots(view) ? { logical: { slotName: null, awaitedSlots } } : {}),
+    ...settings(view, "standby", upstream, syncStandbyNames),
+    ...(delay === null ? {} : { late: delayedReplaySettingsOf(view, delay, restoreCommand) }),
+    ...(synchronizesLogicalSlots(view) ? { logical: { slotName: null, awaitedSlots } } : {}),
   };
 }
 
 /**
- * Returns the settings of a standby that follows the member `wantedId`. A delayed standby instead reads each
+ * Returns the settings of a standby that follows the member `wantedUpstreamId`. A delayed standby instead reads each
  * WAL segment from the archive when it needs the segment, because WAL that was received long before may
  * belong to a timeline that has been abandoned since. A delayed standby does stream until it accepts
  * connections, because it may need WAL that is not archived yet.
  */
-export function followingSettings(view: MemberView, wantedId: MemberId): ManagedSettings {
+export function followingSettings(view: MemberView, wantedUpstreamId: MemberId): ManagedSettings {
   const { following } = view.state;
-  if (following != null && (!mayFollowFeeder(view, following) || awaitsComparison(view)))
+  if (following != null && (!mayStreamFromSiteUpstream(view, following) || awaitsComparison(view)))
     return standbySettings(view, null);
-  const upstreamId = following == null ? wantedId : feederId(following, view.selfId);
-  const delay = delayInForce(view);
+  const upstreamId = following == null ? wantedUpstreamId : siteUpstreamIdOf(following, view.selfId);
+  const delay = effectiveDelayOf(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);
   // A standby that replays up to a chosen time does not stream, because PostgreSQL terminates no WAL receiver
   // while replay is paused.
-  const needsNoMember = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
-  const readsArchive = restoreCommand !== "" && needsNoMember;
-  const upstream = readsArchive ? null : withUsableSlot(view, upstreamToDial(view, upstreamId));
+  const needsNoStream = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
+  const readsArchive = restoreCommand !== "" && needsNoStream;
+  const upstream = readsArchive ? null : withUsableSlot(view, upstreamWithAddresses(view, upstreamId));
   const settings = standbySettings(view, upstream, restoreCommand);
-  if (upstreamId === SOURCE_ID && upstream !== null) return withCopies(view, settings);
+  if (upstreamId === SOURCE_ID && upstream !== null) return withRemoteSlotSync(view, settings);
   const { logical } = settings;
   if (logical === undefined || upstream === null) return settings;
   const withSlot = { ...settings, logical: { ...logical, slotName: memberSlotOf(view.selfId) } };
-  return maySlot(view, upstreamId, withSlot) ? withSlot : settings;
+  return mayStreamThroughSlot(view, upstreamId, withSlot) ? withSlot : settings;
 }
 
 /**
@@ -99,34 +103,39 @@ export function followingSettings(view: MemberView, wantedId: MemberId): Managed
  * primary does not list is not considered working, because it may come from another member that now has the
  * primary's former address.
  */
-function upstreamToDial(view: MemberView, id: MemberId): Upstream {
+function upstreamWithAddresses(view: MemberView, id: MemberId): Upstream {
   const { state, selfId, postgres, observations, dialled, knownAddresses } = view;
   const upstream = upstreamOf(state, id);
-  const known = knownAddresses?.get(upstream.host);
-  if (dialled === undefined || (known ?? dialled?.addresses) === undefined) return upstream;
+  const resolvedAddresses = knownAddresses?.get(upstream.host);
+  if (dialled === undefined || (resolvedAddresses ?? dialled?.addresses) === undefined) return upstream;
   const receiver = postgres.kind === "standby" ? postgres.walReceiver : null;
-  const theirs = observations.get(id)?.status.postgres;
+  const upstreamPostgres = observations.get(id)?.status.postgres;
   const isWorking =
     dialled?.host === upstream.host &&
     receiver?.status === "streaming" &&
     isSameAddress(receiver.upstream, `${upstream.host}:${upstream.port}`) &&
-    (theirs?.kind !== "primary" || theirs.standbys.some(({ name }) => name === standbyNameOf(state, selfId)));
+    (upstreamPostgres?.kind !== "primary" ||
+      upstreamPostgres.standbys.some(({ name }) => name === standbyNameOf(state, selfId)));
   // A working stream that uses only the host name is given addresses once. Otherwise it would resolve the
   // name when its primary dies, and delay the failover.
-  return atAddresses(upstream, (isWorking ? dialled.addresses : undefined) ?? known);
+  return withIpAddresses(upstream, (isWorking ? dialled.addresses : undefined) ?? resolvedAddresses);
 }
 
 /**
  * Adds the settings with which a standby leader synchronizes the other site's logical slots. While the member
  * cannot see the remote primary, it keeps its present choice.
  */
-function withCopies(view: MemberView, settings: ManagedSettings): ManagedSettings {
-  if (!isCopier(view)) return settings;
-  const copying = { ...settings, logical: { slotName: SITE_SLOT, awaitedSlots: awaitedAtPromotion(view) } };
-  const isUnseen = view.observations.get(view.selfId)?.status.source?.primary == null;
-  const source = seenSource(view);
-  const goesOn = source === null && isUnseen && view.settingsHash === view.hashSettings(copying);
-  return goesOn || mayCopySlots(view, source) ? copying : settings;
+function withRemoteSlotSync(view: MemberView, settings: ManagedSettings): ManagedSettings {
+  if (!isSlotSynchronizer(view)) return settings;
+  const slotSyncSettings = {
+    ...settings,
+    logical: { slotName: SITE_SLOT, awaitedSlots: slotsAwaitedAtPromotion(view) },
+  };
+  const isSourceUnseen = view.observations.get(view.selfId)?.status.source?.primary == null;
+  const source = observedSourcePrimary(view);
+  const shouldKeepSyncing =
+    source === null && isSourceUnseen && view.settingsHash === view.hashSettings(slotSyncSettings);
+  return shouldKeepSyncing || mayCopySlots(view, source) ? slotSyncSettings : settings;
 }
 
 /**
@@ -134,7 +143,7 @@ function withCopies(view: MemberView, settings: ManagedSettings): ManagedSetting
  * promotion, no logical consumer may get ahead of the standbys before the primary's own setting is in effect.
  * So consumers initially wait for all standbys.
  */
-function awaitedAtPromotion({ state, selfId }: MemberView): readonly string[] {
+function slotsAwaitedAtPromotion({ state, selfId }: MemberView): readonly string[] {
   return dataMembers(state)
     .flatMap(({ id }) => (id === selfId ? [] : [memberSlotOf(id)]))
     .sort();
@@ -145,7 +154,7 @@ function awaitedAtPromotion({ state, selfId }: MemberView): readonly string[] {
  * failover. PostgreSQL would stream nothing through a missing slot.
  */
 function withUsableSlot(view: MemberView, upstream: Upstream): Upstream {
-  if (upstream.outside === undefined || seenSource(view)?.lacksSlot !== true) return upstream;
+  if (upstream.outside === undefined || observedSourcePrimary(view)?.lacksSlot !== true) return upstream;
   const { slot: _slot, ...outside } = upstream.outside;
   return { ...upstream, outside };
 }
@@ -166,12 +175,12 @@ function isDoneStreaming(postgres: PostgresStatus): boolean {
  * needed because commits wait for this standby, and because a starting standby may need WAL before it can
  * show whether it receives any.
  */
-function maySlot(view: MemberView, upstreamId: MemberId, withSlot: ManagedSettings): boolean {
+function mayStreamThroughSlot(view: MemberView, upstreamId: MemberId, withSlot: ManagedSettings): boolean {
   const { state, selfId, observations, avoidsSlot, postgres } = view;
   if (postgres.kind !== "standby" || upstreamId !== state.reign?.primaryId || avoidsSlot === true)
     return false;
-  const theirs = observations.get(upstreamId)?.status.logical;
-  if (theirs !== undefined) return theirs.membersWithSlot.includes(selfId);
+  const primaryLogical = observations.get(upstreamId)?.status.logical;
+  if (primaryLogical !== undefined) return primaryLogical.membersWithSlot.includes(selfId);
   // The primary's slots are unknown because one of the two members has just started. The standby keeps a slot
   // through which it already streams, because changing the slot would interrupt a working stream.
   return postgres.walReceiver?.status === "streaming" && view.settingsHash === view.hashSettings(withSlot);
@@ -181,16 +190,16 @@ function maySlot(view: MemberView, upstreamId: MemberId, withSlot: ManagedSettin
  * Returns the replay delay that applies to this standby now, or null if it must replay at once. A configured
  * delay does not apply while a commit may depend on this standby.
  */
-export function delayInForce(view: MemberView): DelayInForce | null {
+export function effectiveDelayOf(view: MemberView): EffectiveDelay | null {
   const { state, selfId } = view;
   const member = memberById(state, selfId);
   // A host that joins again is recorded as having no data, but already has the older data that its delay
   // preserves.
   const hasData = member?.data === "ready" || (member?.data === "none" && view.promises.walEpoch > 0);
-  if (member === undefined || !hasData || isNamedByReign(state, selfId)) return null;
+  if (member === undefined || !hasData || isNeededByEpoch(state, selfId)) return null;
   const delay = delayOf(state.spec, member.name);
   if (delay === null) return null;
-  const fork = forkStep(view, delay);
+  const fork = timelineSwitchStepOf(view, delay);
   return fork === null ? delay : { ...delay, fork };
 }
 
@@ -203,11 +212,11 @@ export function primarySettings(view: MemberView): ManagedSettings {
   assert(reign !== null, "a primary has a reign");
   const { k, standbyIds } = reign.pendingCohort ?? reign.cohort;
   const names = standbyIds.map((id) => standbyNameOf(view.state, id)).sort();
-  const awaitedSlots = keepsLogicalSlots(view) ? slotsToAwait(view.state, reign, view.postgres) : null;
+  const awaitedSlots = synchronizesLogicalSlots(view) ? slotsToAwait(view.state, reign, view.postgres) : null;
   return {
     ...settings(view, "primary", null, k === 0 ? null : { k, names }),
     ...(awaitedSlots === null ? {} : { logical: { slotName: null, awaitedSlots } }),
-    ...(awaitsPause(view) ? { holdsWorkers: true } : {}),
+    ...(awaitsSubscriptionPause(view) ? { holdsWorkers: true } : {}),
   };
 }
 
@@ -215,15 +224,15 @@ export function primarySettings(view: MemberView): ManagedSettings {
  * Checks whether subscriptions must be paused after a restore, and this member's data does not show yet that
  * they are. Pausing takes a write, so it can happen only after the promotion.
  */
-function awaitsPause({ state: { restorePause }, postgres, tellsHeadway }: MemberView): boolean {
+function awaitsSubscriptionPause({ state: { restorePause }, postgres, tellsHeadway }: MemberView): boolean {
   // Supervisors support `holdsWorkers` since the same release in which they started to report progress
   // (`tellsHeadway`).
   if (restorePause === undefined || tellsHeadway !== true) return false;
   const isRunning = postgres.kind === "standby" || postgres.kind === "primary";
-  return !isRunning || postgres.pauseDone !== doneMarkOf(restorePause);
+  return !isRunning || postgres.pauseDone !== appliedPauseOriginOf(restorePause);
 }
 
-function keepsLogicalSlots({ state, canCopySlots, takesMembers }: MemberView): boolean {
+function synchronizesLogicalSlots({ state, canCopySlots, takesMembers }: MemberView): boolean {
   return (
     state.following == null && wantsLogicalSlots(state) && canCopySlots === true && takesMembers !== false
   );
@@ -234,17 +243,17 @@ function keepsLogicalSlots({ state, canCopySlots, takesMembers }: MemberView): b
  * guacamole. Most recovery errors have no SQLSTATE of their own, so only their text distinguishes damaged
  * data from a fault of the host. Once the standby has started, a reload restores the operator's settings.
  */
-const READABLE_LOG = { lc_messages: "C", log_destination: "stderr" };
-/** The number of failed starts that use the operator's logging settings, before `READABLE_LOG` applies. */
-const STARTS_WITH_OWN_LOG = 5;
+const READABLE_LOG_PARAMETERS = { lc_messages: "C", log_destination: "stderr" };
+/** The number of failed starts that use the operator's logging settings, before `READABLE_LOG_PARAMETERS` applies. */
+const FAILED_STARTS_BEFORE_READABLE_LOG = 5;
 
 /**
- * Returns `READABLE_LOG` without the parameters that were set with ALTER SYSTEM. Setting those would remove
+ * Returns `READABLE_LOG_PARAMETERS` without the parameters that were set with ALTER SYSTEM. Setting those would remove
  * them from `postgresql.auto.conf` permanently.
  */
-function readableLog({ observations, selfId }: MemberView): Readonly<Record<string, string>> {
+function readableLogParameters({ observations, selfId }: MemberView): Readonly<Record<string, string>> {
   const altered = new Map(observations.get(selfId)?.status.altered);
-  return Object.fromEntries(Object.entries(READABLE_LOG).filter(([name]) => !altered.has(name)));
+  return Object.fromEntries(Object.entries(READABLE_LOG_PARAMETERS).filter(([name]) => !altered.has(name)));
 }
 
 /**
@@ -258,21 +267,21 @@ function settings(
   synchronousStandbyNames: ManagedSettings["synchronousStandbyNames"],
 ): ManagedSettings {
   const { spec } = view.state;
-  const given = parametersOf(spec.postgres?.parameters, view.selfId, role);
-  const isFailing = role === "standby" && view.failedStarts >= STARTS_WITH_OWN_LOG;
-  const parameters = isFailing ? { ...given, ...readableLog(view) } : given;
+  const specParameters = parametersOf(spec.postgres?.parameters, view.selfId, role);
+  const isFailing = role === "standby" && view.failedStarts >= FAILED_STARTS_BEFORE_READABLE_LOG;
+  const parameters = isFailing ? { ...specParameters, ...readableLogParameters(view) } : specParameters;
   const name = memberName(view.state, view.selfId);
   const access =
-    view.takesAccess === false
+    view.supportsAccessRules === false
       ? null
-      : accessLinesFor(givenAccess(view.state), { role, name }, view.state.powerfulRoles ?? null);
+      : accessLinesFor(accessForMembers(view.state), { role, name }, view.state.powerfulRoles ?? null);
   const takesPassword = view.takesPassword !== false;
   const asksPassword = takesPassword && memberById(view.state, view.selfId)?.asksPassword === true;
   return {
     memberName: standbyNameOf(view.state, view.selfId),
     clusterId: view.state.clusterId,
     ...view.local,
-    upstream: upstream === null ? null : upstreamTaken(view, upstream),
+    upstream: upstream === null ? null : upstreamForSupervisor(view, upstream),
     synchronousStandbyNames,
     ...(asksPassword ? { asksPassword } : {}),
     // Supervisors support poolers since the same release as the members' password.
@@ -296,7 +305,10 @@ function settings(
  * at all, because it would connect under this member's name, which a commit on the remote primary may wait
  * for.
  */
-function upstreamTaken({ takesSites, takesPassword }: MemberView, upstream: Upstream): Upstream | null {
+function upstreamForSupervisor(
+  { takesSites, takesPassword }: MemberView,
+  upstream: Upstream,
+): Upstream | null {
   if (upstream.outside !== undefined) return takesSites === false ? null : upstream;
   return takesPassword === false ? { host: upstream.host, port: upstream.port } : upstream;
 }
@@ -307,35 +319,38 @@ function upstreamTaken({ takesSites, takesPassword }: MemberView, upstream: Upst
  */
 export function upstreamOf(state: ClusterState, id: MemberId): Upstream {
   const source = id === SOURCE_ID ? sourceOf(state) : null;
-  if (source !== null) return outsideUpstream(state, source, state.following?.address ?? "");
+  if (source !== null) return remoteUpstream(state, source, state.following?.address ?? "");
   const member = memberById(state, id);
   assert(member !== undefined, "an upstream is a member");
   const { postgresAddress, asksPassword } = member;
-  return { ...placeOf(postgresAddress), ...(asksPassword === true ? { asksPassword } : {}) };
+  return { ...parseHostAndPort(postgresAddress), ...(asksPassword === true ? { asksPassword } : {}) };
 }
 
 /**
  * Returns the upstream for one host of a standby cluster's source. Members' `application_name`s begin with
  * `guacamole:`, and this connection's name does not, so no commit on the other site waits for it.
  */
-export function outsideUpstream(
+export function remoteUpstream(
   { clusterId }: Pick<ClusterState, "clusterId">,
   { hosts: _hosts, ...login }: Source,
   address: string,
 ): Upstream {
-  return { ...placeOf(address), outside: { ...login, name: `${SITE_NAME_PREFIX}${clusterId}` } };
+  return { ...parseHostAndPort(address), outside: { ...login, name: `${SITE_NAME_PREFIX}${clusterId}` } };
 }
 
 /**
  * Splits host:port into its parts. The address was already validated when its member read the host's
  * configuration file.
  */
-export function placeOf(address: string): Pick<Upstream, "host" | "port"> {
-  const at = address.lastIndexOf(":");
-  return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: Number(address.slice(at + 1)) };
+export function parseHostAndPort(address: string): Pick<Upstream, "host" | "port"> {
+  const colonIndex = address.lastIndexOf(":");
+  return {
+    host: address.slice(0, colonIndex).replace(/^\[(.*)\]$/, "$1"),
+    port: Number(address.slice(colonIndex + 1)),
+  };
 }
 
 /** Returns the fields of an epoch that the supervisor stores before it accepts WAL of that epoch. */
-export function reignOf({ epoch, timelines }: Reign): Pick<Reign, "epoch" | "timelines"> {
+export function epochFieldsOf({ epoch, timelines }: EpochState): Pick<EpochState, "epoch" | "timelines"> {
   return { epoch, timelines };
 }

@@ -1,11 +1,11 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
-import type { HeldData } from "../cluster/failover/known-data.ts";
+import type { ReportedData } from "../cluster/failover/known-data.ts";
 import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
 import type { UpgradeReport } from "../cluster/major-upgrade/major-upgrade.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
-import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
+import type { BackupAttempt, BackupListing } from "../cluster/replication/backup-clone.ts";
 import type { FailedCopy } from "../cluster/replication/copies.ts";
 import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
 import type { ClusterState } from "../cluster/state.ts";
@@ -13,7 +13,7 @@ import type { LastingRefusal } from "../cluster/status/refusal.ts";
 import type { TriedRemedy } from "./members/spent-remedy.ts";
 
 /** The positions that show whether the primary still has the WAL that a standby needs next. */
-export interface WalReach {
+export interface WalGapEvidence {
   /** The start of the first WAL segment that this standby lacks for its replay. */
   readonly untilLsn: Lsn;
   /**
@@ -26,7 +26,7 @@ export interface WalReach {
 }
 
 /** Everything that a member's decisions about its own host may depend on. */
-export interface MemberView extends Omit<HeldData, "memberId"> {
+export interface MemberView extends Omit<ReportedData, "memberId"> {
   readonly state: ClusterState;
   readonly selfId: MemberId;
   /** The id of this member process (see `MemberStatus.bootId`). Absent if unknown. */
@@ -69,7 +69,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
    */
   readonly awaitedMs?: number;
   /** While commits wait for this standby, for how long its replay has made no progress. */
-  readonly replayStillMs?: number;
+  readonly replayStalledMs?: number;
   /**
    * The member that should be this standby's upstream, but has sent it no WAL for a while. Absent or null if
    * there is none.
@@ -85,7 +85,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   /**
    * How far a standby that receives nothing can replay with the WAL that it has. Absent or null if unknown.
    */
-  readonly walReach?: WalReach | null;
+  readonly walReach?: WalGapEvidence | null;
   /**
    * Why this standby's replay will not continue without intervention. Absent or null if no cause is known.
    */
@@ -103,7 +103,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   /** True if the archive is known to lack WAL that this member needs, or to deliver it too slowly. */
   readonly isArchiveOfNoHelp?: boolean;
   /** The backups that this host can see. Absent or null if they were not listed recently. */
-  readonly backups?: SeenBackups | null;
+  readonly backups?: BackupListing | null;
   /**
    * Why the clone from a backup did not help, if one was tried since this member last streamed. Absent or
    * null if none was tried.
@@ -115,7 +115,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
    * For how long this member has been waiting to be removed from the synchronous standbys, so that it can be
    * cloned from a backup. Absent or 0 if it is not waiting.
    */
-  readonly leavingCohortMs?: number;
+  readonly leavingSyncStandbysMs?: number;
   /**
    * A fingerprint of the first WAL record of PostgreSQL's timeline, which distinguishes that timeline from
    * another with the same number. Absent or null if unknown.
@@ -179,7 +179,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
    */
   readonly instance?: string | null;
   /** Whether the supervisor supports access rules for applications. The default is true. */
-  readonly takesAccess?: boolean;
+  readonly supportsAccessRules?: boolean;
   /**
    * Whether the supervisor can restrict replication to a given list of members. The default is true. A
    * supervisor of release 0.2.0 cannot.

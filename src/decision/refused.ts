@@ -3,7 +3,7 @@
  * refusal as its answer, and the loop records it.
  */
 import { err, type Result } from "../base/result.ts";
-import { type ClusterSnapshot, firstStep } from "./cluster-snapshot.ts";
+import { adviceWithoutPrimary, type ClusterSnapshot } from "./cluster-snapshot.ts";
 
 export interface Refused {
   readonly code:
@@ -32,10 +32,10 @@ export function refused(code: Refused["code"], detail: string, hint: string): De
  * Returns the refusal for a cluster that has no epoch, because it is not initialized or is a standby cluster.
  * @param purpose completes the sentence "There is no primary …".
  */
-export function noPrimary(snapshot: ClusterSnapshot, purpose: string): Decided<never> {
+export function refusedWithoutPrimary(snapshot: ClusterSnapshot, purpose: string): Decided<never> {
   const [code, why] =
     snapshot.state.following == null
       ? (["not-initialized", "PostgreSQL is not initialized"] as const)
       : (["following", "this is a standby cluster. Nothing was changed"] as const);
-  return refused(code, `There is no primary ${purpose}: ${why}.`, `${firstStep(snapshot)}.`);
+  return refused(code, `There is no primary ${purpose}: ${why}.`, `${adviceWithoutPrimary(snapshot)}.`);
 }

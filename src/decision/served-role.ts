@@ -18,8 +18,8 @@ export function servedRole({ reign }: ClusterState, status: MemberStatus): Serve
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver?.status === "streaming";
     return reign.fence === null && isStreaming ? "replica" : "none";
   }
-  const isOver = reign.fence !== null || promises.pledgedEpoch >= reign.epoch;
+  const isEpochOver = reign.fence !== null || promises.pledgedEpoch >= reign.epoch;
   // A primary that is isolated from the other members cannot know whether it has been replaced.
-  if (isOver || reason === "cut-off") return "none";
+  if (isEpochOver || reason === "cut-off") return "none";
   return postgres.kind === "primary" && promises.walEpoch === reign.epoch ? "primary" : null;
 }

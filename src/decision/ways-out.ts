@@ -4,7 +4,7 @@ import type { Reason } from "./reasons.ts";
  * What an operator can do about each hold. Every hold has a remedy (invariant F10 in
  * `roadmap/0002-failover.md`).
  */
-export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
+export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
   "not-initialized": "Run 'guacamole init'.",
   initializing: "Wait; 'guacamole operation list' shows the progress.",
   "promotion-under-way": "Wait. A promotion that makes no progress for 30 s is abandoned.",
@@ -103,14 +103,16 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
 };
 
 /** The remedy for `waiting-for-pledges` if no member could be promoted, not even with data loss. */
-const NOBODY_TO_OFFER =
+const NO_CANDIDATE_REMEDY =
   "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows the state of each. If no member with its own data is left, restore a backup, or use a data directory that 'guacamole status' reports as unknown: 'guacamole restore adopt NAME'.";
 
 /**
  * Returns the remedy for a hold, or null if the reason has none.
- * @param hasOffer whether some member could be promoted with data loss. If none could, `failover
+ * @param hasLossOffer whether some member could be promoted with data loss. If none could, `failover
  * --accept-loss` would be refused, so the remedy must not suggest it (invariant F10).
  */
-export function wayOutOf(reason: Reason, hasOffer: boolean): string | null {
-  return reason === "waiting-for-pledges" && !hasOffer ? NOBODY_TO_OFFER : (WAYS_OUT[reason] ?? null);
+export function holdRemedyOf(reason: Reason, hasLossOffer: boolean): string | null {
+  return reason === "waiting-for-pledges" && !hasLossOffer
+    ? NO_CANDIDATE_REMEDY
+    : (HOLD_REMEDIES[reason] ?? null);
 }

@@ -10,23 +10,25 @@ import type { LocalCluster, LocalMember } from "./local-cluster.ts";
 const LINES_SHOWN = 4;
 const LINE_LENGTH_MAX = 1_000;
 /** Matches an error or a warning in guacamole's logs (JSON or text) and in PostgreSQL's log. */
-const TROUBLE = /"level":"(error|warn)"|\b(ERROR|WARN|FATAL|PANIC)\b|^(guacamole|error|panic)\b.*:/;
+const ERROR_OR_WARNING = /"level":"(error|warn)"|\b(ERROR|WARN|FATAL|PANIC)\b|^(guacamole|error|panic)\b.*:/;
 const WARNING = /"level":"warn"|\bWARN\b/;
 
 /** Returns the paths of the existing logs of a member, its supervisor and its PostgreSQL. */
 export function logsOf({ logPath, dataDirectory }: LocalMember): readonly string[] {
-  const beside = ["supervisor.log", "postgresql.log"].map((name) => join(`${dataDirectory}.guacamole`, name));
-  return [logPath, ...beside].filter((path) => existsSync(path));
+  const stateDirectoryLogs = ["supervisor.log", "postgresql.log"].map((name) =>
+    join(`${dataDirectory}.guacamole`, name),
+  );
+  return [logPath, ...stateDirectoryLogs].filter((path) => existsSync(path));
 }
 
 /**
  * Returns the last errors in a log. Warnings are returned only if the log has no error, because each failure
  * that the demo causes on purpose produces warnings.
  */
-export function tellingLines(log: string): readonly string[] {
-  const troubles = log.split("\n").filter((line) => TROUBLE.test(line));
-  const errors = troubles.filter((line) => !WARNING.test(line));
-  return (errors.length > 0 ? errors : troubles)
+export function lastErrorLines(log: string): readonly string[] {
+  const problemLines = log.split("\n").filter((line) => ERROR_OR_WARNING.test(line));
+  const errors = problemLines.filter((line) => !WARNING.test(line));
+  return (errors.length > 0 ? errors : problemLines)
     .slice(-LINES_SHOWN)
     .map((line) => line.slice(0, LINE_LENGTH_MAX));
 }
@@ -39,7 +41,7 @@ export function describeLogs({ members }: LocalCluster): string {
   return members
     .flatMap((member) =>
       logsOf(member).flatMap((path) => {
-        const lines = tellingLines(readFileSync(path, "utf8"));
+        const lines = lastErrorLines(readFileSync(path, "utf8"));
         return lines.length === 0
           ? []
           : [`${member.name}, ${basename(path)}:`, ...lines.map((line) => `  ${line}`)];
@@ -54,10 +56,11 @@ export function describeLogs({ members }: LocalCluster): string {
  * @returns the path of the new directory.
  * @throws if the copies cannot be written.
  */
-export function keepLogs({ root, members }: LocalCluster): string {
-  const kept = `${root}-logs`;
-  mkdirSync(kept, { mode: 0o700 });
+export function copyLogs({ root, members }: LocalCluster): string {
+  const directory = `${root}-logs`;
+  mkdirSync(directory, { mode: 0o700 });
   for (const member of members)
-    for (const path of logsOf(member)) copyFileSync(path, join(kept, `${member.name}-${basename(path)}`));
-  return kept;
+    for (const path of logsOf(member))
+      copyFileSync(path, join(directory, `${member.name}-${basename(path)}`));
+  return directory;
 }

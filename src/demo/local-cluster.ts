@@ -25,7 +25,7 @@ import { Client } from "../cli/client/typed-client.ts";
 import { type Environment, startDaemon, variablesOf } from "../system/program.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {
-  makeReachablePlace,
+  createReachableDirectory,
   reachableBinDirectory,
   reachableCommand,
   reachablePgBouncer,
@@ -35,8 +35,8 @@ import {
  * The range from which free TCP ports on loopback are chosen. It ends below the ephemeral range, which starts
  * at 32768: a client that retries an ephemeral port can connect to itself, and the port is then in use.
  */
-const LOWEST = 10_000;
-const HIGHEST = 32_000;
+const PORT_MIN = 10_000;
+const PORT_MAX = 32_000;
 
 export interface LocalClusterOptions {
   readonly size: number;
@@ -46,7 +46,7 @@ export interface LocalClusterOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   /** Returns a random integer from `min` to `max`, with which ports are chosen. */
-  readonly integer: (min: number, max: number) => number;
+  readonly randomInteger: (min: number, max: number) => number;
   /** The prefix of the temporary directory's name. */
   readonly prefix: string;
   /** The host of each member. If absent, all members run on loopback, with different ports. */
@@ -83,7 +83,7 @@ const clientOf = ({ api }: LocalMember) => new Client(api, () => crypto.randomUU
 
 const poolerDirectoryOf = ({ dataDirectory }: LocalMember) => `${dataDirectory}.guacamole/pooler`;
 
-const STATUS_MS = 2_000;
+const STATUS_DEADLINE_MS = 2_000;
 const LOOPBACK: MemberHost = { address: "127.0.0.1", enter: [] };
 const POLL_MS = 20;
 
@@ -103,12 +103,12 @@ export class LocalCluster {
   constructor(options: LocalClusterOptions) {
     this.#options = options;
     this.#user = postgresUser();
-    this.root = makeReachablePlace(this.#user, options.prefix);
+    this.root = createReachableDirectory(this.#user, options.prefix);
     try {
       this.#command = reachableCommand(this.#user, options.command, this.root);
       this.binDirectory = reachableBinDirectory(this.#user, options.binDirectory, this.root);
-      const ports = freePorts(options.size * 4, options.integer);
-      this.members = Array.from({ length: options.size }, (_, index) => this.#prepare(index, ports));
+      const ports = freePorts(options.size * 4, options.randomInteger);
+      this.members = Array.from({ length: options.size }, (_, index) => this.#prepareMember(index, ports));
       if (options.pgbouncer === undefined) return;
       const program = reachablePgBouncer(this.#user, options.pgbouncer, this.root);
       for (const [index, member] of this.members.entries())
@@ -135,7 +135,7 @@ export class LocalCluster {
   /** Starts the member's process, which starts its supervisor, and waits until its API answers. */
   async start(member: LocalMember): Promise<void> {
     const output = openSync(member.logPath, "a");
-    const earlierBytes = fstatSync(output).size;
+    const logStartOffset = fstatSync(output).size;
     member.process = startDaemon(
       [...member.host.enter, ...this.#command, "run", "--config", member.configPath],
       {
@@ -147,24 +147,27 @@ export class LocalCluster {
     );
     const { process: child } = member;
     await this.until(`${member.name} answers`, 20_000, async () => {
-      const end = child.exitCode ?? child.signalCode;
-      if (end !== null) {
-        const printed = readFileSync(member.logPath).subarray(earlierBytes).toString();
-        throw new Error(`${member.name} ended with ${end}: ${printed.slice(-2000)}`);
+      const exitStatus = child.exitCode ?? child.signalCode;
+      if (exitStatus !== null) {
+        const logText = readFileSync(member.logPath).subarray(logStartOffset).toString();
+        throw new Error(`${member.name} ended with ${exitStatus}: ${logText.slice(-2000)}`);
       }
       return (
-        (await this.#status(`${member.name} liveness`, member, member.api.get("/liveness", STATUS_MS))) !==
-        null
+        (await this.#answerOrNull(
+          `${member.name} liveness`,
+          member,
+          member.api.get("/liveness", STATUS_DEADLINE_MS),
+        )) !== null
       );
     });
   }
 
   /** Forms the cluster on the first member, and has the other members join it. @returns the admin token. */
-  async form(clusterName: string, switches: { readonly requireTls?: true } = {}): Promise<string> {
+  async form(clusterName: string, formOptions: { readonly requireTls?: true } = {}): Promise<string> {
     const [first, ...others] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
     const { token } = await clientOf(first).post("/v1/form", {
-      body: { name: clusterName, ...switches },
+      body: { name: clusterName, ...formOptions },
       takesKey: false,
     });
     await this.until(
@@ -176,9 +179,9 @@ export class LocalCluster {
     return token;
   }
 
-  async join(member: LocalMember, through: LocalMember): Promise<void> {
-    const { token } = await clientOf(through).post("/v1/members", { takesKey: false });
-    const address = `${through.host.address}:${through.apiPort}`;
+  async join(member: LocalMember, contactedMember: LocalMember): Promise<void> {
+    const { token } = await clientOf(contactedMember).post("/v1/members", { takesKey: false });
+    const address = `${contactedMember.host.address}:${contactedMember.apiPort}`;
     await clientOf(member).post("/v1/join", { body: { address, token }, takesKey: false });
   }
 
@@ -186,22 +189,22 @@ export class LocalCluster {
   async initialize(onProgress: (operation: OperationDocument) => void = () => {}): Promise<void> {
     const [first] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
-    const begun = await clientOf(first).post("/v1/cluster/initialize", { body: { primary: first.name } });
-    await this.#awaitOperation("PostgreSQL is initialised", first, begun.id, onProgress);
+    const started = await clientOf(first).post("/v1/cluster/initialize", { body: { primary: first.name } });
+    await this.#awaitOperation("PostgreSQL is initialised", first, started.id, onProgress);
   }
 
   /** Starts a switchover, and waits until the operation has succeeded. */
-  async switchover(through: LocalMember): Promise<void> {
-    const begun = await clientOf(through).post("/v1/switchover", { body: {} });
-    await this.#awaitOperation("the switchover is over", through, begun.id, () => {});
+  async switchover(contactedMember: LocalMember): Promise<void> {
+    const started = await clientOf(contactedMember).post("/v1/switchover", { body: {} });
+    await this.#awaitOperation("the switchover is over", contactedMember, started.id, () => {});
   }
 
   /**
    * Sets the pool mode `transaction`, the only one in which clients keep their connections during a
    * switchover.
    */
-  async chooseTransactionPooling(through: LocalMember): Promise<void> {
-    await clientOf(through).patch("/v1/pooler", { body: { mode: "transaction" } });
+  async chooseTransactionPooling(contactedMember: LocalMember): Promise<void> {
+    await clientOf(contactedMember).patch("/v1/pooler", { body: { mode: "transaction" } });
   }
 
   /** Creates a link that signs in to this member's console. */
@@ -211,12 +214,12 @@ export class LocalCluster {
 
   async #awaitOperation(
     what: string,
-    through: LocalMember,
+    contactedMember: LocalMember,
     id: string,
     onProgress: (operation: OperationDocument) => void,
   ): Promise<void> {
     await this.until(what, 120_000, async () => {
-      const operation = await clientOf(through).get("/v1/operations/:id", { params: { id } });
+      const operation = await clientOf(contactedMember).get("/v1/operations/:id", { params: { id } });
       onProgress(operation);
       if (operation.status === "failed")
         throw new Error(operation.log.at(-1)?.message ?? `operation ${id} failed`);
@@ -226,7 +229,11 @@ export class LocalCluster {
 
   /** Fetches the cluster's document from a member. Returns null if the member does not answer. */
   async cluster(member: LocalMember): Promise<ClusterDocument | null> {
-    return this.#status("cluster", member, clientOf(member).get("/v1/cluster", { deadlineMs: STATUS_MS }));
+    return this.#answerOrNull(
+      "cluster",
+      member,
+      clientOf(member).get("/v1/cluster", { deadlineMs: STATUS_DEADLINE_MS }),
+    );
   }
 
   /**
@@ -236,15 +243,15 @@ export class LocalCluster {
   async anyCluster(): Promise<ClusterDocument | null> {
     for (const member of this.members) {
       if (member.process === null) continue;
-      const seen = await this.cluster(member);
-      if (seen !== null && seen.raft.leader !== null) return seen;
+      const document = await this.cluster(member);
+      if (document !== null && document.raft.leader !== null) return document;
     }
     return null;
   }
 
   async isWhole(): Promise<boolean> {
-    const seen = await this.anyCluster();
-    return seen !== null && doAllStream(seen);
+    const document = await this.anyCluster();
+    return document !== null && doAllStream(document);
   }
 
   /** Polls until `condition` is true. After `deadlineMs` it throws an error that names `what` was awaited. */
@@ -303,7 +310,7 @@ export class LocalCluster {
     await this.killMemberProcess(member);
     const killed = new Set<number>();
     await this.until(`${member.name} is gone`, 10_000, async () => {
-      for (const pid of this.#processesOf(member)) {
+      for (const pid of this.#dependentPidsOf(member)) {
         killQuietly(pid, "SIGKILL");
         killed.add(pid);
       }
@@ -318,32 +325,33 @@ export class LocalCluster {
    * called.
    */
   freezeEverything(member: LocalMember): void {
-    for (const pid of this.#allOf(member)) killQuietly(pid, "SIGSTOP");
+    for (const pid of this.#allPidsOf(member)) killQuietly(pid, "SIGSTOP");
   }
 
   thawEverything(member: LocalMember): void {
-    for (const pid of this.#allOf(member)) killQuietly(pid, "SIGCONT");
+    for (const pid of this.#allPidsOf(member)) killQuietly(pid, "SIGCONT");
   }
 
-  #allOf(member: LocalMember): readonly number[] {
-    const own = member.process?.pid;
-    return [...(own === undefined ? [] : [own]), ...this.#processesOf(member)];
+  #allPidsOf(member: LocalMember): readonly number[] {
+    const memberPid = member.process?.pid;
+    return [...(memberPid === undefined ? [] : [memberPid]), ...this.#dependentPidsOf(member)];
   }
 
   /**
    * Returns the PIDs of the member's supervisor, PostgreSQL and pooler, and of all programs that work in its
    * data directory, whatever their parent processes are.
    */
-  #processesOf(member: LocalMember): readonly number[] {
+  #dependentPidsOf(member: LocalMember): readonly number[] {
     const data = member.dataDirectory;
     return processes()
       .filter(({ pid, argv }) => {
-        const isOfData = argv.slice(1).some((argument) => argument.includes(data));
-        const isOurs = argv.includes("supervise") || argv[0]?.startsWith(this.binDirectory) === true;
+        const namesDataDirectory = argv.slice(1).some((argument) => argument.includes(data));
+        const isSupervisorOrPostgres =
+          argv.includes("supervise") || argv[0]?.startsWith(this.binDirectory) === true;
         // Programs of another major version work in the state directory, and their servers in directories
         // beside the data directory.
-        const place = workingDirectory(pid) ?? "";
-        return (isOfData && isOurs) || place === data || place.startsWith(`${data}.`);
+        const cwd = workingDirectory(pid) ?? "";
+        return (namesDataDirectory && isSupervisorOrPostgres) || cwd === data || cwd.startsWith(`${data}.`);
       })
       .map(({ pid }) => pid);
   }
@@ -354,13 +362,13 @@ export class LocalCluster {
     rmSync(this.root, { recursive: true, force: true });
   }
 
-  #prepare(index: number, ports: readonly number[]): LocalMember {
+  #prepareMember(index: number, ports: readonly number[]): LocalMember {
     const name = `m${index + 1}`;
     const directory = join(this.root, name);
     const [apiPort = 0, peerPort = 0, postgresPort = 0] = ports.slice(index * 3);
-    const place = join(directory, "postgres");
+    const postgresDirectory = join(directory, "postgres");
     const socketDirectory = join(directory, "run");
-    for (const each of [directory, place, socketDirectory]) {
+    for (const each of [directory, postgresDirectory, socketDirectory]) {
       mkdirSync(each);
       // The mode is set explicitly, whatever the umask, because PostgreSQL's system user must traverse the
       // member's directory to reach the two that it owns.
@@ -373,7 +381,7 @@ export class LocalCluster {
       directory,
       configPath: join(directory, "guacamole.toml"),
       logPath: join(directory, "guacamole.log"),
-      dataDirectory: join(place, "data"),
+      dataDirectory: join(postgresDirectory, "data"),
       socketDirectory,
       apiPort,
       peerPort,
@@ -384,16 +392,16 @@ export class LocalCluster {
       }),
       process: null,
     };
-    writeFileSync(member.configPath, this.#config(member));
+    writeFileSync(member.configPath, this.#renderConfig(member));
     return member;
   }
 
-  #config(member: LocalMember): string {
+  #renderConfig(member: LocalMember): string {
     const { address } = member.host;
     // A JSON string is also a TOML string, whatever the path contains.
-    const text = JSON.stringify;
+    const quote = JSON.stringify;
     return `name = "${member.name}"
-data-dir = ${text(join(member.directory, "member"))}
+data-dir = ${quote(join(member.directory, "member"))}
 
 [api]
 listen = "${address}:${member.apiPort}"
@@ -401,15 +409,15 @@ listen = "${address}:${member.apiPort}"
 listen = "${address}:${member.peerPort}"
 
 [postgres]
-bin-dir = ${text(this.binDirectory)}
-data-dir = ${text(member.dataDirectory)}
+bin-dir = ${quote(this.binDirectory)}
+data-dir = ${quote(member.dataDirectory)}
 listen = "${address}:${member.postgresPort}"
-socket-dir = ${text(member.socketDirectory)}
-user = ${text(this.#user.name)}
+socket-dir = ${quote(member.socketDirectory)}
+user = ${quote(this.#user.name)}
 `;
   }
 
-  async #status<T>(what: string, member: LocalMember, answer: Promise<T>): Promise<T | null> {
+  async #answerOrNull<T>(what: string, member: LocalMember, answer: Promise<T>): Promise<T | null> {
     try {
       return await answer;
     } catch (error) {
@@ -483,13 +491,16 @@ export function doAllStream({ isWritable, members }: ClusterDocument): boolean {
 }
 
 /** Finds `count` consecutive free ports. @throws if 100 attempts find none. */
-export function freePorts(count: number, integer: (min: number, max: number) => number): readonly number[] {
+export function freePorts(
+  count: number,
+  randomInteger: (min: number, max: number) => number,
+): readonly number[] {
   for (let attempt = 0; attempt < 100; attempt += 1) {
-    const first = integer(LOWEST, HIGHEST - count);
+    const first = randomInteger(PORT_MIN, PORT_MAX - count);
     const ports = Array.from({ length: count }, (_, index) => first + index);
     if (ports.every(isFree)) return ports;
   }
-  throw new Error(`no ${count} free ports between ${LOWEST} and ${HIGHEST} on 127.0.0.1`);
+  throw new Error(`no ${count} free ports between ${PORT_MIN} and ${PORT_MAX} on 127.0.0.1`);
 }
 
 function isFree(port: number): boolean {

@@ -19,13 +19,13 @@ export interface PgbenchOptions {
 
 const CLIENTS = 2;
 /** The rate is some load, but not too much for a small machine. */
-const RATE = 100;
-const RESTART_MS = 200;
+const TRANSACTIONS_PER_SECOND = 100;
+const RESTART_DELAY_MS = 200;
 
 export class Pgbench {
   readonly #options: PgbenchOptions;
   readonly #stop = new AbortController();
-  #starts = 0;
+  #startCount = 0;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: PgbenchOptions) {
@@ -34,8 +34,8 @@ export class Pgbench {
 
   /** Creates and fills pgbench's tables. @throws with pgbench's output. */
   async prepare(): Promise<void> {
-    const made = await this.#run(["--initialize", "--quiet", "--scale=1"]);
-    if (!made.ok) throw new Error(`pgbench --initialize failed: ${made.error.message}`);
+    const result = await this.#run(["--initialize", "--quiet", "--scale=1"]);
+    if (!result.ok) throw new Error(`pgbench --initialize failed: ${result.error.message}`);
   }
 
   start(): void {
@@ -49,14 +49,19 @@ export class Pgbench {
 
   /** Describes the state of pgbench for the demo's live table. */
   describe(): string {
-    return this.#starts <= 1 ? "runs" : `runs (started ${this.#starts} times)`;
+    return this.#startCount <= 1 ? "runs" : `runs (started ${this.#startCount} times)`;
   }
 
   async #keepRunning(): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      this.#starts += 1;
-      await this.#run([`--client=${CLIENTS}`, `--rate=${RATE}`, "--time=3600", "--no-vacuum"]);
-      if (!this.#stop.signal.aborted) await this.#options.clock.sleep(RESTART_MS);
+      this.#startCount += 1;
+      await this.#run([
+        `--client=${CLIENTS}`,
+        `--rate=${TRANSACTIONS_PER_SECOND}`,
+        "--time=3600",
+        "--no-vacuum",
+      ]);
+      if (!this.#stop.signal.aborted) await this.#options.clock.sleep(RESTART_DELAY_MS);
     }
   }
 

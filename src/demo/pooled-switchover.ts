@@ -8,12 +8,12 @@ import type { Clock } from "../base/clock.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
 import { doAllStream, type LocalCluster, type LocalMember } from "./local-cluster.ts";
 
-export interface Stage {
+export interface DemoContext {
   readonly cluster: LocalCluster;
   readonly clock: Clock;
   readonly primary: () => Promise<LocalMember>;
-  readonly say: (text: string) => void;
-  readonly until: (what: string, condition: (seen: ClusterDocument) => boolean) => Promise<void>;
+  readonly print: (text: string) => void;
+  readonly until: (what: string, condition: (document: ClusterDocument) => boolean) => Promise<void>;
 }
 
 export interface PooledSwitchover {
@@ -30,7 +30,7 @@ export interface PooledSwitchover {
 const CLIENTS = 4;
 /** How many rows the clients write before the switchover, and again after it. */
 const ROWS = 200;
-const NAME = "pooled";
+const ROLE_AND_DATABASE_NAME = "pooled";
 
 /**
  * Runs a switchover while clients write, and measures what they notice. The clients know only one address,
@@ -40,42 +40,46 @@ export async function switchOverPooled({
   cluster,
   clock,
   primary,
-  say,
+  print,
   until,
-}: Stage): Promise<PooledSwitchover> {
+}: DemoContext): Promise<PooledSwitchover> {
   const from = await primary();
   await cluster.chooseTransactionPooling(from);
-  say("the demo uses transaction pooling; docs/pooler.md lists the drivers that do not support it");
-  const login = { username: NAME, password: randomBytes(18).toString("hex"), database: NAME };
+  print("the demo uses transaction pooling; docs/pooler.md lists the drivers that do not support it");
+  const login = {
+    username: ROLE_AND_DATABASE_NAME,
+    password: randomBytes(18).toString("hex"),
+    database: ROLE_AND_DATABASE_NAME,
+  };
   await createLedgerDatabase({ socketDirectory: from.socketDirectory, port: from.postgresPort, ...login });
   const pooler = { name: from.name, host: from.host.address, port: from.poolerPort ?? 0 };
   const clients = new LedgerWriter({ servers: [pooler], ...login, writers: CLIENTS, pauseMs: 2, clock });
-  const write = (): Promise<void> => {
-    const wanted = clients.acknowledged.length + ROWS;
+  const awaitMoreRows = (): Promise<void> => {
+    const targetCount = clients.acknowledged.length + ROWS;
     return until(
       "rows arrive through the pooler",
-      (seen) => doAllStream(seen) && clients.acknowledged.length >= wanted,
+      (result) => doAllStream(result) && clients.acknowledged.length >= targetCount,
     );
   };
   try {
     await clients.prepare();
     clients.start();
-    await write();
-    say(`${CLIENTS} clients write through the pooler of ${from.name}, the primary; a switchover begins`);
+    await awaitMoreRows();
+    print(`${CLIENTS} clients write through the pooler of ${from.name}, the primary; a switchover begins`);
     await cluster.switchover(from);
-    await write();
+    await awaitMoreRows();
     await clients.stop();
-    const seen = {
+    const result = {
       from: from.name,
       to: (await primary()).name,
       errors: clients.errorCount,
       longestWaitMs: Math.round(clients.longestInsertMs),
       acknowledged: clients.acknowledged.length,
-      lost: (await clients.missing()).length,
-      uri: `postgresql://${NAME}:${login.password}@${pooler.host}:${pooler.port}/${NAME}`,
+      lost: (await clients.findMissingRows()).length,
+      uri: `postgresql://${ROLE_AND_DATABASE_NAME}:${login.password}@${pooler.host}:${pooler.port}/${ROLE_AND_DATABASE_NAME}`,
     };
-    say(describePooled(seen));
-    return seen;
+    print(describePooledSwitchover(result));
+    return result;
   } finally {
     await clients.stop();
     await clients.close();
@@ -83,7 +87,13 @@ export async function switchOverPooled({
 }
 
 /** Describes the result of the switchover in one line. */
-export function describePooled({ to, errors, longestWaitMs, acknowledged, lost }: PooledSwitchover): string {
-  const rows = lost === 0 ? "" : `; ${lost} ACKNOWLEDGED ROWS ARE LOST`;
-  return `${to} took over; ${errors} errors in ${acknowledged + errors} inserts; the longest wait was ${longestWaitMs} ms${rows}`;
+export function describePooledSwitchover({
+  to,
+  errors,
+  longestWaitMs,
+  acknowledged,
+  lost,
+}: PooledSwitchover): string {
+  const lossText = lost === 0 ? "" : `; ${lost} ACKNOWLEDGED ROWS ARE LOST`;
+  return `${to} took over; ${errors} errors in ${acknowledged + errors} inserts; the longest wait was ${longestWaitMs} ms${lossText}`;
 }

@@ -2,23 +2,23 @@
  * Chooses the system user that runs the PostgreSQL of a local cluster's members. PostgreSQL refuses to run as
  * root.
  */
-import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
+import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 import { findUser, type SystemUser } from "../system/system-user.ts";
 
 export type PostgresUser = SystemUser;
 
 /** The users that run PostgreSQL if this process runs as root, in order of preference. */
-const INSTEAD_OF_ROOT = ["postgres", "nobody"] as const;
+const USERS_INSTEAD_OF_ROOT = ["postgres", "nobody"] as const;
 
 /**
- * Returns this process's user, or one of `INSTEAD_OF_ROOT` if this process runs as root.
+ * Returns this process's user, or one of `USERS_INSTEAD_OF_ROOT` if this process runs as root.
  *
  * @throws {Error} with what this host lacks, and what to do about it.
  */
 export function postgresUser(): PostgresUser {
   const uid = process.getuid?.() ?? 0;
   if (uid === 0) {
-    for (const name of INSTEAD_OF_ROOT) {
+    for (const name of USERS_INSTEAD_OF_ROOT) {
       const found = findUser(name);
       if (found !== null) return found;
     }
@@ -39,7 +39,7 @@ export function postgresUser(): PostgresUser {
 export function succeedsAs(user: PostgresUser, command: readonly string[]): boolean {
   const identity = process.getuid?.() === 0 ? { user } : {};
   try {
-    return runBlocking(command, { ...identity, directory: "/", deadlineMs: BRIEF_MS_MAX }).ok;
+    return runBlocking(command, { ...identity, directory: "/", deadlineMs: SHORT_PROGRAM_MS_MAX }).ok;
   } catch (error) {
     // `EACCES` means that the user cannot reach or execute the program, so the result is false. Other errors
     // are thrown.

@@ -16,10 +16,10 @@ import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts
 import { findPgBouncer } from "../postgres/pooler/pgbouncer.ts";
 import { psqlIn } from "../postgres/psql.ts";
 import { installationOf } from "../postgres/versions.ts";
-import { describeLogs, keepLogs } from "./failure-logs.ts";
+import { copyLogs, describeLogs } from "./failure-logs.ts";
 import { doAllStream, LocalCluster, type LocalMember } from "./local-cluster.ts";
 import { Pgbench } from "./pgbench.ts";
-import { describePooled, type PooledSwitchover, switchOverPooled } from "./pooled-switchover.ts";
+import { describePooledSwitchover, type PooledSwitchover, switchOverPooled } from "./pooled-switchover.ts";
 
 export interface DemoPorts {
   readonly selfCommand: readonly string[];
@@ -34,11 +34,11 @@ const EXIT_USAGE = 2;
 const EXIT_FAILED = 5;
 const MEMBERS = 3;
 const WRITERS = 4;
-const REDRAW_MS = 250;
-const REPORT_MS = 2_000;
+const REDRAW_INTERVAL_MS = 250;
+const REPORT_INTERVAL_MS = 2_000;
 const FAILOVER_MS_MAX = 60_000;
 const REJOIN_MS_MAX = 120_000;
-const WITHOUT_POOLERS =
+const NO_PGBOUNCER_NOTICE =
   "with PgBouncer 1.24 or later (--pgbouncer), this would also show a switchover that no client notices";
 
 /**
@@ -67,7 +67,7 @@ export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<n
       binDirectory: installation.value.binDirectory,
       environment: ports.environment,
       clock: ports.clock,
-      integer: (min, max) => randomInt(min, max + 1),
+      randomInteger: (min, max) => randomInt(min, max + 1),
       prefix: "guacamole-demo-",
       pgbouncer: pgbouncer.ok ? resolve(pgbouncer.value.program) : undefined,
     });
@@ -76,22 +76,24 @@ export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<n
     return EXIT_FAILED;
   }
   const demo = new Demo(cluster, options, ports);
-  let isLeftRunning = false;
+  let shouldKeepRunning = false;
   let exitCode = EXIT_FAILED;
   try {
-    demo.say(`PostgreSQL ${installation.value.version}, ${MEMBERS} members in ${cluster.root}`);
-    demo.say(pgbouncer.ok ? `each has a pooler: PgBouncer ${pgbouncer.value.version}` : WITHOUT_POOLERS);
-    exitCode = await demo.play();
-    isLeftRunning = options.isKept && !ports.interrupted.aborted;
+    demo.print(`PostgreSQL ${installation.value.version}, ${MEMBERS} members in ${cluster.root}`);
+    demo.print(
+      pgbouncer.ok ? `each has a pooler: PgBouncer ${pgbouncer.value.version}` : NO_PGBOUNCER_NOTICE,
+    );
+    exitCode = await demo.run();
+    shouldKeepRunning = options.isKept && !ports.interrupted.aborted;
   } catch (error) {
-    if (ports.interrupted.aborted) demo.say("interrupted");
-    else demo.say(`the demo failed: ${messageOf(error)}`);
+    if (ports.interrupted.aborted) demo.print("interrupted");
+    else demo.print(`the demo failed: ${messageOf(error)}`);
   }
   try {
     if (exitCode !== EXIT_OK && !ports.interrupted.aborted) showLogs(cluster, ports.terminal);
     await demo.close();
   } finally {
-    if (!isLeftRunning) await cluster.remove();
+    if (!shouldKeepRunning) await cluster.remove();
   }
   return exitCode;
 }
@@ -99,7 +101,7 @@ export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<n
 function showLogs(cluster: LocalCluster, terminal: Terminal): void {
   try {
     terminal.out(`\n${describeLogs(cluster)}`);
-    terminal.out(`All logs are kept in ${keepLogs(cluster)}\n`);
+    terminal.out(`All logs are kept in ${copyLogs(cluster)}\n`);
   } catch (error) {
     terminal.err(`guacamole: the demo's logs cannot be kept: ${messageOf(error)}\n`);
   }
@@ -120,9 +122,9 @@ class Demo {
   readonly #ports: DemoPorts;
   readonly #startedAtMs: number;
   readonly #failures: Failure[] = [];
-  #ledger: LedgerWriter | null = null;
+  #ledgerWriter: LedgerWriter | null = null;
   #pgbench: Pgbench | null = null;
-  #pooled: PooledSwitchover | null = null;
+  #pooledSwitchover: PooledSwitchover | null = null;
   #token = "";
   #headline = "";
   #drawnLines = 0;
@@ -135,16 +137,16 @@ class Demo {
     this.#startedAtMs = ports.clock.nowMs();
   }
 
-  async play(): Promise<number> {
-    await this.#build();
+  async run(): Promise<number> {
+    await this.#createCluster();
     if (this.#cluster.members.some(({ poolerPort }) => poolerPort !== undefined)) await this.#switchOver();
-    await this.#load();
+    await this.#startLoad();
     await this.#watch(this.#options.seconds * 1000, "writing");
-    await this.#fail("the primary's postmaster is killed (SIGKILL)", async (primary) => {
+    await this.#killPrimary("the primary's postmaster is killed (SIGKILL)", async (primary) => {
       this.#cluster.killPostmaster(primary);
     });
     await this.#watch(this.#options.seconds * 1000, "writing");
-    await this.#fail("the primary's whole member is killed, all its processes (SIGKILL)", (primary) =>
+    await this.#killPrimary("the primary's whole member is killed, all its processes (SIGKILL)", (primary) =>
       this.#cluster.killEverything(primary),
     );
     await this.#watch(this.#options.seconds * 1000, "writing");
@@ -153,32 +155,32 @@ class Demo {
 
   async close(): Promise<void> {
     await this.#pgbench?.stop();
-    await this.#ledger?.stop();
-    await this.#ledger?.close();
+    await this.#ledgerWriter?.stop();
+    await this.#ledgerWriter?.close();
   }
 
   /** Prints a line with the seconds since the start. */
-  say(text: string): void {
+  print(text: string): void {
     const seconds = ((this.#ports.clock.nowMs() - this.#startedAtMs) / 1000).toFixed(1);
     this.#erase();
     this.#ports.terminal.out(`${seconds.padStart(6)} s  ${text}\n`);
   }
 
-  async #build(): Promise<void> {
-    const begunAtMs = this.#ports.clock.nowMs();
+  async #createCluster(): Promise<void> {
+    const startedAtMs = this.#ports.clock.nowMs();
     await Promise.all(this.#cluster.members.map((member) => this.#cluster.start(member)));
-    this.say("three members run; PostgreSQL is not touched before 'init'");
+    this.print("three members run; PostgreSQL is not touched before 'init'");
     this.#token = await this.#cluster.form("demo", { requireTls: true });
-    this.say("m1 formed the cluster, and m2 and m3 joined it");
+    this.print("m1 formed the cluster, and m2 and m3 joined it");
     let phase = "";
     await this.#cluster.initialize((operation) => {
       this.#stopIfInterrupted();
-      if (operation.phase !== phase) this.say(operation.log.at(-1)?.message ?? operation.phase);
+      if (operation.phase !== phase) this.print(operation.log.at(-1)?.message ?? operation.phase);
       phase = operation.phase;
     });
-    await this.#waitUntilWhole("every member streams");
-    this.say(
-      `from nothing to a healthy cluster in ${((this.#ports.clock.nowMs() - begunAtMs) / 1000).toFixed(1)} s`,
+    await this.#waitUntilAllStream("every member streams");
+    this.print(
+      `from nothing to a healthy cluster in ${((this.#ports.clock.nowMs() - startedAtMs) / 1000).toFixed(1)} s`,
     );
   }
 
@@ -186,29 +188,29 @@ class Demo {
     await this.#until("every pooler serves", REJOIN_MS_MAX, ({ members }) =>
       members.every(({ pooler }) => pooler?.state === "serving"),
     );
-    this.#pooled = await switchOverPooled({
+    this.#pooledSwitchover = await switchOverPooled({
       cluster: this.#cluster,
       clock: this.#ports.clock,
       primary: () => this.#primary(),
-      say: (text) => this.say(text),
+      print: (text) => this.print(text),
       until: (what, condition) => this.#until(what, REJOIN_MS_MAX, condition),
     });
   }
 
-  async #load(): Promise<void> {
+  async #startLoad(): Promise<void> {
     const { clock } = this.#ports;
     const primary = await this.#primary();
     const password = randomBytes(18).toString("hex");
-    const place = { socketDirectory: primary.socketDirectory, port: primary.postgresPort };
-    await createLedgerDatabase({ ...place, username: "demo", password });
+    const connection = { socketDirectory: primary.socketDirectory, port: primary.postgresPort };
+    await createLedgerDatabase({ ...connection, username: "demo", password });
     const servers = this.#cluster.members.map(({ name, postgresPort }) => ({
       name,
       host: "127.0.0.1",
       port: postgresPort,
     }));
     const login = { username: "demo", password, database: "demo" };
-    this.#ledger = new LedgerWriter({ servers, ...login, writers: WRITERS, pauseMs: 2, clock });
-    await this.#ledger.prepare();
+    this.#ledgerWriter = new LedgerWriter({ servers, ...login, writers: WRITERS, pauseMs: 2, clock });
+    await this.#ledgerWriter.prepare();
     this.#pgbench = new Pgbench({
       program: join(this.#cluster.binDirectory, "pgbench"),
       servers,
@@ -218,54 +220,56 @@ class Demo {
     });
     await this.#pgbench.prepare();
     this.#pgbench.start();
-    this.#ledger.start();
-    this.say(`pgbench runs, and ${WRITERS} writers insert rows and remember each one that was acknowledged`);
+    this.#ledgerWriter.start();
+    this.print(
+      `pgbench runs, and ${WRITERS} writers insert rows and remember each one that was acknowledged`,
+    );
   }
 
   /** Kills the primary, and waits for a new one, for writes, and until all members stream again. */
-  async #fail(title: string, kill: (primary: LocalMember) => Promise<void>): Promise<void> {
+  async #killPrimary(title: string, kill: (primary: LocalMember) => Promise<void>): Promise<void> {
     const { clock } = this.#ports;
     const primary = await this.#primary();
-    this.say(`${primary.name}: ${title}`);
+    this.print(`${primary.name}: ${title}`);
     const killedAtMs = clock.nowMs();
     await kill(primary);
     this.#headline = `${primary.name} was killed`;
     let successor = "";
-    await this.#until("another member accepts writes", FAILOVER_MS_MAX, (seen) => {
-      successor = seen.reign?.primary ?? "";
-      return successor !== primary.name && seen.isWritable && this.#hasWrittenSince(killedAtMs + 1);
+    await this.#until("another member accepts writes", FAILOVER_MS_MAX, (document) => {
+      successor = document.reign?.primary ?? "";
+      return successor !== primary.name && document.isWritable && this.#hasWrittenSince(killedAtMs + 1);
     });
     await clock.sleep(200);
-    const gapMs = Math.round(this.#ledger?.longestSilenceMs(killedAtMs - 20, clock.nowMs()) ?? 0);
-    this.say(`${successor} is the primary; writes were unavailable for ${gapMs} ms`);
+    const gapMs = Math.round(this.#ledgerWriter?.longestSilenceMs(killedAtMs - 20, clock.nowMs()) ?? 0);
+    this.print(`${successor} is the primary; writes were unavailable for ${gapMs} ms`);
     if (primary.process === null) {
-      this.say(`${primary.name} starts again, as after a reboot`);
+      this.print(`${primary.name} starts again, as after a reboot`);
       await this.#cluster.start(primary);
     }
-    await this.#waitUntilWhole(`${primary.name} streams again`);
-    this.say(`${primary.name} has rejoined by itself`);
+    await this.#waitUntilAllStream(`${primary.name} streams again`);
+    this.print(`${primary.name} has rejoined by itself`);
     this.#failures.push({ title, gapMs, from: primary.name, to: successor, isRejoined: true });
   }
 
   #hasWrittenSince(sinceMs: number): boolean {
-    const last = this.#ledger?.acknowledged.at(-1);
+    const last = this.#ledgerWriter?.acknowledged.at(-1);
     return last !== undefined && last.atMs > sinceMs;
   }
 
-  async #waitUntilWhole(what: string): Promise<void> {
+  async #waitUntilAllStream(what: string): Promise<void> {
     await this.#until(what, REJOIN_MS_MAX, doAllStream);
   }
 
   async #until(
     what: string,
     deadlineMs: number,
-    condition: (seen: ClusterDocument) => boolean,
+    condition: (document: ClusterDocument) => boolean,
   ): Promise<void> {
     await this.#cluster.until(what, deadlineMs, async () => {
       this.#stopIfInterrupted();
-      const seen = await this.#cluster.anyCluster();
-      if (seen !== null) this.#draw(seen, `waiting until ${what}`);
-      return seen !== null && condition(seen);
+      const document = await this.#cluster.anyCluster();
+      if (document !== null) this.#draw(document, `waiting until ${what}`);
+      return document !== null && condition(document);
     });
   }
 
@@ -274,68 +278,68 @@ class Demo {
     this.#headline = headline;
     while (this.#ports.clock.nowMs() < untilMs) {
       this.#stopIfInterrupted();
-      const seen = await this.#cluster.anyCluster();
-      if (seen !== null) this.#draw(seen, headline);
-      await this.#ports.clock.sleep(REDRAW_MS);
+      const document = await this.#cluster.anyCluster();
+      if (document !== null) this.#draw(document, headline);
+      await this.#ports.clock.sleep(REDRAW_INTERVAL_MS);
     }
   }
 
   async #primary(): Promise<LocalMember> {
-    const seen = await this.#cluster.anyCluster();
-    if (seen?.reign == null) throw new Error("the cluster has no primary");
-    return this.#cluster.member(seen.reign.primary);
+    const document = await this.#cluster.anyCluster();
+    if (document?.reign == null) throw new Error("the cluster has no primary");
+    return this.#cluster.member(document.reign.primary);
   }
 
   async #conclude(): Promise<number> {
-    const ledger = this.#ledger;
+    const ledger = this.#ledgerWriter;
     if (ledger === null) throw new Error("the ledger was opened");
     await this.#pgbench?.stop();
     await ledger.stop();
-    const lost = await ledger.missing();
+    const lost = await ledger.findMissingRows();
     const acknowledged = ledger.acknowledged.length;
     const rejoined = this.#failures.filter(({ isRejoined }) => isRejoined).length;
     const final = await this.#cluster.anyCluster();
-    const isWhole = final !== null && doAllStream(final);
-    this.say("the end");
+    const areAllStreaming = final !== null && doAllStream(final);
+    this.print("the end");
     if (final !== null) this.#ports.terminal.out(`\n${renderStatus(final)}\n`);
-    this.#ports.terminal.out(`${this.#summary(acknowledged, lost.length, isWhole)}\n`);
-    if (this.#options.isKept) this.#ports.terminal.out(await this.#invitation(final));
+    this.#ports.terminal.out(`${this.#renderSummary(acknowledged, lost.length, areAllStreaming)}\n`);
+    if (this.#options.isKept) this.#ports.terminal.out(await this.#renderConnectionHelp(final));
     const gaps = this.#failures.map(({ gapMs }) => gapMs).join(",");
-    const pooled = this.#pooled;
-    const more =
+    const pooled = this.#pooledSwitchover;
+    const switchoverFields =
       pooled === null ? "" : ` switchover_errors=${pooled.errors} switchover_wait_ms=${pooled.longestWaitMs}`;
     this.#ports.terminal.out(
-      `demo: failovers=${final?.failoverCount ?? 0} gap_ms=${gaps} acknowledged=${acknowledged} lost=${lost.length} rejoined=${rejoined}${more}\n`,
+      `demo: failovers=${final?.failoverCount ?? 0} gap_ms=${gaps} acknowledged=${acknowledged} lost=${lost.length} rejoined=${rejoined}${switchoverFields}\n`,
     );
     if (pooled !== null && pooled.errors + pooled.lost > 0) return EXIT_FAILED;
-    return lost.length === 0 && isWhole && rejoined === this.#failures.length ? EXIT_OK : EXIT_FAILED;
+    return lost.length === 0 && areAllStreaming && rejoined === this.#failures.length ? EXIT_OK : EXIT_FAILED;
   }
 
-  #summary(acknowledged: number, lost: number, isWhole: boolean): string {
-    const stories = this.#failures.map(
+  #renderSummary(acknowledged: number, lost: number, areAllStreaming: boolean): string {
+    const failoverLines = this.#failures.map(
       ({ title, from, to, gapMs }) =>
         `  ${from}: ${title}\n      ${to} took over; writes were unavailable for ${gapMs} ms; ${from} rejoined by itself`,
     );
-    const unknown = this.#ledger?.unknownCount ?? 0;
+    const unacknowledgedCount = this.#ledgerWriter?.unknownCount ?? 0;
     return [
-      ...(this.#pooled === null
+      ...(this.#pooledSwitchover === null
         ? []
         : [
-            `  ${this.#pooled.from}: a switchover, with clients behind a pooler\n      ${describePooled(this.#pooled)}`,
+            `  ${this.#pooledSwitchover.from}: a switchover, with clients behind a pooler\n      ${describePooledSwitchover(this.#pooledSwitchover)}`,
           ]),
-      ...stories,
+      ...failoverLines,
       `  ${acknowledged} rows were acknowledged; ${lost === 0 ? "every one of them is" : `${lost} ARE NOT`} on the primary`,
-      `  ${unknown} rows were being written when a server died; none of them was acknowledged`,
-      `  ${isWhole ? "all members stream" : "NOT all members stream"}`,
+      `  ${unacknowledgedCount} rows were being written when a server died; none of them was acknowledged`,
+      `  ${areAllStreaming ? "all members stream" : "NOT all members stream"}`,
       "",
     ].join("\n");
   }
 
-  async #invitation(seen: ClusterDocument | null): Promise<string> {
+  async #renderConnectionHelp(document: ClusterDocument | null): Promise<string> {
     const primary =
-      this.#cluster.members.find(({ name }) => name === seen?.reign?.primary) ?? this.#cluster.members[0];
+      this.#cluster.members.find(({ name }) => name === document?.reign?.primary) ?? this.#cluster.members[0];
     if (primary === undefined) return "";
-    const user = process.getuid?.() === 0 ? "" : " (as this user)";
+    const userNote = process.getuid?.() === 0 ? "" : " (as this user)";
     const pids = this.#cluster.members.flatMap((member) => [
       member.process?.pid,
       this.#cluster.supervisorPid(member),
@@ -351,8 +355,8 @@ class Demo {
       "The cluster is left running:",
       `  console    ${await this.#cluster.consoleLink(primary)} (works once, for 5 minutes)`,
       `  new link   ${command("console")}`,
-      `  psql       ${psqlIn(this.#cluster.binDirectory)} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${user}`,
-      ...(this.#pooled === null ? [] : [`  pooler     ${this.#pooled.uri}`]),
+      `  psql       ${psqlIn(this.#cluster.binDirectory)} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${userNote}`,
+      ...(this.#pooledSwitchover === null ? [] : [`  pooler     ${this.#pooledSwitchover.uri}`]),
       `  API        https://127.0.0.1:${primary.apiPort}/v1/cluster`,
       `  Swagger    https://127.0.0.1:${primary.apiPort}/swagger (the certificate is the cluster's own)`,
       `  CA         ${join(primary.directory, "member", "tls", "ca.crt")}`,
@@ -369,24 +373,24 @@ class Demo {
 
   /**
    * Shows the cluster's state: on a terminal as a table that is redrawn, otherwise, and with `--plain`, as a
-   * line every `REPORT_MS`.
+   * line every `REPORT_INTERVAL_MS`.
    */
-  #draw(seen: ClusterDocument, what: string): void {
+  #draw(document: ClusterDocument, what: string): void {
     const { terminal, clock } = this.#ports;
-    const rate = this.#rate();
+    const rate = this.#rowsPerSecond();
     if (terminal.isInteractive && !this.#options.isPlain) {
-      const text = `\n${renderStatus(seen)}\n${this.#headline} · ${rate} acknowledged rows/s · pgbench ${this.#pgbench?.describe() ?? "-"}\n`;
+      const text = `\n${renderStatus(document)}\n${this.#headline} · ${rate} acknowledged rows/s · pgbench ${this.#pgbench?.describe() ?? "-"}\n`;
       this.#erase();
       terminal.out(text);
       this.#drawnLines = text.split("\n").length - 1;
       return;
     }
-    if (clock.nowMs() - this.#reportedAtMs < REPORT_MS) return;
+    if (clock.nowMs() - this.#reportedAtMs < REPORT_INTERVAL_MS) return;
     this.#reportedAtMs = clock.nowMs();
-    const members = seen.members.map(
+    const members = document.members.map(
       ({ name, role, state, timeline }) => `${name}=${role}/${state}/tl${timeline ?? "-"}`,
     );
-    this.say(`${what}: ${members.join(" ")} ${rate} rows/s`);
+    this.print(`${what}: ${members.join(" ")} ${rate} rows/s`);
   }
 
   #erase(): void {
@@ -396,9 +400,9 @@ class Demo {
   }
 
   /** Returns the number of rows that were acknowledged in the last second. */
-  #rate(): number {
+  #rowsPerSecond(): number {
     const sinceMs = this.#ports.clock.nowMs() - 1000;
-    const rows = this.#ledger?.acknowledged ?? [];
+    const rows = this.#ledgerWriter?.acknowledged ?? [];
     let count = 0;
     for (let index = rows.length - 1; index >= 0 && (rows[index]?.atMs ?? 0) > sinceMs; index -= 1)
       count += 1;

@@ -31,12 +31,12 @@ export type Contents = string | ((write: (bytes: Uint8Array | string) => void) =
  * that depends on the check.
  */
 export function writeDurably(path: string, contents: Contents, mode = 0o600): void {
-  const aside = `${path}.new`;
-  rmSync(aside, { force: true });
+  const temporaryPath = `${path}.new`;
+  rmSync(temporaryPath, { force: true });
   try {
-    const file = openSync(aside, "wx", mode);
+    const file = openSync(temporaryPath, "wx", mode);
     try {
-      giveToOwnerOf(dirname(path), file);
+      chownToOwnerOf(dirname(path), file);
       // The umask may have cleared the permissions of group and others, so the mode is set explicitly.
       if ((mode & 0o077) !== 0) fchmodSync(file, mode);
       let size = 0;
@@ -49,9 +49,9 @@ export function writeDurably(path: string, contents: Contents, mode = 0o600): vo
     } finally {
       closeSync(file);
     }
-    renameSync(aside, path);
+    renameSync(temporaryPath, path);
   } catch (error) {
-    rmSync(aside, { force: true });
+    rmSync(temporaryPath, { force: true });
     throw error;
   }
   syncDirectory(dirname(path));
@@ -60,23 +60,23 @@ export function writeDurably(path: string, contents: Contents, mode = 0o600): vo
 const BLOCK_BYTES = 4096;
 
 /**
- * Like `writeDurably`, but writes into the space that `reserveRoom` has reserved, so it works on a full disk.
+ * Like `writeDurably`, but writes into the space that `reserveSpace` has reserved, so it works on a full disk.
  * The old file's space is freed, and the caller can reserve it for the next write.
  */
 export function writeReserved(path: string, contents: string, mode: number): void {
-  const reserve = reserveOf(path);
-  if (!existsSync(reserve)) {
+  const reservePath = reservePathOf(path);
+  if (!existsSync(reservePath)) {
     writeDurably(path, contents, mode);
     return;
   }
-  const file = openSync(reserve, "r+");
+  const file = openSync(reservePath, "r+");
   try {
     ftruncateSync(file, writeAll(file, contents, 0));
     fsyncSync(file);
   } finally {
     closeSync(file);
   }
-  renameSync(reserve, path);
+  renameSync(reservePath, path);
   syncDirectory(dirname(path));
 }
 
@@ -84,12 +84,12 @@ export function writeReserved(path: string, contents: string, mode: number): voi
  * Reserves disk space for the next `writeReserved` of `path`, unless the disk is full. The reserve file is
  * not synced, because it holds no data.
  */
-export function reserveRoom(path: string, bytes: number, mode: number): void {
-  const room = Buffer.alloc(Math.ceil((bytes + 1) / BLOCK_BYTES) * BLOCK_BYTES);
-  const reserve = reserveOf(path);
-  if ((statSync(reserve, { throwIfNoEntry: false })?.size ?? 0) >= room.length) return;
+export function reserveSpace(path: string, bytes: number, mode: number): void {
+  const zeros = Buffer.alloc(Math.ceil((bytes + 1) / BLOCK_BYTES) * BLOCK_BYTES);
+  const reservePath = reservePathOf(path);
+  if ((statSync(reservePath, { throwIfNoEntry: false })?.size ?? 0) >= zeros.length) return;
   try {
-    writeFileSync(reserve, room, { mode });
+    writeFileSync(reservePath, zeros, { mode });
   } catch (error) {
     // A full disk is no error here. The caller tries again after its next write, which frees the space of the
     // old file.
@@ -97,7 +97,7 @@ export function reserveRoom(path: string, bytes: number, mode: number): void {
   }
 }
 
-function reserveOf(path: string): string {
+function reservePathOf(path: string): string {
   return `${path}.reserve`;
 }
 
@@ -105,19 +105,19 @@ function reserveOf(path: string): string {
  * Replaces a file atomically for its readers. The file is not synced, so use this only for files that are
  * written again after a crash of the machine.
  */
-export function writeWhole(path: string, contents: string, mode: number): void {
+export function writeAtomically(path: string, contents: string, mode: number): void {
   writeFileSync(`${path}.new`, contents, { mode });
   renameSync(`${path}.new`, path);
 }
 
 /**
- * Like `writeWhole`, and then syncs the file in the background while the caller continues. A power failure
+ * Like `writeAtomically`, and then syncs the file in the background while the caller continues. A power failure
  * before the sync leaves the old contents, the new ones, or a damaged file.
  *
  * @throws errors of the write, synchronously. Errors of the sync reject the returned promise.
  */
 export function writeThenSync(path: string, contents: string): Promise<void> {
-  writeWhole(path, contents, 0o600);
+  writeAtomically(path, contents, 0o600);
   return syncPath(path).then(() => syncPath(dirname(path)));
 }
 
@@ -150,7 +150,7 @@ export function syncDirectory(path: string): void {
   }
 }
 
-function giveToOwnerOf(directory: string, file: number): void {
+function chownToOwnerOf(directory: string, file: number): void {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = statSync(directory);
   fchownSync(file, uid, gid);

@@ -7,4 +7,4 @@
  * kind of work on the backups has at most one call in progress, the probe of a disk has at most two, and the
  * pool is larger than all of those together. A thread is started only when it is needed.
  */
-export const IO_THREADS = { UV_THREADPOOL_SIZE: "16" } as const;
+export const IO_THREAD_POOL_ENV = { UV_THREADPOOL_SIZE: "16" } as const;

@@ -10,8 +10,8 @@ export function isMountPoint(directory: string): boolean {
 
 /** Returns the mount points at a directory and below it. */
 export function mountPointsUnder(directory: string): readonly string[] {
-  const place = realpathSync(directory);
-  return [...mountPoints()].filter((point) => point === place || point.startsWith(`${place}/`));
+  const realPath = realpathSync(directory);
+  return [...mountPoints()].filter((point) => point === realPath || point.startsWith(`${realPath}/`));
 }
 
 /**
@@ -19,8 +19,8 @@ export function mountPointsUnder(directory: string): readonly string[] {
  * because this function does not access the disk.
  */
 export function mountPointOf(path: string): string {
-  const above = [...mountPoints()].filter((point) => `${path}/`.startsWith(`${point}/`));
-  return above.sort().at(-1) ?? "/";
+  const enclosingMounts = [...mountPoints()].filter((point) => `${path}/`.startsWith(`${point}/`));
+  return enclosingMounts.sort().at(-1) ?? "/";
 }
 
 function mountPoints(): ReadonlySet<string> {
@@ -32,10 +32,12 @@ function mountPoints(): ReadonlySet<string> {
  * backslashes in that field are escaped as octal numbers.
  */
 export function mountPointsIn(mountinfo: string): ReadonlySet<string> {
-  const places = mountinfo.split("\n").flatMap((line) => line.split(" ")[4] ?? []);
+  const escapedPaths = mountinfo.split("\n").flatMap((line) => line.split(" ")[4] ?? []);
   return new Set(
-    places.map((place) =>
-      place.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8))),
+    escapedPaths.map((escapedPath) =>
+      escapedPath.replace(/\\([0-7]{3})/g, (_, digits: string) =>
+        String.fromCharCode(Number.parseInt(digits, 8)),
+      ),
     ),
   );
 }

@@ -18,7 +18,7 @@ export interface Owner {
  */
 export function openOwned(path: string, owner: Owner | null): number {
   const { O_APPEND, O_CREAT, O_NOFOLLOW, O_WRONLY } = constants;
-  const file = withoutLink(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW);
+  const file = openNoFollow(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW);
   const { nlink } = fstatSync(file);
   if (nlink !== 1) {
     closeSync(file);
@@ -29,9 +29,9 @@ export function openOwned(path: string, owner: Owner | null): number {
 }
 
 /** Creates a directory with an owner and a mode. Missing parents are created, too, but get neither. */
-export function makeOwned(path: string, owner: Owner | null, mode: number): void {
+export function createOwnedDirectory(path: string, owner: Owner | null, mode: number): void {
   mkdirSync(path, { recursive: true });
-  const directory = withoutLink(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+  const directory = openNoFollow(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
   try {
     fchmodSync(directory, mode);
     if (owner !== null) fchownSync(directory, owner.uid, owner.gid);
@@ -50,7 +50,7 @@ export function ownerOf(directory: string): Owner {
   }
 }
 
-function withoutLink(path: string, flags: number): number {
+function openNoFollow(path: string, flags: number): number {
   try {
     return openSync(path, flags, 0o600);
   } catch (error) {

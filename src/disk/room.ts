@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { isMissing } from "./missing.ts";
 
 /** The number of bytes that will be written in the directory `place`. */
-export interface Need {
+export interface SpaceNeed {
   readonly place: string;
   readonly bytes: number;
 }
@@ -36,14 +36,14 @@ export async function freeBytesIn(directory: string): Promise<number> {
  * Sums up the needs for each disk, and returns the first disk with too little free space, identified by the
  * first of its directories in `needs`. Returns null if every disk has enough free space.
  */
-export async function firstLack(
-  needs: readonly Need[],
-): Promise<(Need & { readonly freeBytes: number }) | null> {
-  const disks = new Map<number, Need>();
-  for (const { place, bytes } of needs) {
-    const { dev } = await stat(place);
-    const known = disks.get(dev) ?? { place, bytes: 0 };
-    disks.set(dev, { ...known, bytes: known.bytes + bytes });
+export async function firstSpaceShortage(
+  needs: readonly SpaceNeed[],
+): Promise<(SpaceNeed & { readonly freeBytes: number }) | null> {
+  const disks = new Map<number, SpaceNeed>();
+  for (const { place: directory, bytes } of needs) {
+    const { dev } = await stat(directory);
+    const needSoFar = disks.get(dev) ?? { place: directory, bytes: 0 };
+    disks.set(dev, { ...needSoFar, bytes: needSoFar.bytes + bytes });
   }
   for (const need of disks.values()) {
     const freeBytes = await freeBytesIn(need.place);

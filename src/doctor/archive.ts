@@ -7,9 +7,9 @@ import type { HostFinding } from "../cli/members/host-finding.ts";
 import { isArchiveModeOn } from "../cluster/backup/archive-setting.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import {
+  describeKeysInCommands,
   directoryOfPlainCopy,
   judgeArchiveCommand,
-  keysInCommands,
 } from "../cluster/parameters/judge-commands.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { PostgresConfig } from "../config/config.ts";
@@ -17,7 +17,7 @@ import { readJson } from "../supervisor/json-file.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 
 const subject = "archive";
-const doubt = (detail: string, hint: string | null): HostFinding => ({
+const doubtfulFinding = (detail: string, hint: string | null): HostFinding => ({
   subject,
   state: "doubtful",
   detail,
@@ -27,26 +27,26 @@ const doubt = (detail: string, hint: string | null): HostFinding => ({
 /**
  * Reads the cluster's PostgreSQL parameters from the settings file that this host's supervisor has written.
  */
-export function keptParameters({ dataDir }: PostgresConfig): Result<Parameters, string> {
-  const kept = readJson(statePaths(dataDir).settingsFile);
-  if (!kept.ok) return kept;
-  return ok((kept.value as { readonly settings?: ManagedSettings } | null)?.settings?.parameters ?? {});
+export function readRecordedParameters({ dataDir }: PostgresConfig): Result<Parameters, string> {
+  const recorded = readJson(statePaths(dataDir).settingsFile);
+  if (!recorded.ok) return recorded;
+  return ok((recorded.value as { readonly settings?: ManagedSettings } | null)?.settings?.parameters ?? {});
 }
 
 export function examineArchive(postgres: PostgresConfig): readonly HostFinding[] {
-  const kept = keptParameters(postgres);
-  if (!kept.ok) return [doubt(`it is not known how WAL is archived: ${kept.error}`, null)];
-  const parameters = kept.value;
+  const recorded = readRecordedParameters(postgres);
+  if (!recorded.ok) return [doubtfulFinding(`it is not known how WAL is archived: ${recorded.error}`, null)];
+  const parameters = recorded.value;
   const { archive_command: command = "" } = parameters;
-  const archives = command !== "" && isArchiveModeOn(parameters);
+  const isArchiving = command !== "" && isArchiveModeOn(parameters);
   return [
-    ...(archives ? examineCommand(command) : []),
-    ...keysInCommands(Object.entries(parameters)).map((sentence) => doubt(sentence, null)),
+    ...(isArchiving ? examineCommand(command) : []),
+    ...describeKeysInCommands(Object.entries(parameters)).map((sentence) => doubtfulFinding(sentence, null)),
   ];
 }
 
 function examineCommand(command: string): readonly HostFinding[] {
-  const { isDurable, keepsOthers } = judgeArchiveCommand(command);
+  const { isDurable, keepsExistingFile: keepsOthers } = judgeArchiveCommand(command);
   if (isDurable === "yes" && keepsOthers === "yes")
     return [
       {
@@ -57,8 +57,8 @@ function examineCommand(command: string): readonly HostFinding[] {
       },
     ];
   const directory = directoryOfPlainCopy(command);
-  const wayOut = `'guacamole backup set --archive-dir ${directory ?? "DIRECTORY"}' archives safely${directory === null ? "" : " to the same place"}.`;
-  const flaws = [
+  const remedy = `'guacamole backup set --archive-dir ${directory ?? "DIRECTORY"}' archives safely${directory === null ? "" : " to the same place"}.`;
+  const problems = [
     ...(isDurable === "no"
       ? [
           "archive_command copies without fsync and an atomic rename: a power failure loses WAL that counts as archived, and a full disk leaves a partial file",
@@ -70,9 +70,9 @@ function examineCommand(command: string): readonly HostFinding[] {
         ]
       : []),
   ];
-  if (flaws.length > 0) return flaws.map((flaw) => doubt(flaw, wayOut));
+  if (problems.length > 0) return problems.map((problem) => doubtfulFinding(problem, remedy));
   return [
-    doubt(
+    doubtfulFinding(
       "it is not known whether archive_command stores files durably, and whether it refuses to overwrite an existing file",
       /\bwal-g\b/.test(command)
         ? "WAL-G overwrites unless WALG_PREVENT_WAL_OVERWRITE=true is set."

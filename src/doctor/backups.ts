@@ -15,43 +15,45 @@ import {
 import { runBlocking, serverEnvironment } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "../system/write-access.ts";
-import { keptParameters } from "./archive.ts";
+import { readRecordedParameters } from "./archive.ts";
 
 /**
  * Checks whether PostgreSQL's system user can access the backup storage. A member also runs without that
  * access, so a failure is reported as `doubtful`, not as `wrong`.
  */
 export function examineBackups(postgres: PostgresConfig): readonly HostFinding[] {
-  const kept = keptParameters(postgres);
-  const tool = toolFor(postgres.backupTool, (kept.ok && kept.value["archive_command"]) || "");
+  const recorded = readRecordedParameters(postgres);
+  const tool = toolFor(postgres.backupTool, (recorded.ok && recorded.value["archive_command"]) || "");
   if (tool === null) return [];
-  const flaw =
-    tool.kind === "pg_basebackup" ? whyNotWritable(tool.directory, postgres.user) : whyNoInfo(tool, postgres);
+  const problem =
+    tool.kind === "pg_basebackup"
+      ? whyNotWritable(tool.directory, postgres.user)
+      : whyRepositoryUnusable(tool, postgres);
   const hint =
-    flaw instanceof StanzaMissing
+    problem instanceof StanzaMissing
       ? "In a new cluster 'guacamole backup set --archive-stanza NAME' creates the stanza. Otherwise check that the repository is mounted."
       : "No backup can be made on this host until that is fixed.";
   const subject = "backups";
   return [
-    flaw === null
-      ? { subject, state: "good", detail: describe(tool), hint: null }
-      : { subject, state: "doubtful", detail: messageOf(flaw), hint },
-    ...(tool.kind === "pgbackrest" && flaw === null ? examineOptions(tool, postgres) : []),
+    problem === null
+      ? { subject, state: "good", detail: describeTool(tool), hint: null }
+      : { subject, state: "doubtful", detail: messageOf(problem), hint },
+    ...(tool.kind === "pgbackrest" && problem === null ? examineOptions(tool, postgres) : []),
   ];
 }
 
-function describe(tool: BackupTool): string {
+function describeTool(tool: BackupTool): string {
   return tool.kind === "pg_basebackup"
     ? `pg_basebackup, into ${tool.directory}`
     : `pgBackRest can read the stanza ${tool.stanza}`;
 }
 
-function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | StanzaMissing | null {
+function whyRepositoryUnusable(tool: PgBackRest, postgres: PostgresConfig): string | StanzaMissing | null {
   try {
-    const info = outputOf(infoCommand(tool), postgres);
+    const info = runPgBackRest(infoCommand(tool), postgres);
     if (!info.ok) return info.error;
     backupsInInfo(tool, info.value);
-    const help = outputOf(repositoryHostCommand(tool), postgres);
+    const help = runPgBackRest(repositoryHostCommand(tool), postgres);
     return help.ok ? whyNoBackups(tool, help.value) : help.error;
   } catch (error) {
     return error instanceof StanzaMissing ? error : messageOf(error);
@@ -62,57 +64,65 @@ function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | StanzaM
  * The kinds of `repo-retention-*` options. Any one of them is enough to make pgBackRest's `expire` remove
  * something.
  */
-const RETENTIONS = ["full", "diff", "archive"];
+const RETENTION_KINDS = ["full", "diff", "archive"];
 /** Matches the paths in a data directory that hold PostgreSQL's data, which its logs do not. */
-const DATA = /^(?:base|global|PG_VERSION|pg_(?!log\b)\w+)(?:\/|$)/;
+const DATA_PATH = /^(?:base|global|PG_VERSION|pg_(?!log\b)\w+)(?:\/|$)/;
 
 /** Checks pgBackRest's configuration for options that lose data: `exclude` and the retention options. */
 function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly HostFinding[] {
-  const doubt = (detail: string, hint: string | null) =>
+  const doubtfulFinding = (detail: string, hint: string | null) =>
     ({ subject: "backups", state: "doubtful", detail, hint }) as const;
   const repository = `repo${tool.repository ?? 1}`;
   const values = new Map<string, string>();
-  const retentions = ["backup", "expire"].flatMap((command) =>
-    RETENTIONS.map((kind) => [command, `repo-retention-${kind}`] as const),
+  const retentionQueries = ["backup", "expire"].flatMap((command) =>
+    RETENTION_KINDS.map((kind) => [command, `repo-retention-${kind}`] as const),
   );
-  for (const [command, option] of [["backup", "exclude"] as const, ...retentions]) {
+  for (const [command, option] of [["backup", "exclude"] as const, ...retentionQueries]) {
     // `pgbackrest help` shows an option's effective value, whichever file, section or variable sets it.
-    const help = outputOf(pgbackrestCommand(tool, "help", command, option), postgres);
-    if (!help.ok) return [doubt(`pgBackRest's ${option} is not known: ${help.error}`, null)];
-    const value = currentIn(help.value, option === "exclude" ? null : repository);
+    const help = runPgBackRest(pgbackrestCommand(tool, "help", command, option), postgres);
+    if (!help.ok) return [doubtfulFinding(`pgBackRest's ${option} is not known: ${help.error}`, null)];
+    const value = currentValueIn(help.value, option === "exclude" ? null : repository);
     if (value !== null) values.set(option.replace("repo", repository), value);
   }
-  const excluded = (values.get("exclude")?.split(", ") ?? []).filter((path) => DATA.test(path));
+  const excluded = (values.get("exclude")?.split(", ") ?? []).filter((path) => DATA_PATH.test(path));
   const retention = [...values].flatMap(([option, value]) =>
     option === "exclude" ? [] : `${option}=${value}`,
   );
-  const lacking = doubt(
+  const exclusionFinding = doubtfulFinding(
     `pgBackRest's configuration excludes ${excluded.join(", ")}: backups succeed, and lack that data`,
     "Remove these 'exclude' options, and take a full backup.",
   );
-  const expiring = doubt(
+  const retentionFinding = doubtfulFinding(
     `pgBackRest's configuration has ${retention.join(", ")}: a 'pgbackrest backup' or 'expire' run outside guacamole would remove backups and WAL that guacamole would keep`,
     "Remove these options, and set the retention with 'guacamole backup set --keep DURATION'.",
   );
-  return [...(excluded.length > 0 ? [lacking] : []), ...(retention.length > 0 ? [expiring] : [])];
+  return [
+    ...(excluded.length > 0 ? [exclusionFinding] : []),
+    ...(retention.length > 0 ? [retentionFinding] : []),
+  ];
 }
 
 /**
  * Extracts the current value from pgBackRest's help for one option. Newer releases print a line for each
  * repository, and 2.45 prints only the value of the first repository.
  */
-function currentIn(help: string, repository: string | null): string | null {
-  const [, plain = "", lines = ""] = /^current:(.*)((?:\n {2}.*)*)/m.exec(help) ?? [];
-  if (plain !== "") return repository === null || repository === "repo1" ? plain.trim() : null;
-  return new RegExp(`^ {2}${repository}: (.+)`, "m").exec(lines)?.[1] ?? null;
+function currentValueIn(help: string, repository: string | null): string | null {
+  const [, singleValue = "", repositoryLines = ""] = /^current:(.*)((?:\n {2}.*)*)/m.exec(help) ?? [];
+  if (singleValue !== "") return repository === null || repository === "repo1" ? singleValue.trim() : null;
+  return new RegExp(`^ {2}${repository}: (.+)`, "m").exec(repositoryLines)?.[1] ?? null;
 }
 
 /** Runs pgBackRest as PostgreSQL's system user. */
-function outputOf(words: readonly string[], { user, dataDir }: PostgresConfig): Result<string, string> {
-  const command = asSystemUser(user, words);
+function runPgBackRest(
+  commandLine: readonly string[],
+  { user, dataDir }: PostgresConfig,
+): Result<string, string> {
+  const command = asSystemUser(user, commandLine);
   if (!command.ok) return command;
   const environment = serverEnvironment(process.env, dataDir);
-  const ran = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
-  if (ran.ok) return ok(ran.value.stdout);
-  return err(ran.error.hasTimedOut ? "pgBackRest's repository does not answer" : ran.error.stderr.trim());
+  const result = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
+  if (result.ok) return ok(result.value.stdout);
+  return err(
+    result.error.hasTimedOut ? "pgBackRest's repository does not answer" : result.error.stderr.trim(),
+  );
 }

@@ -23,9 +23,9 @@ export interface DiskFacts {
 
 const SYNCS_MAX = 25;
 /** How long syncs are measured at most, which is long enough to recognise a slow disk. */
-const LOOK_MS = 1_000;
+const MEASURE_MS_MAX = 1_000;
 /** A disk is considered unresponsive if the measurement takes longer than this. */
-const ANSWER_MS_MAX = 30_000;
+const UNRESPONSIVE_AFTER_MS = 30_000;
 const BLOCK = Buffer.alloc(4_096, "guacamole looks at this disk\n");
 /**
  * The flag of `open(2)` for an unnamed temporary file, which the kernel removes when it is closed. The number
@@ -35,9 +35,9 @@ const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
 
 /** If a sync takes longer than this, users notice the delay of their changes. */
 const SLOW_SYNC_MS = 10;
-const SCARCE_BYTES = 1024 ** 3;
+const LOW_FREE_BYTES = 1024 ** 3;
 /** The file systems that are unsuitable for data, by their `f_type` in `statfs(2)`, each with the reason. */
-const UNFIT: ReadonlyMap<number, string> = new Map([
+const UNSUITABLE_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
   [0x01021994, "it is memory (tmpfs), which is lost when this host restarts"],
   [0x6969, "it is a network file system (NFS), where locks and syncs may not be reliable"],
 ]);
@@ -47,15 +47,18 @@ const UNFIT: ReadonlyMap<number, string> = new Map([
  * is checked.
  */
 export async function examineDisk(subject: string, directory: string): Promise<HostFinding> {
-  const standing = nearestExisting(directory);
+  const existingDirectory = nearestExisting(directory);
   try {
-    const { type, bavail, bsize } = await statfs(standing);
-    const syncsMs = await within(timeSyncs(standing), ANSWER_MS_MAX, { clock: systemClock, what: "writing" });
+    const { type, bavail, bsize } = await statfs(existingDirectory);
+    const syncsMs = await within(timeSyncs(existingDirectory), UNRESPONSIVE_AFTER_MS, {
+      clock: systemClock,
+      what: "writing",
+    });
     return { subject, ...judgeDisk(directory, { type, freeBytes: bavail * bsize, syncsMs }) };
   } catch (error) {
-    const detail = `${standing} is not writable: ${messageOf(error)}`;
-    const isToBeMade = standing !== directory;
-    const hint = isToBeMade
+    const detail = `${existingDirectory} is not writable: ${messageOf(error)}`;
+    const isMissing = existingDirectory !== directory;
+    const hint = isMissing
       ? `Create ${directory} for the user who runs the member (systemd: StateDirectory).`
       : null;
     return { subject, state: "wrong", detail, hint };
@@ -70,34 +73,34 @@ export function judgeDisk(directory: string, facts: DiskFacts): Omit<HostFinding
   const slowest = sorted.at(-1) ?? 0;
   const speed =
     median === null ? "" : `, fsync takes ${median.toFixed(1)} ms (slowest: ${slowest.toFixed(1)} ms)`;
-  const unfit = UNFIT.get(type);
-  const doubts = [
-    ...(unfit === undefined ? [] : [unfit]),
-    ...(freeBytes < SCARCE_BYTES ? ["there is little free space"] : []),
+  const whyUnsuitable = UNSUITABLE_FILE_SYSTEMS.get(type);
+  const concerns = [
+    ...(whyUnsuitable === undefined ? [] : [whyUnsuitable]),
+    ...(freeBytes < LOW_FREE_BYTES ? ["there is little free space"] : []),
     ...((median ?? 0) > SLOW_SYNC_MS ? ["the disk is slow, and each commit waits for an fsync"] : []),
   ];
   return {
-    state: doubts.length === 0 ? "good" : "doubtful",
+    state: concerns.length === 0 ? "good" : "doubtful",
     detail: `${directory}: ${renderBytes(freeBytes)} free${speed}`,
-    hint: doubts.length === 0 ? null : `Note: ${doubts.join("; ")}.`,
+    hint: concerns.length === 0 ? null : `Note: ${concerns.join("; ")}.`,
   };
 }
 
 async function timeSyncs(directory: string): Promise<readonly number[]> {
   const file = await open(directory, O_TMPFILE | constants.O_RDWR, 0o600).catch((error: unknown) => {
     // Some file systems do not support `O_TMPFILE`.
-    if (error instanceof Error && "code" in error && NO_TMPFILE.has(error.code)) return null;
+    if (error instanceof Error && "code" in error && NO_TMPFILE_ERROR_CODES.has(error.code)) return null;
     throw error;
   });
   if (file === null) return [];
   const times: number[] = [];
-  const untilMs = systemClock.nowMs() + LOOK_MS;
+  const untilMs = systemClock.nowMs() + MEASURE_MS_MAX;
   try {
     while (times.length === 0 || (times.length < SYNCS_MAX && systemClock.nowMs() < untilMs)) {
-      const beganMs = systemClock.nowMs();
+      const startedAtMs = systemClock.nowMs();
       await file.write(BLOCK);
       await file.datasync();
-      times.push(systemClock.nowMs() - beganMs);
+      times.push(systemClock.nowMs() - startedAtMs);
     }
   } finally {
     await file.close();
@@ -105,4 +108,4 @@ async function timeSyncs(directory: string): Promise<readonly number[]> {
   return times;
 }
 
-const NO_TMPFILE: ReadonlySet<unknown> = new Set(["EOPNOTSUPP", "ENOTSUP", "EISDIR", "EINVAL"]);
+const NO_TMPFILE_ERROR_CODES: ReadonlySet<unknown> = new Set(["EOPNOTSUPP", "ENOTSUP", "EISDIR", "EINVAL"]);

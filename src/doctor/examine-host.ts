@@ -7,12 +7,12 @@ import { existsSync } from "node:fs";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { WARNINGS } from "../cluster/monitoring/warning-codes.ts";
 import type { Environment, MemberConfig } from "../config/config.ts";
-import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
+import { DEFAULT_CONFIG_PATH, loadMemberConfig } from "../config/config-file.ts";
 import { formatHostPort } from "../config/host-port.ts";
 import { keysInData } from "../config/paths-in-data.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
-import { whyServerIsLost } from "../host/members/former-supervisor.ts";
-import { whyNotMoved } from "../host/members/server-place.ts";
+import { whyServerWouldBeLost } from "../host/members/former-supervisor.ts";
+import { whyNotRelocate } from "../host/members/server-place.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { findServer } from "../supervisor/postmaster.ts";
@@ -22,7 +22,7 @@ import { examineBackups } from "./backups.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
-import { examineFormerWays } from "./former-ways.ts";
+import { examineFormerService } from "./former-ways.ts";
 import { examineAddresses, examinePorts, examineSupervisor } from "./network.ts";
 import { examinePooler } from "./pooler.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
@@ -52,7 +52,7 @@ export async function examineHost(
   return [
     ...findings,
     ...programs,
-    ...examineChanges(config),
+    ...examineConfigChanges(config),
     ...keysInData(config).map((key): HostFinding => {
       const { meaning, remedy } = WARNINGS["path-in-data"];
       return { subject: "configuration", state: "doubtful", detail: `${key}: ${meaning}`, hint: remedy };
@@ -60,7 +60,7 @@ export async function examineHost(
     ...(postgres === null
       ? []
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
-    ...(postgres === null ? [] : await examineFormerWays(postgres)),
+    ...(postgres === null ? [] : await examineFormerService(postgres)),
     await examineDisk("member's disk", dataDir),
     ...(postgres === null ? [] : [...examineBackups(postgres), ...examineArchive(postgres)]),
     ...examineFiles(config, systemClock.wallMs()),
@@ -80,9 +80,10 @@ export async function examineHost(
  * Checks whether the configuration file has changes that cannot be applied to the running PostgreSQL, or that
  * would break its next restart.
  */
-function examineChanges(config: MemberConfig): readonly HostFinding[] {
-  const running = config.postgres && findServer(config.postgres.dataDir);
-  const detail = whyServerIsLost(config) ?? (running && whyNotMoved(config.postgres, running.place));
+function examineConfigChanges(config: MemberConfig): readonly HostFinding[] {
+  const runningServer = config.postgres && findServer(config.postgres.dataDir);
+  const detail =
+    whyServerWouldBeLost(config) ?? (runningServer && whyNotRelocate(config.postgres, runningServer.place));
   return detail === null ? [] : [{ subject: "configuration", state: "wrong", detail, hint: null }];
 }
 
@@ -109,12 +110,14 @@ function examineConfig(
   const subject = "configuration";
   const loaded = loadMemberConfig(configPath, environment);
   if (!loaded.ok) {
-    const inPod =
+    const podHint =
       environment["KUBERNETES_SERVICE_HOST"] === undefined
         ? ""
         : " In a pod, run this in the container 'member'.";
     const hint =
-      configPath === null && !existsSync(USUAL_CONFIG) ? `There is no ${USUAL_CONFIG}.${inPod}` : null;
+      configPath === null && !existsSync(DEFAULT_CONFIG_PATH)
+        ? `There is no ${DEFAULT_CONFIG_PATH}.${podHint}`
+        : null;
     const findings = loaded.error.map((detail): HostFinding => ({ subject, state: "wrong", detail, hint }));
     return { config: null, findings };
   }

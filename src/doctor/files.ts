@@ -4,42 +4,49 @@
  */
 
 import { existsSync } from "node:fs";
-import { listProblems } from "../agent/identity/own-tls-problems.ts";
-import { whyClientsWait, whyShownWaits } from "../agent/identity/own-tls-validity.ts";
+import { revocationListProblems } from "../agent/identity/own-tls-problems.ts";
+import { whyDeferClientCas, whyDeferServerCertificate } from "../agent/identity/own-tls-validity.ts";
 import { messageOf } from "../base/message-of.ts";
 import { certificatesIn } from "../base/pem.ts";
 import type { Result } from "../base/result.ts";
 import { readTextFile } from "../cli/client/read-text.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
-import { NO_OWN_TLS } from "../cluster/identity/own-tls.ts";
+import { NO_CUSTOM_TLS } from "../cluster/identity/own-tls.ts";
 import type { HooksConfig, MemberConfig } from "../config/config.ts";
-import type { CertificateFiles, OwnTlsConfig } from "../config/custom-tls-config.ts";
+import type { CertificateFiles, CustomTlsConfig } from "../config/custom-tls-config.ts";
 import type { WebhookConfig } from "../config/notify-config.ts";
-import { readClients, readShown } from "../host/custom-tls/files.ts";
-import { readPair } from "../host/identity/own-certificate.ts";
+import { readClientCas, readServerCertificate } from "../host/custom-tls/files.ts";
+import { readCertificateAndKey } from "../host/identity/own-certificate.ts";
 import { hookUserOf } from "../host/monitoring/event-hook.ts";
 import { readWebhookFiles } from "../host/monitoring/webhook.ts";
 import { readMarker, storePaths } from "../store/marker.ts";
 import { readMemberTls } from "../store/member-files.ts";
 import { readStoreKey, storeKeyPathOf } from "../store/store-key.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
+import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 
 const DAY_MS = 86_400_000;
 /** How long before its expiry a certificate is reported as `doubtful`. */
-const ENDS_SOON_MS = 14 * DAY_MS;
+const EXPIRY_WARNING_MS = 14 * DAY_MS;
 
 export function examineFiles(
   { dataDir, apiCertificate, syslog, hooks, notify, postgres }: MemberConfig,
   wallMs: number,
 ): readonly HostFinding[] {
   return [
-    ...examineOwn(dataDir),
+    ...examineMemberFiles(dataDir),
     ...(apiCertificate === null
       ? []
-      : [examineCertificate("API's certificate", apiCertificate, readPair(apiCertificate), wallMs)]),
-    ...examineOwnTls(postgres?.ownTls ?? null, wallMs),
-    ...(syslog?.caFile == null ? [] : [examineAuthority(syslog.caFile)]),
+      : [
+          examineCertificate(
+            "API's certificate",
+            apiCertificate,
+            readCertificateAndKey(apiCertificate),
+            wallMs,
+          ),
+        ]),
+    ...examineCustomTls(postgres?.ownTls ?? null, wallMs),
+    ...(syslog?.caFile == null ? [] : [examineSyslogCa(syslog.caFile)]),
     ...(hooks === null || postgres === null ? [] : examineHooks(hooks, postgres.user)),
     ...(notify?.hook == null ? [] : [examineHook(notify.hook.program, hookUserOf(postgres))]),
     ...(notify?.webhook == null ? [] : [examineWebhook(notify.webhook)]),
@@ -50,7 +57,7 @@ export function examineFiles(
  * Checks the files that a member of a cluster needs to start: its identity, the key of its database, and its
  * certificate.
  */
-function examineOwn(dataDir: string): readonly HostFinding[] {
+function examineMemberFiles(dataDir: string): readonly HostFinding[] {
   const subject = "member's files";
   const { database, marker } = storePaths(dataDir);
   try {
@@ -64,24 +71,27 @@ function examineOwn(dataDir: string): readonly HostFinding[] {
   }
 }
 
-function examineOwnTls(config: OwnTlsConfig | null, wallMs: number): readonly HostFinding[] {
+function examineCustomTls(config: CustomTlsConfig | null, wallMs: number): readonly HostFinding[] {
   const { shown = null, clients = null } = config ?? {};
   const findings: HostFinding[] = [];
   if (shown !== null) {
-    const own = readShown(shown);
-    const early = own.ok ? whyShownWaits(own.value, NO_OWN_TLS, wallMs) : null;
-    const examined = examineCertificate("PostgreSQL's certificate", shown, own, wallMs);
-    const found: HostFinding = early === null ? examined : { ...examined, state: "doubtful", detail: early };
+    const certificate = readServerCertificate(shown);
+    const whyNotYetUsed = certificate.ok
+      ? whyDeferServerCertificate(certificate.value, NO_CUSTOM_TLS, wallMs)
+      : null;
+    const expiryFinding = examineCertificate("PostgreSQL's certificate", shown, certificate, wallMs);
+    const finding: HostFinding =
+      whyNotYetUsed === null ? expiryFinding : { ...expiryFinding, state: "doubtful", detail: whyNotYetUsed };
     const hint =
       "Clients that verify the server need the root of this certificate in sslrootcert, not the cluster's CA.";
-    findings.push(found.state === "good" ? { ...found, hint } : found);
+    findings.push(finding.state === "good" ? { ...finding, hint } : finding);
   }
   if (clients === null) return findings;
   const subject = "clients' CAs";
-  const read = readClients(clients);
-  if (!read.ok) return [...findings, { subject, state: "wrong", detail: read.error, hint: null }];
-  const early = whyClientsWait(read.value, NO_OWN_TLS, wallMs);
-  const problems = [...(early === null ? [] : [early]), ...listProblems(read.value, wallMs)];
+  const clientCas = readClientCas(clients);
+  if (!clientCas.ok) return [...findings, { subject, state: "wrong", detail: clientCas.error, hint: null }];
+  const early = whyDeferClientCas(clientCas.value, NO_CUSTOM_TLS, wallMs);
+  const problems = [...(early === null ? [] : [early]), ...revocationListProblems(clientCas.value, wallMs)];
   const hint = "These CAs can issue a certificate for any role that logs in with one.";
   return problems.length === 0
     ? [...findings, { subject, state: "good", detail: clients.caFile, hint }]
@@ -91,22 +101,22 @@ function examineOwnTls(config: OwnTlsConfig | null, wallMs: number): readonly Ho
 function examineCertificate(
   subject: string,
   files: CertificateFiles,
-  own: Result<{ readonly endsAtMs: number }, string>,
+  certificate: Result<{ readonly endsAtMs: number }, string>,
   wallMs: number,
 ): HostFinding {
-  if (!own.ok) return { subject, state: "wrong", detail: own.error, hint: null };
-  const { endsAtMs } = own.value;
-  const isSoon = endsAtMs < wallMs + ENDS_SOON_MS;
+  if (!certificate.ok) return { subject, state: "wrong", detail: certificate.error, hint: null };
+  const { endsAtMs } = certificate.value;
+  const isExpiringSoon = endsAtMs < wallMs + EXPIRY_WARNING_MS;
   const detail = `${files.certificateFile}, ${endsAtMs < wallMs ? "ended" : "until"} ${new Date(endsAtMs).toISOString()}`;
-  const hint = isSoon ? "Put a renewed certificate into the same files; no restart is needed." : null;
-  return { subject, state: isSoon ? "doubtful" : "good", detail, hint };
+  const hint = isExpiringSoon ? "Put a renewed certificate into the same files; no restart is needed." : null;
+  return { subject, state: isExpiringSoon ? "doubtful" : "good", detail, hint };
 }
 
 /**
  * Checks the CA file for syslog over TLS. A member works without that file, but cannot deliver its audit
  * trail.
  */
-function examineAuthority(caFile: string): HostFinding {
+function examineSyslogCa(caFile: string): HostFinding {
   const subject = "syslog's authority";
   const text = readTextFile(caFile);
   const certificates = text.ok ? certificatesIn(text.value) : text;
@@ -128,10 +138,15 @@ function examineHooks(hooks: HooksConfig, user: string): readonly HostFinding[] 
 }
 
 function examineHook(program: string, user: string): HostFinding {
-  const flaw = whyNotRun(program, user);
+  const problem = whyNotExecutable(program, user);
   const subject = "hook";
-  if (flaw === null) return { subject, state: "good", detail: program, hint: null };
-  return { subject, state: "doubtful", detail: flaw, hint: "Correct [hooks]: this hook would always fail." };
+  if (problem === null) return { subject, state: "good", detail: program, hint: null };
+  return {
+    subject,
+    state: "doubtful",
+    detail: problem,
+    hint: "Correct [hooks]: this hook would always fail.",
+  };
 }
 
 function examineWebhook(config: WebhookConfig): HostFinding {
@@ -149,11 +164,11 @@ function examineWebhook(config: WebhookConfig): HostFinding {
 }
 
 /** Returns a sentence on why the user cannot execute the program, or null if the user can. */
-export function whyNotRun(program: string, user: string): string | null {
+export function whyNotExecutable(program: string, user: string): string | null {
   if (!existsSync(program)) return `there is no ${program}`;
   const command = asSystemUser(user, ["test", "-f", program, "-a", "-x", program]);
   if (!command.ok) return command.error;
-  return runBlocking(command.value, { deadlineMs: BRIEF_MS_MAX }).ok
+  return runBlocking(command.value, { deadlineMs: SHORT_PROGRAM_MS_MAX }).ok
     ? null
     : `${program} is not a program that ${user} can run`;
 }

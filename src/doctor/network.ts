@@ -1,12 +1,12 @@
 /** Checks a member's ports, its advertised addresses and its supervisor's socket for `guacamole doctor`. */
 import { lookup } from "node:dns/promises";
-import { BESIDE_PATRONI } from "../api/server/listen-api.ts";
+import { PATRONI_PORT_HINT } from "../api/server/listen-api.ts";
 import { parseIpAddress } from "../base/ip-network.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { apiSocketPath, type MemberConfig } from "../config/config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
-import { awaitsHealthPort, isPatronisHost } from "../host/adopt/patronis-port.ts";
-import { socketNow } from "../host/members/server-place.ts";
+import { awaitsHealthPort, isPatroniHost } from "../host/adopt/patronis-port.ts";
+import { currentSocketOf } from "../host/members/server-place.ts";
 import { sharedPorts } from "../host/status/shared-ports.ts";
 import { tryPort } from "../host/try-port.ts";
 import { allPostgresIn, directoryId } from "../system/own-processes.ts";
@@ -15,28 +15,30 @@ import { systemClock } from "../system/system-clock.ts";
 /** Checks whether the member and its PostgreSQL could listen on their configured addresses. */
 export async function examinePorts(config: MemberConfig): Promise<readonly HostFinding[]> {
   const { api, peer, postgres, certificateListen, healthListen, dataDir } = config;
-  const isAwaited = awaitsHealthPort(config);
-  const ofMember: readonly (readonly [string, HostPort | null])[] = [
+  const isHealthPortDeferred = awaitsHealthPort(config);
+  const memberListeners: readonly (readonly [string, HostPort | null])[] = [
     ["api.listen", api.listen],
     ["peer.listen", peer.listen],
     ["api.certificate-listen", certificateListen],
-    ["api.health-listen", isAwaited ? null : healthListen],
+    ["api.health-listen", isHealthPortDeferred ? null : healthListen],
   ];
   // A running member or PostgreSQL already uses its ports, so those ports are not tested.
-  const isMemberUp = await answers(apiSocketPath(dataDir));
+  const isMemberUp = await isListening(apiSocketPath(dataDir));
   const isPostgresUp = postgres !== null && runsPostgres(postgres.dataDir);
   // While the member is down, the supervisor answers health checks on some of its ports. The supervisor hands
   // those ports back, so they are not tested either.
-  const shared = isMemberUp ? [] : await sharedPorts(config.supervisorSocket, systemClock);
-  const wanted = [
-    ...(isMemberUp ? [] : ofMember.filter(([, listen]) => !shared.includes(listen?.port ?? 0))),
+  const supervisorPorts = isMemberUp ? [] : await sharedPorts(config.supervisorSocket, systemClock);
+  const listenersToTest = [
+    ...(isMemberUp
+      ? []
+      : memberListeners.filter(([, listen]) => !supervisorPorts.includes(listen?.port ?? 0))),
     ...(postgres === null || isPostgresUp ? [] : [["postgres.listen", postgres.listen] as const]),
   ].flatMap(([key, listen]) => (listen === null ? [] : [{ key, listen }]));
-  const tried = wanted.map((each) => ({ ...each, why: whyNotListen(each.listen) }));
+  const results = listenersToTest.map((each) => ({ ...each, why: whyNotListen(each.listen) }));
   const subject = "ports";
   const hintFor = (key: string) =>
-    key === "api.listen" && isPatronisHost(config) ? `${BESIDE_PATRONI}.` : null;
-  const wrong = tried.flatMap(({ key, listen, why }): HostFinding[] =>
+    key === "api.listen" && isPatroniHost(config) ? `${PATRONI_PORT_HINT}.` : null;
+  const failures = results.flatMap(({ key, listen, why }): HostFinding[] =>
     why === null
       ? []
       : [
@@ -48,14 +50,16 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
           },
         ],
   );
-  if (wrong.length > 0) return wrong;
-  const running = [
-    ...(isMemberUp ? [`guacamole uses ${portsOf(ofMember.map(([, listen]) => listen))}`] : []),
-    ...(isPostgresUp ? [`PostgreSQL uses ${socketNow(postgres).port}`] : []),
-    ...(isAwaited ? [`${portsOf([healthListen])} is opened once Patroni is paused and has ended`] : []),
+  if (failures.length > 0) return failures;
+  const usedPortNotes = [
+    ...(isMemberUp ? [`guacamole uses ${portsOf(memberListeners.map(([, listen]) => listen))}`] : []),
+    ...(isPostgresUp ? [`PostgreSQL uses ${currentSocketOf(postgres).port}`] : []),
+    ...(isHealthPortDeferred
+      ? [`${portsOf([healthListen])} is opened once Patroni is paused and has ended`]
+      : []),
   ];
-  const ports = portsOf(wanted.map(({ listen }) => listen));
-  const detail = [...running, ...(ports === "" ? [] : [`free: ${ports}`])].join("; ");
+  const ports = portsOf(listenersToTest.map(({ listen }) => listen));
+  const detail = [...usedPortNotes, ...(ports === "" ? [] : [`free: ${ports}`])].join("; ");
   return [{ subject, state: "good", detail, hint: null }];
 }
 
@@ -65,7 +69,7 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
  */
 export async function examineSupervisor(socket: string): Promise<HostFinding> {
   const subject = "PostgreSQL";
-  if (await answers(socket)) {
+  if (await isListening(socket)) {
     const detail = `its supervisor listens on ${socket}; its container is not checked`;
     return { subject, state: "good", detail, hint: null };
   }
@@ -92,39 +96,43 @@ export async function examineAddresses({
     ...(postgres === null ? [] : [{ key: "postgres", ...postgres }]),
   ];
   const hosts = [...new Set(endpoints.flatMap(({ advertise }) => parseHostPort(advertise)?.host ?? []))];
-  const found = await Promise.all(hosts.map(async (host) => ({ host, addresses: await addressesOf(host) })));
-  const unknown = found.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host);
-  if (unknown.length > 0) {
-    const detail = `${unknown.join(", ")} cannot be resolved on this host, but is advertised to the other members`;
+  const resolvedHosts = await Promise.all(
+    hosts.map(async (host) => ({ host, addresses: await addressesOf(host) })),
+  );
+  const unresolvedHosts = resolvedHosts
+    .filter(({ addresses }) => addresses.length === 0)
+    .map(({ host }) => host);
+  if (unresolvedHosts.length > 0) {
+    const detail = `${unresolvedHosts.join(", ")} cannot be resolved on this host, but is advertised to the other members`;
     return [{ subject, state: "wrong", detail, hint: "Correct the 'advertise' setting, or DNS." }];
   }
-  const ipv6Only = found.filter(({ addresses }) => !addresses.some(isIPv4)).map(({ host }) => host);
-  const deaf = endpoints
+  const ipv6Only = resolvedHosts.filter(({ addresses }) => !addresses.some(isIPv4)).map(({ host }) => host);
+  const ipv4OnlyKeys = endpoints
     .filter(
       ({ listen, advertise }) =>
         isIPv4(listen.host) && ipv6Only.includes(parseHostPort(advertise)?.host ?? ""),
     )
     .map(({ key }) => `${key}.listen`);
-  if (deaf.length > 0) {
-    const detail = `others connect to ${ipv6Only.join(", ")} by IPv6, but only an IPv4 address is set in ${deaf.join(", ")}`;
+  if (ipv4OnlyKeys.length > 0) {
+    const detail = `others connect to ${ipv6Only.join(", ")} by IPv6, but only an IPv4 address is set in ${ipv4OnlyKeys.join(", ")}`;
     return [
       { subject, state: "doubtful", detail, hint: 'Listen on "[::]:PORT", and for PostgreSQL on "*:PORT".' },
     ];
   }
-  const other = endpoints.flatMap(({ key, listen, advertise }) => {
+  const portMismatches = endpoints.flatMap(({ key, listen, advertise }) => {
     const port = parseHostPort(advertise)?.port;
     return port === undefined || port === listen.port ? [] : [{ key, port, listened: listen.port }];
   });
-  if (other.length > 0) {
-    const detail = other
+  if (portMismatches.length > 0) {
+    const detail = portMismatches
       .map(({ key, port, listened }) => `${key} listens on port ${listened}, and others connect to ${port}`)
       .join("; ");
-    const hint = `That is correct if the port is forwarded. Otherwise set ${other.map(({ key }) => `${key}.listen`).join(" and ")}, too.`;
+    const hint = `That is correct if the port is forwarded. Otherwise set ${portMismatches.map(({ key }) => `${key}.listen`).join(" and ")}, too.`;
     return [{ subject, state: "doubtful", detail, hint }];
   }
-  const own = found.filter(({ addresses }) => isLoopback(addresses[0] ?? ""));
-  if (own.length > 0) {
-    const detail = `other hosts are told to connect to ${own.map(({ host }) => host).join(", ")}, which is a loopback address`;
+  const loopbackHosts = resolvedHosts.filter(({ addresses }) => isLoopback(addresses[0] ?? ""));
+  if (loopbackHosts.length > 0) {
+    const detail = `other hosts are told to connect to ${loopbackHosts.map(({ host }) => host).join(", ")}, which is a loopback address`;
     return [
       {
         subject,
@@ -154,7 +162,7 @@ function isLoopback(address: string): boolean {
   return address.startsWith("127.") || address === "::1";
 }
 
-const WHY: Readonly<Record<string, string>> = {
+const LISTEN_ERROR_TEXTS: Readonly<Record<string, string>> = {
   EADDRINUSE: "is used by another program: stop it, or choose another port",
   EACCES: "needs root: choose a port above 1023",
   EADDRNOTAVAIL: "is not an address of this host",
@@ -162,8 +170,10 @@ const WHY: Readonly<Record<string, string>> = {
 
 /** Returns why the address cannot be listened on now, or null if it can. */
 export function whyNotListen(listen: HostPort): string | null {
-  const refused = tryPort(listen);
-  return refused === null ? null : (WHY[refused.code] ?? `cannot be listened on: ${refused.why}`);
+  const failure = tryPort(listen);
+  return failure === null
+    ? null
+    : (LISTEN_ERROR_TEXTS[failure.code] ?? `cannot be listened on: ${failure.why}`);
 }
 
 /** Checks whether a PostgreSQL process runs in the data directory. */
@@ -173,9 +183,9 @@ function runsPostgres(dataDir: string): boolean {
 }
 
 /** Checks whether a connection to the Unix socket succeeds. */
-async function answers(unix: string): Promise<boolean> {
+async function isListening(socketPath: string): Promise<boolean> {
   try {
-    const socket = await Bun.connect({ unix, socket: { data() {} } });
+    const socket = await Bun.connect({ unix: socketPath, socket: { data() {} } });
     socket.end();
     return true;
   } catch {

@@ -12,11 +12,11 @@ import { INI_FILE } from "../postgres/pooler/render-pooler.ts";
 import { PoolerFiles } from "../supervisor/pooler/pooler-files.ts";
 import { findPooler } from "../supervisor/pooler/pooler-process.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
-import { whyNotRun } from "./files.ts";
+import { whyNotExecutable } from "./files.ts";
 import { whyNotListen } from "./network.ts";
 
 /** In releases of PgBouncer before this one, an unauthenticated client can make it crash or hang. */
-const MENDED = "1.26.1";
+const FIRST_PATCHED_VERSION = "1.26.1";
 /**
  * The open files that PgBouncer needs besides client connections: its own files and sockets, and the server
  * connections of some pools.
@@ -30,40 +30,40 @@ const FILES_BESIDE_CLIENTS = 200;
 export async function examinePooler(
   host: PoolerHost,
   { dataDir, user }: PostgresConfig,
-  path: string,
+  searchPath: string,
 ): Promise<readonly HostFinding[]> {
   const files = new PoolerFiles(statePaths(dataDir));
   const running = findPooler(files.directory);
-  const isOwnPort = running !== null && files.start?.listen.port === host.listen.port;
+  const isPortOfRunningPooler = running !== null && files.start?.listen.port === host.listen.port;
   return [
-    await examineProgram(host, user, path),
-    examinePort(host, isOwnPort),
+    await examineProgram(host, user, searchPath),
+    examinePort(host, isPortOfRunningPooler),
     examineOpenFiles(files.directory, running?.pid ?? null),
   ];
 }
 
-async function examineProgram(host: PoolerHost, user: string, path: string): Promise<HostFinding> {
+async function examineProgram(host: PoolerHost, user: string, searchPath: string): Promise<HostFinding> {
   const subject = "PgBouncer";
-  const found = await findPgBouncer(host.program, path);
+  const found = await findPgBouncer(host.program, searchPath);
   if (!found.ok) return { subject, state: "wrong", detail: found.error, hint: null };
   const { program, version } = found.value;
-  const flaw = whyNotRun(program, user);
-  if (flaw !== null) return { subject, state: "wrong", detail: flaw, hint: null };
+  const problem = whyNotExecutable(program, user);
+  if (problem !== null) return { subject, state: "wrong", detail: problem, hint: null };
   const detail = `${version} in ${program}`;
-  if (version.localeCompare(MENDED, "en", { numeric: true }) >= 0)
+  if (version.localeCompare(FIRST_PATCHED_VERSION, "en", { numeric: true }) >= 0)
     return { subject, state: "good", detail, hint: null };
-  const hint = `Before ${MENDED}, a client without a login can make PgBouncer crash or hang (CVE-2026-19888, CVE-2026-6668 and others). Your distribution may have patched that under the old number: see its changelog. If not, upgrade, or let only trusted hosts reach the port.`;
+  const hint = `Before ${FIRST_PATCHED_VERSION}, a client without a login can make PgBouncer crash or hang (CVE-2026-19888, CVE-2026-6668 and others). Your distribution may have patched that under the old number: see its changelog. If not, upgrade, or let only trusted hosts reach the port.`;
   return { subject, state: "doubtful", detail, hint };
 }
 
-function examinePort({ listen }: PoolerHost, isOwn: boolean): HostFinding {
+function examinePort({ listen }: PoolerHost, isUsedByPooler: boolean): HostFinding {
   const subject = "pooler's port";
-  const why = isOwn ? null : whyNotListen(listen);
+  const why = isUsedByPooler ? null : whyNotListen(listen);
   if (why === null)
     return {
       subject,
       state: "good",
-      detail: `${isOwn ? "the pooler uses" : "free:"} ${listen.port}`,
+      detail: `${isUsedByPooler ? "the pooler uses" : "free:"} ${listen.port}`,
       hint: null,
     };
   const hint =

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Result } from "../base/result.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
-import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
 import { UNTESTED_HINT, whyUntested } from "../cluster/members/tested-majors.ts";
 import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
@@ -37,34 +37,40 @@ export function examineData(
   const parent = nearestExisting(dirname(stateDirectory));
   // A member that runs as root creates a missing parent directory for PostgreSQL's system user, so the
   // nearest existing ancestor need not be writable.
-  const isMade = process.getuid?.() === 0 && parent !== dirname(stateDirectory);
+  const willRootCreateParent = process.getuid?.() === 0 && parent !== dirname(stateDirectory);
   // If the data directory is a symbolic link, a clone replaces its target, so the target's parent must be
   // writable, too.
-  const beside = dataDirectory === dataDir ? null : dirname(dataDirectory);
-  const flaw = whyNotWritable(isMade ? null : parent, user) ?? whyNotWritable(beside, user);
-  if (flaw !== null) {
+  const targetParent = dataDirectory === dataDir ? null : dirname(dataDirectory);
+  const problem =
+    whyNotWritable(willRootCreateParent ? null : parent, user) ?? whyNotWritable(targetParent, user);
+  if (problem !== null) {
     const hint = `guacamole keeps its files next to ${dataDir}, so that cannot be a mount point: use a directory inside it.`;
-    return { subject, state: "wrong", detail: flaw, hint };
+    return { subject, state: "wrong", detail: problem, hint };
   }
   const contents = inspectDataDirectory(dataDir, installation.ok ? installation.value.major : 0);
   const directory = directoryId(dataDir);
-  const [running] = directory === null ? [] : allPostgresIn(directory);
+  const [runningServer] = directory === null ? [] : allPostgresIn(directory);
   // Without PostgreSQL's programs the expected major version is unknown, so the data is not judged.
   // `examinePrograms` reports the missing programs.
   if (contents.kind === "foreign" && installation.ok) {
     // The programs of the data's major version are missing. Nothing is wrong with the data itself.
     if (contents.isOfOtherMajor === true)
       return { subject, state: "wrong", detail: contents.detail, hint: null };
-    if (running === undefined)
-      return { subject, state: "wrong", detail: contents.detail, hint: `It is left as it is. ${MAKE_ROOM}.` };
-    const detail = `${contents.detail}; its server runs (process ${running.pid})`;
+    if (runningServer === undefined)
+      return {
+        subject,
+        state: "wrong",
+        detail: contents.detail,
+        hint: `It is left as it is. ${OCCUPIED_DIRECTORY_REMEDY}.`,
+      };
+    const detail = `${contents.detail}; its server runs (process ${runningServer.pid})`;
     const hint =
       "To make it the first primary of a new cluster, use 'guacamole adopt'. Otherwise set postgres.data-dir to another directory.";
     return { subject, state: "doubtful", detail, hint };
   }
-  const [mounted] = contents.kind === "ours" ? mountPointsUnder(dataDirectory) : [];
-  if (mounted !== undefined) {
-    const detail = `${mounted} is a mount point, so this member cannot be cloned again`;
+  const [mountPoint] = contents.kind === "ours" ? mountPointsUnder(dataDirectory) : [];
+  if (mountPoint !== undefined) {
+    const detail = `${mountPoint} is a mount point, so this member cannot be cloned again`;
     const hint = "Mount that disk elsewhere, and put a symbolic link to a directory on it in this place.";
     return { subject, state: "doubtful", detail, hint };
   }
@@ -80,11 +86,11 @@ export function examineData(
 export function examineWatchdog({ mode, device }: WatchdogConfig, user: string): readonly HostFinding[] {
   if (mode === "off") return [];
   const subject = "watchdog";
-  const isThere = existsSync(device);
-  const flaw = isThere ? whyNotWritable(device, user) : `${device} does not exist`;
-  if (flaw === null) return [{ subject, state: "good", detail: device, hint: null }];
-  const hint = isThere
+  const isPresent = existsSync(device);
+  const problem = isPresent ? whyNotWritable(device, user) : `${device} does not exist`;
+  if (problem === null) return [{ subject, state: "good", detail: device, hint: null }];
+  const hint = isPresent
     ? "A udev rule can give it to that user."
     : "'modprobe softdog' creates one if the hardware has none.";
-  return [{ subject, state: mode === "required" ? "wrong" : "doubtful", detail: flaw, hint }];
+  return [{ subject, state: mode === "required" ? "wrong" : "doubtful", detail: problem, hint }];
 }

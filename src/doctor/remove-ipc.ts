@@ -15,7 +15,9 @@ import { findUser } from "../system/system-user.ts";
  * systemd's configuration directories, in order of precedence. A file in an earlier directory hides the files
  * of the same name in later ones.
  */
-const DIRECTORIES = ["etc", "run", "usr/local/lib", "usr/lib", "lib"].map((each) => join(each, "systemd"));
+const SYSTEMD_DIRECTORIES = ["etc", "run", "usr/local/lib", "usr/lib", "lib"].map((each) =>
+  join(each, "systemd"),
+);
 /**
  * The highest uid of a system user, whom logind exempts. Some builds of systemd have this limit compiled in,
  * and others read it from `login.defs`.
@@ -50,14 +52,15 @@ export function judgeRemoveIpc(root: string, user: PostgresUser, dataDir: string
   if (!existsSync(join(root, "run/systemd/sessions"))) return [];
   const subject = "shared memory";
   const { username, uid } = user;
-  const good = (why: string): HostFinding[] => [
+  const goodFinding = (why: string): HostFinding[] => [
     { subject, state: "good", detail: `logind leaves it alone: ${why}`, hint: null },
   ];
-  if (uid <= systemUidMax(root)) return good(`${username} is a system user`);
-  const { isOn, source } = removeIpcIn(root);
-  if (!isOn) return good(`RemoveIPC is off (${source})`);
-  if (existsSync(join(root, "var/lib/systemd/linger", username))) return good(`linger is on for ${username}`);
-  if (sharedMemoryTypeOf(dataDir) === "mmap") return good("dynamic_shared_memory_type is mmap");
+  if (uid <= systemUidMax(root)) return goodFinding(`${username} is a system user`);
+  const { isOn, source } = readRemoveIpcSetting(root);
+  if (!isOn) return goodFinding(`RemoveIPC is off (${source})`);
+  if (existsSync(join(root, "var/lib/systemd/linger", username)))
+    return goodFinding(`linger is on for ${username}`);
+  if (sharedMemoryTypeOf(dataDir) === "mmap") return goodFinding("dynamic_shared_memory_type is mmap");
   return [
     {
       subject,
@@ -68,33 +71,33 @@ export function judgeRemoveIpc(root: string, user: PostgresUser, dataDir: string
   ];
 }
 
-function removeIpcIn(root: string): { readonly isOn: boolean; readonly source: string } {
-  const directories = DIRECTORIES.map((each) => join(root, each));
-  const first = (name: string) => directories.map((each) => join(each, name)).find(existsSync) ?? [];
+function readRemoveIpcSetting(root: string): { readonly isOn: boolean; readonly source: string } {
+  const directories = SYSTEMD_DIRECTORIES.map((each) => join(root, each));
+  const firstExisting = (name: string) => directories.map((each) => join(each, name)).find(existsSync) ?? [];
   const dropIns = directories
     .map((each) => join(each, "logind.conf.d"))
     .flatMap((each) => (existsSync(each) ? readdirSync(each) : []))
     .filter((name) => name.endsWith(".conf") && !name.startsWith("."))
     .map((name) => join("logind.conf.d", name));
-  const [main] = ["logind.conf"].flatMap(first);
+  const [mainFile] = ["logind.conf"].flatMap(firstExisting);
   // The comments in the main file show the defaults of this build of systemd. Red Hat's default is `no`.
-  let found = { isOn: !/^#RemoveIPC=no\s*$/m.test(textOf(main)), source: "the default" };
-  for (const file of ["logind.conf", ...new Set(dropIns.sort())].flatMap(first)) {
+  let setting = { isOn: !/^#RemoveIPC=no\s*$/m.test(textOf(mainFile)), source: "the default" };
+  for (const file of ["logind.conf", ...new Set(dropIns.sort())].flatMap(firstExisting)) {
     let section = "";
     for (const line of textOf(file).split("\n")) {
       section = /^\s*\[(.*)\]\s*$/.exec(line)?.[1] ?? section;
       const value = section === "Login" ? (/^\s*RemoveIPC\s*=\s*(.*?)\s*$/.exec(line)?.[1] ?? "") : "";
       // logind ignores any other value.
-      if (/^(?:1|y|yes|t|true|on)$/i.test(value)) found = { isOn: true, source: file };
-      if (/^(?:0|n|no|f|false|off)$/i.test(value)) found = { isOn: false, source: file };
+      if (/^(?:1|y|yes|t|true|on)$/i.test(value)) setting = { isOn: true, source: file };
+      if (/^(?:0|n|no|f|false|off)$/i.test(value)) setting = { isOn: false, source: file };
     }
   }
-  return found;
+  return setting;
 }
 
 function systemUidMax(root: string): number {
-  const said = /^\s*SYS_UID_MAX\s+(\d+)/m.exec(textOf(join(root, "etc/login.defs")))?.[1];
-  return Math.min(SYSTEM_UID_MAX, Number(said ?? SYSTEM_UID_MAX));
+  const configuredMax = /^\s*SYS_UID_MAX\s+(\d+)/m.exec(textOf(join(root, "etc/login.defs")))?.[1];
+  return Math.min(SYSTEM_UID_MAX, Number(configuredMax ?? SYSTEM_UID_MAX));
 }
 
 /**

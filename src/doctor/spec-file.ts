@@ -7,7 +7,7 @@ import type { SitePlan } from "../bootstrap/founder-options.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { readPlan } from "../host/members/read-plan.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
+import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 
 /**
@@ -21,19 +21,19 @@ export async function examineSpecFile(config: MemberConfig): Promise<readonly Ho
   const plan = await readPlan(config, clusterName);
   if (!plan.ok) return [{ subject, state: "wrong", detail: plan.error, hint: null }];
   if (plan.value === null) return [];
-  const closed = whyClosed(config, [config.founding.specFile ?? [], plan.value.files].flat());
-  if (closed !== null)
+  const problem = whyUnreadable(config, [config.founding.specFile ?? [], plan.value.files].flat());
+  if (problem !== null)
     return [
       {
         subject,
         state: "wrong",
-        detail: closed,
+        detail: problem,
         hint: "The member runs as that user: change the owner or the mode.",
       },
     ];
   const hint =
     "Its settings apply until the cluster is initialized. After that, apply changes with 'guacamole apply -f FILE'.";
-  const detail = `${specFile}, for ${clusterName}${linksOf(plan.value)}`;
+  const detail = `${specFile}, for ${clusterName}${describeSiteLinks(plan.value)}`;
   return [{ subject, state: "good", detail, hint: config.founding.specFile === undefined ? null : hint }];
 }
 
@@ -42,18 +42,20 @@ export async function examineSpecFile(config: MemberConfig): Promise<readonly Ho
  * check, because root itself can read every file. The member is assumed to run as PostgreSQL's system user,
  * unless root owns its `data-dir`.
  */
-function whyClosed({ dataDir, postgres }: MemberConfig, files: readonly string[]): string | null {
+function whyUnreadable({ dataDir, postgres }: MemberConfig, files: readonly string[]): string | null {
   if (process.getuid?.() !== 0 || statSync(dataDir, { throwIfNoEntry: false })?.uid === 0) return null;
   const user = postgres?.user ?? "postgres";
-  const closed = [...new Set(files)].filter((file) => {
+  const unreadableFiles = [...new Set(files)].filter((file) => {
     const command = asSystemUser(user, ["test", "-r", file]);
     // A missing system user is reported by the check of PostgreSQL's data directory.
-    return command.ok && !runBlocking(command.value, { deadlineMs: BRIEF_MS_MAX }).ok;
+    return command.ok && !runBlocking(command.value, { deadlineMs: SHORT_PROGRAM_MS_MAX }).ok;
   });
-  return closed.length === 0 ? null : `the system user ${user} cannot read ${closed.join(", ")}`;
+  return unreadableFiles.length === 0
+    ? null
+    : `the system user ${user} cannot read ${unreadableFiles.join(", ")}`;
 }
 
-function linksOf({ follow, followers }: SitePlan): string {
+function describeSiteLinks({ follow, followers }: SitePlan): string {
   if (follow !== null) return `, a standby cluster of ${"site" in follow ? follow.site : "a server"}`;
   return followers.map(({ site }) => `, with the standby cluster ${site}`).join("");
 }

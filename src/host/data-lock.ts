@@ -23,11 +23,11 @@ export interface DataLockOptions {
   readonly isStandIn: boolean;
   readonly clock: Clock;
   /** Called once, just before a stand-in that holds the lock is asked to exit. */
-  readonly onTakeOver: (pid: number) => void;
+  readonly onReplaceStandIn: (pid: number) => void;
 }
 
 /** The contents of the lock file. */
-interface Holder {
+interface LockHolder {
   readonly pid: number;
   readonly startTicks: number | null;
   readonly isStandIn: boolean;
@@ -36,7 +36,7 @@ interface Holder {
 /**
  * How long to wait for a stand-in to release the lock. A member exits within a second or two after SIGTERM.
  */
-const GIVES_WAY_MS_MAX = 10_000;
+const STAND_IN_EXIT_MS_MAX = 10_000;
 const POLL_MS = 20;
 
 /**
@@ -51,7 +51,7 @@ const POLL_MS = 20;
  * is not available.
  */
 export async function lockDataDirectory(options: DataLockOptions): Promise<Result<number, string>> {
-  const { dataDir, isStandIn, clock, onTakeOver } = options;
+  const { dataDir, isStandIn, clock, onReplaceStandIn } = options;
   const path = join(dataDir, "lock");
   let file: number;
   try {
@@ -63,22 +63,22 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
       `data-dir ${dataDir} cannot be written: ${why}. Make it writable for this user, or set data-dir`,
     );
   }
-  const untilMs = clock.nowMs() + GIVES_WAY_MS_MAX;
-  let asked: StartedProcess | null = null;
+  const untilMs = clock.nowMs() + STAND_IN_EXIT_MS_MAX;
+  let signalledProcess: StartedProcess | null = null;
   while (!tryLock(file)) {
-    const holder: StartedProcess | null = asked ?? standInOf(path);
+    const holder: StartedProcess | null = signalledProcess ?? standInOf(path);
     if (isStandIn || holder === null || clock.nowMs() >= untilMs) {
       closeSync(file);
       return err(`another guacamole process uses data-dir ${dataDir}: each member needs one of its own`);
     }
-    if (asked === null) {
-      onTakeOver(holder.pid);
+    if (signalledProcess === null) {
+      onReplaceStandIn(holder.pid);
       signalProcess(holder, "SIGTERM");
-      asked = holder;
+      signalledProcess = holder;
     }
     await clock.sleep(POLL_MS);
   }
-  const self: Holder = { pid: process.pid, startTicks: processStartTicks(process.pid), isStandIn };
+  const self: LockHolder = { pid: process.pid, startTicks: processStartTicks(process.pid), isStandIn };
   ftruncateSync(file);
   writeSync(file, `${JSON.stringify(self)}\n`);
   return ok(file);
@@ -89,9 +89,9 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
  * has not written the lock file yet.
  */
 function standInOf(path: string): StartedProcess | null {
-  let holder: Partial<Holder> | null;
+  let holder: Partial<LockHolder> | null;
   try {
-    holder = parseJson(readFileSync(path, "utf8")) as Partial<Holder> | null;
+    holder = parseJson(readFileSync(path, "utf8")) as Partial<LockHolder> | null;
   } catch {
     return null;
   }
@@ -105,13 +105,13 @@ function standInOf(path: string): StartedProcess | null {
  * Runs `body` while holding the lock that a running member holds, so that no member starts meanwhile. Returns
  * an error if a member is running.
  */
-export async function alone<T>(
+export async function withDataLock<T>(
   dataDir: string,
   body: () => Promise<Result<T, string>>,
 ): Promise<Result<T, string>> {
   if (!existsSync(dataDir))
     return err(`${dataDir} does not exist: name the member's data-dir, or create it first`);
-  return attempt(async () => {
+  return catchStorageErrors(async () => {
     const lock = openSync(join(dataDir, "lock"), "a", 0o600);
     try {
       if (!tryLock(lock)) return err(`guacamole runs on ${dataDir}: stop it first`);
@@ -126,7 +126,7 @@ export async function alone<T>(
  * Runs `body`, and returns errors of the store and of the system as a result. Any other error is a bug, and
  * is thrown.
  */
-export async function attempt<T>(
+export async function catchStorageErrors<T>(
   body: () => Promise<Result<T, string>> | Result<T, string>,
 ): Promise<Result<T, string>> {
   try {

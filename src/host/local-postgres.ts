@@ -7,9 +7,9 @@ import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
 import { ok } from "../base/result.ts";
-import type { OwnSettings } from "../cluster/adopt/host.ts";
+import type { PlannedHostSettings } from "../cluster/adopt/host.ts";
 import type { HostTool } from "../cluster/backup/backup-tool.ts";
-import type { ServerUsers, UnloggedTables } from "../cluster/failover/price-facts.ts";
+import type { SessionsAndSlots, UnloggedTables } from "../cluster/failover/price-facts.ts";
 import type { DataOrigin } from "../cluster/members/data-origin.ts";
 import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
 import type { EndedSessions } from "../cluster/roles/calls.ts";
@@ -19,9 +19,9 @@ import type { PostgresConfig } from "../config/config.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
 import { knownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
-import { askForSign } from "../peer/sign-of-life.ts";
-import { ownSettingsOf } from "../postgres/adopt/own-settings.ts";
-import { usualPlaces } from "../postgres/adopt/released-config.ts";
+import { pingPostgres } from "../peer/sign-of-life.ts";
+import { plannedSettingsOf } from "../postgres/adopt/own-settings.ts";
+import { usualConfigPaths } from "../postgres/adopt/released-config.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { readServerUsers, readUnloggedTables } from "../postgres/failover/read-price-facts.ts";
 import { readCodeAuthors } from "../postgres/major-upgrade/code-authors.ts";
@@ -42,13 +42,13 @@ import { readUsage } from "../postgres/status/read-usage.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
 import { readMemberTls } from "../store/member-files.ts";
-import { keyKeptElsewhere, storeKeyPathOf } from "../store/store-key.ts";
+import { readSymlinkedKey, storeKeyPathOf } from "../store/store-key.ts";
 import { supervisorEnvironment } from "../supervisor/process/spawn.ts";
 import { environmentId, watchdogInUse } from "../supervisor/process/started-with.ts";
 import { connectSupervisor } from "../supervisor/socket/client.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
-import { placeInFile, ServerPlaces } from "./members/server-place.ts";
+import { configuredListenLocation, ListenLocations } from "./members/server-place.ts";
 import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
 import { tryPort } from "./try-port.ts";
 
@@ -56,7 +56,7 @@ import { tryPort } from "./try-port.ts";
  * How long the fast shutdown of a removed member's PostgreSQL may take before it becomes an immediate
  * shutdown.
  */
-const RETIRE_STOP_MS = 10_000;
+const REMOVED_MEMBER_STOP_MS = 10_000;
 
 /**
  * Returns how to start a supervisor if none answers. Returns null in a pod, where PostgreSQL's programs are
@@ -65,7 +65,7 @@ const RETIRE_STOP_MS = 10_000;
  *
  * @throws {CannotStart} if PostgreSQL is not installed and the member is no sidecar.
  */
-export function supervisorStart(
+export function howToStartSupervisor(
   { config, environment, selfCommand }: MemberProcessOptions,
   postgres: PostgresConfig,
 ): SupervisorLinkOptions["start"] {
@@ -89,7 +89,7 @@ export function linkSupervisor(
   { config, environment, release, clock, log }: MemberProcessOptions,
   postgres: PostgresConfig,
   start: SupervisorLinkOptions["start"],
-  places?: ServerPlaces,
+  listenLocations?: ListenLocations,
 ): SupervisorLink {
   return new SupervisorLink({
     socketPath: config.supervisorSocket,
@@ -102,9 +102,9 @@ export function linkSupervisor(
       watchdog: watchdogInUse(config.watchdog),
       environment: start && environmentId(supervisorEnvironment(environment)),
     },
-    onReport: (report) => places?.saw(report),
+    onReport: (report) => listenLocations?.update(report),
     tls: () => readMemberTls(config.dataDir),
-    storeKey: () => keyKeptElsewhere(storeKeyPathOf(storePaths(config.dataDir).database)),
+    storeKey: () => readSymlinkedKey(storeKeyPathOf(storePaths(config.dataDir).database)),
     environment,
     release,
     clock,
@@ -113,7 +113,7 @@ export function linkSupervisor(
 }
 
 /** The operations on this member's PostgreSQL. A witness has none. */
-export interface OwnPostgres extends LocalPostgres {
+export interface MemberPostgres extends LocalPostgres {
   readonly supervisor: SupervisorLink;
   readonly probe: Probe;
   /** Creates a `Catalog`, each with a separate SQL session. */
@@ -127,7 +127,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly listBuffers: () => Promise<ListedBuffers>;
   readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
-  readonly serverUsers: (deadlineMs: number) => Promise<ServerUsers>;
+  readonly serverUsers: (deadlineMs: number) => Promise<SessionsAndSlots>;
   readonly usage: (deadlineMs: number) => Promise<ServerUsage>;
   readonly origin: (deadlineMs: number) => Promise<DataOrigin>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
@@ -135,48 +135,48 @@ export interface OwnPostgres extends LocalPostgres {
   readonly backupTool: HostTool | null;
 }
 
-export interface Supervised {
+export interface Supervision {
   readonly supervisor: SupervisorLink;
-  readonly places: ServerPlaces;
+  readonly places: ListenLocations;
 }
 
-export function supervised(options: MemberProcessOptions, postgres: PostgresConfig): Supervised {
-  const places = new ServerPlaces(postgres, mayBeSidecar(options.config));
+export function createSupervision(options: MemberProcessOptions, postgres: PostgresConfig): Supervision {
+  const listenLocations = new ListenLocations(postgres, mayBeSidecar(options.config));
   return {
-    places,
-    supervisor: linkSupervisor(options, postgres, supervisorStart(options, postgres), places),
+    places: listenLocations,
+    supervisor: linkSupervisor(options, postgres, howToStartSupervisor(options, postgres), listenLocations),
   };
 }
 
 /** Creates the access to this member's PostgreSQL. The probe connects at its first query. */
-export function ownPostgres(
+export function createMemberPostgres(
   postgres: PostgresConfig,
-  { supervisor, places }: Supervised,
+  { supervisor, places: listenLocations }: Supervision,
   options: Omit<ProbeOptions, "socketDirectory" | "port">,
-): OwnPostgres {
-  const probe = new Probe(places.withSocket(options));
-  const place = places.withSocket({ clock: options.clock, home: () => probe.home });
+): MemberPostgres {
+  const probe = new Probe(listenLocations.withSocket(options));
+  const server = listenLocations.withSocket({ clock: options.clock, home: () => probe.home });
   return {
     supervisor,
     probe,
-    newCatalog: () => new Catalog(place),
-    breakGlassRoles: new BreakGlassRoles(place),
-    poolerRole: new PoolerRole(place),
-    backends: (pids) => readBackends(place, probe.home, pids),
-    linkRole: new LinkRole(place),
-    idleAmong: (pids) => idleAmong(place, probe.home, pids),
-    idAges: () => readIdAges(place, probe.home),
-    listBuffers: () => listBuffers(place, probe.home),
-    releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
-    unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
-    serverUsers: (deadlineMs) => readServerUsers(place, probe.home, deadlineMs),
-    usage: (deadlineMs) => readUsage(place, probe.home, deadlineMs),
-    origin: (deadlineMs) => readOrigin(place, probe.home, deadlineMs),
-    codeAuthors: (deadlineMs) => readCodeAuthors(place, probe.home, deadlineMs),
-    endSessionsOf: (roles, deadlineMs) => endSessionsOf(place, probe.home, roles, deadlineMs),
-    settings: places.next,
+    newCatalog: () => new Catalog(server),
+    breakGlassRoles: new BreakGlassRoles(server),
+    poolerRole: new PoolerRole(server),
+    backends: (pids) => readBackends(server, probe.home, pids),
+    linkRole: new LinkRole(server),
+    idleAmong: (pids) => idleAmong(server, probe.home, pids),
+    idAges: () => readIdAges(server, probe.home),
+    listBuffers: () => listBuffers(server, probe.home),
+    releaseHorizon: (slot) => releaseHorizon(server, probe.home, slot),
+    unloggedTables: (deadlineMs) => readUnloggedTables(server, probe.home, deadlineMs),
+    serverUsers: (deadlineMs) => readServerUsers(server, probe.home, deadlineMs),
+    usage: (deadlineMs) => readUsage(server, probe.home, deadlineMs),
+    origin: (deadlineMs) => readOrigin(server, probe.home, deadlineMs),
+    codeAuthors: (deadlineMs) => readCodeAuthors(server, probe.home, deadlineMs),
+    endSessionsOf: (roles, deadlineMs) => endSessionsOf(server, probe.home, roles, deadlineMs),
+    settings: listenLocations.next,
     hashSettings,
-    askForSign,
+    isResponding: pingPostgres,
     isRefusing: isPortRefusing,
     knownAddresses,
     backupTool: postgres.backupTool,
@@ -187,12 +187,15 @@ export function ownPostgres(
  * Returns the PostgreSQL settings that guacamole itself would set on this host, and whether their port and
  * socket directory can be used.
  */
-export function ownSettingsHere(postgres: PostgresConfig): OwnSettings {
+export function managedSettingsOnHost(postgres: PostgresConfig): PlannedHostSettings {
   const paths = statePaths(postgres.dataDir);
-  const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
-  const own = ownSettingsOf(placeInFile(postgres), places);
+  const settingPaths = {
+    ...usualConfigPaths(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false),
+    ...paths,
+  };
+  const managedSettings = plannedSettingsOf(configuredListenLocation(postgres), settingPaths);
   return {
-    ...own,
+    ...managedSettings,
     whyNoPort: tryPort(postgres.listen)?.code ?? null,
     canMakeSocket: mayWrite(postgres.socketDir),
   };
@@ -212,7 +215,7 @@ function mayWrite(directory: string): boolean {
  * Stops the pooler and PostgreSQL of a removed member, so that no client reads from a server that has stopped
  * replicating. The data is not changed.
  */
-export async function stopForGood(
+export async function stopPostgresOfRemovedMember(
   { config, clock, log }: MemberProcessOptions,
   link: SupervisorLink | null,
 ): Promise<void> {
@@ -225,7 +228,11 @@ export async function stopForGood(
   const supervisor = connected.value;
   try {
     await supervisor.request({ kind: "end-pooler" });
-    const answer = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: RETIRE_STOP_MS });
+    const answer = await supervisor.request({
+      kind: "stop",
+      mode: "fast",
+      deadlineMs: REMOVED_MEMBER_STOP_MS,
+    });
     log.info("member.retired", { postgres: answer.ok ? "stopped" : answer.message });
     // A temporary copy is closed now, because no command could close it on a removed member later.
     const closed = await supervisor.request({ kind: "close-look-back" });

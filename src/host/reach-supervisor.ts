@@ -17,8 +17,8 @@ export async function reachSupervisor(
   binDirectory: string,
 ): Promise<SupervisorClient> {
   const socketPath = config.supervisorSocket;
-  const found = await connectSupervisor({ socketPath, clock: systemClock });
-  if (found.ok) return found.value;
+  const existing = await connectSupervisor({ socketPath, clock: systemClock });
+  if (existing.ok) return existing.value;
   await startSupervisorProcess({
     command: [...selfCommand(), "supervise"],
     dataDirectory: postgres.dataDir,

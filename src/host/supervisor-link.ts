@@ -12,10 +12,10 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { OwnTls, OwnTlsInUse } from "../cluster/identity/own-tls.ts";
-import { atAddresses, type Upstream } from "../cluster/managed-settings.ts";
+import type { CustomTls, CustomTlsInUse } from "../cluster/identity/own-tls.ts";
+import { type Upstream, withIpAddresses } from "../cluster/managed-settings.ts";
 import type { DiskStatus, SupervisorStatus } from "../cluster/observation.ts";
-import type { HealthNotice, HealthPlace, Hearing } from "../cluster/status/health-notice.ts";
+import type { HealthEndpoints, HealthNotice, LivenessSource } from "../cluster/status/health-notice.ts";
 import { knownAddresses } from "../peer/known-addresses.ts";
 import type { MemberTls } from "../store/member-files.ts";
 import { processStartTicks } from "../supervisor/process/process-table.ts";
@@ -24,7 +24,7 @@ import {
   type StartSupervisorOptions,
   startSupervisorProcess,
 } from "../supervisor/process/spawn.ts";
-import type { Wanted } from "../supervisor/process/started-with.ts";
+import type { DesiredStartSettings } from "../supervisor/process/started-with.ts";
 import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type {
@@ -47,7 +47,7 @@ export interface SupervisorLinkOptions {
    * The settings that the supervisor should run with, according to the host's configuration file and
    * environment.
    */
-  readonly wanted: Wanted;
+  readonly wanted: DesiredStartSettings;
   /** Called with each report of the supervisor, before the request's caller gets the answer. */
   readonly onReport?: (report: SupervisorReport) => void;
   /**
@@ -70,10 +70,10 @@ export interface SupervisorLinkOptions {
 const START_DEADLINE_MS = 10_000;
 /** The deadline for replacing a supervisor. It includes the wait until the old supervisor is not busy. */
 const REPLACE_DEADLINE_MS = 30_000;
-const KNOWS_NO_SITES =
+const EXTERNAL_SOURCE_UNSUPPORTED =
   "its supervisor runs an older release, which cannot replicate from a server outside the cluster: 'guacamole status' shows how to replace the supervisor";
 
-function isAboutOutside(request: SupervisorRequest): boolean {
+function involvesExternalServer(request: SupervisorRequest): boolean {
   if (request.kind === "configure") return request.settings.upstream?.outside !== undefined;
   return request.kind === "look-at-source" || ("source" in request && request.source.outside !== undefined);
 }
@@ -83,10 +83,11 @@ function isAboutOutside(request: SupervisorRequest): boolean {
  * that server. The addresses for streaming replication are part of the settings instead.
  */
 function withAddresses<Request extends SupervisorRequest>(request: Request): Request {
-  const located = (server: Upstream) => atAddresses(server, knownAddresses().get(server.host));
-  const asked: SupervisorRequest = request;
-  if (asked.kind === "look-at-source") return { ...request, hosts: asked.hosts.map(located) };
-  return "source" in asked ? { ...request, source: located(asked.source) } : request;
+  const withKnownAddresses = (server: Upstream) => withIpAddresses(server, knownAddresses().get(server.host));
+  const anyRequest: SupervisorRequest = request;
+  if (anyRequest.kind === "look-at-source")
+    return { ...request, hosts: anyRequest.hosts.map(withKnownAddresses) };
+  return "source" in anyRequest ? { ...request, source: withKnownAddresses(anyRequest.source) } : request;
 }
 
 export class SupervisorLink implements SupervisorPort {
@@ -97,22 +98,23 @@ export class SupervisorLink implements SupervisorPort {
    * A connection on which the supervisor has not accepted the certificates yet. Installing them needs its
    * disk, so a `stop` may use this connection without waiting.
    */
-  #unready: SupervisorClient | null = null;
-  #installed: MemberTls | null = null;
-  #own: OwnTls = {};
-  #takenOwn = "{}";
-  #knowsSites = false;
+  #unpreparedClient: SupervisorClient | null = null;
+  #installedTls: MemberTls | null = null;
+  #offeredCustomTls: CustomTls = {};
+  #installedCustomTlsJson = "{}";
+  #supportsExternalSource = false;
   #stalledDisks: readonly DiskStatus[] = [];
-  #ownInUse: OwnTlsInUse | null | undefined = null;
+  #customTlsInUse: CustomTlsInUse | null | undefined = null;
   /**
    * The last `share-health` request: its connection, its contents as JSON (`key`), and what that supervisor
    * accepts as evidence that this member is alive.
    */
-  #shared: { readonly client: SupervisorClient; readonly key: string; takes: Hearing } | null = null;
+  #healthSharing: { readonly client: SupervisorClient; readonly key: string; takes: LivenessSource } | null =
+    null;
   /** Whether the supervisor uses the `addresses` of an upstream. Older releases ignore them. */
-  takesAddresses = false;
+  supportsAddresses = false;
   /** Called whenever a `look` request without options has been sent. */
-  onLook: () => void = () => undefined;
+  onStatusRequest: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
   readonly #release: SupervisorRelease;
 
@@ -127,20 +129,23 @@ export class SupervisorLink implements SupervisorPort {
   async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (request.kind === "look") this.#stalledDisks = [];
     const needsNoDisk = request.kind === "stop";
-    const client = this.#client ?? (needsNoDisk ? this.#unready : null) ?? (await this.#connected());
+    const client =
+      this.#client ?? (needsNoDisk ? this.#unpreparedClient : null) ?? (await this.#ensureConnected());
     // An older supervisor would treat a server outside the cluster as a member.
-    if (!this.#knowsSites && isAboutOutside(request))
-      return { ok: false, code: "unsupported", message: KNOWS_NO_SITES };
-    const isPlainLook = request.kind === "look" && Object.keys(request).length === 1;
-    const asked = isPlainLook ? client.look() : client.request<Kind>(withAddresses(request));
-    if (isPlainLook) this.onLook();
-    const response = (await asked) as SupervisorResponse<Kind>;
+    if (!this.#supportsExternalSource && involvesExternalServer(request))
+      return { ok: false, code: "unsupported", message: EXTERNAL_SOURCE_UNSUPPORTED };
+    const isPlainStatusRequest = request.kind === "look" && Object.keys(request).length === 1;
+    const pendingResponse = isPlainStatusRequest
+      ? client.look()
+      : client.request<Kind>(withAddresses(request));
+    if (isPlainStatusRequest) this.onStatusRequest();
+    const response = (await pendingResponse) as SupervisorResponse<Kind>;
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
     if (!response.ok) return response;
-    this.#release.saw(response.look);
+    this.#release.handleReport(response.look);
     this.#options.onReport?.(response.look);
-    this.#ownInUse = response.look.ownTls;
-    this.takesAddresses = response.look.dialled !== undefined;
+    this.#customTlsInUse = response.look.ownTls;
+    this.supportsAddresses = response.look.dialled !== undefined;
     return response;
   }
 
@@ -170,7 +175,7 @@ export class SupervisorLink implements SupervisorPort {
    * The certificates that were last installed for PostgreSQL. Null if this process has installed none yet.
    */
   get installed(): MemberTls | null {
-    return this.#installed;
+    return this.#installedTls;
   }
 
   /**
@@ -192,9 +197,9 @@ export class SupervisorLink implements SupervisorPort {
    * Like `renewCertificates`, for the user's custom certificates and the members' replication password.
    * Nothing is sent if the supervisor already has the same contents.
    */
-  async offerOwnTls(own: OwnTls): Promise<Result<void, string>> {
-    this.#own = own;
-    return this.#client === null ? ok(undefined) : this.#installOwn(this.#client);
+  async offerCustomTls(customTls: CustomTls): Promise<Result<void, string>> {
+    this.#offeredCustomTls = customTls;
+    return this.#client === null ? ok(undefined) : this.#installCustomTls(this.#client);
   }
 
   /**
@@ -202,22 +207,24 @@ export class SupervisorLink implements SupervisorPort {
    * @returns why PostgreSQL would not start with them, or null if no problem is known.
    * @throws if no supervisor answers.
    */
-  async whyRefused(own: OwnTls): Promise<string | null> {
-    const tried = await this.request({ kind: "try-own-tls", own });
-    return !tried.ok && tried.code === "program-failed" ? tried.message : null;
+  async whyCustomTlsRefused(customTls: CustomTls): Promise<string | null> {
+    const answer = await this.request({ kind: "try-own-tls", own: customTls });
+    return !answer.ok && answer.code === "program-failed" ? answer.message : null;
   }
 
   /**
    * The custom TLS files that are in use, from the supervisor's last report. Null if no supervisor has
    * answered yet, and undefined if the supervisor is of an older release.
    */
-  get ownTls(): OwnTlsInUse | null | undefined {
-    return this.#ownInUse;
+  get ownTls(): CustomTlsInUse | null | undefined {
+    return this.#customTlsInUse;
   }
 
   /** Which messages the connected supervisor accepts as evidence that this member is alive. */
-  get hearing(): Hearing {
-    return this.#shared !== null && this.#shared.client === this.#client ? this.#shared.takes : "nothing";
+  get livenessSource(): LivenessSource {
+    return this.#healthSharing !== null && this.#healthSharing.client === this.#client
+      ? this.#healthSharing.takes
+      : "nothing";
   }
 
   /**
@@ -225,28 +232,31 @@ export class SupervisorLink implements SupervisorPort {
    * latest `notice`, on which its answers are based.
    * @param calmMs the interval of the member's `look` requests, as in `share-health`.
    */
-  shareHealth(place: HealthPlace, notice: HealthNotice, calmMs?: number): void {
+  shareHealth(healthListeners: HealthEndpoints, notice: HealthNotice, idleIntervalMs?: number): void {
     const client = this.#client;
     if (client === null) return;
-    const offer = { place, ...(calmMs === undefined ? {} : { calmMs }) };
+    const offer = {
+      place: healthListeners,
+      ...(idleIntervalMs === undefined ? {} : { calmMs: idleIntervalMs }),
+    };
     const key = JSON.stringify(offer);
-    if (this.#shared?.client === client && this.#shared.key === key) {
-      if (this.#shared.takes !== "nothing") client.tell({ health: notice });
+    if (this.#healthSharing?.client === client && this.#healthSharing.key === key) {
+      if (this.#healthSharing.takes !== "nothing") client.sendNotice({ health: notice });
       return;
     }
-    const shared = { client, key, takes: "nothing" as Hearing };
-    this.#shared = shared;
+    const sharing = { client, key, takes: "nothing" as LivenessSource };
+    this.#healthSharing = sharing;
     client.request({ kind: "share-health", ...offer }).then(
       (answer) => {
         // A supervisor of an older release does not know this request, and answers no load balancer.
         if (!answer.ok) return;
-        shared.takes = answer.hearsLooks === true ? "looks" : "notices";
-        client.tell({ health: notice });
+        sharing.takes = answer.hearsLooks === true ? "looks" : "notices";
+        client.sendNotice({ health: notice });
       },
       // The connection was closed, or the answer is late. The supervisor may or may not have opened the
       // ports, so the next call sends the request again.
       () => {
-        if (this.#shared === shared) this.#shared = null;
+        if (this.#healthSharing === sharing) this.#healthSharing = null;
       },
     );
   }
@@ -255,7 +265,7 @@ export class SupervisorLink implements SupervisorPort {
    * Connects without the usual setup, for a host that belongs to no cluster: such a host has no certificates
    * to install, and holds no lease.
    */
-  async connectAsStranger(): Promise<void> {
+  async connectWithoutCluster(): Promise<void> {
     this.#client = await this.#findOrStart();
   }
 
@@ -263,11 +273,11 @@ export class SupervisorLink implements SupervisorPort {
   close(): void {
     this.#client?.close();
     this.#client = null;
-    this.#unready?.close();
-    this.#unready = null;
+    this.#unpreparedClient?.close();
+    this.#unpreparedClient = null;
   }
 
-  #connected(): Promise<SupervisorClient> {
+  #ensureConnected(): Promise<SupervisorClient> {
     this.#connecting ??= this.#connect().finally(() => {
       this.#connecting = null;
     });
@@ -283,33 +293,34 @@ export class SupervisorLink implements SupervisorPort {
     client.onDisconnect(() => {
       log.warn("supervisor.lost", { socketPath });
       this.#client = null;
-      this.#unready = null;
+      this.#unpreparedClient = null;
     });
     return client;
   }
 
   async #connect(): Promise<SupervisorClient> {
     const { log, socketPath } = this.#options;
-    const client = this.#unready ?? (await this.#open());
-    this.#unready = client;
+    const client = this.#unpreparedClient ?? (await this.#open());
+    this.#unpreparedClient = client;
     // A `look` is sent first, because it is answered even while a disk hangs. The failover depends on the
     // stalled disks that the answer reports.
-    const seen = await client.request({ kind: "look", isPatient: true, wantsKinds: true });
-    if (!seen.ok && seen.disks !== undefined) {
-      this.#stalledDisks = seen.disks;
-      throw new Error(seen.message);
+    const status = await client.request({ kind: "look", isPatient: true, wantsKinds: true });
+    if (!status.ok && status.disks !== undefined) {
+      this.#stalledDisks = status.disks;
+      throw new Error(status.message);
     }
     const installed = await this.#install(client);
-    this.#knowsSites = installed.look.knowsSites === true;
-    await this.#sayHello(client);
+    this.#supportsExternalSource = installed.look.knowsSites === true;
+    await this.#sendHello(client);
     // Custom TLS files are installed before any request can start PostgreSQL. A failure is only logged,
     // because the member must reach its supervisor on a full disk, too. The files are offered again later.
-    this.#takenOwn = "{}";
-    const own = await this.#installOwn(client);
-    if (!own.ok) log.warn("certificate.not-taken", { by: "PostgreSQL", why: own.error });
+    this.#installedCustomTlsJson = "{}";
+    const customTlsResult = await this.#installCustomTls(client);
+    if (!customTlsResult.ok)
+      log.warn("certificate.not-taken", { by: "PostgreSQL", why: customTlsResult.error });
     if (!client.isConnected) throw new Error("the connection to the supervisor ended");
     this.#client = client;
-    this.#unready = null;
+    this.#unpreparedClient = null;
     log.info("supervisor.connected", { socketPath, postgresVersion: installed.look.postgresVersion });
     return client;
   }
@@ -318,11 +329,15 @@ export class SupervisorLink implements SupervisorPort {
    * Sends the custom TLS files until the supervisor has the latest ones, including any that are offered
    * during the call.
    */
-  async #installOwn(client: SupervisorClient): Promise<Result<void, string>> {
+  async #installCustomTls(client: SupervisorClient): Promise<Result<void, string>> {
     try {
-      for (let own = this.#own; JSON.stringify(own) !== this.#takenOwn; own = this.#own) {
-        await this.#install(client, own);
-        this.#takenOwn = JSON.stringify(own);
+      for (
+        let customTls = this.#offeredCustomTls;
+        JSON.stringify(customTls) !== this.#installedCustomTlsJson;
+        customTls = this.#offeredCustomTls
+      ) {
+        await this.#install(client, customTls);
+        this.#installedCustomTlsJson = JSON.stringify(customTls);
       }
       return ok(undefined);
     } catch (error) {
@@ -330,14 +345,17 @@ export class SupervisorLink implements SupervisorPort {
     }
   }
 
-  async #install(client: SupervisorClient, own: OwnTls = {}): Promise<Answered<"install-certificates">> {
+  async #install(
+    client: SupervisorClient,
+    customTls: CustomTls = {},
+  ): Promise<Answered<"install-certificates">> {
     const tls = this.#options.tls();
-    const installed = await client.request({ kind: "install-certificates", ...tls, own });
+    const installed = await client.request({ kind: "install-certificates", ...tls, own: customTls });
     if (!installed.ok) throw new Error(`the supervisor refused the certificates: ${installed.message}`);
     // A supervisor of an older release stores the revocation lists, but does not enforce them, so they are
     // not recorded as installed.
     const { refusesRevoked = false } = installed.look;
-    this.#installed = refusesRevoked ? tls : { ...tls, revocationsPem: null };
+    this.#installedTls = refusesRevoked ? tls : { ...tls, revocationsPem: null };
     return installed;
   }
 
@@ -345,23 +363,23 @@ export class SupervisorLink implements SupervisorPort {
    * Identifies this process to the supervisor, so that the supervisor can replace the process if it hangs
    * while PostgreSQL is primary under a lease.
    */
-  async #sayHello(client: SupervisorClient): Promise<void> {
+  async #sendHello(client: SupervisorClient): Promise<void> {
     const startTicks = processStartTicks(process.pid);
     // In a pod the supervisor is in another PID namespace, so this process's PID would be meaningless to it.
     if (this.#options.start === null || startTicks === null) return;
     const storeKey = this.#options.storeKey();
-    const who = { pid: process.pid, startTicks, ...(storeKey === null ? {} : { storeKey }) };
-    const said = await client.request({ kind: "hello", ...who });
+    const identity = { pid: process.pid, startTicks, ...(storeKey === null ? {} : { storeKey }) };
+    const answer = await client.request({ kind: "hello", ...identity });
     // A supervisor of an older release does not know the request, and has no leases.
-    if (!said.ok) this.#options.log.info("supervisor.hello-refused", { why: said.message });
+    if (!answer.ok) this.#options.log.info("supervisor.hello-refused", { why: answer.message });
   }
 
   async #findOrStart(): Promise<SupervisorClient> {
     const { socketPath, clock, start, log } = this.#options;
     await this.#release.settled();
-    const found = await connectSupervisor({ socketPath, clock });
-    if (found.ok) return found.value;
-    if (start === null) throw new Error(found.error);
+    const existing = await connectSupervisor({ socketPath, clock });
+    if (existing.ok) return existing.value;
+    if (start === null) throw new Error(existing.error);
     const pid = await startSupervisorProcess(this.#howToStart(start, START_DEADLINE_MS));
     log.info("supervisor.started", { pid, socketPath });
     const started = await connectSupervisor({ socketPath, clock });

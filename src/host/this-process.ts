@@ -46,14 +46,14 @@ export function selfCommand(): readonly string[] {
  * The first argument of the process that a supervisor starts for a restore test. It is not a command for
  * users.
  */
-export const REHEARSAL_JOB = "rehearsal-job";
+export const RESTORE_TEST_JOB = "rehearsal-job";
 
 /**
  * Returns the command that starts the process of a restore test. It runs the same build as this process, even
  * after an upgrade has replaced the binary on disk.
  */
-export function rehearsalCommand(): readonly string[] {
-  return [...(Bun.isStandaloneExecutable ? ["/proc/self/exe"] : selfCommand()), REHEARSAL_JOB];
+export function restoreTestCommand(): readonly string[] {
+  return [...(Bun.isStandaloneExecutable ? ["/proc/self/exe"] : selfCommand()), RESTORE_TEST_JOB];
 }
 
 /** Prints the message on standard error. @returns the exit code, for the caller to return. */

@@ -7,7 +7,7 @@ import type { Lsn } from "../base/lsn.ts";
 import { err } from "../base/result.ts";
 import { laterWal } from "../cluster/backup/archive.ts";
 import type { WalEnd } from "../cluster/backup/backup.ts";
-import { PREPARE } from "../cluster/backup/calls.ts";
+import { PREPARE_WAL } from "../cluster/backup/calls.ts";
 import { historyOf, isOnHistory } from "../cluster/backup/histories.ts";
 import { positionOf } from "../cluster/observation.ts";
 import { type ClusterSnapshot, statusOf } from "../decision/cluster-snapshot.ts";
@@ -25,7 +25,7 @@ export interface ArchiveEnd {
    * A clause that says why the archive may lack WAL before `endLsn`. Null if the archive has all WAL, or if
    * the cluster does not archive.
    */
-  readonly lack: string | null;
+  readonly whyIncomplete: string | null;
   /**
    * The end of the WAL segment that the primary has switched away from and archived. Absent if the primary is
    * not known to have archived such a segment.
@@ -33,7 +33,7 @@ export interface ArchiveEnd {
   readonly closed?: WalEnd;
 }
 
-const ARCHIVED_MS_MAX = 15_000;
+const ARCHIVE_WAIT_MS_MAX = 15_000;
 const POLL_MS = 100;
 
 /**
@@ -43,30 +43,40 @@ const POLL_MS = 100;
  */
 export async function archiveNow(
   ports: Dispatcher,
-  { waitMs = ARCHIVED_MS_MAX, ...named }: { readonly point?: string; readonly waitMs?: number } = {},
+  {
+    waitMs = ARCHIVE_WAIT_MS_MAX,
+    ...restorePoint
+  }: { readonly point?: string; readonly waitMs?: number } = {},
 ): Promise<ArchiveEnd> {
   const before = ports.snapshot();
   const primaryId = before.state.reign?.primaryId;
-  const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
-  const closed = isLiving
-    ? await ports.ask(primaryId, PREPARE, { what: "close-wal", ...named })
+  const isPrimaryRunning =
+    primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
+  const walSwitch = isPrimaryRunning
+    ? await ports.ask(primaryId, PREPARE_WAL, { what: "close-wal", ...restorePoint })
     : err("no primary is running");
-  const known = { lastWal: archivedBy(before), endLsn: heldByMembers(before) };
-  if (!closed.ok)
+  const reportedEnd = { lastWal: lastArchivedWalOf(before), endLsn: highestMemberLsnOf(before) };
+  if (!walSwitch.ok)
     return {
-      ...known,
-      lack: `no primary could be asked to archive its WAL (${closed.error})`,
+      ...reportedEnd,
+      whyIncomplete: `no primary could be asked to archive its WAL (${walSwitch.error})`,
       isEndUnknown: true,
     };
-  if (closed.value === null) return { ...known, lack: null };
-  const { wal, lsn: endLsn } = closed.value;
+  if (walSwitch.value === null) return { ...reportedEnd, whyIncomplete: null };
+  const { wal, lsn: endLsn } = walSwitch.value;
   const untilMs = ports.clock.nowMs() + waitMs;
   while (true) {
-    const lastWal = archivedBy(ports.snapshot());
-    if (lastWal !== null && lastWal >= wal) return { lastWal, endLsn, lack: null, closed: closed.value };
+    const lastWal = lastArchivedWalOf(ports.snapshot());
+    if (lastWal !== null && lastWal >= wal)
+      return { lastWal, endLsn, whyIncomplete: null, closed: walSwitch.value };
     if (ports.clock.nowMs() >= untilMs) {
-      const has = lastWal === null ? "is not known to have any WAL file" : `has all files up to ${lastWal}`;
-      return { lastWal, endLsn, lack: `the primary's WAL goes up to ${wal}, and the archive ${has}` };
+      const archiveExtent =
+        lastWal === null ? "is not known to have any WAL file" : `has all files up to ${lastWal}`;
+      return {
+        lastWal,
+        endLsn,
+        whyIncomplete: `the primary's WAL goes up to ${wal}, and the archive ${archiveExtent}`,
+      };
     }
     await ports.clock.sleep(POLL_MS);
   }
@@ -76,7 +86,7 @@ export async function archiveNow(
  * Returns the last archived WAL segment that any member reports. Standbys repeat the primary's report,
  * because the primary may be lost.
  */
-function archivedBy(snapshot: ClusterSnapshot): string | null {
+function lastArchivedWalOf(snapshot: ClusterSnapshot): string | null {
   return snapshot.state.members
     .map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null)
     .reduce(laterWal, null);
@@ -86,14 +96,15 @@ function archivedBy(snapshot: ClusterSnapshot): string | null {
  * Returns the highest LSN on the current timeline history that any member reports, or that the cluster state
  * has recorded for a member.
  */
-function heldByMembers(snapshot: ClusterSnapshot): Lsn | null {
+function highestMemberLsnOf(snapshot: ClusterSnapshot): Lsn | null {
   const { reign, members } = snapshot.state;
   const history = reign === null ? null : historyOf(reign);
   const positions = members
     .flatMap(({ id, noted }) => {
       const { postgres, isRestored, reach } = statusOf(snapshot, id) ?? {};
-      const own = postgres === undefined || isRestored === true ? null : (positionOf(postgres) ?? reach);
-      return [own ?? [], noted?.position ?? []].flat();
+      const reportedPosition =
+        postgres === undefined || isRestored === true ? null : (positionOf(postgres) ?? reach);
+      return [reportedPosition ?? [], noted?.position ?? []].flat();
     })
     .flatMap((each) => (history !== null && isOnHistory(each, history) ? [each.lsn] : []));
   return positions.length === 0 ? null : (Math.max(...positions) as Lsn);

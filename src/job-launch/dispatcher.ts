@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
-import type { Ask } from "../cluster/host-calls.ts";
+import type { CallHost } from "../cluster/host-calls.ts";
 import type { Member } from "../cluster/member.ts";
 import type { ClusterSnapshot } from "../decision/cluster-snapshot.ts";
 import type { Decided } from "../decision/refused.ts";
@@ -12,7 +12,7 @@ import type { Decided } from "../decision/refused.ts";
 /** The ports that launching a job needs. */
 export interface Dispatcher {
   readonly snapshot: () => ClusterSnapshot;
-  readonly ask: Ask;
+  readonly ask: CallHost;
   readonly newId: () => string;
   readonly clock: Clock;
   readonly log: Log;

@@ -4,14 +4,14 @@
  */
 import { ok } from "../base/result.ts";
 import type { BackupType } from "../cluster/backup/backup-tool.ts";
-import { BACKUPS, PREPARE } from "../cluster/backup/calls.ts";
+import { BACKUPS, PREPARE_WAL } from "../cluster/backup/calls.ts";
 import type { Member } from "../cluster/member.ts";
 import { chooseSource, type SourceRequest } from "../decision/backup/choose-source.ts";
 import { statusOf } from "../decision/cluster-snapshot.ts";
 import { type Decided, refused } from "../decision/refused.ts";
 import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
 
-const REPLAYED_MS_MAX = 20_000;
+const REPLAY_WAIT_MS_MAX = 20_000;
 const POLL_MS = 100;
 
 export interface BackupChoice extends SourceRequest {
@@ -29,7 +29,7 @@ export function planBackup(
   const source = chooseSource(ports.snapshot(), request);
   if (!source.ok) return source;
   const member = source.value;
-  const makesNone = (why: string) =>
+  const refuseBackup = (why: string) =>
     refused(
       "backup-refused",
       `${member.name} cannot take a backup: ${why}.`,
@@ -39,16 +39,18 @@ export function planBackup(
     member,
     async begin(operation) {
       if (!(await checkpointTablespaces(ports, member)))
-        return makesNone("it has not replayed the checkpoint after a new tablespace yet");
+        return refuseBackup("it has not replayed the checkpoint after a new tablespace yet");
       const faults = ports.snapshot().state.jobs?.rehearsal?.faults ?? [];
       const unsound = faults.flatMap(({ kind, backup }) => (kind === "files" ? [backup] : []));
-      const begun = await ports.ask(member.id, BACKUPS, {
+      const answer = await ports.ask(member.id, BACKUPS, {
         isNew: true,
         type: request.type ?? "full",
         ...(unsound.length === 0 ? {} : { unsound }),
         ...operation,
       });
-      return begun.ok ? ok(begun.value?.running?.name ?? begun.value?.begun?.name) : makesNone(begun.error);
+      return answer.ok
+        ? ok(answer.value?.running?.name ?? answer.value?.begun?.name)
+        : refuseBackup(answer.error);
     },
   });
 }
@@ -65,13 +67,13 @@ async function checkpointTablespaces(ports: Dispatcher, member: Member): Promise
   const primaryId = ports.snapshot().state.reign?.primaryId;
   if (primaryId === undefined || primaryId === member.id || postgresOf(primaryId)?.kind !== "primary")
     return true;
-  const written = await ports.ask(primaryId, PREPARE, { what: "checkpoint-tablespaces" });
-  if (!written.ok) ports.log.info("backup.primary-not-asked", { why: written.error });
-  if (!written.ok || written.value === null) return true;
-  const untilMs = ports.clock.nowMs() + REPLAYED_MS_MAX;
+  const checkpoint = await ports.ask(primaryId, PREPARE_WAL, { what: "checkpoint-tablespaces" });
+  if (!checkpoint.ok) ports.log.info("backup.primary-not-asked", { why: checkpoint.error });
+  if (!checkpoint.ok || checkpoint.value === null) return true;
+  const untilMs = ports.clock.nowMs() + REPLAY_WAIT_MS_MAX;
   for (;;) {
     const postgres = postgresOf(member.id);
-    if (postgres?.kind !== "standby" || postgres.replayedLsn >= written.value.lsn) return true;
+    if (postgres?.kind !== "standby" || postgres.replayedLsn >= checkpoint.value.lsn) return true;
     if (ports.clock.nowMs() > untilMs) return false;
     await ports.clock.sleep(POLL_MS);
   }

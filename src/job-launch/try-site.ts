@@ -5,23 +5,23 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
-import type { Ask } from "../cluster/host-calls.ts";
+import type { CallHost } from "../cluster/host-calls.ts";
 import { READ_SETTINGS } from "../cluster/parameters/calls.ts";
-import { TRY_STORAGE } from "../cluster/site/calls.ts";
-import type { Host } from "../cluster/site/readiness.ts";
-import type { StorageTrial, TrialFiles } from "../cluster/site/trials.ts";
-import { possibleWriters, type StorageFindings } from "../cluster/site/writer-checks.ts";
+import { TEST_STORAGE } from "../cluster/site/calls.ts";
+import type { ReachableHost } from "../cluster/site/readiness.ts";
+import type { StorageTestFiles, StorageTestResult } from "../cluster/site/trials.ts";
+import { possiblePrimaries, type StorageFindings } from "../cluster/site/writer-checks.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../decision/cluster-snapshot.ts";
 
-const PARAMETER = "shared_preload_libraries";
+const PRELOAD_PARAMETER = "shared_preload_libraries";
 
 /**
  * Returns the libraries that a member's PostgreSQL has preloaded, without directories and suffixes. Returns
  * null if the member does not report them.
  */
-export async function librariesOf(ask: Ask, id: MemberId): Promise<readonly string[] | null> {
-  const answer = await ask(id, READ_SETTINGS, { names: [PARAMETER] });
-  const found = answer.ok ? answer.value.settings.find(({ name }) => name === PARAMETER) : undefined;
+export async function preloadedLibrariesOf(ask: CallHost, id: MemberId): Promise<readonly string[] | null> {
+  const answer = await ask(id, READ_SETTINGS, { names: [PRELOAD_PARAMETER] });
+  const found = answer.ok ? answer.value.settings.find(({ name }) => name === PRELOAD_PARAMETER) : undefined;
   if (found === undefined) return null;
   const names = found.setting
     .split(",")
@@ -33,18 +33,18 @@ export async function librariesOf(ask: Ask, id: MemberId): Promise<readonly stri
  * Returns the status of each reachable member. With `wantsLibraries`, the standbys' preloaded libraries are
  * included.
  */
-export async function hostsOf(
-  ask: Ask,
+export async function reachableHostsOf(
+  ask: CallHost,
   snapshot: ClusterSnapshot,
   wantsLibraries: boolean,
-): Promise<ReadonlyMap<MemberId, Host>> {
-  const hosts = new Map<MemberId, Host>();
+): Promise<ReadonlyMap<MemberId, ReachableHost>> {
+  const hosts = new Map<MemberId, ReachableHost>();
   await Promise.all(
     snapshot.state.members.map(async ({ id }) => {
       const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
       if (status === null) return;
-      const isAsked = wantsLibraries && status.postgres.kind === "standby";
-      hosts.set(id, { status, libraries: isAsked ? await librariesOf(ask, id) : null });
+      const shouldReadLibraries = wantsLibraries && status.postgres.kind === "standby";
+      hosts.set(id, { status, libraries: shouldReadLibraries ? await preloadedLibrariesOf(ask, id) : null });
     }),
   );
   return hosts;
@@ -56,29 +56,34 @@ export async function hostsOf(
  * that is possible. Only this test shows whether the two sites share one archive, because equal paths may
  * lead to different storage, and different paths to the same storage.
  *
- * @param seek asks the primary site to search for the files. Null if there is no primary site to ask.
+ * @param searchPrimarySite asks the primary site to search for the files. Null if there is no primary site to ask.
  */
-export async function tryStorageOfSite(
-  { ask, newId, log }: { readonly ask: Ask; readonly newId: () => string; readonly log: Log },
+export async function testSiteStorage(
+  { ask, newId, log }: { readonly ask: CallHost; readonly newId: () => string; readonly log: Log },
   snapshot: ClusterSnapshot,
-  seek: ((files: TrialFiles) => Promise<Result<StorageTrial, string>>) | null,
+  searchPrimarySite: ((files: StorageTestFiles) => Promise<Result<StorageTestResult, string>>) | null,
 ): Promise<StorageFindings> {
   const nonce = newId();
-  const heard = possibleWriters(snapshot.state).filter(({ id }) => !isUnreachable(snapshot, id));
+  const reachable = possiblePrimaries(snapshot.state).filter(({ id }) => !isUnreachable(snapshot, id));
   const hosts = new Map(
     await Promise.all(
-      heard.map(
-        async ({ id }) => [id, await ask(id, TRY_STORAGE, { step: "write", ids: [id], nonce })] as const,
+      reachable.map(
+        async ({ id }) => [id, await ask(id, TEST_STORAGE, { step: "write", ids: [id], nonce })] as const,
       ),
     ),
   );
-  const ids = [...hosts].flatMap(([id, tried]) => (tried.ok && tried.value.hasFile === true ? [id] : []));
+  const ids = [...hosts].flatMap(([id, writeResult]) =>
+    writeResult.ok && writeResult.value.hasFile === true ? [id] : [],
+  );
   try {
-    return { hosts, theirs: seek === null || ids.length === 0 ? null : await seek({ ids, nonce }) };
+    return {
+      hosts,
+      theirs: searchPrimarySite === null || ids.length === 0 ? null : await searchPrimarySite({ ids, nonce }),
+    };
   } finally {
     await Promise.all(
       ids.map(async (id) => {
-        const removed = await ask(id, TRY_STORAGE, { step: "remove", ids: [id], nonce });
+        const removed = await ask(id, TEST_STORAGE, { step: "remove", ids: [id], nonce });
         // A failed removal is only logged. An archive works without the right to delete files, and the next
         // test writes a file of the same name.
         if (!removed.ok) log.warn("site.trial-file-left", { why: removed.error });

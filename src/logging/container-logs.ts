@@ -12,9 +12,9 @@ import { RowMask } from "../cluster/monitoring/row-mask.ts";
 import { assignedSecrets, textWithoutSecrets } from "../cluster/monitoring/without-secrets.ts";
 import { MASK } from "../cluster/spec/secrets.ts";
 import { checksLogOf } from "../postgres/backup/check-copy.ts";
-import { withoutQuoted } from "../postgres/backup/log-without-keys.ts";
+import { maskQuotedValue } from "../postgres/backup/log-without-keys.ts";
 import { recoveryLogOf } from "../postgres/backup/recover-backup.ts";
-import { collectedLogs, nullIfAbsent } from "../postgres/log-ends.ts";
+import { currentCollectorFiles, nullIfAbsent } from "../postgres/log-ends.ts";
 import type { StatePaths } from "../supervisor/state-directory.ts";
 import type { TailMessage } from "./log-tail.ts";
 
@@ -27,14 +27,14 @@ interface PgBackRestLogs {
    * True if guacamole chose the directory. Otherwise the user has configured it, and is responsible for
    * rotating its files.
    */
-  readonly isOurs: boolean;
+  readonly isManaged: boolean;
 }
 
 /**
  * Matches a message from the start of a password to the end of the message. SQL has many ways of quoting,
  * which can also be nested, so the end of the password cannot be found reliably.
  */
-const FROM_PASSWORD =
+const PASSWORD_AND_REST =
   /(\b(?:CREATE|ALTER)\s+(?:ROLE|USER|GROUP)\b.*?\b(?:PASSWORD|IDENTIFIED\s+BY)\b\s*|\bpassword\s*=\s*(?=''|\\')).*/is;
 /**
  * The maximum number of remembered secrets. Former secrets are remembered too, because log lines that are
@@ -45,7 +45,7 @@ const SECRETS_MAX = 1_000;
  * The maximum number of characters that are dropped from the end of a truncated message. The partial last
  * word is dropped, because a secret that is cut in two would not be recognised.
  */
-const CUT_WORD_MAX = 256;
+const CUT_WORD_CHARACTERS_MAX = 256;
 
 /** One log of the container. The file that holds the log may change over time. */
 export interface ContainerLog {
@@ -60,9 +60,9 @@ export interface ContainerLog {
 /** The logs of the programs that one supervisor runs. */
 export class ContainerLogs {
   readonly #paths: StatePaths;
-  readonly #ofEnvironment: readonly string[];
+  readonly #environmentSecrets: readonly string[];
   readonly #pgbackrest: PgBackRestLogs;
-  readonly #rows = new RowMask();
+  readonly #rowMask = new RowMask();
   #secrets: readonly string[] = [];
 
   /**
@@ -70,13 +70,13 @@ export class ContainerLogs {
    */
   constructor(paths: StatePaths, environment: Record<string, string | undefined>) {
     this.#paths = paths;
-    this.#ofEnvironment = Object.entries(environment).flatMap(([name, value = ""]) => [
+    this.#environmentSecrets = Object.entries(environment).flatMap(([name, value = ""]) => [
       // A secret may contain spaces or several lines. Each of its lines is remembered separately, because
       // each line that a command prints is a separate message.
       ...(assignedSecrets(`${name}=x`).length > 0 ? value.split("\n").map((line) => line.trim()) : []),
       ...assignedSecrets(`${name}=${value}`),
     ]);
-    this.#pgbackrest = placePgBackRestLogs(paths, environment);
+    this.#pgbackrest = choosePgBackRestLogs(paths, environment);
   }
 
   /**
@@ -87,43 +87,45 @@ export class ContainerLogs {
   async list(watch: (directory: string, names: RegExp) => void): Promise<readonly ContainerLog[]> {
     const { stateDirectory, dataDirectory, rehearsalWorkDirectory, postgresLogFile, poolerLogFile } =
       this.#paths;
-    const { directory, isOurs } = this.#pgbackrest;
+    const { directory, isManaged } = this.#pgbackrest;
     watch(stateDirectory, /\.log$|^rehearsal$/);
     watch(rehearsalWorkDirectory, /\.log$/);
     watch(dataDirectory, /^current_logfiles/);
     // A directory that cannot be created or listed has no logs. pgBackRest then reports that problem in
     // PostgreSQL's log.
-    if (isOurs) await mkdir(directory, { recursive: true }).catch(() => undefined);
+    if (isManaged) await mkdir(directory, { recursive: true }).catch(() => undefined);
     watch(directory, /\.log$/);
-    const ofPgbackrest = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith(".log"));
-    const fixed = (source: ContainerLog["source"], path: string): ContainerLog => ({
+    const pgbackrestFiles = (await readdir(directory).catch(() => [])).filter((name) =>
+      name.endsWith(".log"),
+    );
+    const logAt = (source: ContainerLog["source"], path: string): ContainerLog => ({
       id: path,
       source,
       path,
     });
     // The logging collector writes the same messages in each format, so the first file is enough.
-    const [collected] = await collectedLogs(dataDirectory);
-    const ofCollector: ContainerLog[] = [];
-    if (collected !== undefined) {
-      const { format, path } = collected;
+    const [collectorFile] = await currentCollectorFiles(dataDirectory);
+    const collectorLogs: ContainerLog[] = [];
+    if (collectorFile !== undefined) {
+      const { format, path } = collectorFile;
       watch(dirname(path), /./);
       // The output of `archive_command` goes into the plain `.log` file, which the logging collector writes
       // even if `current_logfiles` does not list it.
-      const plain = format === "stderr" ? path : path.replace(/\.\w+$/, ".log");
-      ofCollector.push({ id: "collector", source: "postgresql", path: plain });
-      if (format !== "stderr") ofCollector.push({ id: "collector-records", source: "postgresql", path });
+      const plainPath = format === "stderr" ? path : path.replace(/\.\w+$/, ".log");
+      collectorLogs.push({ id: "collector", source: "postgresql", path: plainPath });
+      if (format !== "stderr") collectorLogs.push({ id: "collector-records", source: "postgresql", path });
     }
     return [
-      fixed("postgresql", postgresLogFile),
-      ...ofCollector,
-      fixed("pooler", poolerLogFile),
-      fixed("restore", recoveryLogOf(stateDirectory)),
-      fixed("clone", join(stateDirectory, "clone.log")),
-      fixed("rehearsal", recoveryLogOf(rehearsalWorkDirectory)),
-      fixed("rehearsal", checksLogOf(rehearsalWorkDirectory)),
-      ...ofPgbackrest.map((name) => ({
-        ...fixed("pgbackrest", join(directory, name)),
-        needsRotation: isOurs,
+      logAt("postgresql", postgresLogFile),
+      ...collectorLogs,
+      logAt("pooler", poolerLogFile),
+      logAt("restore", recoveryLogOf(stateDirectory)),
+      logAt("clone", join(stateDirectory, "clone.log")),
+      logAt("rehearsal", recoveryLogOf(rehearsalWorkDirectory)),
+      logAt("rehearsal", checksLogOf(rehearsalWorkDirectory)),
+      ...pgbackrestFiles.map((name) => ({
+        ...logAt("pgbackrest", join(directory, name)),
+        needsRotation: isManaged,
       })),
     ];
   }
@@ -132,25 +134,30 @@ export class ContainerLogs {
    * Updates the secrets to mask. A command may print a secret that it got from the environment, or from its
    * own text in PostgreSQL's configuration file.
    */
-  async learnSecrets(): Promise<void> {
+  async refreshSecrets(): Promise<void> {
     const configuration = (await readFile(this.#paths.configFile, "utf8").catch(nullIfAbsent)) ?? "";
-    const known = [...this.#ofEnvironment, ...assignedSecrets(configuration), ...this.#secrets];
+    const candidates = [...this.#environmentSecrets, ...assignedSecrets(configuration), ...this.#secrets];
     // The `-----BEGIN` line of a private key is not masked as a secret, because the key is recognised by that
     // line.
-    this.#secrets = [...new Set(known)].filter((each) => !each.startsWith("-----")).slice(0, SECRETS_MAX);
+    this.#secrets = [...new Set(candidates)]
+      .filter((each) => !each.startsWith("-----"))
+      .slice(0, SECRETS_MAX);
   }
 
   /** Returns the fields of the log line that forwards a message, with secrets and row values masked. */
-  shown(source: ContainerLog["source"], { path, text: whole, isCut }: TailMessage): LogFields {
+  shown(source: ContainerLog["source"], { path, text: unmaskedText, isCut }: TailMessage): LogFields {
     const format = path.endsWith(".json") ? "jsonlog" : path.endsWith(".csv") ? "csvlog" : "stderr";
-    const text = source === "pooler" || source === "pgbackrest" ? whole : this.#rows.shown(whole, format);
+    const text =
+      source === "pooler" || source === "pgbackrest"
+        ? unmaskedText
+        : this.#rowMask.shown(unmaskedText, format);
     const masked = (each: string) =>
-      textWithoutSecrets(withoutQuoted(each).replace(FROM_PASSWORD, `$1${MASK}`), this.#secrets);
+      textWithoutSecrets(maskQuotedValue(each).replace(PASSWORD_AND_REST, `$1${MASK}`), this.#secrets);
     if (format !== "jsonlog")
-      return isCut ? { text: masked(toLastWord(text)), isCut } : { text: masked(text) };
+      return isCut ? { text: masked(withoutLastWord(text)), isCut } : { text: masked(text) };
     const record = isCut ? null : recordIn(text);
     // The patterns of secrets are written for plain text, so JSON's escaped quotes are unescaped first.
-    if (record === null) return { text: masked(toLastWord(text).replaceAll('\\"', '"')), isCut: true };
+    if (record === null) return { text: masked(withoutLastWord(text).replaceAll('\\"', '"')), isCut: true };
     const fields = Object.entries(record).map(([name, each]) => [
       name,
       typeof each === "string" ? masked(each) : each,
@@ -159,8 +166,8 @@ export class ContainerLogs {
   }
 }
 
-function toLastWord(text: string): string {
-  return text.slice(0, Math.max(text.lastIndexOf(" "), text.length - CUT_WORD_MAX, 0));
+function withoutLastWord(text: string): string {
+  return text.slice(0, Math.max(text.lastIndexOf(" "), text.length - CUT_WORD_CHARACTERS_MAX, 0));
 }
 
 /** Parses a `jsonlog` line. Returns null if the line is not a complete record, as after a crash. */
@@ -183,43 +190,43 @@ function recordIn(line: string): object | null {
  * The temporary directory is not on the data volume. Every pgBackRest command fails if it cannot write its
  * log, and archiving and expiry are needed most when that volume is full.
  */
-function placePgBackRestLogs(paths: StatePaths, environment: Environment): PgBackRestLogs {
-  const named = environment["PGBACKREST_LOG_PATH"] || namedInFiles(paths, environment);
-  if (named !== undefined) return { directory: named, isOurs: false };
+function choosePgBackRestLogs(paths: StatePaths, environment: Environment): PgBackRestLogs {
+  const configured = environment["PGBACKREST_LOG_PATH"] || logPathInConfigFiles(paths, environment);
+  if (configured !== undefined) return { directory: configured, isManaged: false };
   const name = `pgbackrest-logs-${Bun.hash(paths.stateDirectory).toString(16)}`;
   const directory = join(environment["TMPDIR"] || tmpdir(), name);
   environment["PGBACKREST_LOG_PATH"] = directory;
-  return { directory, isOurs: true };
+  return { directory, isManaged: true };
 }
 
 /**
  * Returns the first writable `log-path` in pgBackRest's configuration files. A `log-path` that cannot be
  * written is ignored, because it has no logs to lose.
  */
-function namedInFiles({ configFile }: StatePaths, environment: Environment): string | undefined {
+function logPathInConfigFiles({ configFile }: StatePaths, environment: Environment): string | undefined {
   const base = environment["PGBACKREST_CONFIG_PATH"] || "/etc/pgbackrest";
-  const included = environment["PGBACKREST_CONFIG_INCLUDE_PATH"] || join(base, "conf.d");
-  const found = (file: string, form: RegExp) =>
-    [...(ifPossible(() => readFileSync(file, "utf8")) ?? "").matchAll(form)].map(([, each = ""]) => each);
+  const includeDirectory = environment["PGBACKREST_CONFIG_INCLUDE_PATH"] || join(base, "conf.d");
+  const matchesIn = (file: string, pattern: RegExp) =>
+    [...(nullOnError(() => readFileSync(file, "utf8")) ?? "").matchAll(pattern)].map(([, each = ""]) => each);
   return [
-    ...found(configFile, /pgbackrest\b.*? --config[= ]['"\\]*([^\s'"\\]+)/g),
+    ...matchesIn(configFile, /pgbackrest\b.*? --config[= ]['"\\]*([^\s'"\\]+)/g),
     environment["PGBACKREST_CONFIG"] || join(base, "pgbackrest.conf"),
     "/etc/pgbackrest.conf",
-    ...(ifPossible(() => readdirSync(included)) ?? [])
+    ...(nullOnError(() => readdirSync(includeDirectory)) ?? [])
       .filter((name) => name.endsWith(".conf"))
-      .map((name) => join(included, name)),
+      .map((name) => join(includeDirectory, name)),
   ]
-    .flatMap((file) => found(file, /^[ \t]*log-path[ \t]*=[ \t]*(.*\S)/gm))
-    .find((directory) => ifPossible(() => accessSync(directory, constants.W_OK) ?? true));
+    .flatMap((file) => matchesIn(file, /^[ \t]*log-path[ \t]*=[ \t]*(.*\S)/gm))
+    .find((directory) => nullOnError(() => accessSync(directory, constants.W_OK) ?? true));
 }
 
 /**
  * Returns null if the file access fails. The error can be ignored, because pgBackRest runs as the same user,
  * and itself reports any file that it needs and cannot use.
  */
-function ifPossible<T>(look: () => T): T | null {
+function nullOnError<T>(attempt: () => T): T | null {
   try {
-    return look();
+    return attempt();
   } catch {
     return null;
   }

@@ -21,14 +21,14 @@ import type { ProcessLog } from "./process-log.ts";
  * The maximum backlog of one log, beyond which the oldest lines are dropped. It is less than the size at
  * which a log is rotated, so that the dropped lines can still be counted.
  */
-const UNREAD_BYTES_MAX = LOG_BYTES_MAX / 2;
+const BACKLOG_BYTES_MAX = LOG_BYTES_MAX / 2;
 /** The maximum backlog of one log at shutdown, when the last lines matter most and there is little time. */
-const LAST_BYTES_MAX = 256 * 1024;
-const LAST_MS_MAX = 1_000;
+const FINAL_BACKLOG_BYTES_MAX = 256 * 1024;
+const FINAL_FORWARD_MS_MAX = 1_000;
 /** How long a shutdown waits for the forwarder. Only a disk that hangs makes the forwarder take this long. */
-const END_MS_MAX = 3_000;
+const SHUTDOWN_MS_MAX = 3_000;
 /** The time between two polls of the logs, so that a busy log is read in batches. */
-const GATHER_MS = 200;
+const BATCH_INTERVAL_MS = 200;
 /**
  * The time until the next poll after a problem, for example when the Kubernetes node has no inotify watches
  * left.
@@ -39,9 +39,12 @@ const RETRY_MS = 1_000;
  * The saved read position of each log, by the log's id. `dropped` is the number of dropped lines that have
  * not been reported in the output yet.
  */
-type Kept = Record<string, { readonly position: TailPosition | null; readonly dropped: number } | undefined>;
+type SavedPositions = Record<
+  string,
+  { readonly position: TailPosition | null; readonly dropped: number } | undefined
+>;
 
-interface Followed {
+interface FollowedLog {
   readonly tail: LogTail;
   log: ContainerLog;
   dropped: number;
@@ -52,17 +55,17 @@ export class LogForwarder {
   readonly #logs: ContainerLogs;
   readonly #log: ProcessLog;
   readonly #clock: Clock;
-  readonly #sinceMs: number;
-  readonly #keptFile: string;
-  readonly #kept: Kept;
-  #keptText = "";
+  readonly #startedAtMs: number;
+  readonly #positionsFile: string;
+  readonly #savedPositions: SavedPositions;
+  #savedPositionsText = "";
   /** The logs in round-robin order. The first entry is read next. */
-  readonly #followed = new Map<string, Followed>();
+  readonly #followed = new Map<string, FollowedLog>();
   readonly #watchers: FSWatcher[] = [];
-  #news = Promise.withResolvers<void>();
+  #wakeUp = Promise.withResolvers<void>();
   #problems = new Set<string>();
-  #toldProblems = new Set<string>();
-  #isEnding = false;
+  #previousProblems = new Set<string>();
+  #isStopping = false;
   readonly #running: Promise<void>;
 
   /** @param environment the environment of the programs, to which `ContainerLogs` may add a variable. */
@@ -75,11 +78,11 @@ export class LogForwarder {
     this.#logs = new ContainerLogs(paths, environment);
     this.#log = log;
     this.#clock = clock;
-    this.#sinceMs = clock.wallMs();
-    this.#keptFile = join(paths.stateDirectory, "log-positions.json");
-    const kept = readJson(this.#keptFile);
-    if (!kept.ok) this.#note(kept.error);
-    this.#kept = { ...(kept.ok ? (kept.value as Kept | null) : null) };
+    this.#startedAtMs = clock.wallMs();
+    this.#positionsFile = join(paths.stateDirectory, "log-positions.json");
+    const saved = readJson(this.#positionsFile);
+    if (!saved.ok) this.#reportProblem(saved.error);
+    this.#savedPositions = { ...(saved.ok ? (saved.value as SavedPositions | null) : null) };
     this.#running = this.#run();
   }
 
@@ -88,78 +91,78 @@ export class LogForwarder {
    * are left for the next container to forward.
    */
   async end(): Promise<void> {
-    this.#isEnding = true;
-    this.#news.resolve();
-    await Promise.race([this.#running, this.#clock.sleep(END_MS_MAX)]);
+    this.#isStopping = true;
+    this.#wakeUp.resolve();
+    await Promise.race([this.#running, this.#clock.sleep(SHUTDOWN_MS_MAX)]);
   }
 
   async #run(): Promise<void> {
-    for (let isLast = false; !isLast; ) {
-      isLast = this.#isEnding;
-      this.#news = Promise.withResolvers();
-      await this.#tried(() => this.#look(isLast));
-      const isDone = await this.#forward(isLast);
-      await this.#tried(() => this.#keep());
+    for (let isFinalPass = false; !isFinalPass; ) {
+      isFinalPass = this.#isStopping;
+      this.#wakeUp = Promise.withResolvers();
+      await this.#reportingErrors(() => this.#poll(isFinalPass));
+      const isDone = await this.#forward(isFinalPass);
+      await this.#reportingErrors(() => this.#savePositions());
       const hasProblems = this.#problems.size > 0;
-      [this.#toldProblems, this.#problems] = [this.#problems, new Set()];
-      if (this.#isEnding || !isDone) continue;
-      await Promise.race([this.#news.promise, ...(hasProblems ? [this.#clock.sleep(RETRY_MS)] : [])]);
+      [this.#previousProblems, this.#problems] = [this.#problems, new Set()];
+      if (this.#isStopping || !isDone) continue;
+      await Promise.race([this.#wakeUp.promise, ...(hasProblems ? [this.#clock.sleep(RETRY_MS)] : [])]);
       // One file event is enough to start the next poll. The watchers are closed so that a flood of events
       // costs nothing more.
       this.#unwatch();
-      if (!this.#isEnding) await this.#clock.sleep(GATHER_MS);
+      if (!this.#isStopping) await this.#clock.sleep(BATCH_INTERVAL_MS);
     }
     this.#unwatch();
-    for (const { tail } of this.#followed.values()) await this.#tried(() => tail.close());
+    for (const { tail } of this.#followed.values()) await this.#reportingErrors(() => tail.close());
   }
 
   /**
    * Finds the current logs and their new contents. The directories are watched anew each time, because a
    * clone or a restore test replaces them.
    */
-  async #look(isLast: boolean): Promise<void> {
+  async #poll(isFinalPass: boolean): Promise<void> {
     this.#unwatch();
     for (const log of await this.#logs.list((directory, names) => this.#watch(directory, names))) {
-      const { position = null, dropped = 0 } = this.#kept[log.id] ?? {};
+      const { position = null, dropped = 0 } = this.#savedPositions[log.id] ?? {};
       const followed = this.#followed.get(log.id) ?? {
         log,
         dropped,
-        tail: new LogTail(position, this.#sinceMs),
+        tail: new LogTail(position, this.#startedAtMs),
       };
       followed.log = log;
       this.#followed.set(log.id, followed);
     }
     for (const followed of this.#followed.values())
-      await this.#tried(async () => {
+      await this.#reportingErrors(async () => {
         const { tail, log } = followed;
-        await tail.look(log.path);
-        followed.dropped += await tail.dropBeyond(isLast ? LAST_BYTES_MAX : UNREAD_BYTES_MAX);
+        await tail.poll(log.path);
+        followed.dropped += await tail.dropBeyond(isFinalPass ? FINAL_BACKLOG_BYTES_MAX : BACKLOG_BYTES_MAX);
         if (log.needsRotation === true && tail.size > LOG_BYTES_MAX)
           await new LogRotation([log.path], LOG_BYTES_MAX, this.#log).rotate();
       });
     // The secrets are read after the files' sizes. A secret is in the configuration before a command can
     // print it, so every secret within those sizes is then known.
-    await this.#logs.learnSecrets();
+    await this.#logs.refreshSecrets();
   }
 
   /**
    * Forwards messages from the logs in round-robin order.
    * @returns false if unread messages remain, and it is time for another poll.
    */
-  async #forward(isLast: boolean): Promise<boolean> {
+  async #forward(isFinalPass: boolean): Promise<boolean> {
     const { output } = this.#log;
-    const untilMs = this.#clock.nowMs() + (isLast ? LAST_MS_MAX : GATHER_MS);
+    const untilMs = this.#clock.nowMs() + (isFinalPass ? FINAL_FORWARD_MS_MAX : BATCH_INTERVAL_MS);
     for (let hasMore = true; hasMore; ) {
       hasMore = false;
       for (const [id, followed] of [...this.#followed]) {
         if (output.isBehind) await this.#untilCaughtUp(untilMs);
         if (output.isBehind) {
-          output.onCaughtUp = () => this.#news.resolve();
+          output.onCaughtUp = () => this.#wakeUp.resolve();
           return true;
         }
         this.#followed.delete(id);
         this.#followed.set(id, followed);
-        if (await this.#tried(() => this.#pass(followed, isLast))) hasMore = true;
+        if (await this.#reportingErrors(() => this.#forwardBatch(followed, isFinalPass))) hasMore = true;
       }
       if (hasMore && this.#clock.nowMs() >= untilMs) return false;
     }
@@ -174,7 +177,7 @@ export class LogForwarder {
   }
 
   /** Forwards one batch of a log's messages. @returns whether this log may have more unread messages. */
-  async #pass(followed: Followed, isLast: boolean): Promise<boolean> {
+  async #forwardBatch(followed: FollowedLog, isFinalPass: boolean): Promise<boolean> {
     const { tail, dropped, log } = followed;
     const { source } = log;
     if (dropped > 0) this.#log.warn("log.dropped", { source, lines: dropped, file: log.path });
@@ -186,36 +189,36 @@ export class LogForwarder {
       this.#log.forwarded({ source, ...this.#logs.shown(source, message) });
       workedMs += this.#clock.nowMs() - fromMs;
       return true;
-    }, isLast);
+    }, isFinalPass);
     // Sleep for as long as the forwarding took, because this thread also does the supervisor's work, and
     // PostgreSQL needs the CPU.
-    if (workedMs >= 1 && !isLast) await this.#clock.sleep(workedMs);
+    if (workedMs >= 1 && !isFinalPass) await this.#clock.sleep(workedMs);
     return hasRead || this.#log.output.isBehind;
   }
 
   /**
    * Saves the read positions if they have changed. The file is not synced to disk, and neither are the logs.
    */
-  async #keep(): Promise<void> {
+  async #savePositions(): Promise<void> {
     for (const [id, { tail, dropped }] of this.#followed)
-      this.#kept[id] = { position: tail.position, dropped };
-    const text = JSON.stringify(this.#kept);
-    if (text === this.#keptText) return;
-    await writeFile(`${this.#keptFile}.new`, text, { mode: 0o600 });
-    await rename(`${this.#keptFile}.new`, this.#keptFile);
-    this.#keptText = text;
+      this.#savedPositions[id] = { position: tail.position, dropped };
+    const text = JSON.stringify(this.#savedPositions);
+    if (text === this.#savedPositionsText) return;
+    await writeFile(`${this.#positionsFile}.new`, text, { mode: 0o600 });
+    await rename(`${this.#positionsFile}.new`, this.#positionsFile);
+    this.#savedPositionsText = text;
   }
 
   #watch(directory: string, names: RegExp): void {
     try {
       const watcher = watch(directory, (_kind, name) => {
-        if (typeof name !== "string" || names.test(name)) this.#news.resolve();
+        if (typeof name !== "string" || names.test(name)) this.#wakeUp.resolve();
       });
-      this.#watchers.push(watcher.on("error", () => this.#news.resolve()));
+      this.#watchers.push(watcher.on("error", () => this.#wakeUp.resolve()));
     } catch (error) {
       // A missing directory is no problem. Its creation causes a change in a log or in another directory that
       // is watched.
-      if ((error as NodeJS.ErrnoException).code !== "ENOENT") this.#note(messageOf(error));
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") this.#reportProblem(messageOf(error));
     }
   }
 
@@ -227,18 +230,18 @@ export class LogForwarder {
    * Runs `work`, and reports an error instead of throwing it, so that one unreadable log does not block the
    * others.
    */
-  async #tried<T>(work: () => Promise<T>): Promise<T | null> {
+  async #reportingErrors<T>(work: () => Promise<T>): Promise<T | null> {
     try {
       return await work();
     } catch (error) {
-      this.#note(messageOf(error));
+      this.#reportProblem(messageOf(error));
       return null;
     }
   }
 
   /** Logs a problem only once for as long as the problem lasts. */
-  #note(problem: string): void {
-    if (!this.#toldProblems.has(problem) && !this.#problems.has(problem))
+  #reportProblem(problem: string): void {
+    if (!this.#previousProblems.has(problem) && !this.#problems.has(problem))
       this.#log.warn("log.forwarding.problem", { problem });
     this.#problems.add(problem);
   }

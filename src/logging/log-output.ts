@@ -11,7 +11,7 @@ const STANDARD_OUTPUT = 1;
  * lines, which say why a process exits.
  */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
-const NEWEST_LINES = 20;
+const NEWEST_LINES_MAX = 20;
 /**
  * The value of `PIPE_BUF`. A writable pipe or socket accepts this number of bytes without blocking, even if
  * its file descriptor is in blocking mode.
@@ -19,7 +19,7 @@ const NEWEST_LINES = 20;
 const PIECE_BYTES = 4_096;
 const RETRY_MS = { first: 2, last: 500 };
 /** How long an exiting process waits for the reader to accept all remaining lines. */
-const LAST_MS_MAX = 2_000;
+const EXIT_WAIT_MS_MAX = 2_000;
 
 /**
  * A line is written immediately if the output can accept it, so the line that says why a process exits is
@@ -38,9 +38,9 @@ export class LogOutput {
    * The newest lines that arrived while the queue was full. They are written after the notice about the
    * dropped lines.
    */
-  readonly #newest: string[] = [];
-  #dropped = 0;
-  #retry: Timer | null = null;
+  readonly #newestLines: string[] = [];
+  #droppedCount = 0;
+  #retryTimer: Timer | null = null;
   #retryMs = RETRY_MS.first;
   /** Called when lines had to wait for the reader, and all of them have been written. */
   onCaughtUp = (): void => undefined;
@@ -61,9 +61,9 @@ export class LogOutput {
   write(line: string): void {
     // Flush here too, because the retry timer does not fire while the thread is busy logging.
     this.#flush();
-    if (this.#newest.length > 0 || this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX) {
-      this.#newest.push(line);
-      this.#dropped += this.#newest.splice(0, this.#newest.length - NEWEST_LINES).length;
+    if (this.#newestLines.length > 0 || this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX) {
+      this.#newestLines.push(line);
+      this.#droppedCount += this.#newestLines.splice(0, this.#newestLines.length - NEWEST_LINES_MAX).length;
       return;
     }
     const bytes = Buffer.from(line);
@@ -75,7 +75,7 @@ export class LogOutput {
 
   /** Waits briefly for the reader to accept the remaining lines. Call it when the process exits. */
   finish(): void {
-    const untilMs = performance.now() + LAST_MS_MAX;
+    const untilMs = performance.now() + EXIT_WAIT_MS_MAX;
     // A signal interrupts the wait early, so the wait is repeated. If the output is writable and accepts
     // nothing, its disk is full or its reader is gone.
     while (this.isBehind && performance.now() < untilMs)
@@ -84,8 +84,8 @@ export class LogOutput {
 
   #retryLater(): void {
     if (!this.isBehind) return;
-    this.#retry ??= setTimeout(() => {
-      this.#retry = null;
+    this.#retryTimer ??= setTimeout(() => {
+      this.#retryTimer = null;
       this.#retryMs = Math.min(RETRY_MS.last, 2 * this.#retryMs);
       this.#flush();
       if (this.isBehind) this.#retryLater();
@@ -98,7 +98,7 @@ export class LogOutput {
    * @returns whether anything was written.
    */
   #flush(): boolean {
-    const before = this.#unwrittenBytes;
+    const bytesBefore = this.#unwrittenBytes;
     for (let [bytes] = this.#unwritten; bytes !== undefined; [bytes] = this.#unwritten) {
       const count = this.#writePiece(bytes);
       if (count === 0) break;
@@ -107,10 +107,10 @@ export class LogOutput {
       if (count === bytes.length) this.#unwritten.shift();
       else this.#unwritten[0] = bytes.subarray(count);
     }
-    const hasWritten = this.#unwrittenBytes < before;
-    if (this.#newest.length > 0 && this.#unwrittenBytes <= UNWRITTEN_BYTES_MAX / 2) {
-      const [dropped, newest] = [this.#dropped, this.#newest.splice(0)];
-      this.#dropped = 0;
+    const hasWritten = this.#unwrittenBytes < bytesBefore;
+    if (this.#newestLines.length > 0 && this.#unwrittenBytes <= UNWRITTEN_BYTES_MAX / 2) {
+      const [dropped, newest] = [this.#droppedCount, this.#newestLines.splice(0)];
+      this.#droppedCount = 0;
       if (dropped > 0) this.#onDropped(dropped);
       for (const line of newest) this.write(line);
     }

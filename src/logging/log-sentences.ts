@@ -122,8 +122,8 @@ const SENTENCES = Object.entries({
  * enough.
  */
 export function sentenceOf(event: string, fields: LogFields): string | undefined {
-  const own = fields["text"] ?? fields["warning"] ?? fields["remark"];
-  if (typeof own === "string") return own;
+  const ownSentence = fields["text"] ?? fields["warning"] ?? fields["remark"];
+  if (typeof ownSentence === "string") return ownSentence;
   const sentence = SENTENCES.find(({ pattern }) => pattern.test(event))?.sentence;
   return sentence?.replace(/\{(\w+)\}/g, (_, name: string) => String(fields[name] ?? "unknown"));
 }

@@ -12,17 +12,17 @@ import { nullIfAbsent } from "../postgres/log-ends.ts";
  */
 export const MESSAGE_BYTES_MAX = 16 * 1024;
 const READ_BYTES = 4 * MESSAGE_BYTES_MAX;
-const SKIPPED_BYTES = 1024 * 1024;
+const SKIP_CHUNK_BYTES = 1024 * 1024;
 /**
  * The number of bytes at the start of a file that identify its contents. The time and process id in the first
  * line distinguish the file from what it held before it was truncated.
  */
-const HEAD_BYTES = 128;
+const FINGERPRINT_BYTES = 128;
 /**
  * How many bytes are read from the end of a file that is older than its reader, and for which no position was
  * saved.
  */
-const EARLIER_BYTES = 64 * 1024;
+const INITIAL_TAIL_BYTES = 64 * 1024;
 const NEWLINE = 10;
 
 /**
@@ -55,7 +55,7 @@ export interface TailMessage {
  * One file of the log. The file is held open, because an open file stays readable after it is removed, and a
  * restore test's log is removed right after its last line.
  */
-interface Part {
+interface OpenLogFile {
   readonly file: FileHandle;
   readonly inode: number;
   size: number;
@@ -66,26 +66,26 @@ interface Part {
 /** Calls of this class's methods must not overlap. */
 export class LogTail {
   /** The open files of the log, oldest first. Only the last file still grows. */
-  readonly #parts: Part[] = [];
+  readonly #files: OpenLogFile[] = [];
   readonly #sinceMs: number;
-  #kept: TailPosition | null;
+  #savedPosition: TailPosition | null;
 
   /**
-   * @param kept the position that an earlier reader has saved, or null.
+   * @param savedPosition the position that an earlier reader has saved, or null.
    * @param sinceMs a file that was created after this wall-clock time is read from its beginning.
    */
-  constructor(kept: TailPosition | null, sinceMs: number) {
-    this.#kept = kept;
+  constructor(savedPosition: TailPosition | null, sinceMs: number) {
+    this.#savedPosition = savedPosition;
     this.#sinceMs = sinceMs;
   }
 
   get position(): TailPosition | null {
-    return this.#parts[0]?.at ?? this.#kept;
+    return this.#files[0]?.at ?? this.#savedPosition;
   }
 
   /** The size of the file that still grows, as of the last poll. */
   get size(): number {
-    return this.#parts.at(-1)?.size ?? 0;
+    return this.#files.at(-1)?.size ?? 0;
   }
 
   /**
@@ -93,23 +93,28 @@ export class LogTail {
    * @param path the file to which the log is currently written. While that file does not exist, the previous
    * file is still followed.
    */
-  async look(path: string): Promise<void> {
-    if (this.#kept !== null) await this.#add(this.#kept.path, this.#kept);
-    this.#kept = null;
-    await this.#add(path, null);
-    for (const part of [...this.#parts]) {
-      if (await isAsBefore(part)) continue;
+  async poll(path: string): Promise<void> {
+    if (this.#savedPosition !== null) await this.#addFile(this.#savedPosition.path, this.#savedPosition);
+    this.#savedPosition = null;
+    await this.#addFile(path, null);
+    for (const logFile of [...this.#files]) {
+      if (await isIntactAfterRefresh(logFile)) continue;
       // `LogRotation` has copied the file to `<path>.1`, and truncated the original. The unread rest is in
       // the copy.
-      const copy = await openPart(`${part.at.path}.1`, part.at);
-      if (copy !== null && (await isAsBefore(copy))) this.#parts.splice(this.#parts.indexOf(part), 0, copy);
+      const copy = await openLogFile(`${logFile.at.path}.1`, logFile.at);
+      if (copy !== null && (await isIntactAfterRefresh(copy)))
+        this.#files.splice(this.#files.indexOf(logFile), 0, copy);
       else await copy?.file.close();
-      part.at = { ...part.at, head: "", offset: 0, isInside: false };
-      await isAsBefore(part);
+      logFile.at = { ...logFile.at, head: "", offset: 0, isInside: false };
+      await isIntactAfterRefresh(logFile);
     }
-    for (let [part] = this.#parts; part !== undefined && part.at.offset === part.size; [part] = this.#parts) {
-      if (this.#parts.length === 1 && !part.isRemoved) break;
-      await this.#parts.shift()?.file.close();
+    for (
+      let [logFile] = this.#files;
+      logFile !== undefined && logFile.at.offset === logFile.size;
+      [logFile] = this.#files
+    ) {
+      if (this.#files.length === 1 && !logFile.isRemoved) break;
+      await this.#files.shift()?.file.close();
     }
   }
 
@@ -118,115 +123,135 @@ export class LogTail {
    * @returns the number of dropped lines.
    */
   async dropBeyond(bytesMax: number): Promise<number> {
-    let excess = this.#parts.reduce((sum, { size, at }) => sum + size - at.offset, -bytesMax);
+    let excessBytes = this.#files.reduce(
+      (sum, { size, at: position }) => sum + size - position.offset,
+      -bytesMax,
+    );
     let lines = 0;
-    for (const part of this.#parts) {
-      while (excess > 0 && part.at.offset < part.size) {
-        const bytes = await bytesOf(part, part.at.offset, Math.min(excess, SKIPPED_BYTES) + READ_BYTES);
+    for (const logFile of this.#files) {
+      while (excessBytes > 0 && logFile.at.offset < logFile.size) {
+        const bytes = await bytesOf(
+          logFile,
+          logFile.at.offset,
+          Math.min(excessBytes, SKIP_CHUNK_BYTES) + READ_BYTES,
+        );
         if (bytes.length === 0) return lines;
         // Drop up to the end of a message, because the rest of a message could not be masked without its
         // beginning.
-        const [end] = messageEnds(part, bytes, excess - 1);
+        const [end] = messageEnds(logFile, bytes, excessBytes - 1);
         const dropped = bytes.subarray(0, end);
-        for (let at = dropped.indexOf(NEWLINE); at !== -1; at = dropped.indexOf(NEWLINE, at + 1)) lines += 1;
-        part.at = { ...part.at, offset: part.at.offset + dropped.length, isInside: end === undefined };
-        excess -= dropped.length;
+        for (
+          let position = dropped.indexOf(NEWLINE);
+          position !== -1;
+          position = dropped.indexOf(NEWLINE, position + 1)
+        )
+          lines += 1;
+        logFile.at = {
+          ...logFile.at,
+          offset: logFile.at.offset + dropped.length,
+          isInside: end === undefined,
+        };
+        excessBytes -= dropped.length;
       }
     }
     return lines;
   }
 
   /**
-   * Passes a batch of unread messages to `take`.
+   * Passes a batch of unread messages to `accept`.
    *
-   * @param take returns false if it cannot accept the message now. The message then stays unread.
-   * @param isLast true if nothing more will be written, so that the last line needs no newline.
+   * @param accept returns false if it cannot accept the message now. The message then stays unread.
+   * @param isFinalPass true if nothing more will be written, so that the last line needs no newline.
    * @returns whether the read position has advanced.
    */
-  async read(take: (message: TailMessage) => boolean, isLast: boolean): Promise<boolean> {
-    const part = this.#parts.find(({ at, size }) => at.offset < size);
-    if (part === undefined) return false;
-    const { path, offset } = part.at;
-    const bytes = await bytesOf(part, offset, READ_BYTES);
+  async read(accept: (message: TailMessage) => boolean, isFinalPass: boolean): Promise<boolean> {
+    const logFile = this.#files.find(({ at: position, size }) => position.offset < size);
+    if (logFile === undefined) return false;
+    const { path, offset } = logFile.at;
+    const bytes = await bytesOf(logFile, offset, READ_BYTES);
     const isAtEnd = bytes.length < READ_BYTES;
-    const ends = messageEnds(part, bytes, 0);
+    const ends = messageEnds(logFile, bytes, 0);
     // The bytes after this buffer may continue the buffer's last message.
     if (!isAtEnd && ends.at(-1) === bytes.length) ends.pop();
-    const isWhole = isAtEnd && (isLast || part.isRemoved || part !== this.#parts.at(-1));
-    const isHuge = !isAtEnd && ends.length === 0;
+    const isFileComplete = isAtEnd && (isFinalPass || logFile.isRemoved || logFile !== this.#files.at(-1));
+    const isLargerThanBuffer = !isAtEnd && ends.length === 0;
     // The message is larger than the buffer. The buffer's last byte is read again, because it may be the
     // newline that ends the message.
-    if (isHuge) ends.push(bytes.length - 1);
-    else if (isWhole && (ends.at(-1) ?? 0) < bytes.length) ends.push(bytes.length);
+    if (isLargerThanBuffer) ends.push(bytes.length - 1);
+    else if (isFileComplete && (ends.at(-1) ?? 0) < bytes.length) ends.push(bytes.length);
     let from = 0;
     for (const end of ends) {
       const message = bytes.subarray(from, bytes[end - 1] === NEWLINE ? end - 1 : end);
       const text = message.toString("utf8", 0, MESSAGE_BYTES_MAX);
-      const isPassed = part.at.isInside || text === "";
-      if (!isPassed && !take({ path, text, isCut: message.length > MESSAGE_BYTES_MAX })) break;
-      part.at = { ...part.at, offset: offset + end, isInside: isHuge };
+      const isSkipped = logFile.at.isInside || text === "";
+      if (!isSkipped && !accept({ path, text, isCut: message.length > MESSAGE_BYTES_MAX })) break;
+      logFile.at = { ...logFile.at, offset: offset + end, isInside: isLargerThanBuffer };
       from = end;
     }
     return from > 0;
   }
 
   async close(): Promise<void> {
-    this.#kept = this.position;
-    for (const { file } of this.#parts.splice(0)) await file.close();
+    this.#savedPosition = this.position;
+    for (const { file } of this.#files.splice(0)) await file.close();
   }
 
-  async #add(path: string, kept: TailPosition | null): Promise<void> {
-    const part = await openPart(path, kept ?? { path, head: "", offset: 0, isInside: false });
-    if (part === null) return;
-    const last = this.#parts.at(-1);
-    if (part.inode === last?.inode) return part.file.close();
+  async #addFile(path: string, savedPosition: TailPosition | null): Promise<void> {
+    const logFile = await openLogFile(path, savedPosition ?? { path, head: "", offset: 0, isInside: false });
+    if (logFile === null) return;
+    const last = this.#files.at(-1);
+    if (logFile.inode === last?.inode) return logFile.file.close();
     // A rewind or a clone replaces the logging collector's file with a copy. Reading continues at the same
     // position in that copy.
-    if (last?.at.path === path && last.at.head !== "" && (await isAsBefore({ ...part, at: last.at }))) {
-      this.#parts.splice(-1, 1, { ...part, at: last.at });
+    if (
+      last?.at.path === path &&
+      last.at.head !== "" &&
+      (await isIntactAfterRefresh({ ...logFile, at: last.at }))
+    ) {
+      this.#files.splice(-1, 1, { ...logFile, at: last.at });
       return last.file.close();
     }
-    const offset = part.size - EARLIER_BYTES;
-    if (kept === null && offset > 0 && (await part.file.stat()).birthtimeMs < this.#sinceMs)
-      part.at = { ...part.at, offset, isInside: true };
-    this.#parts.push(part);
+    const offset = logFile.size - INITIAL_TAIL_BYTES;
+    if (savedPosition === null && offset > 0 && (await logFile.file.stat()).birthtimeMs < this.#sinceMs)
+      logFile.at = { ...logFile.at, offset, isInside: true };
+    this.#files.push(logFile);
   }
 }
 
-async function openPart(path: string, at: TailPosition): Promise<Part | null> {
+async function openLogFile(path: string, position: TailPosition): Promise<OpenLogFile | null> {
   // `log_filename` may name a pipe, or a symbolic link such as /dev/stdout, which would be this process's own
   // output. Neither is read.
   const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
     (error: NodeJS.ErrnoException) => (error.code === "ELOOP" ? null : nullIfAbsent(error)),
   );
   if (file === null) return null;
-  const found = await file.stat();
-  if (found.isFile()) return { file, inode: found.ino, size: found.size, isRemoved: false, at };
+  const stats = await file.stat();
+  if (stats.isFile()) return { file, inode: stats.ino, size: stats.size, isRemoved: false, at: position };
   await file.close();
   return null;
 }
 
 /** Returns the offset in `bytes` after each message that ends at `from` or later. */
-function messageEnds({ at }: Part, bytes: Buffer, from: number): number[] {
-  const form = at.path.endsWith(".csv") ? MESSAGE_END.csv : MESSAGE_END.plain;
-  return [...bytes.toString("latin1", from).matchAll(form)].map(({ index }) => from + index + 1);
+function messageEnds({ at: position }: OpenLogFile, bytes: Buffer, from: number): number[] {
+  const pattern = position.path.endsWith(".csv") ? MESSAGE_END.csv : MESSAGE_END.plain;
+  return [...bytes.toString("latin1", from).matchAll(pattern)].map(({ index }) => from + index + 1);
 }
 
 /**
  * Updates the file's recorded size and first bytes.
  * @returns false if the file was truncated since the last check.
  */
-async function isAsBefore(part: Part): Promise<boolean> {
-  const { size, nlink } = await part.file.stat();
-  part.size = size;
-  part.isRemoved = nlink === 0;
-  const head = (await bytesOf(part, 0, HEAD_BYTES)).toString("hex");
-  if (part.size < part.at.offset || !head.startsWith(part.at.head)) return false;
-  part.at = { ...part.at, head };
+async function isIntactAfterRefresh(logFile: OpenLogFile): Promise<boolean> {
+  const { size, nlink } = await logFile.file.stat();
+  logFile.size = size;
+  logFile.isRemoved = nlink === 0;
+  const head = (await bytesOf(logFile, 0, FINGERPRINT_BYTES)).toString("hex");
+  if (logFile.size < logFile.at.offset || !head.startsWith(logFile.at.head)) return false;
+  logFile.at = { ...logFile.at, head };
   return true;
 }
 
-async function bytesOf({ file, size }: Part, offset: number, lengthMax: number): Promise<Buffer> {
+async function bytesOf({ file, size }: OpenLogFile, offset: number, lengthMax: number): Promise<Buffer> {
   const length = Math.min(lengthMax, size - offset);
   const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, offset);
   return buffer.subarray(0, bytesRead);

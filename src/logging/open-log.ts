@@ -4,15 +4,15 @@ import { type LogFormat, type LogLevel, type ProcessLog, processLog } from "./pr
 /**
  * Opens this process's log, with the level and format that GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT
  * specify.
- * @param bound the fields that are added to every line.
+ * @param commonFields the fields that are added to every line.
  */
-export function openLog(bound: Readonly<Record<string, unknown>>): ProcessLog {
-  return processLog(logLevel(), logFormat(), bound);
+export function openLog(commonFields: Readonly<Record<string, unknown>>): ProcessLog {
+  return processLog(logLevel(), logFormat(), commonFields);
 }
 
 function logLevel(): LogLevel {
-  const wanted = plainValue(process.env["GUACAMOLE_LOG_LEVEL"] ?? "");
-  return wanted === "debug" || wanted === "warn" || wanted === "error" ? wanted : "info";
+  const requested = plainValue(process.env["GUACAMOLE_LOG_LEVEL"] ?? "");
+  return requested === "debug" || requested === "warn" || requested === "error" ? requested : "info";
 }
 
 function logFormat(): LogFormat {

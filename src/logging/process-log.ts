@@ -28,7 +28,7 @@ export interface ProcessLog extends Log {
 export function processLog(
   level: LogLevel,
   format: LogFormat,
-  bound: Readonly<Record<string, unknown>>,
+  commonFields: Readonly<Record<string, unknown>>,
 ): ProcessLog {
   const output = new LogOutput((lines) =>
     logger.warn({ message: sentenceOf("log.dropped", { lines }), source: "guacamole", lines }, "log.dropped"),
@@ -37,22 +37,22 @@ export function processLog(
   const logger = pino(
     {
       level: "debug",
-      base: bound,
+      base: commonFields,
       timestamp: pino.stdTimeFunctions.isoTime,
       messageKey: "event",
       formatters: { level: (label) => ({ level: label }) },
     },
-    toLines(output, format, isJournal(process.env["JOURNAL_STREAM"])),
+    pinoDestinationOf(output, format, isJournal(process.env["JOURNAL_STREAM"])),
   );
-  const writing = (own: LogLevel): Log["info"] =>
-    LEVELS.indexOf(own) < LEVELS.indexOf(level)
+  const writerFor = (lineLevel: LogLevel): Log["info"] =>
+    LEVELS.indexOf(lineLevel) < LEVELS.indexOf(level)
       ? () => undefined
-      : (event, fields) => logger[own](withShortTexts(fields ?? {}), event);
+      : (event, fields) => logger[lineLevel](withShortTexts(fields ?? {}), event);
   return {
-    error: writing("error"),
-    warn: writing("warn"),
-    info: writing("info"),
-    debug: writing("debug"),
+    error: writerFor("error"),
+    warn: writerFor("warn"),
+    info: writerFor("info"),
+    debug: writerFor("debug"),
     forwarded: (fields) => logger.info(fields, "log.line"),
     output,
   };
@@ -86,7 +86,7 @@ const PRIORITIES: Readonly<Record<number, number>> = { 20: 7, 30: 6, 40: 4, 50: 
  * Returns the destination to which pino writes. For the journal, each line is prefixed with its priority
  * (sd-daemon(3)), so that `journalctl -p warning` finds the line.
  */
-function toLines(output: { write(line: string): unknown }, format: LogFormat, isJournal: boolean) {
+function pinoDestinationOf(output: { write(line: string): unknown }, format: LogFormat, isJournal: boolean) {
   return {
     // This flag makes pino set `lastLevel` to the level of each line before it writes the line.
     [Symbol.for("pino.metadata")]: true,

@@ -2,7 +2,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log, LogFields } from "../base/log.ts";
 import { shortened } from "../base/shortened.ts";
 
-const KEPT_CHARACTERS = 512 * 1024;
+const REMEMBERED_CHARACTERS_MAX = 512 * 1024;
 
 /**
  * Wraps a log so that it remembers its latest lines for a support bundle. A member cannot read back a
@@ -11,32 +11,32 @@ const KEPT_CHARACTERS = 512 * 1024;
 export function rememberingLog(log: Log, clock: Clock): Log & { recent(): string } {
   const lines: string[] = [];
   let characters = 0;
-  const remembering = (level: "error" | "warn" | "info") => (event: string, fields?: LogFields) => {
+  const writerFor = (level: "error" | "warn" | "info") => (event: string, fields?: LogFields) => {
     log[level](event, fields);
     const line = lineOf({ level, time: new Date(clock.wallMs()).toISOString(), event }, fields);
     lines.push(line);
     characters += line.length;
-    while (characters > KEPT_CHARACTERS) characters -= lines.shift()?.length ?? 0;
+    while (characters > REMEMBERED_CHARACTERS_MAX) characters -= lines.shift()?.length ?? 0;
   };
   return {
-    error: remembering("error"),
-    warn: remembering("warn"),
-    info: remembering("info"),
+    error: writerFor("error"),
+    warn: writerFor("warn"),
+    info: writerFor("info"),
     debug: (event, fields) => log.debug(event, fields),
     recent: () => lines.join(""),
   };
 }
 
-function lineOf(head: LogFields, fields: LogFields = {}): string {
+function lineOf(fixedFields: LogFields, fields: LogFields = {}): string {
   try {
-    return `${JSON.stringify({ ...head, ...fields, ...head }, shown)}\n`;
+    return `${JSON.stringify({ ...fixedFields, ...fields, ...fixedFields }, jsonReplacer)}\n`;
   } catch {
     // Fields with circular references must not stop the work that is being logged.
-    return `${JSON.stringify(head)}\n`;
+    return `${JSON.stringify(fixedFields)}\n`;
   }
 }
 
-function shown(_name: string, value: unknown): unknown {
+function jsonReplacer(_name: string, value: unknown): unknown {
   if (typeof value === "string") return shortened(value);
   return typeof value === "bigint" || value instanceof Error ? String(value) : value;
 }

@@ -14,8 +14,8 @@ import { readTextFile } from "../cli/client/read-text.ts";
 import type { SyslogConfig, SyslogTarget } from "../config/syslog-target.ts";
 import { openDatagram, sendDatagram } from "../supervisor/process/libc.ts";
 
-const CONNECT_MS = 5_000;
-const SEND_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 5_000;
+const SEND_TIMEOUT_MS = 5_000;
 /** The time between two attempts to send to a daemon that reads slowly. */
 const RETRY_MS = 10;
 
@@ -32,7 +32,7 @@ async function openUnix(path: string, clock: Clock): Promise<SyslogLink> {
   let isOpen = true;
   return {
     async send(message) {
-      const untilMs = clock.nowMs() + SEND_MS;
+      const untilMs = clock.nowMs() + SEND_TIMEOUT_MS;
       while (isOpen) {
         const sent = sendDatagram(file, Buffer.from(message));
         if (sent === "sent") return;
@@ -49,9 +49,9 @@ async function openUnix(path: string, clock: Clock): Promise<SyslogLink> {
   };
 }
 
-type Remote = Exclude<SyslogTarget, { kind: "unix" }>;
+type RemoteTarget = Exclude<SyslogTarget, { kind: "unix" }>;
 
-async function openUdp({ host, port }: Remote, clock: Clock): Promise<SyslogLink> {
+async function openUdp({ host, port }: RemoteTarget, clock: Clock): Promise<SyslogLink> {
   const socket = createSocket({ type: host.includes(":") ? "udp6" : "udp4" });
   let failure: Error | null = null;
   let isOpen = true;
@@ -65,7 +65,7 @@ async function openUdp({ host, port }: Remote, clock: Clock): Promise<SyslogLink
     socket.connect(port, host, () => resolve());
   });
   try {
-    await within(connected, CONNECT_MS, { clock, what: host });
+    await within(connected, CONNECT_TIMEOUT_MS, { clock, what: host });
   } catch (error) {
     socket.close();
     throw error;
@@ -96,7 +96,7 @@ interface Stream {
  * the daemon's host name.
  */
 async function openStream(
-  { kind, host, port }: Remote,
+  { kind, host, port }: RemoteTarget,
   caFile: string | null,
   clock: Clock,
 ): Promise<SyslogLink> {
@@ -110,7 +110,7 @@ async function openStream(
   ready.promise.catch(() => {
     // Nobody may be awaiting this promise when the connection fails. The next `send` reports the failure.
   });
-  const tls = kind === "tls" ? { serverName: host, ...authorityIn(caFile) } : null;
+  const tls = kind === "tls" ? { serverName: host, ...caOptionsOf(caFile) } : null;
   const connecting = Bun.connect({
     hostname: host,
     port,
@@ -130,24 +130,27 @@ async function openStream(
       error: (_socket, error) => fail(error),
     },
   });
-  const socket: Stream = await within(connecting, CONNECT_MS, { clock, what: host }).catch(
+  const socket: Stream = await within(connecting, CONNECT_TIMEOUT_MS, { clock, what: host }).catch(
     (error: unknown) => {
       connecting.then(
-        (late) => late.terminate(),
+        (lateSocket) => lateSocket.terminate(),
         () => undefined,
       );
       throw error;
     },
   );
   try {
-    await within(ready.promise, CONNECT_MS, { clock, what: host });
+    await within(ready.promise, CONNECT_TIMEOUT_MS, { clock, what: host });
   } catch (error) {
     socket.terminate();
     throw error;
   }
   return {
     async send(message) {
-      await within(writeAll(socket, Buffer.from(framed(message)), state), SEND_MS, { clock, what: host });
+      await within(writeAll(socket, Buffer.from(framed(message)), state), SEND_TIMEOUT_MS, {
+        clock,
+        what: host,
+      });
     },
     close: () => {
       fail(new Error("the connection to it is closed"));
@@ -166,9 +169,9 @@ async function writeAll(
     const drained = new Promise<void>((resolve) => {
       state.onDrain = resolve;
     });
-    const taken = socket.write(bytes.subarray(written));
-    if (taken < 0) throw new Error("the connection is closed");
-    written += taken;
+    const acceptedBytes = socket.write(bytes.subarray(written));
+    if (acceptedBytes < 0) throw new Error("the connection is closed");
+    written += acceptedBytes;
     if (written < bytes.byteLength) await drained;
   }
 }
@@ -177,7 +180,7 @@ async function writeAll(
  * Returns the TLS options with the CA certificates from the file.
  * @throws if the file is missing or contains no certificate.
  */
-function authorityIn(caFile: string | null): { readonly ca?: string } {
+function caOptionsOf(caFile: string | null): { readonly ca?: string } {
   if (caFile === null) return {};
   const text = readTextFile(caFile);
   if (!text.ok) throw new Error(text.error);

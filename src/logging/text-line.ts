@@ -3,8 +3,8 @@
  */
 export function textLine(json: string): string {
   const { level, time, event, ...fields } = JSON.parse(json) as Readonly<Record<string, unknown>>;
-  const shown = Object.entries(fields).map(([name, value]) => `${name}=${textOf(value)}`);
-  return `${[time, String(level).toUpperCase().padEnd(5), event, ...shown].join(" ")}\n`;
+  const pairs = Object.entries(fields).map(([name, value]) => `${name}=${textOf(value)}`);
+  return `${[time, String(level).toUpperCase().padEnd(5), event, ...pairs].join(" ")}\n`;
 }
 
 /**

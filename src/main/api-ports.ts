@@ -5,7 +5,7 @@ import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import type { ApiPorts } from "../api/http/ports.ts";
 import { err } from "../base/result.ts";
 import type { ClientCertificateListener } from "../host/identity/client-certificate-listener.ts";
-import { readWantedPods } from "../host/kubernetes/wanted-secret.ts";
+import { readDesiredPods } from "../host/kubernetes/wanted-secret.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";
@@ -21,8 +21,8 @@ export interface ServedMember
     ApiPorts,
     | "memberId"
     | "startFailure"
-    | "founding"
-    | "sharedHashes"
+    | "bootstrapWait"
+    | "linkSecretHashes"
     | "stalledReason"
     | "isStranded"
     | "ownRemoval"
@@ -33,7 +33,7 @@ export interface ServedMember
     | "answerDiscovery"
   > {
   /** Returns the control plane. Null while it is starting, or if the member belongs to no cluster. */
-  readonly plane: () => ControlPlane | null;
+  readonly controlPlane: () => ControlPlane | null;
   readonly certificateListener: () => ClientCertificateListener | null;
   readonly syslogForwarder: SyslogForwarder | null;
 }
@@ -41,7 +41,7 @@ export interface ServedMember
 /** Returns the ports that `createApi` takes. */
 export function apiPorts(
   { config, version, clock, log }: MemberProcessOptions,
-  { plane, certificateListener, syslogForwarder, ...member }: ServedMember,
+  { controlPlane: plane, certificateListener, syslogForwarder, ...member }: ServedMember,
 ): ApiPorts {
   return {
     name: config.name,
@@ -55,19 +55,19 @@ export function apiPorts(
     localStatus: () => plane()?.memberLoop.status ?? null,
     seenLsn: () => plane()?.leaderLoop.primaryLsn ?? null,
     walTimes: () => plane()?.walTimes ?? null,
-    outage: () => plane()?.outageWatch.look() ?? null,
+    outage: () => plane()?.outageWatch.check() ?? null,
     ask: async (to, call, request) =>
       (await plane()?.ask(to, call, request)) ?? err("this member is starting"),
     measureHost: async () => (await plane()?.measureHost()) ?? null,
-    wantedPods: () => readWantedPods(config.kubernetes),
+    wantedPods: () => readDesiredPods(config.kubernetes),
     signRole: (authority, { csrPem, role, expiresAtMs }) => signRole(authority, csrPem, role, expiresAtMs),
     certificateListener: () => ({
       port: config.certificateListen?.port ?? null,
       problem: certificateListener()?.problem ?? null,
     }),
-    onScrape: () => plane()?.scrapes.note(),
-    onAttempt: (record) => syslogForwarder?.tell(record),
-    succeedAuthority: ({ clusterId, authority }) =>
+    onScrape: () => plane()?.scrapes.recordScrape(),
+    onAttempt: (record) => syslogForwarder?.enqueue(record),
+    createNextAuthority: ({ clusterId, authority }) =>
       createAuthority(clusterId, clock.wallMs(), authority.certificatePem),
     newId,
     newSecret,

@@ -7,12 +7,12 @@
 
 import { RELEASE } from "../base/version.ts";
 import type { CliPorts } from "../cli/client/ports.ts";
-import { runProcessProgram, runsProcess } from "../cli/program/process-program.ts";
+import { isProcessCommand, runProcessProgram } from "../cli/program/process-program.ts";
 import { allWritten } from "../cli/program/terminal.ts";
-import { REHEARSAL_JOB, selfCommand, shutdownSignal, terminal } from "../host/this-process.ts";
+import { RESTORE_TEST_JOB, selfCommand, shutdownSignal, terminal } from "../host/this-process.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
-import { readerGone } from "./process/reader-gone.ts";
+import { readerGoneSignal } from "./process/reader-gone.ts";
 import { applyRuntimeSettings } from "./process/runtime-settings.ts";
 
 const ports: CliPorts = {
@@ -22,7 +22,7 @@ const ports: CliPorts = {
   clock: systemClock,
   interrupted: shutdownSignal,
   newId,
-  readerGone,
+  readerGone: readerGoneSignal,
   socketPathOf: async (configPath) => {
     const { socketPathIn } = await import("../config/config-file.ts");
     return socketPathIn(configPath, process.env);
@@ -74,9 +74,9 @@ const ports: CliPorts = {
 
 /** Runs the command that `argv` names. @returns the exit code. */
 export async function main(argv: readonly string[]): Promise<number> {
-  if (argv[0] === REHEARSAL_JOB) {
-    const { runRehearsalJob } = await import("../supervisor/backup/rehearsal-job.ts");
-    await runRehearsalJob(systemClock, shutdownSignal);
+  if (argv[0] === RESTORE_TEST_JOB) {
+    const { runRestoreTestJob } = await import("../supervisor/backup/rehearsal-job.ts");
+    await runRestoreTestJob(systemClock, shutdownSignal);
     return 0;
   }
   // The Helm chart's hooks run this command. It is not meant for users.
@@ -88,7 +88,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     await allWritten();
     return exitCode;
   }
-  if (runsProcess(argv)) {
+  if (isProcessCommand(argv)) {
     applyRuntimeSettings();
     return runProcessProgram(ports, argv);
   }

@@ -8,64 +8,64 @@ import { join } from "node:path";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
 import { EventLog } from "../agent/history/event-log.ts";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
-import { OwnTlsKeeper } from "../agent/identity/own-tls-keeper.ts";
+import { CustomTlsManager } from "../agent/identity/own-tls-keeper.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { feedUpgrade } from "../agent/major-upgrade/feed-upgrade.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
-import { addressLoop, REPORT_METHOD } from "../agent/members/address-loop.ts";
-import { noteCloning, noteErased, noteForRecord } from "../agent/members/note-for-record.ts";
-import type { OwnMember } from "../agent/own-member.ts";
-import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
+import { addressLoop, REPORT_ADDRESSES_METHOD } from "../agent/members/address-loop.ts";
+import { logCloneSource, recordErasure, recordFact } from "../agent/members/note-for-record.ts";
+import type { ThisMember } from "../agent/own-member.ts";
+import { type DrainAction, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
-import { RoomWatch } from "../agent/status/room-watch.ts";
+import { DiskSpaceWatch } from "../agent/status/room-watch.ts";
 import { lineOfEvent, lineOfLostMajority, linesOfChange } from "../api/history/log-lines.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { err, ok } from "../base/result.ts";
 import { toolInUse } from "../cluster/backup/archive-setting.ts";
-import { PREPARE } from "../cluster/backup/calls.ts";
+import { PREPARE_WAL } from "../cluster/backup/calls.ts";
 import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
-import { calmMsOf } from "../cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../cluster/failover/patience.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import type { Ask } from "../cluster/host-calls.ts";
+import type { CallHost } from "../cluster/host-calls.ts";
 import type { HostMeasures } from "../cluster/monitoring/host-measures.ts";
 import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
-import { LEAVE_MS_MIN } from "../cluster/pooler/pooler.ts";
-import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
+import { DRAIN_MS_MIN } from "../cluster/pooler/pooler.ts";
+import type { UnblockedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { formatHostPort } from "../config/host-port.ts";
 import { keysInData } from "../config/paths-in-data.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
-import { gatherFacts } from "../decision/failover/price-of.ts";
-import { readersOf } from "../host/custom-tls/files.ts";
+import { gatherImpactFacts } from "../decision/failover/price-of.ts";
+import { customTlsReadersOf } from "../host/custom-tls/files.ts";
 import { Hooks } from "../host/failover/hooks.ts";
 import { apiTls } from "../host/identity/api-certificate.ts";
-import { CertificateKeeper } from "../host/identity/certificate-keeper.ts";
+import { CertificateManager } from "../host/identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "../host/identity/client-certificate-listener.ts";
-import type { OwnCertificateFiles } from "../host/identity/own-certificate.ts";
-import { ownPostgres, type Supervised, supervised } from "../host/local-postgres.ts";
+import type { CustomCertificateFiles } from "../host/identity/own-certificate.ts";
+import { createMemberPostgres, createSupervision, type Supervision } from "../host/local-postgres.ts";
 import { CannotStart, type MemberProcessOptions } from "../host/member-options.ts";
 import { readAddresses, writeAddresses } from "../host/members/address-file.ts";
-import { hostsOf, namedAddressesOf } from "../host/members/membership.ts";
-import { reportFor } from "../host/members/report-addresses.ts";
+import { addressesToRecord, hostsOf } from "../host/members/membership.ts";
+import { handleAddressReport } from "../host/members/report-addresses.ts";
 import { hostGauges } from "../host/monitoring/host-gauges.ts";
 import { memberFile } from "../host/monitoring/member-sources.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
 import { setKnownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
 import { ERASED_METHOD } from "../peer/say-erased.ts";
-import { beginIncarnation } from "../store/incarnation.ts";
+import { startIncarnation } from "../store/incarnation.ts";
 import { storePaths } from "../store/marker.ts";
 import { readMemberTls } from "../store/member-files.ts";
-import { keepName } from "../store/member-name.ts";
-import { noteUpgrade } from "../store/upgraded-at.ts";
+import { recordMemberName } from "../store/member-name.ts";
+import { recordUpgradeTime } from "../store/upgraded-at.ts";
 import { hostTime } from "../supervisor/process/host-time.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { newId, systemRandom } from "../system/system-random.ts";
 import { type DeclaredLoops, declareLoops, type LoopParts } from "./loops.ts";
-import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
+import { answerMember, askFrom, type CallContext } from "./member-calls.ts";
 
 /**
  * How long the certificate manager waits to confirm that its cluster state is up to date. The limit can be
@@ -74,12 +74,12 @@ import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 const UP_TO_DATE_DEADLINE_MS = 2_000;
 const PASSWORD_DEADLINE_MS = 5_000;
 
-export interface ControlPlane extends CalledMember, DeclaredLoops {
-  readonly certificates: CertificateKeeper;
+export interface ControlPlane extends CallContext, DeclaredLoops {
+  readonly certificates: CertificateManager;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
   readonly leaderLoop: LeaderLoop;
-  readonly ask: Ask;
+  readonly ask: CallHost;
   /**
    * Makes the poolers move their readers from this standby to another server. Called before this process
    * exits, since its host may be going down.
@@ -90,13 +90,13 @@ export interface ControlPlane extends CalledMember, DeclaredLoops {
 }
 
 /** What the member process has set up before it starts the control plane. */
-export interface Dependencies {
+export interface ControlPlaneDependencies {
   readonly memberId: MemberId;
   readonly readyFromIndex: LogIndex;
   readonly listener: ApiListener;
   readonly sideLoops: SideLoops;
   /** Reads a document from this member's own API, as `Api.view` does. */
-  readonly view: (path: string) => Promise<Response>;
+  readonly readApi: (path: string) => Promise<Response>;
   readonly asOwner: LoopParts["asOwner"];
   /**
    * The API listener that accepts client certificates. Null if the host's configuration file sets no port for
@@ -104,7 +104,7 @@ export interface Dependencies {
    */
   readonly certificateListener: ClientCertificateListener | null;
   /** The API certificate that the host's owner supplies. Null if there is none. */
-  readonly own: OwnCertificateFiles | null;
+  readonly own: CustomCertificateFiles | null;
   /** Forwards the audit trail to a syslog daemon. Null if the host's configuration file names no daemon. */
   readonly syslogForwarder: SyslogForwarder | null;
   readonly onFatal: (exitCode: number, message: string) => void;
@@ -118,14 +118,14 @@ export interface Dependencies {
  */
 export async function startControlPlane(
   options: MemberProcessOptions,
-  dependencies: Dependencies,
+  dependencies: ControlPlaneDependencies,
 ): Promise<ControlPlane> {
   const { postgres } = options.config;
-  const host = postgres && supervised(options, postgres);
+  const host = postgres && createSupervision(options, postgres);
   setKnownAddresses(readAddresses(options.config.dataDir, options.log));
   const consensus = await openConsensus(options, dependencies);
   try {
-    const config = consensus.state.isDrill === true ? hostOfDrill(options.config) : options.config;
+    const config = consensus.state.isDrill === true ? drillConfigOf(options.config) : options.config;
     return await startLoops({ ...options, config }, dependencies, consensus, host);
   } catch (error) {
     host?.supervisor.close();
@@ -139,71 +139,87 @@ export async function startControlPlane(
  * drill. Such a host's configuration file is often copied from a production host, whose hooks move addresses,
  * whose notifications wake people, and whose backup tool writes to the real storage.
  */
-function hostOfDrill({ postgres, ...config }: MemberConfig): MemberConfig {
+function drillConfigOf({ postgres, ...config }: MemberConfig): MemberConfig {
   return { ...config, hooks: null, notify: null, postgres: postgres && { ...postgres, backupTool: null } };
 }
 
 /** Creates and starts all loops. No loop is started until the last step that can fail has succeeded. */
 async function startLoops(
   options: MemberProcessOptions,
-  dependencies: Dependencies,
+  dependencies: ControlPlaneDependencies,
   consensus: MemberConsensus,
-  host: Supervised | null,
+  host: Supervision | null,
 ): Promise<ControlPlane> {
   const supervisor = host?.supervisor ?? null;
   const { config, clock, log, version } = options;
-  const misplaced = keysInData(config);
+  const keysInsideData = keysInData(config);
   const stateDirectory = config.postgres && statePaths(config.postgres.dataDir).stateDirectory;
-  const { memberId, listener, certificateListener, own, syslogForwarder, sideLoops } = dependencies;
-  const certificates = keepCertificates(options, dependencies, consensus, supervisor);
+  const {
+    memberId,
+    listener,
+    certificateListener,
+    own: ownerCertificate,
+    syslogForwarder,
+    sideLoops,
+  } = dependencies;
+  const certificates = createCertificateManager(options, dependencies, consensus, supervisor);
   // The certificates are checked first, because this member's certificate may have expired during a long
   // absence.
-  await certificates.look();
-  const material = apiTls(readMemberTls(config.dataDir), own?.present ?? null);
-  const shown = await listener.renewTls(material);
-  if (!shown.ok) throw new CannotStart(shown.error);
-  const trusting =
-    certificateListener && openClientCertificateListener(certificateListener, consensus, material);
-  const self: OwnMember = { selfId: memberId, consensus, status: () => memberLoop.status, newId, clock, log };
+  await certificates.check();
+  const apiTlsMaterial = apiTls(readMemberTls(config.dataDir), ownerCertificate?.present ?? null);
+  const renewed = await listener.renewTls(apiTlsMaterial);
+  if (!renewed.ok) throw new CannotStart(renewed.error);
+  const clientCaLoop =
+    certificateListener && openClientCertificateListener(certificateListener, consensus, apiTlsMaterial);
+  const self: ThisMember = {
+    selfId: memberId,
+    consensus,
+    status: () => memberLoop.status,
+    newId,
+    clock,
+    log,
+  };
   const memberVerifier = () => ownTls?.verifier ?? null;
-  const tellReplayFreed = (freed: FreedReplay): void => {
+  const reportReplayUnblocked = (freed: UnblockedReplay): void => {
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
-    void noteForRecord(self, { kind: "note-replay-freed", memberId, ...freed });
+    void recordFact(self, { kind: "note-replay-freed", memberId, ...freed });
   };
   const closePrimaryWal = (): void => {
     const primaryId = consensus.state.reign?.primaryId;
     if (primaryId === undefined) return;
-    void ask(primaryId, PREPARE, { what: "close-wal" }).then((closed) => {
+    void ask(primaryId, PREPARE_WAL, { what: "close-wal" }).then((closed) => {
       if (!closed.ok) log.warn("member.wal-not-closed", { why: closed.error });
     });
   };
-  const server = config.postgres && host && ownPostgres(config.postgres, host, { clock, memberVerifier });
+  const server =
+    config.postgres && host && createMemberPostgres(config.postgres, host, { clock, memberVerifier });
   const local =
     server === null
       ? null
       : {
           ...server,
-          tellReplayFreed,
-          tellCloning: (words: string) => noteCloning(self, words),
+          tellReplayFreed: reportReplayUnblocked,
+          tellCloning: (message: string) => logCloneSource(self, message),
           closePrimaryWal,
           toolInUse: () => toolInUse(server.backupTool, consensus.state.spec),
           feedUpgrade: (feed: Parameters<typeof feedUpgrade>[2]) => feedUpgrade(server.supervisor, ask, feed),
-          drainPoolers: (drain: Drain) => drainPoolers({ ...self, ask, idleAmong: server.idleAmong }, drain),
+          drainPoolers: (drain: DrainAction) =>
+            drainPoolers({ ...self, ask, idleAmong: server.idleAmong }, drain),
         };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;
     const { place, names, isLeft } = event;
-    void noteForRecord(self, { kind: "note-drift", memberId, place, names, isLeft });
+    void recordFact(self, { kind: "note-drift", memberId, place, names, isLeft });
   });
-  let isEnding = false;
-  const hooks = makeHooks(config, self);
-  const roomWatch = watchRoom(config, self);
+  let isShuttingDown = false;
+  const hooks = createHooks(config, self);
+  const freeSpaceWatch = watchFreeSpace(config, self);
   const leaderLoop = new LeaderLoop({
     ...self,
-    grantHere: (grant) => takeLease(memberLoop, grant, log),
+    grantLocally: (grant) => takeLease(memberLoop, grant, log),
     isRefusing: isPortRefusing,
-    gatherFacts: (view) => gatherFacts(ask, view, { kind: "switchover" }),
-    mayHandOver: async (primaryId, targetId) => {
+    gatherFacts: (view) => gatherImpactFacts(ask, view, { kind: "switchover" }),
+    runBeforeSwitchoverHook: async (primaryId, targetId) => {
       const refusal = await ask(primaryId, BEFORE_SWITCHOVER, { to: memberName(consensus.state, targetId) });
       if (!refusal.ok) return refusal;
       return refusal.value === null ? ok(null) : err(refusal.value);
@@ -212,7 +228,7 @@ async function startLoops(
   const memberLoop: MemberLoop = new MemberLoop({
     ...self,
     bootId: newId(),
-    ...beginIncarnationOf(options),
+    ...recordProcessStart(options),
     version,
     leading: () => leaderLoop.decision,
     local,
@@ -225,53 +241,62 @@ async function startLoops(
         supervisor: supervisor?.status,
         notInForce: notInForceOn(config, host),
         stateDirectory,
-        keysInData: misplaced.length === 0 ? null : misplaced,
-        isNoLoadBalance: config.balancing.isExcluded || isEnding || undefined,
+        keysInData: keysInsideData.length === 0 ? null : keysInsideData,
+        isNoLoadBalance: config.balancing.isExcluded || isShuttingDown || undefined,
       },
     ],
   });
-  const ownTls: OwnTlsKeeper | null =
+  const ownTls: CustomTlsManager | null =
     local === null
       ? null
-      : new OwnTlsKeeper({
+      : new CustomTlsManager({
           ...self,
-          files: config.postgres?.ownTls == null ? null : readersOf(config.postgres.ownTls),
+          files: config.postgres?.ownTls == null ? null : customTlsReadersOf(config.postgres.ownTls),
           supervisor: local.supervisor,
-          keepPassword: (verifier) => local.probe.keepMemberPassword(verifier, PASSWORD_DEADLINE_MS),
+          ensurePassword: (verifier) => local.probe.ensureMemberPassword(verifier, PASSWORD_DEADLINE_MS),
           storedVerifier: () => local.probe.storedVerifier(PASSWORD_DEADLINE_MS),
-          endLinkSessions: () => local.linkRole.endSessions(),
+          endLinkSessions: () => local.linkRole.terminateSessions(),
         });
   await ownTls?.prepare();
-  const declared = declareLoops(config, {
+  const declaredLoops = declareLoops(config, {
     self,
     wakeMember: () => memberLoop.wake(),
     asOwner: dependencies.asOwner,
     local,
     ask: (...call) => ask(...call),
-    keepAddresses: (known) => {
+    storeAddresses: (known) => {
       consensus.setAddresses(known);
       writeAddresses(config.dataDir, known);
     },
   });
   const probe = local?.probe ?? null;
-  const supportFile: CalledMember["supportFile"] = (name) =>
-    memberFile(name, options, { consensus, supervisor, probe, view: dependencies.view });
-  const called = { ...self, ...declared, config, supervisor, local, hooks, roomWatch, supportFile };
-  const ask: Ask = askFrom(called);
-  const gauges = hostGauges({ ...self, roomWatch, probe, ask });
+  const supportFile: CallContext["supportFile"] = (name) =>
+    memberFile(name, options, { consensus, supervisor, probe, view: dependencies.readApi });
+  const callContext = {
+    ...self,
+    ...declaredLoops,
+    config,
+    supervisor,
+    local,
+    hooks,
+    roomWatch: freeSpaceWatch,
+    supportFile,
+  };
+  const ask: CallHost = askFrom(callContext);
+  const gauges = hostGauges({ ...self, roomWatch: freeSpaceWatch, probe, ask });
   consensus.onCall(async (from, method, payload) => {
-    if (method === REPORT_METHOD) return reportFor(self, from, payload);
-    if (method === ERASED_METHOD) return noteErased(self, from);
-    if (method !== LEASE_METHOD) return answerMember(called, method, payload);
+    if (method === REPORT_ADDRESSES_METHOD) return handleAddressReport(self, from, payload);
+    if (method === ERASED_METHOD) return recordErasure(self, from);
+    if (method !== LEASE_METHOD) return answerMember(callContext, method, payload);
     await memberLoop.takeLease(parseLeaseGrant(payload));
     return {};
   });
-  keepName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
-  const addresses = addressLoop(self, (known) => namedAddressesOf(config, known, host?.places));
+  recordMemberName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
+  const addresses = addressLoop(self, (known) => addressesToRecord(config, known, host?.places));
   syslogForwarder?.attach(consensus, memberId);
   const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
   const loops = [
-    ...declared.loops,
+    ...declaredLoops.loops,
     new EventLog({
       ...self,
       eventIdAtStart: consensus.eventIdAtStart,
@@ -279,15 +304,15 @@ async function startLoops(
       linesOfChange,
       lineOfLostMajority,
     }),
-    trusting,
+    clientCaLoop,
     addresses,
     certificates,
     ownTls,
     { name: "certificate-status", reports },
-    roomWatch,
+    freeSpaceWatch,
     gauges,
   ].filter((loop) => loop !== null);
-  sideLoops.calmMs = () => calmMsOf(consensus.state.spec.timing);
+  sideLoops.calmMs = () => idleCheckIntervalMsOf(consensus.state.spec.timing);
   sideLoops.add(...loops);
   // The member's loop starts first, so that it is the first listener to be notified of each step of a
   // failover.
@@ -295,14 +320,14 @@ async function startLoops(
   sideLoops.start(consensus);
   leaderLoop.start();
   return {
-    ...called,
+    ...callContext,
     ask,
     sendReadersAway: async () => {
-      isEnding = true;
+      isShuttingDown = true;
       if (memberLoop.status?.postgres.kind !== "standby") return;
       await local?.drainPoolers({
         kind: "drain-poolers",
-        withinMs: LEAVE_MS_MIN,
+        withinMs: DRAIN_MS_MIN,
         mayGiveUp: false,
         isQuiet: true,
       });
@@ -319,7 +344,7 @@ async function startLoops(
 
 function notInForceOn(
   { notInForce }: MemberProcessOptions["config"],
-  host: Supervised | null,
+  host: Supervision | null,
 ): readonly string[] | null {
   const clauses = [notInForce, host?.places.notInForce, host?.supervisor.notInForce].flatMap(
     (each) => each ?? [],
@@ -341,7 +366,7 @@ export async function stopLoops(
 
 async function openConsensus(
   { config, clock, log, version }: MemberProcessOptions,
-  { memberId, readyFromIndex, onFatal, signal }: Dependencies,
+  { memberId, readyFromIndex, onFatal, signal }: ControlPlaneDependencies,
 ): Promise<MemberConsensus> {
   const { certificatePem, privateKeyPem, caPem } = readMemberTls(config.dataDir);
   const consensus = await startConsensus({
@@ -373,27 +398,27 @@ function openClientCertificateListener(
   consensus: MemberConsensus,
   { cert, key }: ReturnType<typeof apiTls>,
 ): SideLoop {
-  certificateListener.show(cert, key);
+  certificateListener.setServerCertificate(cert, key);
   const trust = () =>
     certificateListener.trust(consensus.state.spec.identity?.clientCertificates?.authorities ?? null);
   trust();
   return { name: "client-certificates", onChange: trust };
 }
 
-function keepCertificates(
+function createCertificateManager(
   { config, clock, log }: MemberProcessOptions,
-  { memberId, listener, certificateListener, own }: Dependencies,
+  { memberId, listener, certificateListener, own: ownerCertificate }: ControlPlaneDependencies,
   consensus: MemberConsensus,
   supervisor: SupervisorLink | null,
-): CertificateKeeper {
-  return new CertificateKeeper({
+): CertificateManager {
+  return new CertificateManager({
     dataDirectory: config.dataDir,
     subject: { memberId, name: config.name, hosts: hostsOf(config) },
     cluster: () => consensus.state,
     isUpToDate: async () =>
       consensus.raft.leaderId !== null &&
       (await consensus.barrier(UP_TO_DATE_DEADLINE_MS)).kind === "reached",
-    own,
+    own: ownerCertificate,
     // While the CA file is unusable, PostgreSQL keeps using revocation lists that the configuration no longer
     // names.
     needsLists: () =>
@@ -409,9 +434,9 @@ function keepCertificates(
         name: "the API",
         showsOwn: true,
         take: (tls, ownCertificate) => {
-          const shown = apiTls(tls, ownCertificate);
-          certificateListener?.show(shown.cert, shown.key);
-          return listener.renewTls(shown);
+          const apiCertificate = apiTls(tls, ownCertificate);
+          certificateListener?.setServerCertificate(apiCertificate.cert, apiCertificate.key);
+          return listener.renewTls(apiCertificate);
         },
       },
       {
@@ -428,13 +453,13 @@ function keepCertificates(
   });
 }
 
-function watchRoom({ dataDir, postgres }: MemberConfig, self: OwnMember): RoomWatch {
+function watchFreeSpace({ dataDir, postgres }: MemberConfig, self: ThisMember): DiskSpaceWatch {
   const paths = postgres === null ? null : statePaths(postgres.dataDir);
   const backups = postgres?.backupTool?.kind === "pg_basebackup" ? postgres.backupTool.directory : null;
-  return new RoomWatch({ ...self, paths: { own: dataDir, postgres: paths, backups } });
+  return new DiskSpaceWatch({ ...self, paths: { own: dataDir, postgres: paths, backups } });
 }
 
-function makeHooks(config: MemberConfig, self: OwnMember): Hooks | null {
+function createHooks(config: MemberConfig, self: ThisMember): Hooks | null {
   const { selfId: memberId, consensus, clock, log } = self;
   if (config.hooks === null || config.postgres === null) return null;
   return new Hooks({
@@ -442,27 +467,27 @@ function makeHooks(config: MemberConfig, self: OwnMember): Hooks | null {
     user: config.postgres.user,
     member: config.name,
     cluster: () => consensus.state.name,
-    toldRoleFile: join(config.dataDir, "told-role"),
+    notifiedRoleFile: join(config.dataDir, "told-role"),
     place: `${hostTime().bootId} ${readlinkSync("/proc/self/ns/net")}`,
-    toldChangesFile: join(config.dataDir, "told-changes"),
+    notifiedChangesFile: join(config.dataDir, "told-changes"),
     onResult: ({ hook, isOk, attempts, detail }) =>
-      void noteForRecord(self, { kind: "note-hook", memberId, hook, isOk, attempts, detail }),
+      void recordFact(self, { kind: "note-hook", memberId, hook, isOk, attempts, detail }),
     clock,
     log,
   });
 }
 
-function beginIncarnationOf({
+function recordProcessStart({
   config,
   clock,
   log,
 }: MemberProcessOptions): Pick<MemberLoopOptions, "life" | "upgradedAtMs"> {
   const wallMs = clock.wallMs();
-  const life = beginIncarnation(config.dataDir, wallMs);
-  const { number, problem } = life;
+  const incarnation = startIncarnation(config.dataDir, wallMs);
+  const { number, problem } = incarnation;
   if (problem !== null) log.warn("member.life-not-kept", { life: number, problem });
   try {
-    return { life: number, upgradedAtMs: noteUpgrade(config.dataDir, life, wallMs) };
+    return { life: number, upgradedAtMs: recordUpgradeTime(config.dataDir, incarnation, wallMs) };
   } catch (error) {
     // A full disk must not keep a member from starting. The upgrade is dated now instead, so a downgrade
     // stays possible for longer.

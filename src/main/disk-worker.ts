@@ -7,14 +7,14 @@ import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";
 import { serveDiskThread } from "../supervisor/disk-thread.ts";
 import { systemClock } from "../system/system-clock.ts";
-import { giveBackWhenQuiet } from "./process/give-back.ts";
+import { releaseMemoryWhenIdle } from "./process/give-back.ts";
 import { hideRuntimeSettings } from "./process/runtime-settings.ts";
 
 hideRuntimeSettings();
-void giveBackWhenQuiet(systemClock);
+void releaseMemoryWhenIdle(systemClock);
 serveDiskThread(systemClock, ({ dataDirectory }) => {
-  const plain = openLog({ supervisor: dataDirectory });
-  const log = { ...plain, ...readableLog(plain) };
+  const plainLog = openLog({ supervisor: dataDirectory });
+  const log = { ...plainLog, ...readableLog(plainLog) };
   return {
     ...log,
     forwardLogs: async (paths) => {

@@ -7,34 +7,36 @@ import type { ProblemDocument } from "../api/http/problem.ts";
 import type { Api } from "../api/server/create-api.ts";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok } from "../base/result.ts";
-import { holdForStorage, storagePlacesOf } from "../bootstrap/former-cluster.ts";
-import { Founder } from "../bootstrap/founder.ts";
-import type { FounderOptions } from "../bootstrap/founder-options.ts";
-import { noteFirstVerdict } from "../host/kubernetes/first-verdict.ts";
+import { holdForStorage, storageLocationsOf } from "../bootstrap/former-cluster.ts";
+import { Bootstrapper } from "../bootstrap/founder.ts";
+import type { BootstrapperOptions } from "../bootstrap/founder-options.ts";
+import { recordBootstrapVerdict } from "../host/kubernetes/first-verdict.ts";
 import { holdForService } from "../host/kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
-import { StorageLook } from "../host/members/storage-look.ts";
+import { BackupStorageProbe } from "../host/members/storage-look.ts";
 import { newId } from "../system/system-random.ts";
 
 /**
  * Returns null if the host's configuration file does not enable automatic bootstrap, so that a person has to
  * form or join the cluster.
  */
-export function founderOf(
+export function bootstrapperOf(
   options: MemberProcessOptions,
   api: Api,
-  member: FounderOptions["member"],
-): Founder | null {
+  member: BootstrapperOptions["member"],
+): Bootstrapper | null {
   const { config, clock, log } = options;
-  const { founding, kubernetes, postgres } = config;
-  if (founding === null) return null;
-  const storage = new StorageLook(options);
+  const { founding: bootstrapConfig, kubernetes, postgres } = config;
+  if (bootstrapConfig === null) return null;
+  const storage = new BackupStorageProbe(options);
   const clusterName = () => {
-    const found = member();
-    return found === null || found === "entering" ? founding.clusterName : found.consensus.state.name;
+    const currentMember = member();
+    return currentMember === null || currentMember === "entering"
+      ? bootstrapConfig.clusterName
+      : currentMember.consensus.state.name;
   };
-  return new Founder({
-    config: founding,
+  return new Bootstrapper({
+    config: bootstrapConfig,
     name: config.name,
     address: config.api.advertise,
     instance: newId(),
@@ -43,12 +45,14 @@ export function founderOf(
     member,
     async formerCluster(plan) {
       const findings = storage.findingsIn(
-        storagePlacesOf(postgres?.backupTool ?? null, plan, founding.clusterName),
+        storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName),
       );
-      return holdForStorage(founding, findings) ?? (kubernetes === null ? null : holdForService(kubernetes));
+      return (
+        holdForStorage(bootstrapConfig, findings) ?? (kubernetes === null ? null : holdForService(kubernetes))
+      );
     },
-    noteVerdict: (plan, refusal) => noteFirstVerdict(options, clusterName(), plan, refusal),
-    asOwner: ownerOf(api, 'init = "auto"'),
+    reportVerdict: (plan, refusal) => recordBootstrapVerdict(options, clusterName(), plan, refusal),
+    asOwner: localApiClientOf(api, 'init = "auto"'),
     readPlan: async (part) =>
       (await import("../host/members/read-plan.ts")).readPlan(config, clusterName(), part),
     siteRoute: config.siteRoute,
@@ -57,10 +61,10 @@ export function founderOf(
 
 /**
  * Returns a function that sends requests to the member's own API, with all rights.
- * @param usualReason the reason in the audit trail, unless a request gives its own.
+ * @param defaultReason the reason in the audit trail, unless a request gives its own.
  */
-export function ownerOf(api: Api, usualReason: string): FounderOptions["asOwner"] {
-  return async (method, path, body, reason = usualReason, ifGeneration) => {
+export function localApiClientOf(api: Api, defaultReason: string): BootstrapperOptions["asOwner"] {
+  return async (method, path, body, reason = defaultReason, ifGeneration) => {
     const condition = ifGeneration === undefined ? {} : { "if-match": `"${ifGeneration}"` };
     const request = new Request(`http://localhost${path}`, {
       method,

@@ -1,6 +1,6 @@
 import { ServiceLoop } from "../agent/kubernetes/service-loop.ts";
-import { WantedLoop, type WantedLoopOptions } from "../agent/kubernetes/wanted-loop.ts";
-import type { OwnMember } from "../agent/own-member.ts";
+import { ChartLoop, type ChartLoopOptions } from "../agent/kubernetes/wanted-loop.ts";
+import type { ThisMember } from "../agent/own-member.ts";
 import type { SideLoop } from "../agent/side-loops.ts";
 import type { KubernetesConfig } from "../config/kubernetes-config.ts";
 import type { ServiceRole } from "../decision/kubernetes/decide-slice.ts";
@@ -11,24 +11,24 @@ import { kubernetesApi } from "../host/kubernetes/kubernetes-api.ts";
  * spec, and report the pod's status.
  */
 export function kubernetesLoops(
-  self: OwnMember,
+  self: ThisMember,
   config: KubernetesConfig,
-  asOwner: WantedLoopOptions["asOwner"],
+  asOwner: ChartLoopOptions["asOwner"],
 ): readonly SideLoop[] {
   const { podIp: ip, primaryService, standbyService, wantedSecret } = config;
-  const readSpec: WantedLoopOptions["readSpec"] = async (...spec) =>
+  const readSpec: ChartLoopOptions["readSpec"] = async (...spec) =>
     (await import("../host/members/read-plan.ts")).readChartSpec(...spec);
   const options = { ...self, api: kubernetesApi(config), services: config, asOwner, readSpec };
-  const keep = (role: ServiceRole, service: string | null) =>
+  const serviceLoopsFor = (role: ServiceRole, service: string | null) =>
     service === null ? [] : [new ServiceLoop({ ...options, role, service })];
   const loops = [
-    ...keep("primary", primaryService),
-    ...keep("standbys", standbyService),
-    ...(wantedSecret === null ? [] : [new WantedLoop({ ...options, secretName: wantedSecret })]),
+    ...serviceLoopsFor("primary", primaryService),
+    ...serviceLoopsFor("standbys", standbyService),
+    ...(wantedSecret === null ? [] : [new ChartLoop({ ...options, secretName: wantedSecret })]),
   ];
   const reports = () => {
-    const troubles = loops.flatMap((loop) => loop.troubles);
-    return { pod: troubles.length === 0 ? { ip } : { ip, troubles } };
+    const problems = loops.flatMap((loop) => loop.troubles);
+    return { pod: problems.length === 0 ? { ip } : { ip, troubles: problems } };
   };
   return [...loops, { name: "pod", reports }];
 }

@@ -11,17 +11,17 @@ import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { StanzaLoop } from "../agent/backup/stanza-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
-import { EndingLoop } from "../agent/members/ending-loop.ts";
+import { ShutdownLoop } from "../agent/members/ending-loop.ts";
 import { ScrapeWatch } from "../agent/monitoring/scrape-watch.ts";
 import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
-import { type OwnMember, snapshotOf } from "../agent/own-member.ts";
+import { snapshotOf, type ThisMember } from "../agent/own-member.ts";
 import { DeallocateWatch } from "../agent/pooler/deallocate-watch.ts";
-import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
+import { removeLeftoverPooler } from "../agent/pooler/left-pooler.ts";
 import { LogFollower } from "../agent/pooler/log-follower.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
 import { HotListLoop } from "../agent/replication/hot-list-loop.ts";
-import { KeepLoop } from "../agent/replication/keep-loop.ts";
+import { WalRetentionLoop } from "../agent/replication/keep-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
@@ -34,48 +34,48 @@ import { LimitsLoop } from "../agent/site/limits-loop.ts";
 import { LinkLoop } from "../agent/site/link-loop.ts";
 import { LinkRoleLoop } from "../agent/site/link-role-loop.ts";
 import { SourceWatch } from "../agent/site/source-watch.ts";
-import { TrialLoop } from "../agent/site/trial-loop.ts";
+import { ReadinessTestLoop } from "../agent/site/trial-loop.ts";
 import { UnlinkedLoop } from "../agent/site/unlinked-loop.ts";
-import { CrowdWatch } from "../agent/status/crowd-watch.ts";
+import { CapacityWatch } from "../agent/status/crowd-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { NameWatch } from "../agent/status/name-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
 import { findWarnings } from "../api/status/warnings.ts";
-import type { FounderOptions } from "../bootstrap/founder-options.ts";
-import type { Ask } from "../cluster/host-calls.ts";
+import type { BootstrapperOptions } from "../bootstrap/founder-options.ts";
+import type { CallHost } from "../cluster/host-calls.ts";
 import { poolersNeedNames } from "../cluster/pooler/server-trust.ts";
 import type { MemberConfig } from "../config/config.ts";
-import type { OwnPostgres } from "../host/local-postgres.ts";
+import type { MemberPostgres } from "../host/local-postgres.ts";
 import { Notifier } from "../host/monitoring/notifier.ts";
-import { AccessKeeper } from "../host/pooler/access-keeper.ts";
+import { PoolerAccessBuilder } from "../host/pooler/access-keeper.ts";
 import { OutageWatch } from "../host/status/outage-watch.ts";
 import { planBackup } from "../job-launch/plan-backup.ts";
-import { planRehearsal } from "../job-launch/plan-rehearsal.ts";
+import { planRestoreTest } from "../job-launch/plan-rehearsal.ts";
 import { type KnownAddresses, knownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
 import { resolveName } from "../postgres/resolve-name.ts";
 import { kubernetesLoops } from "./kubernetes-loops.ts";
-import type { CalledMember } from "./member-calls.ts";
+import type { CallContext } from "./member-calls.ts";
 
-const endMember = () => void process.kill(process.pid, "SIGTERM");
+const terminateMember = () => void process.kill(process.pid, "SIGTERM");
 
 export interface LoopParts {
-  readonly self: OwnMember;
+  readonly self: ThisMember;
   readonly wakeMember: () => void;
   /** The local PostgreSQL. Null on a witness. */
-  readonly local: OwnPostgres | null;
-  readonly ask: Ask;
-  readonly keepAddresses: (addresses: KnownAddresses) => void;
+  readonly local: MemberPostgres | null;
+  readonly ask: CallHost;
+  readonly storeAddresses: (addresses: KnownAddresses) => void;
   /** Sends requests to this member's own API, with all rights. */
-  readonly asOwner: FounderOptions["asOwner"];
+  readonly asOwner: BootstrapperOptions["asOwner"];
 }
 
 /**
  * The list of side loops, plus direct references to those that the API and the calls from other members use.
  */
 export interface DeclaredLoops
-  extends Pick<CalledMember, "catalogLoop" | "hotList" | "notifier" | "pooler" | "retention" | "trials"> {
+  extends Pick<CallContext, "catalogLoop" | "hotList" | "notifier" | "pooler" | "retention" | "trials"> {
   readonly loops: readonly SideLoop[];
   readonly outageWatch: OutageWatch;
   readonly scrapes: ScrapeWatch;
@@ -84,7 +84,7 @@ export interface DeclaredLoops
 /** Creates the side loops of a witness, or of a member with PostgreSQL. `SideLoops` runs them. */
 export function declareLoops(
   config: MemberConfig,
-  { self, wakeMember, local, ask, keepAddresses, asOwner }: LoopParts,
+  { self, wakeMember, local, ask, storeAddresses: keepAddresses, asOwner }: LoopParts,
 ): DeclaredLoops {
   const notifier = config.notify === null ? null : new Notifier(self, config.notify, config);
   const retention = {
@@ -95,48 +95,56 @@ export function declareLoops(
   const scrapes = new ScrapeWatch(self.clock);
   const dispatcher = { ...self, ask, snapshot: () => snapshotOf(self) };
   const exchange = exchangeWith.bind(null, config.siteRoute);
-  const trials = new TrialLoop({ ...self, ask, exchange });
-  const ofEveryMember = [
+  const siteTestLoop = new ReadinessTestLoop({ ...self, ask, exchange });
+  const commonLoops = [
     outageWatch,
     scrapes,
     retention.loop,
     new JobLoop({
       ...self,
-      planJob: async (job, request) => (job === "backup" ? planBackup : planRehearsal)(dispatcher, request),
+      planJob: async (job, request) => (job === "backup" ? planBackup : planRestoreTest)(dispatcher, request),
     }),
     new WarningWatch({ ...self, findWarnings }),
     new LinkLoop({ ...self, exchange }),
-    trials,
+    siteTestLoop,
     new LimitsLoop({ ...self, asOwner }),
     new UnlinkedLoop({ ...self, exchange }),
     ...(notifier?.loops ?? []),
     ...(config.kubernetes === null ? [] : kubernetesLoops(self, config.kubernetes, asOwner)),
   ];
-  const asked = { notifier, retention, outageWatch, scrapes, trials };
+  const exposedLoops = { notifier, retention, outageWatch, scrapes, trials: siteTestLoop };
   const canUseAddresses = () =>
-    local?.supervisor.takesAddresses !== false &&
+    local?.supervisor.supportsAddresses !== false &&
     (config.pooler === null || !poolersNeedNames(self.consensus.state, self.clock.wallMs()));
-  const names = new NameWatch({
+  const nameWatch = new NameWatch({
     ...self,
     resolveName,
     known: knownAddresses,
     keep: keepAddresses,
     canUseAddresses,
   });
-  const obstacles = new ObstacleWatch({ ...self, names, local }).loops;
-  const withoutData = { catalogLoop: null, hotList: null, pooler: null };
-  if (local === null) return { ...asked, ...withoutData, loops: [...ofEveryMember, ...obstacles] };
+  const obstacleLoops = new ObstacleWatch({ ...self, names: nameWatch, local }).loops;
+  const absentOnWitness = { catalogLoop: null, hotList: null, pooler: null };
+  if (local === null)
+    return { ...exposedLoops, ...absentOnWitness, loops: [...commonLoops, ...obstacleLoops] };
   const { supervisor, probe, backupTool, newCatalog } = local;
   const subscriptionWatch = new SubscriptionWatch({ ...self, catalog: newCatalog() });
   const catalogLoop = new CatalogLoop({ ...self, catalog: newCatalog(), watch: subscriptionWatch });
   const hotList = new HotListLoop({ ...self, ...local });
-  const host = config.pooler;
-  const access = new AccessKeeper({ ...self, supervisor, dataDirectory: config.dataDir });
+  const poolerConfig = config.pooler;
+  const access = new PoolerAccessBuilder({ ...self, supervisor, dataDirectory: config.dataDir });
   const accessFor = (route: Route) => access.accessFor(route);
   const pooler =
-    host === null
+    poolerConfig === null
       ? null
-      : new PoolerLoop({ ...self, supervisor, host, accessFor, names, isRefusing: isPortRefusing });
+      : new PoolerLoop({
+          ...self,
+          supervisor,
+          host: poolerConfig,
+          accessFor,
+          names: nameWatch,
+          isRefusing: isPortRefusing,
+        });
   const archive = new ArchiveLoop({
     ...self,
     ask,
@@ -146,11 +154,11 @@ export function declareLoops(
     checkedStore: checkedWalFile(config.dataDir, self.log),
   });
   const loops = [
-    ...ofEveryMember,
-    pooler ?? endLeftPooler(supervisor),
+    ...commonLoops,
+    pooler ?? removeLeftoverPooler(supervisor),
     new PoolerRoleLoop({
       ...self,
-      hasPooler: host !== null,
+      hasPooler: poolerConfig !== null,
       firstMode: config.firstPoolMode,
       role: local.poolerRole,
     }),
@@ -161,26 +169,32 @@ export function declareLoops(
       settings: (names, deadlineMs) => probe.settings(names, deadlineMs),
       backends: local.backends,
     }),
-    new EndingLoop({ ...self, supervisor, ask, onNews: wakeMember, endMember }),
+    new ShutdownLoop({
+      ...self,
+      supervisor,
+      ask,
+      onStatusChange: wakeMember,
+      stopMemberProcess: terminateMember,
+    }),
     new LinkRoleLoop({ ...self, role: local.linkRole }),
-    new SourceWatch({ ...self, supervisor, onNews: wakeMember }),
+    new SourceWatch({ ...self, supervisor, onResultChange: wakeMember }),
     new BreakGlassLoop({ ...self, supervisor, roles: local.breakGlassRoles }),
     archive,
     archive.check,
     new StanzaLoop({ ...self, supervisor, backupTool }),
     new HostOperationsLoop({ ...self, supervisor, backupTool }),
-    new KeepLoop({ ...self, supervisor, server: probe }),
+    new WalRetentionLoop({ ...self, supervisor, server: probe }),
     new SlotLoop({ ...self, server: probe }),
     new LogicalSlotLoop({ ...self, server: probe }),
     hotList,
     new WarmLoop({ ...self, supervisor, ask }),
-    ...obstacles,
+    ...obstacleLoops,
     catalogLoop,
     new PowerfulRolesLoop({ ...self, catalog: newCatalog() }),
     subscriptionWatch,
     new FormerMembers({ ...self, server: probe }),
-    new CrowdWatch({ ...self, supervisor, server: probe }),
+    new CapacityWatch({ ...self, supervisor, server: probe }),
     new DatabaseWatch({ ...self, server: probe }),
   ];
-  return { ...asked, loops, catalogLoop, hotList, pooler };
+  return { ...exposedLoops, loops, catalogLoop, hotList, pooler };
 }

@@ -2,8 +2,8 @@
  * The entry point of the binary. PostgreSQL runs `guacamole wal` for each WAL file, so that command loads no
  * code of the other commands.
  */
-import { runsWal, runWal } from "./wal-command.ts";
+import { isWalCommand, runWal } from "./wal-command.ts";
 
 const argv = process.argv.slice(2);
 
-process.exit(runsWal(argv) ? runWal(argv) : await (await import("./command-line.ts")).main(argv));
+process.exit(isWalCommand(argv) ? runWal(argv) : await (await import("./command-line.ts")).main(argv));

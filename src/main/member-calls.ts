@@ -5,12 +5,12 @@
 
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
-import type { OwnMember } from "../agent/own-member.ts";
+import type { ThisMember } from "../agent/own-member.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
 import type { HotListLoop } from "../agent/replication/hot-list-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
-import { sourceQuestion } from "../agent/site/source-watch.ts";
-import type { TrialLoop } from "../agent/site/trial-loop.ts";
+import { sourceProbeRequest } from "../agent/site/source-watch.ts";
+import type { ReadinessTestLoop } from "../agent/site/trial-loop.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
 import { within } from "../base/within.ts";
@@ -19,25 +19,25 @@ import { toolFields } from "../cluster/backup/backup-tool.ts";
 import { trusted } from "../cluster/host-call.ts";
 import {
   type AnswerOf,
-  type Ask,
+  type CallHost,
   HOST_CALLS,
   type HostMethod,
   type RequestOf,
 } from "../cluster/host-calls.ts";
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
-import { isOpen } from "../cluster/observation.ts";
+import { acceptsSessions } from "../cluster/observation.ts";
 import { desiredParameters, restoreCommandOf } from "../cluster/parameters/parameters.ts";
-import { NONE_ENDED } from "../cluster/pooler/renewal.ts";
-import { BY_LIBRARY } from "../cluster/site/archive-place.ts";
+import { NOTHING_DISCONNECTED } from "../cluster/pooler/renewal.ts";
+import { ARCHIVE_LIBRARY_PLACEHOLDER } from "../cluster/site/archive-place.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import { memberName } from "../cluster/state.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { sealForBackup } from "../host/backup/seal-for-backup.ts";
-import { tryArchive } from "../host/backup/try-archive.ts";
+import { testArchiveSetting } from "../host/backup/try-archive.ts";
 import type { Hooks } from "../host/failover/hooks.ts";
-import { type OwnPostgres, ownSettingsHere } from "../host/local-postgres.ts";
+import { type MemberPostgres, managedSettingsOnHost } from "../host/local-postgres.ts";
 import type { Notifier } from "../host/monitoring/notifier.ts";
-import { judgeHere } from "../host/pooler/judge-here.ts";
+import { judgeRolesLocally } from "../host/pooler/judge-here.ts";
 import { type SurveyedHost, surveyHost } from "../host/status/survey-host.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
 import { ask } from "../supervisor/socket/ask.ts";
@@ -46,17 +46,17 @@ import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/prot
 import { systemClock } from "../system/system-clock.ts";
 
 /** The components from which a member answers calls. A component is null if this member does not have it. */
-export interface CalledMember extends OwnMember {
+export interface CallContext extends ThisMember {
   readonly config: Pick<MemberConfig, "name" | "postgres">;
   readonly supervisor: SupervisorLink | null;
-  readonly local: OwnPostgres | null;
+  readonly local: MemberPostgres | null;
   readonly catalogLoop: CatalogLoop | null;
   readonly hotList: HotListLoop | null;
   readonly hooks: Hooks | null;
   readonly notifier: Notifier | null;
   readonly pooler: PoolerLoop | null;
   readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
-  readonly trials: TrialLoop | null;
+  readonly trials: ReadinessTestLoop | null;
   readonly roomWatch: SurveyedHost["roomWatch"];
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
@@ -66,7 +66,7 @@ export interface CalledMember extends OwnMember {
  * @throws {Error} with the reason why there is no answer.
  */
 type Handler<Request, Answer> = (
-  called: CalledMember,
+  context: CallContext,
   request: Request,
   deadlineMs: number,
 ) => Promise<Answer>;
@@ -75,12 +75,12 @@ type Handler<Request, Answer> = (
  * A query's deadline is this much shorter than that of its call, so that the answer still reaches the caller
  * in time.
  */
-const WAY_BACK_MS = 1_000;
-const ARCHIVER_MS = 5_000;
+const REPLY_MARGIN_MS = 1_000;
+const ARCHIVER_QUERY_DEADLINE_MS = 5_000;
 
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
-  backups: async (called, { isNew, ...operation }, deadlineMs) => {
-    const { config, local, consensus, clock, log } = called;
+  backups: async (context, { isNew, ...operation }, deadlineMs) => {
+    const { config, local, consensus, clock, log } = context;
     const tool = local && toolInUse(local.backupTool, consensus.state.spec);
     if (tool === null) {
       if (isNew)
@@ -99,84 +99,91 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
             member: config.name,
           }
         : { kind: "list-backups", ...toolFields(tool) };
-    return (await inTime(askSupervisor(called, question), deadlineMs)).backups;
+    return (await withDeadline(askSupervisor(context, question), deadlineMs)).backups;
   },
   "try-archive": ({ local }, setting, deadlineMs) =>
-    inTime(tryArchive(requirePostgres(local), setting), deadlineMs),
-  "try-backup-tool": async (called) => {
-    const tool = called.local && toolInUse(called.local.backupTool, called.consensus.state.spec);
+    withDeadline(testArchiveSetting(requirePostgres(local), setting), deadlineMs),
+  "try-backup-tool": async (context) => {
+    const tool = context.local && toolInUse(context.local.backupTool, context.consensus.state.spec);
     return tool === null
       ? null
-      : (await askSupervisor(called, { kind: "try-backup-tool", tool })).toolProblem;
+      : (await askSupervisor(context, { kind: "try-backup-tool", tool })).toolProblem;
   },
   storage: ({ retention }) => requirePostgres(retention?.host ?? null).describe(),
   "remove-old": ({ retention }, { step, expiryId }) =>
-    requirePostgres(retention?.host ?? null).take(step, expiryId),
-  expire: ({ retention }, { isDryRun, retention: tried }) =>
-    requirePostgres(retention).loop.report(isDryRun, tried),
+    requirePostgres(retention?.host ?? null).runStep(step, expiryId),
+  expire: ({ retention }, { isDryRun, retention: proposedRetention }) =>
+    requirePostgres(retention).loop.report(isDryRun, proposedRetention),
   prepare: ({ local }, { what, point }, deadlineMs) =>
-    requirePostgres(local).probe.prepare(what, deadlineMs - WAY_BACK_MS, point),
-  "offer-wal": async (called, request) => {
-    const archiveCommand = (await requirePostgres(called.local).probe.archiver(ARCHIVER_MS))?.command ?? "";
-    const restoreCommand = restoreCommandOf(called.consensus.state.spec);
+    requirePostgres(local).probe.prepare(what, deadlineMs - REPLY_MARGIN_MS, point),
+  "offer-wal": async (context, request) => {
+    const archiveCommand =
+      (await requirePostgres(context.local).probe.archiver(ARCHIVER_QUERY_DEADLINE_MS))?.command ?? "";
+    const restoreCommand = restoreCommandOf(context.consensus.state.spec);
     if (archiveCommand === "" || restoreCommand === "") return "not-here";
-    return (await askSupervisor(called, { ...request, kind: "offer-wal", archiveCommand, restoreCommand }))
+    return (await askSupervisor(context, { ...request, kind: "offer-wal", archiveCommand, restoreCommand }))
       .offered;
   },
-  rehearsal: async (called, question) => (await askSupervisor(called, placed(called, question))).rehearsal,
-  "look-back": async (called, question) => (await askSupervisor(called, placed(called, question))).report,
-  restore: async (called, question, deadlineMs) => {
-    if (called.supervisor === null) return null;
+  rehearsal: async (context, question) =>
+    (await askSupervisor(context, withRestoreTestDirectory(context, question))).rehearsal,
+  "look-back": async (context, question) =>
+    (await askSupervisor(context, withRestoreTestDirectory(context, question))).report,
+  restore: async (context, question, deadlineMs) => {
+    if (context.supervisor === null) return null;
     const request =
       question.kind === "describe-restore" ? ({ ...question, isPatient: true } as const) : question;
-    return (await inTime(askSupervisor(called, request), deadlineMs)).restore;
+    return (await withDeadline(askSupervisor(context, request), deadlineMs)).restore;
   },
 
-  "list-forks": async (called) => {
-    if (called.supervisor === null) return [];
-    return (await askSupervisor(called, { kind: "list-forks" })).forks;
+  "list-forks": async (context) => {
+    if (context.supervisor === null) return [];
+    return (await askSupervisor(context, { kind: "list-forks" })).forks;
   },
   "unlogged-tables": ({ local }, _request, deadlineMs) =>
-    requirePostgres(local).unloggedTables(deadlineMs - WAY_BACK_MS),
+    requirePostgres(local).unloggedTables(deadlineMs - REPLY_MARGIN_MS),
   "server-users": ({ local }, _request, deadlineMs) =>
-    requirePostgres(local).serverUsers(deadlineMs - WAY_BACK_MS),
+    requirePostgres(local).serverUsers(deadlineMs - REPLY_MARGIN_MS),
   "logical-slots": ({ local }, _request, deadlineMs) =>
-    requirePostgres(local).probe.logicalSlots(deadlineMs - WAY_BACK_MS),
+    requirePostgres(local).probe.logicalSlots(deadlineMs - REPLY_MARGIN_MS),
   "before-switchover": async ({ hooks }, { to }) => {
     const result = hooks === null ? ok(null) : await hooks.beforeSwitchover(to);
     return result.ok ? null : result.error;
   },
 
   "drain-pooler": async ({ pooler }, request) => (await pooler?.drain(request)) ?? [],
-  "describe-pooler": async (called, { isFresh }) =>
-    isFresh === true && called.pooler !== null
-      ? (await askSupervisor(called, { kind: "describe-pooler", isFresh })).pooler
-      : (called.pooler?.report ?? null),
+  "describe-pooler": async (context, { isFresh }) =>
+    isFresh === true && context.pooler !== null
+      ? (await askSupervisor(context, { kind: "describe-pooler", isFresh })).pooler
+      : (context.pooler?.report ?? null),
   "judge-roles": ({ local, consensus }, question, deadlineMs) =>
-    within(judgeHere(requirePostgres(local), consensus.state, question), deadlineMs - WAY_BACK_MS, {
-      clock: systemClock,
-      what: "PostgreSQL",
-    }),
+    within(
+      judgeRolesLocally(requirePostgres(local), consensus.state, question),
+      deadlineMs - REPLY_MARGIN_MS,
+      {
+        clock: systemClock,
+        what: "PostgreSQL",
+      },
+    ),
   "resume-pooler": async ({ pooler }, { id }) => {
     pooler?.resume(id);
     return {};
   },
-  "reconnect-pooler": async (called, { database }) =>
-    (await askSupervisor(called, { kind: "reconnect-pooler", database })).connections,
-  "end-pooled-clients": async (called, { roles }) =>
-    (await askSupervisor(called, { kind: "end-pooled-clients", roles })).connections,
+  "reconnect-pooler": async (context, { database }) =>
+    (await askSupervisor(context, { kind: "reconnect-pooler", database })).connections,
+  "end-pooled-clients": async (context, { roles }) =>
+    (await askSupervisor(context, { kind: "end-pooled-clients", roles })).connections,
 
-  "survey-source": async (called, { source }) => {
-    const { state } = called.consensus;
-    const question = { ...sourceQuestion(state, source), wantsFacts: true } as const;
-    const { sourceLook: look, sourceFacts } = await askSupervisor(called, question);
+  "survey-source": async (context, { source }) => {
+    const { state } = context.consensus;
+    const question = { ...sourceProbeRequest(state, source), wantsFacts: true } as const;
+    const { sourceLook: look, sourceFacts } = await askSupervisor(context, question);
     if (look.primary === null || sourceFacts === undefined) return { ...look, objections: [], notices: [] };
     return { ...look, ...judgeSource(state, source, look.primary, sourceFacts) };
   },
-  "try-storage": async (called, request) => {
-    const { consensus, local } = called;
+  "try-storage": async (context, request) => {
+    const { consensus, local } = context;
     const { systemIdentifier: system } = consensus.state;
-    const archiveCommand = request.step === "remove" ? "" : await archiveCommandHere(called);
+    const archiveCommand = request.step === "remove" ? "" : await localArchiveCommand(context);
     const tool = toolFor(requirePostgres(local).backupTool, archiveCommand);
     if (tool === null && archiveCommand === "" && request.step !== "remove") return {};
     const question = {
@@ -186,50 +193,54 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
       tool,
       ...(system == null ? {} : { system }),
     } as const;
-    return (await askSupervisor(called, question)).storageTrial;
+    return (await askSupervisor(context, question)).storageTrial;
   },
   "try-site": async ({ trials }, { needs }) =>
-    (needs === undefined ? trials?.trial : await trials?.tryAfresh(needs)) ?? null,
-  "wal-end": async (called, _request, deadlineMs) => {
-    const last = called.status()?.postgres;
+    (needs === undefined ? trials?.trial : await trials?.testNow(needs)) ?? null,
+  "wal-end": async (context, _request, deadlineMs) => {
+    const lastStatus = context.status()?.postgres;
     // If the server admits a session, SQL gives a fresher position than the last status.
-    const asked =
-      last?.kind === "standby" && !isOpen(last) ? last : await called.local?.probe.look(deadlineMs / 2);
-    const seen = asked?.kind === "closed" ? last : asked;
-    if (seen?.kind !== "standby" || seen.isReplayingOwnWal === true) return null;
-    const end = { timeline: seen.timeline, lsn: seen.receivedLsn };
-    const { isShutdown } = await askSupervisor(called, { kind: "read-last-record", ...end });
+    const probed =
+      lastStatus?.kind === "standby" && !acceptsSessions(lastStatus)
+        ? lastStatus
+        : await context.local?.probe.readStatus(deadlineMs / 2);
+    const server = probed?.kind === "closed" ? lastStatus : probed;
+    if (server?.kind !== "standby" || server.isReplayingOwnWal === true) return null;
+    const end = { timeline: server.timeline, lsn: server.receivedLsn };
+    const { isShutdown } = await askSupervisor(context, { kind: "read-last-record", ...end });
     return { ...end, isShutdown };
   },
 
   "code-authors": ({ local }, _request, deadlineMs) =>
-    requirePostgres(local).codeAuthors(deadlineMs - WAY_BACK_MS),
-  "read-upgraded": async (called, request) =>
-    (await askSupervisor(called, { ...request, kind: "read-upgraded" })).piece,
+    requirePostgres(local).codeAuthors(deadlineMs - REPLY_MARGIN_MS),
+  "read-upgraded": async (context, request) =>
+    (await askSupervisor(context, { ...request, kind: "read-upgraded" })).piece,
 
   "test-receivers": async ({ notifier }) => (await notifier?.test()) ?? [],
 
-  "try-access": async (called, { lines }) => {
-    if (called.supervisor === null) return { kind: "untried", why: "there is no PostgreSQL" };
-    return (await askSupervisor(called, { kind: "try-access", lines })).trial;
+  "try-access": async (context, { lines }) => {
+    if (context.supervisor === null) return { kind: "untried", why: "there is no PostgreSQL" };
+    return (await askSupervisor(context, { kind: "try-access", lines })).trial;
   },
 
-  "read-origin": ({ local }, _request, deadlineMs) => requirePostgres(local).origin(deadlineMs - WAY_BACK_MS),
-  reload: async (called) => {
-    await askSupervisor(called, { kind: "reload" });
+  "read-origin": ({ local }, _request, deadlineMs) =>
+    requirePostgres(local).origin(deadlineMs - REPLY_MARGIN_MS),
+  reload: async (context) => {
+    await askSupervisor(context, { kind: "reload" });
     return {};
   },
 
   "support-file": ({ supportFile }, { name }) => supportFile(name),
 
-  "survey-host": (called, _request, deadlineMs) => surveyHost(called, deadlineMs / 2),
-  "read-usage": ({ local }, _request, deadlineMs) => requirePostgres(local).usage(deadlineMs - WAY_BACK_MS),
+  "survey-host": (context, _request, deadlineMs) => surveyHost(context, deadlineMs / 2),
+  "read-usage": ({ local }, _request, deadlineMs) =>
+    requirePostgres(local).usage(deadlineMs - REPLY_MARGIN_MS),
 
-  "describe-machine": async (called) => (await askSupervisor(called, { kind: "describe-machine" })).machine,
-  "read-settings": async (called, { names }, deadlineMs) => {
+  "describe-machine": async (context) => (await askSupervisor(context, { kind: "describe-machine" })).machine,
+  "read-settings": async (context, { names }, deadlineMs) => {
     const [settings, { look }] = await Promise.all([
-      requirePostgres(called.local).probe.settings(names, 0.85 * deadlineMs),
-      askSupervisor(called, { kind: "look", isPatient: true }),
+      requirePostgres(context.local).probe.settings(names, 0.85 * deadlineMs),
+      askSupervisor(context, { kind: "look", isPatient: true }),
     ]);
     const { takenOut = [], rewritten = [] } = look;
     return { ...settings, takenOut, rewritten };
@@ -239,33 +250,34 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     if (answer.ok) return { kind: "fits", ...(answer.libraries && { libraries: answer.libraries }) };
     return { kind: answer.code === "program-failed" ? "refused" : "unknown", why: answer.message };
   },
-  "check-major": async (called, request) => {
-    await askSupervisor(called, { ...request, kind: "check-major" });
+  "check-major": async (context, request) => {
+    await askSupervisor(context, { ...request, kind: "check-major" });
     return null;
   },
 
   "hot-blocks": async ({ hotList }, { from }) => requirePostgres(hotList).partsFrom(from),
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
-  "foresee-publications": ({ catalogLoop }, changes) => requirePostgres(catalogLoop).foresee(changes),
+  "foresee-publications": ({ catalogLoop }, changes) =>
+    requirePostgres(catalogLoop).predictPublicationEffects(changes),
   "declared-report": async ({ catalogLoop }) => requirePostgres(catalogLoop).report,
   "object-names": ({ local }, { database }, deadlineMs) =>
-    within(requirePostgres(local).newCatalog().names(database), deadlineMs - WAY_BACK_MS, {
+    within(requirePostgres(local).newCatalog().names(database), deadlineMs - REPLY_MARGIN_MS, {
       clock: systemClock,
       what: "PostgreSQL",
     }),
   "end-sessions": async ({ local, status }, { roles }, deadlineMs) =>
     status()?.postgres.kind === "stopped"
-      ? { ...NONE_ENDED, isKnown: null }
-      : requirePostgres(local).endSessionsOf(roles, deadlineMs - WAY_BACK_MS),
+      ? { ...NOTHING_DISCONNECTED, isKnown: null }
+      : requirePostgres(local).endSessionsOf(roles, deadlineMs - REPLY_MARGIN_MS),
 
-  "describe-host": async (called, needs) => {
-    const { host } = await askSupervisor(called, { ...needs, kind: "describe-host" });
-    return { ...host, own: ownSettingsHere(requirePostgres(called.config.postgres)) };
+  "describe-host": async (context, needs) => {
+    const { host } = await askSupervisor(context, { ...needs, kind: "describe-host" });
+    return { ...host, own: managedSettingsOnHost(requirePostgres(context.config.postgres)) };
   },
-  "describe-existing": async (called) =>
-    (await askSupervisor(called, { kind: "describe-existing" })).existing,
-  "close-former-ways": async (called) => {
-    await askSupervisor(called, { kind: "close-former-ways" });
+  "describe-existing": async (context) =>
+    (await askSupervisor(context, { kind: "describe-existing" })).existing,
+  "close-former-ways": async (context) => {
+    await askSupervisor(context, { kind: "close-former-ways" });
     return {};
   },
 };
@@ -274,14 +286,14 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
  * Returns the function with which this member calls other members. A call to this member itself takes the
  * same steps, without the network.
  */
-export function askFrom(self: CalledMember): Ask {
+export function askFrom(self: CallContext): CallHost {
   return async (memberId, { method, deadlineMs, answer, answerField }, request) => {
     try {
-      const sent = await (memberId === self.selfId
+      const payload = await (memberId === self.selfId
         ? answerMember(self, method, request)
         : self.consensus.call(memberId, method, request, deadlineMs));
       return ok(
-        answer(answerField === undefined ? sent : trusted<Record<string, unknown>>(sent)[answerField]),
+        answer(answerField === undefined ? payload : trusted<Record<string, unknown>>(payload)[answerField]),
       );
     } catch (error) {
       return err(messageOf(error).replaceAll(memberId, memberName(self.consensus.state, memberId)));
@@ -293,24 +305,27 @@ export function askFrom(self: CalledMember): Ask {
  * Handles a call, and returns the answer in its wire format.
  * @throws {Error} if the handler fails, or the method is unknown.
  */
-export async function answerMember(self: CalledMember, method: string, sent: unknown): Promise<unknown> {
+export async function answerMember(self: CallContext, method: string, payload: unknown): Promise<unknown> {
   const call = HOST_CALLS.find((each) => each.method === method);
   if (call === undefined) throw new Error(`no member answers '${method}'`);
   // The cast is needed because the compiler cannot see that the request and the handler belong to the same
   // call.
-  const answer = await HANDLERS[call.method](self, call.request(sent) as never, call.deadlineMs);
+  const answer = await HANDLERS[call.method](self, call.request(payload) as never, call.deadlineMs);
   return call.answerField === undefined ? answer : { [call.answerField]: answer };
 }
 
 /**
  * Adds this host's directory for restore tests (`backup.rehearsal-dir`) to the request, if one is configured.
  */
-function placed<Question>({ config: { name: member, postgres } }: CalledMember, question: Question) {
-  const directory = postgres?.rehearsalDir ?? null;
+function withRestoreTestDirectory<Question>(
+  { config: { name: member, postgres } }: CallContext,
+  question: Question,
+) {
+  const directory = postgres?.restoreTestDir ?? null;
   return { ...question, ...(directory === null ? {} : { place: { directory, member } }) };
 }
 
-function askSupervisor<Kind extends MessageKind>({ supervisor }: CalledMember, request: RequestOfKind<Kind>) {
+function askSupervisor<Kind extends MessageKind>({ supervisor }: CallContext, request: RequestOfKind<Kind>) {
   return ask<Kind>(requirePostgres(supervisor), request);
 }
 
@@ -319,29 +334,33 @@ function askSupervisor<Kind extends MessageKind>({ supervisor }: CalledMember, r
  * archive. In a cluster without data, only the spec is consulted.
  * @throws {Error} if the running server's settings cannot be read.
  */
-async function archiveCommandHere({ consensus: { state }, selfId, local }: CalledMember): Promise<string> {
+async function localArchiveCommand({ consensus: { state }, selfId, local }: CallContext): Promise<string> {
   const desired = desiredParameters(state.spec.postgres?.parameters ?? {}, selfId, "primary");
   const names = ["archive_mode", "archive_command", "archive_library"];
-  const running =
+  const runningSettings =
     state.initialization === null
       ? []
-      : (await requirePostgres(local).probe.settings(names, ARCHIVER_MS)).settings;
-  const inForce = (name: string) => running.find((each) => each.name === name)?.setting;
+      : (await requirePostgres(local).probe.settings(names, ARCHIVER_QUERY_DEADLINE_MS)).settings;
+  const runningValueOf = (name: string) => runningSettings.find((each) => each.name === name)?.setting;
   // The running value of `archive_mode` comes first, because only a restart can turn it on, and a promotion
   // is no restart.
   if (
-    !isArchiveModeOn({ archive_mode: inForce("archive_mode") ?? desired.get("archive_mode")?.value ?? "off" })
+    !isArchiveModeOn({
+      archive_mode: runningValueOf("archive_mode") ?? desired.get("archive_mode")?.value ?? "off",
+    })
   )
     return "";
-  const asPrimary = (name: string) => desired.get(name)?.value ?? inForce(name) ?? "";
-  return asPrimary("archive_library") === "" ? asPrimary("archive_command") : BY_LIBRARY;
+  const primaryValueOf = (name: string) => desired.get(name)?.value ?? runningValueOf(name) ?? "";
+  return primaryValueOf("archive_library") === ""
+    ? primaryValueOf("archive_command")
+    : ARCHIVE_LIBRARY_PLACEHOLDER;
 }
 
 /**
  * Limits the wait for a request to the supervisor that may take far longer than its call. Without this, a
  * member's call to itself would have no deadline.
  */
-function inTime<Answer>(answer: Promise<Answer>, deadlineMs: number): Promise<Answer> {
+function withDeadline<Answer>(answer: Promise<Answer>, deadlineMs: number): Promise<Answer> {
   return within(answer, deadlineMs, { clock: systemClock, what: "its supervisor" });
 }
 

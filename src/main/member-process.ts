@@ -11,42 +11,42 @@ import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { SideLoops } from "../agent/side-loops.ts";
 import { HealthRelay } from "../agent/status/health-relay.ts";
 import { StrandedWatch } from "../agent/status/stranded-watch.ts";
-import type { Formed, FormRequest, Joined, JoinRequest, Refusal } from "../api/http/ports.ts";
+import type { FormedCluster, FormRequest, JoinedCluster, JoinRequest, Refusal } from "../api/http/ports.ts";
 import { type Api, createApi } from "../api/server/create-api.ts";
 import { type ApiListener, listenApi } from "../api/server/listen-api.ts";
 import { defined } from "../base/assert.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import { err, type Result } from "../base/result.ts";
-import type { Founder } from "../bootstrap/founder.ts";
+import type { Bootstrapper } from "../bootstrap/founder.ts";
 import { apiSocketPath } from "../config/config.ts";
 import { formatHostPort } from "../config/host-port.ts";
 import { wasRemoved, whyRemoved } from "../consensus/removal-note.ts";
 import { EXIT_REMOVED } from "../consensus/worker-protocol.ts";
-import { awaitsHealthPort, claimOfPatroni } from "../host/adopt/patronis-port.ts";
+import { awaitsHealthPort, patroniPortClaim } from "../host/adopt/patronis-port.ts";
 import { lockDataDirectory } from "../host/data-lock.ts";
-import { firstTls, readOwnCertificate } from "../host/identity/api-certificate.ts";
+import { initialApiTls, readCustomCertificate } from "../host/identity/api-certificate.ts";
 import { ClientCertificateListener } from "../host/identity/client-certificate-listener.ts";
-import type { OwnCertificateFiles } from "../host/identity/own-certificate.ts";
-import { requireHomeNamespace } from "../host/kubernetes/home-namespace.ts";
-import { stopForGood, supervisorStart } from "../host/local-postgres.ts";
+import type { CustomCertificateFiles } from "../host/identity/own-certificate.ts";
+import { requireOriginalNamespace } from "../host/kubernetes/home-namespace.ts";
+import { howToStartSupervisor, stopPostgresOfRemovedMember } from "../host/local-postgres.ts";
 import { CannotStart, type MemberProcessOptions } from "../host/member-options.ts";
 import { Enrolment } from "../host/members/enrolment.ts";
 import { eraseSecrets } from "../host/members/erase-secrets.ts";
-import { leaveFormerSupervisor } from "../host/members/former-supervisor.ts";
+import { stopFormerSupervisor } from "../host/members/former-supervisor.ts";
 import { admitMember, formCluster, joinCluster, refusal } from "../host/members/membership.ts";
 import { peerPortProblem } from "../host/members/peer-port.ts";
-import { freePorts, sharedPorts } from "../host/status/shared-ports.ts";
-import { FromBackup } from "../recovery/from-backup.ts";
+import { releaseSharedPorts, sharedPorts } from "../host/status/shared-ports.ts";
+import { RecoveryFromBackup } from "../recovery/from-backup.ts";
 import { loadIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
-import { closeKeyToGroup, storeKeyPathOf } from "../store/store-key.ts";
+import { revokeGroupAccessToKey, storeKeyPathOf } from "../store/store-key.ts";
 import { STAND_IN_VARIABLE } from "../supervisor/process/member-guard.ts";
 import { NextRelease } from "../supervisor/process/next-release.ts";
 import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
-import { openingFor } from "../supervisor/status/opening-for.ts";
+import { portOpenerFor } from "../supervisor/status/opening-for.ts";
 import { apiPorts } from "./api-ports.ts";
 import { type ControlPlane, startControlPlane, stopLoops } from "./control-plane.ts";
-import { founderOf, ownerOf } from "./founder-of.ts";
+import { bootstrapperOf, localApiClientOf } from "./founder-of.ts";
 import { watchRequestLoad } from "./process/request-load.ts";
 import { compileEagerly } from "./process/runtime-settings.ts";
 import { syslogForwarderOf } from "./syslog-forwarder-of.ts";
@@ -55,10 +55,10 @@ import { syslogForwarderOf } from "./syslog-forwarder-of.ts";
  * How long a removed member's API keeps answering before the process exits, so that a `member remove` on its
  * own host gets the result.
  */
-const LAST_ANSWERS_MS = 2_000;
+const REMOVAL_GRACE_MS = 2_000;
 
 /** If the member's loop has finished no iteration for this long, the process is considered hung. */
-const STALLED_MS = 30_000;
+const HUNG_AFTER_MS = 30_000;
 const PEER_PORT_HINT =
   "Nothing was changed. Stop the program that uses it, or set another port as [peer] listen in guacamole.toml (GUACAMOLE_PEER_LISTEN) and restart guacamole.";
 
@@ -69,20 +69,20 @@ export class MemberProcess {
   #api: Api | null = null;
   #listener: ApiListener | null = null;
   #connectionLimit: ConnectionLimit | null = null;
-  #stranded: StrandedWatch | null = null;
+  #strandedWatch: StrandedWatch | null = null;
   #healthRelay: HealthRelay | null = null;
   /**
    * The API listener that accepts client certificates. Null if the host's configuration file sets no port for
    * it.
    */
   #certificateListener: ClientCertificateListener | null = null;
-  #plane: ControlPlane | null = null;
+  #controlPlane: ControlPlane | null = null;
   /** Bootstraps the cluster by finding or forming it. Null if a person has to form or join the cluster. */
-  #founder: Founder | null = null;
+  #bootstrapper: Bootstrapper | null = null;
   /** This member's id. It is set as soon as it is known, even while the control plane is still starting. */
   #memberId: MemberId | null = null;
   /** The API certificate that the host's owner supplies. Null if there is none. */
-  #own: OwnCertificateFiles | null = null;
+  #ownerCertificate: CustomCertificateFiles | null = null;
   /** Forwards the audit trail to a syslog daemon. Null if the host's configuration file names no daemon. */
   readonly #syslogForwarder: SyslogForwarder | null;
   /** How often the Raft group was recovered from a single survivor. */
@@ -91,10 +91,10 @@ export class MemberProcess {
    * The result of this member's removal from the cluster. Null if it has not been removed, or is still
    * erasing its secrets.
    */
-  #ownRemoval: { readonly isErased: boolean } | null = null;
+  #removal: { readonly isErased: boolean } | null = null;
   readonly #enrolment: Enrolment;
-  #startingPlane = new AbortController();
-  #planeStart: Promise<ControlPlane> | null = null;
+  #controlPlaneStartAbort = new AbortController();
+  #controlPlaneStart: Promise<ControlPlane> | null = null;
 
   constructor(options: MemberProcessOptions) {
     this.#options = options;
@@ -104,8 +104,10 @@ export class MemberProcess {
     this.#enrolment = new Enrolment({
       isMember: () => this.#memberId !== null,
       obstacle: () => {
-        const noPort = peerPortProblem(options.config.peer.listen);
-        return noPort === null ? null : refusal(409, "peer-port-unavailable", noPort, PEER_PORT_HINT);
+        const portProblem = peerPortProblem(options.config.peer.listen);
+        return portProblem === null
+          ? null
+          : refusal(409, "peer-port-unavailable", portProblem, PEER_PORT_HINT);
       },
       start: ({ memberId, readyFromIndex, recoveryEpoch }) => {
         this.#recoveryEpoch = recoveryEpoch;
@@ -125,16 +127,16 @@ export class MemberProcess {
     await this.#lockDataDirectory();
     // This call throws if PostgreSQL is not installed, so that this problem is reported before anything else
     // is done.
-    if (config.postgres !== null) supervisorStart(this.#options, config.postgres);
-    await leaveFormerSupervisor(this.#options);
-    this.#own = readOwnCertificate(config.apiCertificate);
+    if (config.postgres !== null) howToStartSupervisor(this.#options, config.postgres);
+    await stopFormerSupervisor(this.#options);
+    this.#ownerCertificate = readCustomCertificate(config.apiCertificate);
     const { database } = storePaths(config.dataDir);
-    if (closeKeyToGroup(storeKeyPathOf(database))) log.warn("member.key-closed", { to: "its group" });
-    const removed = whyRemoved(database);
-    if (removed !== null) {
+    if (revokeGroupAccessToKey(storeKeyPathOf(database))) log.warn("member.key-closed", { to: "its group" });
+    const removalReason = whyRemoved(database);
+    if (removalReason !== null) {
       // The process that recorded the removal may have exited before it had stopped PostgreSQL.
-      if (config.postgres !== null && existsSync(config.supervisorSocket)) await this.#retire();
-      throw new CannotStart(removed, EXIT_REMOVED);
+      if (config.postgres !== null && existsSync(config.supervisorSocket)) await this.#stopAfterRemoval();
+      throw new CannotStart(removalReason, EXIT_REMOVED);
     }
     const identity = loadIdentity(database);
     this.#memberId = identity?.memberId ?? null;
@@ -142,7 +144,7 @@ export class MemberProcess {
     const ports = config.postgres === null ? [] : await sharedPorts(config.supervisorSocket, clock);
     // A member that belongs to no cluster can answer health checks immediately, so the supervisor releases
     // the shared ports.
-    if (identity === null && ports.length > 0) await freePorts(config.supervisorSocket, clock);
+    if (identity === null && ports.length > 0) await releaseSharedPorts(config.supervisorSocket, clock);
     await this.#listen(identity !== null, identity === null ? [] : ports);
     this.#sideLoops.start(null);
     log.info("member.started", {
@@ -154,46 +156,47 @@ export class MemberProcess {
     });
     this.#options.onUp?.();
     if (identity !== null) await this.#startControlPlane(identity.memberId, identity.promotableFrom);
-    else if (this.#founder === null)
+    else if (this.#bootstrapper === null)
       log.info("member.waiting", {
         hint: "run 'guacamole form' to start a cluster, or 'guacamole join' to join one",
       });
-    this.#founder?.start();
+    this.#bootstrapper?.start();
   }
 
   /**
    * Aborts a start that is still waiting for the cluster state. The process then exits with code 0, as after
    * any requested stop.
    */
-  endWaiting(): void {
-    this.#startingPlane.abort(new CannotStart("the member is being stopped", 0));
+  abortStart(): void {
+    this.#controlPlaneStartAbort.abort(new CannotStart("the member is being stopped", 0));
   }
 
   /** Stops the member. PostgreSQL and its supervisor keep running. */
   async stop(): Promise<void> {
-    this.endWaiting();
-    this.#founder?.stop();
-    const plane = this.#plane;
+    this.abortStart();
+    this.#bootstrapper?.stop();
+    const controlPlane = this.#controlPlane;
     // The installed binary is asked for its version while the loops still run. On a busy host the answer
     // takes seconds, and a lease must be renewed meanwhile.
-    const next = new NextRelease();
-    if (this.#healthRelay !== null) await next.look(process.execPath);
-    await plane?.sendReadersAway();
+    const nextRelease = new NextRelease();
+    if (this.#healthRelay !== null) await nextRelease.check(process.execPath);
+    await controlPlane?.sendReadersAway();
     // The certificate manager stops before the listener, because a renewal would make the API listen again.
-    await this.#sideLoops.stop(plane?.certificates);
+    await this.#sideLoops.stop(controlPlane?.certificates);
     this.#certificateListener?.stop();
     await this.#listener?.stop();
     this.#connectionLimit?.stop();
     await this.#sideLoops.stop(this.#healthRelay);
     // If the next member's release cannot share ports, the supervisor must release them. It would detect that
     // by itself, but perhaps only after the next member has tried to listen.
-    if (!next.sharesPorts) await freePorts(this.#options.config.supervisorSocket, this.#options.clock);
-    await this.#sideLoops.stop(this.#syslogForwarder, this.#stranded);
-    if (plane !== null) {
-      await stopLoops(plane, this.#sideLoops);
-      await plane.consensus.close();
-      plane.supervisor?.close();
-      await plane.local?.probe.close();
+    if (!nextRelease.sharesPorts)
+      await releaseSharedPorts(this.#options.config.supervisorSocket, this.#options.clock);
+    await this.#sideLoops.stop(this.#syslogForwarder, this.#strandedWatch);
+    if (controlPlane !== null) {
+      await stopLoops(controlPlane, this.#sideLoops);
+      await controlPlane.consensus.close();
+      controlPlane.supervisor?.close();
+      await controlPlane.local?.probe.close();
     }
     if (this.#lock !== null) closeSync(this.#lock);
   }
@@ -203,10 +206,10 @@ export class MemberProcess {
    * started.
    */
   stalledReason(): string | null {
-    const turnedAtMs = this.#plane?.memberLoop.turnedAtMs ?? null;
-    if (turnedAtMs === null) return null;
-    const silentMs = this.#options.clock.nowMs() - turnedAtMs;
-    return silentMs < STALLED_MS
+    const iteratedAtMs = this.#controlPlane?.memberLoop.iteratedAtMs ?? null;
+    if (iteratedAtMs === null) return null;
+    const silentMs = this.#options.clock.nowMs() - iteratedAtMs;
+    return silentMs < HUNG_AFTER_MS
       ? null
       : `the member's main loop has not run for ${Math.round(silentMs / 1000)} s`;
   }
@@ -217,7 +220,7 @@ export class MemberProcess {
       dataDir: config.dataDir,
       isStandIn: environment[STAND_IN_VARIABLE] !== undefined,
       clock,
-      onTakeOver: (pid) => log.info("member.takes-over", { from: pid }),
+      onReplaceStandIn: (pid) => log.info("member.takes-over", { from: pid }),
     });
     if (!locked.ok) throw new CannotStart(locked.error);
     this.#lock = locked.value;
@@ -225,39 +228,39 @@ export class MemberProcess {
 
   async #listen(isMember: boolean, ports: readonly number[]): Promise<void> {
     const { config, clock, log } = this.#options;
-    const tls = await firstTls(this.#options, isMember, this.#own?.present ?? null);
+    const tls = await initialApiTls(this.#options, isMember, this.#ownerCertificate?.present ?? null);
     const apiParts = apiPorts(this.#options, {
-      plane: () => this.#plane,
+      controlPlane: () => this.#controlPlane,
       certificateListener: () => this.#certificateListener,
       syslogForwarder: this.#syslogForwarder,
       memberId: () => this.#memberId,
       stalledReason: () => this.stalledReason(),
-      isStranded: () => this.#stranded?.isStranded === true,
-      ownRemoval: () => this.#ownRemoval,
+      isStranded: () => this.#strandedWatch?.isStranded === true,
+      ownRemoval: () => this.#removal,
       form: (request) => this.#form(request),
       join: (request) => this.#join(request),
-      founding: () => this.#founder?.waitsFor ?? null,
-      sharedHashes: async () => this.#founder?.sharedHashes() ?? [],
-      fromBackup: new FromBackup(this.#options, {
+      bootstrapWait: () => this.#bootstrapper?.waitsFor ?? null,
+      linkSecretHashes: async () => this.#bootstrapper?.linkSecretHashes() ?? [],
+      fromBackup: new RecoveryFromBackup(this.#options, {
         enrolment: this.#enrolment,
         isMember: () => this.#memberId !== null,
-        plane: () => this.#plane,
-        asOwner: (...request) => ownerOf(api, "a new cluster from a backup")(...request),
+        plane: () => this.#controlPlane,
+        asOwner: (...request) => localApiClientOf(api, "a new cluster from a backup")(...request),
       }),
       startFailure: () => this.#enrolment.failure,
       admit: async (request) => {
-        const consensus = this.#plane?.consensus;
+        const consensus = this.#controlPlane?.consensus;
         if (consensus === undefined)
           return err(refusal(503, "not-formed", "This member belongs to no cluster."));
         return admitMember(consensus, clock, this.#recoveryEpoch, request);
       },
-      answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
+      answerDiscovery: async (question) => this.#bootstrapper?.answer(question) ?? null,
     });
     const api: Api = createApi(apiParts, watchRequestLoad(clock, compileEagerly));
-    this.#founder = founderOf(this.#options, api, () => {
+    this.#bootstrapper = bootstrapperOf(this.#options, api, () => {
       if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
-      if (this.#plane === null) return "entering";
-      const { consensus, memberLoop } = this.#plane;
+      if (this.#controlPlane === null) return "entering";
+      const { consensus, memberLoop } = this.#controlPlane;
       return { consensus, selfId: this.#memberId, status: memberLoop.status };
     });
     const { healthListen, certificateListen } = config;
@@ -266,7 +269,13 @@ export class MemberProcess {
       tcp: { hostname: listen.host, port: listen.port, tls },
       health: healthListen === null ? null : { hostname: healthListen.host, port: healthListen.port },
       ...(awaitsHealthPort(config)
-        ? { healthClaim: claimOfPatroni(config, () => this.#plane?.memberLoop.status?.postgres ?? null, log) }
+        ? {
+            healthClaim: patroniPortClaim(
+              config,
+              () => this.#controlPlane?.memberLoop.status?.postgres ?? null,
+              log,
+            ),
+          }
         : {}),
       unixPath: apiSocketPath(config.dataDir),
       ...(config.postgres === null
@@ -274,8 +283,8 @@ export class MemberProcess {
         : {
             shared: {
               ports,
-              open: openingFor(config.postgres.user),
-              free: () => freePorts(config.supervisorSocket, clock),
+              open: portOpenerFor(config.postgres.user),
+              free: () => releaseSharedPorts(config.supervisorSocket, clock),
             },
           }),
     });
@@ -297,45 +306,50 @@ export class MemberProcess {
       });
   }
 
-  #form(request: FormRequest): Promise<Result<Formed, Refusal>> {
+  #form(request: FormRequest): Promise<Result<FormedCluster, Refusal>> {
     const command = `guacamole form --name ${request.clusterName}${request.requiresTls ? " --require-tls" : ""}`;
-    const makeMembership = () => formCluster(this.#options, request);
+    const createMembership = () => formCluster(this.#options, request);
     const afterRestart =
       "the cluster exists afterwards, create its admin token with 'guacamole token create NAME --scope admin'";
-    return this.#enrolment.enrol({ command, key: command, afterRestart, makeMembership });
+    return this.#enrolment.enrol({
+      command,
+      key: command,
+      remedyAfterRestart: afterRestart,
+      createMembership,
+    });
   }
 
-  #join(request: JoinRequest): Promise<Result<Joined, Refusal>> {
+  #join(request: JoinRequest): Promise<Result<JoinedCluster, Refusal>> {
     return this.#enrolment.enrol({
       command: `guacamole join ${request.address}`,
       key: JSON.stringify([request.token, request.expectedName]),
-      afterRestart: `the join token is refused afterwards, 'guacamole member replace ${this.#options.config.name}' on another host prints a new one`,
-      makeMembership: () => joinCluster(this.#options, request),
+      remedyAfterRestart: `the join token is refused afterwards, 'guacamole member replace ${this.#options.config.name}' on another host prints a new one`,
+      createMembership: () => joinCluster(this.#options, request),
     });
   }
 
   async #startControlPlane(memberId: MemberId, readyFromIndex: LogIndex): Promise<void> {
     this.#memberId = memberId;
     const { kubernetes, dataDir } = this.#options.config;
-    if (kubernetes !== null) requireHomeNamespace(dataDir, memberId, this.#recoveryEpoch);
+    if (kubernetes !== null) requireOriginalNamespace(dataDir, memberId, this.#recoveryEpoch);
     const api = defined(this.#api, "the API listens before the control plane starts");
-    this.#planeStart = startControlPlane(this.#options, {
+    this.#controlPlaneStart = startControlPlane(this.#options, {
       memberId,
       readyFromIndex,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       sideLoops: this.#sideLoops,
-      view: (path) => api.view(path),
-      asOwner: ownerOf(api, "as the chart asks"),
+      readApi: (path) => api.getAsViewer(path),
+      asOwner: localApiClientOf(api, "as the chart asks"),
       certificateListener: this.#certificateListener,
-      own: this.#own,
+      own: this.#ownerCertificate,
       syslogForwarder: this.#syslogForwarder,
       onFatal: (exitCode, message) => this.#onFatal(exitCode, message),
-      signal: this.#startingPlane.signal,
+      signal: this.#controlPlaneStartAbort.signal,
     });
-    this.#plane = await this.#planeStart;
-    const { supervisor, consensus, memberLoop, clock } = this.#plane;
-    if (supervisor === null || this.#startingPlane.signal.aborted) return;
-    this.#stranded = new StrandedWatch({ ...this.#plane, supervisor });
+    this.#controlPlane = await this.#controlPlaneStart;
+    const { supervisor, consensus, memberLoop, clock } = this.#controlPlane;
+    if (supervisor === null || this.#controlPlaneStartAbort.signal.aborted) return;
+    this.#strandedWatch = new StrandedWatch({ ...this.#controlPlane, supervisor });
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
@@ -344,11 +358,11 @@ export class MemberProcess {
       status: () => memberLoop.status,
       clock,
     });
-    supervisor.onLook = () => {
-      this.#healthRelay?.noteLook();
-      this.#connectionLimit?.look();
+    supervisor.onStatusRequest = () => {
+      this.#healthRelay?.recordObservationRequest();
+      this.#connectionLimit?.check();
     };
-    this.#sideLoops.add(this.#stranded, this.#healthRelay);
+    this.#sideLoops.add(this.#strandedWatch, this.#healthRelay);
     this.#sideLoops.start(consensus);
   }
 
@@ -359,33 +373,33 @@ export class MemberProcess {
       return;
     }
     // A removed member must exit, even if stopping PostgreSQL or erasing its secrets fails.
-    void this.#retire()
+    void this.#stopAfterRemoval()
       .then(() => this.#eraseIfRemoved())
       .finally(() => onFatal(exitCode, message));
   }
 
   async #eraseIfRemoved(): Promise<void> {
     if (!wasRemoved(storePaths(this.#options.config.dataDir).database)) return;
-    const [plane, recoveryEpoch] = [this.#plane, this.#recoveryEpoch];
-    if (plane === null) return void (await eraseSecrets(this.#options, null));
-    const { clusterId, members, fromFiles } = plane.consensus.state;
-    const farewell = { clusterId, members, memberId: plane.selfId, recoveryEpoch };
-    this.#ownRemoval = { isErased: await eraseSecrets(this.#options, farewell, fromFiles) };
-    await this.#options.clock.sleep(LAST_ANSWERS_MS);
+    const [controlPlane, recoveryEpoch] = [this.#controlPlane, this.#recoveryEpoch];
+    if (controlPlane === null) return void (await eraseSecrets(this.#options, null));
+    const { clusterId, members, fromFiles } = controlPlane.consensus.state;
+    const removalNotice = { clusterId, members, memberId: controlPlane.selfId, recoveryEpoch };
+    this.#removal = { isErased: await eraseSecrets(this.#options, removalNotice, fromFiles) };
+    await this.#options.clock.sleep(REMOVAL_GRACE_MS);
   }
 
   /** Stops the loops, and stops PostgreSQL permanently, because this member was removed or replaced. */
-  async #retire(): Promise<void> {
+  async #stopAfterRemoval(): Promise<void> {
     // A booting member learns of its removal while its control plane is still starting. That start must
     // finish first, because loops that started after the stop would start PostgreSQL again.
-    await Promise.allSettled([this.#planeStart]);
+    await Promise.allSettled([this.#controlPlaneStart]);
     const { postgres } = this.#options.config;
-    const plane = this.#plane;
-    if (plane !== null) await stopLoops(plane, this.#sideLoops);
+    const controlPlane = this.#controlPlane;
+    if (controlPlane !== null) await stopLoops(controlPlane, this.#sideLoops);
     if (postgres !== null) {
       await this.#sideLoops.stop(this.#healthRelay);
-      await freePorts(this.#options.config.supervisorSocket, this.#options.clock);
-      await stopForGood(this.#options, plane?.supervisor ?? null);
+      await releaseSharedPorts(this.#options.config.supervisorSocket, this.#options.clock);
+      await stopPostgresOfRemovedMember(this.#options, controlPlane?.supervisor ?? null);
     }
   }
 }

@@ -4,6 +4,6 @@
  */
 import "../consensus/raft-worker.ts";
 import { systemClock } from "../system/system-clock.ts";
-import { giveBackWhenQuiet } from "./process/give-back.ts";
+import { releaseMemoryWhenIdle } from "./process/give-back.ts";
 
-void giveBackWhenQuiet(systemClock);
+void releaseMemoryWhenIdle(systemClock);

@@ -8,7 +8,7 @@ import type { RunOptions } from "../cli/client/ports.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { ConsensusStartError } from "../consensus/consensus-client.ts";
 import { CannotStart } from "../host/member-options.ts";
-import { keepingServer } from "../host/members/former-supervisor.ts";
+import { configForRunningServer } from "../host/members/former-supervisor.ts";
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, selfCommand } from "../host/this-process.ts";
 import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";
@@ -16,24 +16,24 @@ import { rememberingLog } from "../logging/recent-log.ts";
 import { StoreError } from "../store/store-error.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { MemberProcess } from "./member-process.ts";
-import { giveBackWhenQuiet } from "./process/give-back.ts";
+import { releaseMemoryWhenIdle } from "./process/give-back.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 
 /** Runs the member. @returns the exit code. */
 export async function run({ configPath }: RunOptions): Promise<number> {
   const load = (overrides = {}) => loadMemberConfig(configPath, { ...process.env, ...overrides });
-  const inFile = load();
-  const config = inFile.ok ? keepingServer(inFile.value, load) : inFile;
+  const configInFile = load();
+  const config = configInFile.ok ? configForRunningServer(configInFile.value, load) : configInFile;
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
-  const remembering = rememberingLog(openLog({ member: config.value.name }), systemClock);
-  const log = readableLog(remembering);
+  const recordingLog = rememberingLog(openLog({ member: config.value.name }), systemClock);
+  const log = readableLog(recordingLog);
   for (const warning of config.value.warnings) log.warn("config.warning", { warning });
   const { env: environment, pid: processId } = process;
   const serviceManager = new ServiceManager({ environment, processId, clock: systemClock, log });
   const member = new MemberProcess({
     config: config.value,
     configPath,
-    recentLog: remembering.recent,
+    recentLog: recordingLog.recent,
     selfCommand: selfCommand(),
     environment,
     version: VERSION,
@@ -44,12 +44,12 @@ export async function run({ configPath }: RunOptions): Promise<number> {
       log.error("member.fatal", { exitCode, message });
       process.exit(exitCode);
     },
-    onUp: () => serviceManager.ready(() => member.stalledReason() === null),
+    onUp: () => serviceManager.notifyReady(() => member.stalledReason() === null),
   });
   try {
     // A signal must be able to abort the start, because a member that has just joined waits for a leader that
     // may never appear.
-    void interrupted().then(() => member.endWaiting());
+    void interrupted().then(() => member.abortStart());
     await member.start();
   } catch (error) {
     const isExpected = [CannotStart, StoreError, ConsensusStartError].some((kind) => error instanceof kind);
@@ -58,10 +58,10 @@ export async function run({ configPath }: RunOptions): Promise<number> {
     const exitCode = error instanceof CannotStart ? error.exitCode : null;
     return exitCode === EXIT_OK ? EXIT_OK : fail(messageOf(error), exitCode ?? EXIT_FAILED);
   }
-  void giveBackWhenQuiet(systemClock);
+  void releaseMemoryWhenIdle(systemClock);
   await interrupted();
   log.info("member.stopping", {});
-  serviceManager.stopping();
+  serviceManager.notifyStopping();
   await member.stop();
   return EXIT_OK;
 }

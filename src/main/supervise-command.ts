@@ -7,7 +7,7 @@ import {
   EXIT_OK,
   EXIT_USAGE,
   fail,
-  rehearsalCommand,
+  restoreTestCommand,
   shutdownSignal,
 } from "../host/this-process.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
@@ -49,7 +49,7 @@ export async function supervise({
         environment: process.env[ENVIRONMENT_ID_VARIABLE] ?? null,
       },
       release: RELEASE,
-      rehearsalCommand: rehearsalCommand(),
+      rehearsalCommand: restoreTestCommand(),
       isReplacement,
     });
     return EXIT_OK;

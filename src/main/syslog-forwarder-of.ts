@@ -23,7 +23,7 @@ export function syslogForwarderOf({
     facility: syslog.facility,
     describeChange,
     open: () => openSyslog(syslog, clock),
-    sentFile: join(config.dataDir, "audit-sent"),
+    positionFile: join(config.dataDir, "audit-sent"),
     hostName: hostFacts().hostName,
     version,
     processId: process.pid,

@@ -19,40 +19,44 @@ const EXIT_FAILED = 1;
  * The exit code for an archive that cannot be read. It is above 125, so that PostgreSQL aborts the recovery,
  * and above 192, because shells use 126 to 192 for other things.
  */
-const EXIT_CANNOT_LOOK = 200;
+const EXIT_ARCHIVE_UNREADABLE = 200;
 const STANDARD_ERROR = 2;
 
 /** Checks whether this command line is one that `runWal` handles. */
-export function runsWal(argv: readonly string[]): boolean {
+export function isWalCommand(argv: readonly string[]): boolean {
   const [group, command] = argv;
   const wantsHelp = argv.includes("--help") || argv.includes("-h");
   return group === "wal" && (command === "archive" || command === "fetch") && !wantsHelp;
 }
 
 /** Archives or fetches one file. @returns the exit code. */
-export function runWal([, command, ...words]: readonly string[]): number {
-  return command === "archive" ? runArchive(words) : runFetch(words);
+export function runWal([, command, ...operands]: readonly string[]): number {
+  return command === "archive" ? runArchive(operands) : runFetch(operands);
 }
 
-function runArchive([file, directory, ...more]: readonly string[]): number {
-  if (!file || !directory || more.length > 0)
-    return say("usage: guacamole wal archive FILE DIRECTORY", EXIT_FAILED);
+function runArchive([file, directory, ...extraOperands]: readonly string[]): number {
+  if (!file || !directory || extraOperands.length > 0)
+    return reportExit("usage: guacamole wal archive FILE DIRECTORY", EXIT_FAILED);
   try {
-    const { aside } = archiveFile(file, directory);
-    return aside === null ? 0 : say(`an incomplete copy of ${basename(file)} was moved to ${aside}`, 0);
+    const { aside: movedCopyPath } = archiveFile(file, directory);
+    return movedCopyPath === null
+      ? 0
+      : reportExit(`an incomplete copy of ${basename(file)} was moved to ${movedCopyPath}`, 0);
   } catch (error) {
-    return say(`${basename(file)} was not archived: ${messageOf(error)}`, EXIT_FAILED);
+    return reportExit(`${basename(file)} was not archived: ${messageOf(error)}`, EXIT_FAILED);
   }
 }
 
-function runFetch([directory, name, target, ...more]: readonly string[]): number {
-  if (!directory || !name || !target || more.length > 0)
-    return say("usage: guacamole wal fetch DIRECTORY NAME FILE", EXIT_CANNOT_LOOK);
+function runFetch([directory, name, target, ...extraOperands]: readonly string[]): number {
+  if (!directory || !name || !target || extraOperands.length > 0)
+    return reportExit("usage: guacamole wal fetch DIRECTORY NAME FILE", EXIT_ARCHIVE_UNREADABLE);
   try {
-    return fetchFile(directory, name, target) ? 0 : say(`${directory} does not have ${name}`, EXIT_FAILED);
+    return fetchFile(directory, name, target)
+      ? 0
+      : reportExit(`${directory} does not have ${name}`, EXIT_FAILED);
   } catch (error) {
-    const exitCode = isAskedByStandby(target) ? EXIT_FAILED : EXIT_CANNOT_LOOK;
-    return say(`${name} cannot be fetched: ${messageOf(error)}`, exitCode);
+    const exitCode = isRunByStandby(target) ? EXIT_FAILED : EXIT_ARCHIVE_UNREADABLE;
+    return reportExit(`${name} cannot be fetched: ${messageOf(error)}`, exitCode);
   }
 }
 
@@ -61,11 +65,11 @@ function runFetch([directory, name, target, ...more]: readonly string[]): number
  * fatal exit code would stop it. PostgreSQL runs the command in the data directory, so `standby.signal` is
  * found by its relative path.
  */
-function isAskedByStandby(target: string): boolean {
+function isRunByStandby(target: string): boolean {
   return basename(target).startsWith("RECOVERY") && existsSync("standby.signal");
 }
 
-function say(message: string, exitCode: number): number {
+function reportExit(message: string, exitCode: number): number {
   try {
     writeSync(STANDARD_ERROR, `guacamole: ${message}\n`);
   } catch {

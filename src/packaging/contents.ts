@@ -13,7 +13,7 @@ const ROOT = join(import.meta.dir, "../..");
 /** A list of files with their contents. Each path is the installed path without the leading slash. */
 export type Files = readonly (readonly [path: string, content: string | Uint8Array])[];
 
-export interface Contents {
+export interface PackageContents {
   /**
    * The files that have the same path on every distribution. Each package format has its own paths for
    * `zshCompletion` and `licences`.
@@ -25,26 +25,26 @@ export interface Contents {
 
 /**
  * Generates the contents that all packages share.
- * @param say runs the guacamole executable with the given arguments, and returns its output.
+ * @param runGuacamole runs the guacamole executable with the given arguments, and returns its output.
  */
-export function contentsOf(say: (...args: readonly string[]) => string): Contents {
-  const unit = (name: string) => readFileSync(join(import.meta.dir, "systemd", name), "utf8");
-  const zipped = (text: string) => gzipSync(text, { level: 9 });
+export function contentsOf(runGuacamole: (...args: readonly string[]) => string): PackageContents {
+  const readSystemdFile = (name: string) => readFileSync(join(import.meta.dir, "systemd", name), "utf8");
+  const gzip = (text: string) => gzipSync(text, { level: 9 });
   const files: Files = [
-    ["usr/lib/systemd/system/guacamole.service", unit("guacamole.service")],
-    ["usr/lib/systemd/system/guacamole-handover.service", unit("guacamole-handover.service")],
-    ["usr/lib/systemd/system/mount.d/guacamole.conf", unit("mounts.conf")],
-    ["usr/share/bash-completion/completions/guacamole", say("completion", "bash")],
-    ["usr/share/fish/vendor_completions.d/guacamole.fish", say("completion", "fish")],
-    ["usr/share/guacamole/before-removal.sh", unit("before-removal.sh")],
-    ["usr/share/guacamole/prometheus-rules.yml", say("monitoring", "rules")],
-    ["usr/share/guacamole/grafana-dashboard.json", say("monitoring", "dashboard")],
-    ["usr/share/man/man1/guacamole.1.gz", zipped(commandsPage(say))],
+    ["usr/lib/systemd/system/guacamole.service", readSystemdFile("guacamole.service")],
+    ["usr/lib/systemd/system/guacamole-handover.service", readSystemdFile("guacamole-handover.service")],
+    ["usr/lib/systemd/system/mount.d/guacamole.conf", readSystemdFile("mounts.conf")],
+    ["usr/share/bash-completion/completions/guacamole", runGuacamole("completion", "bash")],
+    ["usr/share/fish/vendor_completions.d/guacamole.fish", runGuacamole("completion", "fish")],
+    ["usr/share/guacamole/before-removal.sh", readSystemdFile("before-removal.sh")],
+    ["usr/share/guacamole/prometheus-rules.yml", runGuacamole("monitoring", "rules")],
+    ["usr/share/guacamole/grafana-dashboard.json", runGuacamole("monitoring", "dashboard")],
+    ["usr/share/man/man1/guacamole.1.gz", gzip(commandsPage(runGuacamole))],
     [
       "usr/share/man/man5/guacamole.toml.5.gz",
-      zipped(configurationPage(readFileSync(join(ROOT, "docs/configuration.md"), "utf8"))),
+      gzip(configurationPage(readFileSync(join(ROOT, "docs/configuration.md"), "utf8"))),
     ],
-    ["usr/share/doc/guacamole/NEWS.gz", zipped(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"))],
+    ["usr/share/doc/guacamole/NEWS.gz", gzip(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"))],
   ];
-  return { files, zshCompletion: say("completion", "zsh"), licences: licences(ROOT) };
+  return { files, zshCompletion: runGuacamole("completion", "zsh"), licences: licences(ROOT) };
 }

@@ -9,7 +9,7 @@ interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>;
 }
 
-const BUN = `Bun: MIT. It contains JavaScriptCore (LGPL-2.1), BoringSSL, SQLite, zlib and others: https://bun.sh/docs/project/license
+const BUN_LICENCE_NOTICE = `Bun: MIT. It contains JavaScriptCore (LGPL-2.1), BoringSSL, SQLite, zlib and others: https://bun.sh/docs/project/license
 `;
 
 /**
@@ -18,21 +18,21 @@ const BUN = `Bun: MIT. It contains JavaScriptCore (LGPL-2.1), BoringSSL, SQLite,
  * @throws {Error} if a package declares no licence.
  */
 export function licences(root: string): string {
-  const own = manifestAt(root);
-  const found = new Map<string, string>();
-  const waiting = Object.keys(own.dependencies ?? {});
-  for (let name = waiting.pop(); name !== undefined; name = waiting.pop()) {
-    if (found.has(name)) continue;
+  const rootManifest = manifestAt(root);
+  const licenceByPackage = new Map<string, string>();
+  const pendingNames = Object.keys(rootManifest.dependencies ?? {});
+  for (let name = pendingNames.pop(); name !== undefined; name = pendingNames.pop()) {
+    if (licenceByPackage.has(name)) continue;
     const directory = join(root, "node_modules", name);
     const { version, license, dependencies = {} } = manifestAt(directory);
     if (license === undefined) throw new Error(`${name} does not say which licence it has`);
-    found.set(name, `${name} ${version}: ${license}\n\n${textIn(directory)}`);
-    waiting.push(...Object.keys(dependencies));
+    licenceByPackage.set(name, `${name} ${version}: ${license}\n\n${licenceTextIn(directory)}`);
+    pendingNames.push(...Object.keys(dependencies));
   }
-  const line = `\n${"-".repeat(78)}\n`;
-  const packages = [...found].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, text]) => text);
-  const ours = `guacamole: ${own.license}\n\n${textIn(root)}`;
-  return [ours, `The executable contains:\n\n${BUN}`, ...packages].join(line);
+  const separator = `\n${"-".repeat(78)}\n`;
+  const packages = [...licenceByPackage].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, text]) => text);
+  const guacamoleLicence = `guacamole: ${rootManifest.license}\n\n${licenceTextIn(root)}`;
+  return [guacamoleLicence, `The executable contains:\n\n${BUN_LICENCE_NOTICE}`, ...packages].join(separator);
 }
 
 function manifestAt(directory: string): Manifest {
@@ -43,7 +43,7 @@ function manifestAt(directory: string): Manifest {
  * Returns the text of a package's licence file, or an empty string, because some packages only name their
  * licence.
  */
-function textIn(directory: string): string {
+function licenceTextIn(directory: string): string {
   const file = readdirSync(directory).find((name) => /^licen[cs]e/i.test(name));
   return file === undefined ? "" : readFileSync(join(directory, file), "utf8");
 }

@@ -2,23 +2,29 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
-import { type Packing, run, write, writeTree } from "./package-tree.ts";
+import { type PackageInputs, run, write, writeTree } from "./package-tree.ts";
 
 const MAINTAINER = "guacamole developers <guacamole@localhost>";
 /**
  * The dependency on a PostgreSQL server, which any tested major version satisfies. If none is installed, apt
  * installs the first one that the distribution offers.
  */
-const SERVERS = TESTED_MAJORS.map((major) => `postgresql-${major}`).join(" | ");
+const SERVER_DEPENDENCY = TESTED_MAJORS.map((major) => `postgresql-${major}`).join(" | ");
 
 /** Builds the Debian package for one architecture. @returns the path of the package file. */
-export function makeDebian({ version, architecture, executable, contents, output }: Packing): string {
-  const file = (name: string) => readFileSync(join(import.meta.dir, "debian", name));
+export function buildDebianPackage({
+  version,
+  architecture,
+  executable,
+  contents,
+  output,
+}: PackageInputs): string {
+  const readDebianFile = (name: string) => readFileSync(join(import.meta.dir, "debian", name));
   const tree = join(output, "tree");
   writeTree(tree, executable, [
     ...contents.files,
-    ["etc/needrestart/conf.d/guacamole.conf", file("needrestart.conf")],
-    ["etc/postgresql-common/createcluster.d/guacamole.conf", file("createcluster.conf")],
+    ["etc/needrestart/conf.d/guacamole.conf", readDebianFile("needrestart.conf")],
+    ["etc/postgresql-common/createcluster.d/guacamole.conf", readDebianFile("createcluster.conf")],
     ["usr/share/zsh/vendor-completions/_guacamole", contents.zshCompletion],
     ["usr/share/doc/guacamole/copyright", contents.licences],
   ]);
@@ -30,7 +36,7 @@ Architecture: ${architecture}
 Maintainer: ${MAINTAINER}
 Section: database
 Priority: optional
-Depends: libc6 (>= 2.17), postgresql-common, ${SERVERS}
+Depends: libc6 (>= 2.17), postgresql-common, ${SERVER_DEPENDENCY}
 Suggests: pgbouncer (>= 1.24)
 Description: high availability for PostgreSQL
  One program beside each PostgreSQL makes a cluster that fails over by itself,
@@ -41,7 +47,7 @@ Description: high availability for PostgreSQL
   // PostgreSQL's package has created its default cluster.
   write(join(tree, "DEBIAN/conffiles"), "/etc/needrestart/conf.d/guacamole.conf\n");
   for (const script of ["postinst", "prerm", "postrm"])
-    write(join(tree, "DEBIAN", script), file(script), 0o755);
+    write(join(tree, "DEBIAN", script), readDebianFile(script), 0o755);
   run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z3", "--build", tree, output]);
   rmSync(tree, { recursive: true });
   return join(output, `guacamole_${version}_${architecture}.deb`);

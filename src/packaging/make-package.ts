@@ -10,8 +10,8 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { join } from "node:path";
 import { contentsOf } from "./contents.ts";
 import { licences } from "./licences.ts";
-import { makeDebian } from "./make-debian.ts";
-import { makeRpm } from "./make-rpm.ts";
+import { buildDebianPackage } from "./make-debian.ts";
+import { buildRpmPackage } from "./make-rpm.ts";
 import { run, write } from "./package-tree.ts";
 
 const ROOT = join(import.meta.dir, "../..");
@@ -20,19 +20,20 @@ function main([version = "", output = "", ...executables]: readonly string[]): v
   rmSync(output, { recursive: true, force: true });
   mkdirSync(output, { recursive: true });
   const [first = ""] = executables;
-  const native = first.slice(first.indexOf("=") + 1);
-  const contents = contentsOf((...args) => run([native, ...args]));
+  const nativeExecutable = first.slice(first.indexOf("=") + 1);
+  const contents = contentsOf((...args) => run([nativeExecutable, ...args]));
   for (const each of executables) {
     const [architecture = "", executable = ""] = each.split("=");
-    for (const make of [makeDebian, makeRpm]) make({ version, architecture, executable, contents, output });
+    for (const build of [buildDebianPackage, buildRpmPackage])
+      build({ version, architecture, executable, contents, output });
   }
-  makeNpm(version, native, output);
-  const sums = readdirSync(output).map((name) => `${sha256(join(output, name))}  ${name}\n`);
-  writeFileSync(join(output, "SHA256SUMS"), sums.join(""));
+  buildNpmPackage(version, nativeExecutable, output);
+  const checksumLines = readdirSync(output).map((name) => `${sha256(join(output, name))}  ${name}\n`);
+  writeFileSync(join(output, "SHA256SUMS"), checksumLines.join(""));
 }
 
 /** Builds the npm package. The package has no dependencies, because the executable contains everything. */
-function makeNpm(version: string, executable: string, output: string): void {
+function buildNpmPackage(version: string, executable: string, output: string): void {
   const tree = join(output, "tree");
   const { name, description, license } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as {
     readonly [key: string]: string;

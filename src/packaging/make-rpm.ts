@@ -6,43 +6,52 @@ import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
-import { type Packing, run, writeTree } from "./package-tree.ts";
+import { type PackageInputs, run, writeTree } from "./package-tree.ts";
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { amd64: "x86_64", arm64: "aarch64" };
 /** The name prefixes of the PostgreSQL project's (PGDG) packages, one for each tested major version. */
-const PGDG = TESTED_MAJORS.map((major) => `postgresql${major}`);
+const PGDG_PACKAGE_PREFIXES = TESTED_MAJORS.map((major) => `postgresql${major}`);
 
 /** Builds the RPM for one architecture. @returns the path of the package file. */
-export function makeRpm({ version, architecture, executable, contents, output }: Packing): string {
+export function buildRpmPackage({
+  version,
+  architecture,
+  executable,
+  contents,
+  output,
+}: PackageInputs): string {
   const target = ARCHITECTURES[architecture];
   if (target === undefined) throw new Error(`an RPM is made for amd64 or arm64, not for '${architecture}'`);
   // The build directory is outside the repository, whose path may contain spaces and quotes, because
   // `rpmbuild` inserts its paths into shell scripts.
-  const top = mkdtempSync(join(tmpdir(), "guacamole-rpm-"));
+  const buildDirectory = mkdtempSync(join(tmpdir(), "guacamole-rpm-"));
   try {
-    writeTree(join(top, "SOURCES"), executable, [
+    writeTree(join(buildDirectory, "SOURCES"), executable, [
       ...contents.files,
       ["usr/share/zsh/site-functions/_guacamole", contents.zshCompletion],
       ["usr/share/licenses/guacamole/LICENSE", contents.licences],
     ]);
-    const spec = join(top, "guacamole.spec");
+    const spec = join(buildDirectory, "guacamole.spec");
     copyFileSync(join(import.meta.dir, "rpm/guacamole.spec"), spec);
     // `_dbpath` gives `rpmbuild` a private database, so that it creates none in the home directory of the
     // user who builds.
     const macros = {
-      _topdir: top,
-      _tmppath: top,
-      _dbpath: join(top, "database"),
+      _topdir: buildDirectory,
+      _tmppath: buildDirectory,
+      _dbpath: join(buildDirectory, "database"),
       guacamole_version: version,
-      pgdg_servers: PGDG.map((name) => `${name}-server`).join(" or "),
-      pgdg_contribs: PGDG.map((name) => `(${name}-contrib if ${name}-server)`).join(", "),
+      pgdg_servers: PGDG_PACKAGE_PREFIXES.map((name) => `${name}-server`).join(" or "),
+      pgdg_contribs: PGDG_PACKAGE_PREFIXES.map((name) => `(${name}-contrib if ${name}-server)`).join(", "),
     };
-    const defined = Object.entries(macros).flatMap(([name, value]) => ["--define", `${name} ${value}`]);
-    run(["rpmbuild", "-bb", "--quiet", "--target", `${target}-linux`, ...defined, spec]);
+    const defineArguments = Object.entries(macros).flatMap(([name, value]) => [
+      "--define",
+      `${name} ${value}`,
+    ]);
+    run(["rpmbuild", "-bb", "--quiet", "--target", `${target}-linux`, ...defineArguments, spec]);
     const name = `guacamole-${version}-1.${target}.rpm`;
-    copyFileSync(join(top, "RPMS", target, name), join(output, name));
+    copyFileSync(join(buildDirectory, "RPMS", target, name), join(output, name));
     return join(output, name);
   } finally {
-    rmSync(top, { recursive: true, force: true });
+    rmSync(buildDirectory, { recursive: true, force: true });
   }
 }

@@ -2,27 +2,27 @@
 
 /**
  * Renders guacamole(1), which contains the help of every command.
- * @param say runs the guacamole executable with the given arguments, and returns its output.
+ * @param runGuacamole runs the guacamole executable with the given arguments, and returns its output.
  */
-export function commandsPage(say: (...args: readonly string[]) => string): string {
+export function commandsPage(runGuacamole: (...args: readonly string[]) => string): string {
   const helpOf = (path: readonly string[]): string => {
-    const help = say(...path, "--help");
+    const help = runGuacamole(...path, "--help");
     const title = ["guacamole", ...path].join(" ");
     const commands = path.length === 0 ? [] : commandsIn(help);
     return [
-      `.SS ${troff(title)}`,
+      `.SS ${escapeForTroff(title)}`,
       preformatted(help),
       ...commands.map((name) => helpOf([...path, name])),
     ].join("\n");
   };
-  const program = say("--help");
+  const programHelp = runGuacamole("--help");
   return `.TH GUACAMOLE 1
 .SH NAME
 guacamole \\- high availability for PostgreSQL
 .SH DESCRIPTION
-${preformatted(program)}
+${preformatted(programHelp)}
 .SH COMMANDS
-${commandsIn(program)
+${commandsIn(programHelp)
   .map((name) => helpOf([name]))
   .join("\n")}
 .SH FILES
@@ -52,34 +52,34 @@ ${lines.join("\n")}
  * heading `Commands:`.
  */
 function commandsIn(help: string): readonly string[] {
-  const [, listed = ""] = help.split(/^Commands:.*$/m);
-  const names = [...listed.matchAll(/^ {2}([a-z][a-z-]*)\b.* {2}\S/gm)].map(([, name = ""]) => name);
+  const [, commandSection = ""] = help.split(/^Commands:.*$/m);
+  const names = [...commandSection.matchAll(/^ {2}([a-z][a-z-]*)\b.* {2}\S/gm)].map(([, name = ""]) => name);
   // Examples may follow the list of commands, and their lines start with `guacamole`.
   return [...new Set(names)].filter((name) => name !== "help" && name !== "guacamole");
 }
 
 function renderLine(line: string): readonly string[] {
   const heading = /^##+ (.*)/.exec(line)?.[1];
-  if (heading !== undefined) return [`.SH ${plain(heading)}`];
+  if (heading !== undefined) return [`.SH ${stripMarkdown(heading)}`];
   if (line.startsWith("```")) return [line === "```" ? ".fi" : ".nf"];
-  if (line.startsWith("- ")) return [".IP \\(bu 2", plain(line.slice(2))];
-  if (!line.startsWith("|")) return [line === "" ? ".PP" : plain(line.replace(/^ {2}(?=\S)/, ""))];
+  if (line.startsWith("- ")) return [".IP \\(bu 2", stripMarkdown(line.slice(2))];
+  if (!line.startsWith("|")) return [line === "" ? ".PP" : stripMarkdown(line.replace(/^ {2}(?=\S)/, ""))];
   const [key = "", ...cells] = line.slice(2, -2).split(" | ");
   if (/^-+$/.test(key) || key === "key") return [];
-  return [".TP", `.B ${plain(key)}`, plain(cells.join(". "))];
+  return [".TP", `.B ${stripMarkdown(key)}`, stripMarkdown(cells.join(". "))];
 }
 
 /** Removes Markdown's link, code and bold syntax, and escapes the remaining text for troff. */
-function plain(text: string): string {
-  return troff(text.replaceAll(/\[([^\]]+)\]\([^)]+\)/g, "$1").replaceAll(/`|\*\*/g, ""));
+function stripMarkdown(text: string): string {
+  return escapeForTroff(text.replaceAll(/\[([^\]]+)\]\([^)]+\)/g, "$1").replaceAll(/`|\*\*/g, ""));
 }
 
 function preformatted(text: string): string {
-  return `.nf\n${text.trimEnd().split("\n").map(troff).join("\n")}\n.fi`;
+  return `.nf\n${text.trimEnd().split("\n").map(escapeForTroff).join("\n")}\n.fi`;
 }
 
 /** Escapes one line for troff, which would treat a leading dot or apostrophe as a formatting request. */
-function troff(text: string): string {
+function escapeForTroff(text: string): string {
   return text
     .replaceAll("\\", "\\e")
     .replaceAll("-", "\\-")

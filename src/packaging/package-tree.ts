@@ -1,15 +1,15 @@
 /** Writes the directory tree from which a packaging tool builds a package, and runs such tools. */
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Contents, Files } from "./contents.ts";
+import type { Files, PackageContents } from "./contents.ts";
 
 /** The inputs for building one package. */
-export interface Packing {
+export interface PackageInputs {
   readonly version: string;
   /** The architecture under its Debian name: `amd64` or `arm64`. */
   readonly architecture: string;
   readonly executable: string;
-  readonly contents: Contents;
+  readonly contents: PackageContents;
   /** The directory to which the package is written. */
   readonly output: string;
 }

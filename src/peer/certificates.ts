@@ -72,15 +72,15 @@ export async function createAuthority(
 ): Promise<CertificateAuthority> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
   const serial = serialNumber();
-  const former = formerPem === null ? null : readCertificate(formerPem);
-  const name = former === null ? AUTHORITY_NAME : `${AUTHORITY_NAME}-${serial.slice(0, 16)}`;
+  const formerCertificate = formerPem === null ? null : readCertificate(formerPem);
+  const name = formerCertificate === null ? AUTHORITY_NAME : `${AUTHORITY_NAME}-${serial.slice(0, 16)}`;
   const subject = subjectName(name, clusterId);
   const certificate = await X509CertificateGenerator.create({
     serialNumber: serial,
     subject,
     issuer: subject,
-    notBefore: new Date(former?.notBeforeMs ?? wallMs - HOUR_MS),
-    notAfter: new Date(Math.max(wallMs + 10 * YEAR_MS, former?.notAfterMs ?? 0)),
+    notBefore: new Date(formerCertificate?.notBeforeMs ?? wallMs - HOUR_MS),
+    notAfter: new Date(Math.max(wallMs + 10 * YEAR_MS, formerCertificate?.notAfterMs ?? 0)),
     signingKey: keys.privateKey,
     publicKey: keys.publicKey,
     signingAlgorithm: ALGORITHM,
@@ -90,7 +90,7 @@ export async function createAuthority(
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
-  return keyed(certificate, keys.privateKey);
+  return toKeyedCertificate(certificate, keys.privateKey);
 }
 
 /** Creates a private key and a certificate request for it. The private key never leaves the member. */
@@ -98,7 +98,10 @@ export async function createKeyAndRequest(
   commonName: string,
 ): Promise<{ readonly privateKeyPem: string; readonly csrPem: string }> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
-  return { privateKeyPem: await privateKeyPem(keys.privateKey), csrPem: await requestBy(keys, commonName) };
+  return {
+    privateKeyPem: await privateKeyPem(keys.privateKey),
+    csrPem: await createRequestWithKeys(keys, commonName),
+  };
 }
 
 /**
@@ -106,13 +109,13 @@ export async function createKeyAndRequest(
  *
  * @throws if the key is invalid.
  */
-export async function requestFor(commonName: string, privateKeyPem: string): Promise<string> {
+export async function createRequestForKey(commonName: string, privateKeyPem: string): Promise<string> {
   const spki = createPublicKey(privateKeyPem).export({ type: "spki", format: "der" });
   const publicKey = await crypto.subtle.importKey("spki", new Uint8Array(spki), ALGORITHM, true, ["verify"]);
-  return requestBy({ privateKey: await importPrivateKey(privateKeyPem), publicKey }, commonName);
+  return createRequestWithKeys({ privateKey: await importPrivateKey(privateKeyPem), publicKey }, commonName);
 }
 
-async function requestBy(keys: CryptoKeyPair, commonName: string): Promise<string> {
+async function createRequestWithKeys(keys: CryptoKeyPair, commonName: string): Promise<string> {
   const request = await Pkcs10CertificateRequestGenerator.create({
     name: [{ CN: [commonName] }],
     keys,
@@ -134,7 +137,9 @@ export async function signMember(
   wallMs: number,
 ): Promise<Result<string, string>> {
   const publicKey = await keyOfRequest(csrPem);
-  return publicKey.ok ? ok(await certify(authority, publicKey.value, subject, wallMs + YEAR_MS)) : publicKey;
+  return publicKey.ok
+    ? ok(await signMemberCertificate(authority, publicKey.value, subject, wallMs + YEAR_MS))
+    : publicKey;
 }
 
 /** Returns the public key of a certificate request, after checking that the sender has the private key. */
@@ -159,20 +164,20 @@ export async function keyOfRequest(csrPem: string): Promise<Result<PublicKey, st
  */
 export async function renewMember(
   authority: CertificateAuthority,
-  present: KeyedCertificate,
+  current: KeyedCertificate,
   subject: MemberSubject,
   wallMs: number,
 ): Promise<string> {
-  const untilMs = Math.max(wallMs + YEAR_MS, readCertificate(present.certificatePem).notAfterMs);
-  const der = createPublicKey(present.privateKeyPem).export({ type: "spki", format: "der" });
-  return certify(authority, new PublicKey(new Uint8Array(der)), subject, untilMs);
+  const untilMs = Math.max(wallMs + YEAR_MS, readCertificate(current.certificatePem).notAfterMs);
+  const der = createPublicKey(current.privateKeyPem).export({ type: "spki", format: "der" });
+  return signMemberCertificate(authority, new PublicKey(new Uint8Array(der)), subject, untilMs);
 }
 
 /**
  * Signs a member's certificate. Its validity starts with the CA's, because this host's clock may be ahead of
  * the other hosts' clocks.
  */
-async function certify(
+async function signMemberCertificate(
   authority: CertificateAuthority,
   publicKey: PublicKey,
   subject: MemberSubject,
@@ -192,7 +197,7 @@ async function certify(
     publicKey,
     signingAlgorithm: ALGORITHM,
     extensions: [
-      ...(await leafExtensions(publicKey, namesOf(subject))),
+      ...(await leafExtensions(publicKey, alternativeNamesOf(subject))),
       await AuthorityKeyIdentifierExtension.create(issuer, false),
     ],
   });
@@ -200,7 +205,7 @@ async function certify(
 }
 
 /** Returns the subject alternative names of a member's certificate. */
-export function namesOf({ hosts, name }: MemberSubject): readonly string[] {
+export function alternativeNamesOf({ hosts, name }: MemberSubject): readonly string[] {
   return [...new Set([...hosts, name, "localhost", "127.0.0.1"])];
 }
 
@@ -228,7 +233,7 @@ export async function selfSigned(
       ...new Set([...hosts, name, "localhost", "127.0.0.1"]),
     ]),
   });
-  return keyed(certificate, keys.privateKey);
+  return toKeyedCertificate(certificate, keys.privateKey);
 }
 
 /**
@@ -303,7 +308,10 @@ export function serialNumber(): string {
   return Buffer.from(bytes).toString("hex");
 }
 
-async function keyed(certificate: X509Certificate, privateKey: CryptoKey): Promise<KeyedCertificate> {
+async function toKeyedCertificate(
+  certificate: X509Certificate,
+  privateKey: CryptoKey,
+): Promise<KeyedCertificate> {
   return { certificatePem: pem(certificate), privateKeyPem: await privateKeyPem(privateKey) };
 }
 

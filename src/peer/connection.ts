@@ -6,15 +6,15 @@
 
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
-import { parseJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
+import { parseJson, TOO_DEEP_MESSAGE, TooDeepError } from "../base/nesting.ts";
 import { encodeFrame, type Frame, type FrameKind, FrameReader } from "./frame.ts";
-import { type Hello, parseHello, whyRefused } from "./hello.ts";
+import { type Hello, parseHello, whyHelloRefused } from "./hello.ts";
 import { MalformedError } from "./malformed.ts";
 import { type Delivery, Outbox } from "./outbox.ts";
 import { PeerError } from "./peer-error.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import type { SecureSocket } from "./secure-socket.ts";
-import type { Ages } from "./status-codec.ts";
+import type { StatusAges } from "./status-codec.ts";
 
 export interface ConnectionLimits {
   /** The largest number of bytes that may be queued for a slow peer. */
@@ -34,26 +34,29 @@ export const DEFAULT_CONNECTION_LIMITS: ConnectionLimits = {
   incomingCallsMax: 256,
 };
 
-export const LOOK_EVERY_MS = 1000;
+export const CONNECTION_CHECK_INTERVAL_MS = 1000;
 /** A ping is sent after this number of checks in which nothing has arrived. */
-const LOOKS_BEFORE_PING = 2;
+const CHECKS_BEFORE_PING = 2;
 /**
  * The number of silent checks before a ping while the Raft group is idle. It is higher because each ping
  * wakes two hosts. The heartbeats still show which members are running, and a connection that is in use and
  * does not answer is pinged immediately.
  */
-const LOOKS_BEFORE_PING_AT_REST = 10;
-const LOOKS_BEFORE_CLOSE_MIN = 5;
+const CHECKS_BEFORE_IDLE_PING = 10;
+const CHECKS_BEFORE_CLOSE_MIN = 5;
 
 /**
  * Returns the number of silent checks after which a connection is closed. It exceeds the heartbeat timeout,
  * because an unused connection has already been silent for some checks when an outage starts.
  */
-export function looksBeforeClose(patienceMs: number): number {
-  return Math.max(LOOKS_BEFORE_CLOSE_MIN, LOOKS_BEFORE_PING + Math.ceil(patienceMs / LOOK_EVERY_MS) + 1);
+export function checksBeforeClose(heartbeatTimeoutMs: number): number {
+  return Math.max(
+    CHECKS_BEFORE_CLOSE_MIN,
+    CHECKS_BEFORE_PING + Math.ceil(heartbeatTimeoutMs / CONNECTION_CHECK_INTERVAL_MS) + 1,
+  );
 }
 
-const ID_BYTES = 8;
+const CALL_ID_BYTES = 8;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true });
 
@@ -74,7 +77,7 @@ export interface ConnectionEvents {
    */
   onCall(connection: Connection, method: string, payload: unknown): Promise<unknown>;
   /** Called whenever any data has arrived. */
-  onHeard(connection: Connection): void;
+  onContact(connection: Connection): void;
   /**
    * Called once, when the connection has closed. `reason` is null if this side closed it although nothing was
    * wrong.
@@ -85,47 +88,47 @@ export interface ConnectionEvents {
 export class Connection {
   readonly peerId: MemberId;
   readonly #socket: SecureSocket;
-  readonly #own: Hello;
+  readonly #ownHello: Hello;
   readonly #events: ConnectionEvents;
   readonly #limits: ConnectionLimits;
   readonly #reader = new FrameReader();
   readonly #calls: PendingCalls;
   readonly #outbox: Outbox;
-  #incomingCalls = 0;
-  #theirs: Hello | null = null;
+  #incomingCallCount = 0;
+  #peerHello: Hello | null = null;
   #isOpen = false;
   #isClosed = false;
   /** True while the socket has unsent bytes. New frames go to the outbox until the socket has drained. */
   #isBlocked = false;
-  #looksInSilence = 0;
-  #isAwaited = false;
+  #silentChecks = 0;
+  #isAwaitingPong = false;
 
   /** Starts to handle the socket's events, and sends this member's hello. */
   constructor(
     socket: SecureSocket,
     peerId: MemberId,
-    own: Hello,
+    ownHello: Hello,
     events: ConnectionEvents,
     limits: ConnectionLimits = DEFAULT_CONNECTION_LIMITS,
   ) {
     this.#socket = socket;
     this.peerId = peerId;
-    this.#own = own;
+    this.#ownHello = ownHello;
     this.#events = events;
     this.#limits = limits;
     this.#calls = new PendingCalls(peerId, limits.callsMax);
     this.#outbox = new Outbox({ bytesMax: limits.queueBytesMax, urgentMax: limits.urgentFramesMax });
-    socket.take({
+    socket.setEvents({
       onData: (chunk) => this.#onData(chunk),
       onDrain: () => this.#onDrain(),
-      onClose: (reason) => this.#finish(reason),
+      onClose: (reason) => this.#tearDown(reason),
     });
-    this.#send("hello", jsonBytes(own), { kind: "once" });
+    this.#send("hello", jsonBytes(ownHello), { kind: "once" });
   }
 
   /** The peer's hello. Null until it has arrived. */
   get hello(): Hello | null {
-    return this.#theirs;
+    return this.#peerHello;
   }
 
   get isOpen(): boolean {
@@ -134,14 +137,14 @@ export class Connection {
 
   /** True if a ping was sent and no frame has arrived since. */
   get isAwaited(): boolean {
-    return this.#isAwaited;
+    return this.#isAwaitingPong;
   }
 
   /**
    * Sends a Raft message, best effort. The message is dropped if the connection is closed, or if the peer is
    * too slow and Raft will send the message again.
    */
-  sendRaft(payload: Uint8Array, isUrgent: boolean, ages: Ages | null = null): void {
+  sendRaft(payload: Uint8Array, isUrgent: boolean, ages: StatusAges | null = null): void {
     // Both frames go in one write, so that the peer wakes only once. Status ages are never queued, because
     // they would be wrong when they arrived.
     if (ages !== null && !this.#isBlocked && !this.#isClosed) {
@@ -164,7 +167,7 @@ export class Connection {
     if (this.#isClosed) {
       return Promise.reject(new PeerError("unreachable", `the connection to ${this.peerId} is closed`));
     }
-    return this.#calls.wait(method, deadlineMs, (id) =>
+    return this.#calls.sendAndWait(method, deadlineMs, (id) =>
       this.#send("call", jsonBytes({ id, method, payload }), { kind: "once" }),
     );
   }
@@ -173,26 +176,27 @@ export class Connection {
    * Pings a silent peer, and closes the connection if the peer does not answer. Must be called about once a
    * second.
    */
-  look(patienceMs: number, isAtRest = false): void {
-    this.#looksInSilence += 1;
-    if (this.#looksInSilence >= looksBeforeClose(patienceMs) && this.#isAwaited)
+  checkLiveness(heartbeatTimeoutMs: number, isGroupIdle = false): void {
+    this.#silentChecks += 1;
+    if (this.#silentChecks >= checksBeforeClose(heartbeatTimeoutMs) && this.#isAwaitingPong)
       this.close("no response for several seconds");
     else if (
-      this.#looksInSilence >= (isAtRest && !this.#isAwaited ? LOOKS_BEFORE_PING_AT_REST : LOOKS_BEFORE_PING)
+      this.#silentChecks >=
+      (isGroupIdle && !this.#isAwaitingPong ? CHECKS_BEFORE_IDLE_PING : CHECKS_BEFORE_PING)
     )
       this.ping();
   }
 
   ping(): void {
     // The peer always gets the same time to answer, however long the connection was unused before the ping.
-    if (!this.#isAwaited) this.#looksInSilence = Math.min(this.#looksInSilence, LOOKS_BEFORE_PING);
-    this.#isAwaited = true;
+    if (!this.#isAwaitingPong) this.#silentChecks = Math.min(this.#silentChecks, CHECKS_BEFORE_PING);
+    this.#isAwaitingPong = true;
     this.#send("ping", new Uint8Array(), { kind: "urgent" });
   }
 
   /** @param reason what is wrong with the connection, or null if nothing is. */
   close(reason: string | null): void {
-    this.#finish(reason);
+    this.#tearDown(reason);
   }
 
   // --- In ---------------------------------------------------------------------------------------------------------
@@ -202,16 +206,16 @@ export class Connection {
     try {
       for (const frame of this.#reader.push(chunk)) {
         if (this.#isClosed) return;
-        this.#looksInSilence = 0;
-        this.#isAwaited = false;
+        this.#silentChecks = 0;
+        this.#isAwaitingPong = false;
         this.#onFrame(frame);
       }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
-      this.#finish(`malformed: ${error.message}`);
+      this.#tearDown(`malformed: ${error.message}`);
       return;
     }
-    if (this.isOpen) this.#events.onHeard(this);
+    if (this.isOpen) this.#events.onContact(this);
   }
 
   #onFrame(frame: Frame): void {
@@ -246,12 +250,12 @@ export class Connection {
     if (frame.kind !== "hello") throw new MalformedError(`${frame.kind} before hello`);
     const hello = parseHello(parsePayload(frame.payload));
     if (hello === null) throw new MalformedError("a hello that does not say who speaks");
-    const why = whyRefused(hello, this.#own, this.peerId);
-    if (why !== null) {
-      this.#finish(`refused: ${why}`);
+    const refusal = whyHelloRefused(hello, this.#ownHello, this.peerId);
+    if (refusal !== null) {
+      this.#tearDown(`refused: ${refusal}`);
       return;
     }
-    this.#theirs = hello;
+    this.#peerHello = hello;
     this.#isOpen = true;
     this.#events.onOpen(this, hello);
   }
@@ -260,16 +264,16 @@ export class Connection {
     const { id, method, payload } = (value ?? {}) as { id?: unknown; method?: unknown; payload?: unknown };
     if (typeof id !== "number" || typeof method !== "string")
       throw new MalformedError("a call without id or method");
-    if (this.#incomingCalls >= this.#limits.incomingCallsMax) {
-      const message = `${this.#incomingCalls} calls are being worked on already: try again later`;
+    if (this.#incomingCallCount >= this.#limits.incomingCallsMax) {
+      const message = `${this.#incomingCallCount} calls are being worked on already: try again later`;
       this.#answer("failure", { id, message, isOverloaded: true });
       return;
     }
-    this.#incomingCalls += 1;
+    this.#incomingCallCount += 1;
     this.#events
       .onCall(this, method, payload)
       .finally(() => {
-        this.#incomingCalls -= 1;
+        this.#incomingCallCount -= 1;
       })
       .then(
         (answer) => {
@@ -296,9 +300,10 @@ export class Connection {
   }
 
   #onBytes(payload: Uint8Array): void {
-    if (payload.byteLength < ID_BYTES) throw new MalformedError("bytes without the call that they answer");
-    const id = new DataView(payload.buffer, payload.byteOffset, ID_BYTES).getFloat64(0);
-    this.#calls.resolve(id, payload.subarray(ID_BYTES));
+    if (payload.byteLength < CALL_ID_BYTES)
+      throw new MalformedError("bytes without the call that they answer");
+    const id = new DataView(payload.buffer, payload.byteOffset, CALL_ID_BYTES).getFloat64(0);
+    this.#calls.resolve(id, payload.subarray(CALL_ID_BYTES));
   }
 
   // --- Out --------------------------------------------------------------------------------------------------------
@@ -316,9 +321,9 @@ export class Connection {
   }
 
   #answerBytes(id: number, bytes: Uint8Array): void {
-    const payload = new Uint8Array(ID_BYTES + bytes.byteLength);
+    const payload = new Uint8Array(CALL_ID_BYTES + bytes.byteLength);
     new DataView(payload.buffer).setFloat64(0, id);
-    payload.set(bytes, ID_BYTES);
+    payload.set(bytes, CALL_ID_BYTES);
     this.#send("bytes", payload, { kind: "once" });
   }
 
@@ -328,7 +333,7 @@ export class Connection {
     if (!this.#isBlocked) {
       this.#isBlocked = !this.#socket.write(frame);
     } else if (!this.#outbox.push(delivery, frame)) {
-      this.#finish(`it reads nothing, and ${this.#outbox.bytes} bytes are queued for it`);
+      this.#tearDown(`it reads nothing, and ${this.#outbox.bytes} bytes are queued for it`);
     }
   }
 
@@ -341,12 +346,12 @@ export class Connection {
     }
   }
 
-  #finish(reason: string | null): void {
+  #tearDown(reason: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#outbox.clear();
     this.#socket.destroy();
-    this.#calls.loseAll();
+    this.#calls.rejectAllAsLost();
     this.#events.onClose(this, reason);
   }
 }
@@ -359,7 +364,9 @@ export function parsePayload(payload: Uint8Array): unknown {
   try {
     return parseJson(DECODER.decode(payload));
   } catch (error) {
-    throw new MalformedError(`a payload that ${error instanceof TooDeepError ? TOO_DEEP : "is not JSON"}`);
+    throw new MalformedError(
+      `a payload that ${error instanceof TooDeepError ? TOO_DEEP_MESSAGE : "is not JSON"}`,
+    );
   }
 }
 

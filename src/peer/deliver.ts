@@ -8,7 +8,7 @@ import { parseAgedStatus, parseAges, parseDigest } from "./status-codec.ts";
 import type { TransportEvents } from "./transport-options.ts";
 
 /** @throws {MalformedError} if the payload does not match the frame's kind, or the kind has no callback. */
-export function deliver(
+export function deliverFrame(
   { kind, payload }: Frame,
   from: MemberId,
   to: MemberId,

@@ -10,7 +10,7 @@ import { parseAddress } from "./address.ts";
 import { Connection, type ConnectionEvents, type ConnectionLimits } from "./connection.ts";
 import type { Hello } from "./hello.ts";
 import { type Credentials, dialSecurely, type SecureSocket } from "./secure-socket.ts";
-import { type Stranger, strangerAt } from "./stranger.ts";
+import { type ForeignMember, foreignMemberOf } from "./stranger.ts";
 
 export interface DialOptions {
   readonly id: MemberId;
@@ -26,15 +26,15 @@ export interface DialOptions {
   readonly deadlineMs: number;
   readonly limits: ConnectionLimits;
   /** Receives the socket if a member of another cluster answers. The attempt fails nevertheless. */
-  readonly onStranger: (socket: SecureSocket, stranger: Stranger) => void;
-  readonly events: Pick<ConnectionEvents, "onFrame" | "onCall" | "onHeard"> & {
+  readonly onStranger: (socket: SecureSocket, foreignMember: ForeignMember) => void;
+  readonly events: Pick<ConnectionEvents, "onFrame" | "onCall" | "onContact"> & {
     /** Called once, when the connection is open. `onClosed` is called when it closes. */
     onOpen(connection: Connection): void;
     /**
      * Called once, instead of `onOpen`. If a different member of this cluster answered at the address,
-     * `other` is its id.
+     * `otherMemberId` is its id.
      */
-    onFailed(reason: string, other: MemberId | null): void;
+    onFailed(reason: string, otherMemberId: MemberId | null): void;
     /**
      * Called once, after `onOpen`. `reason` is null if this side closed the connection although nothing was
      * wrong.
@@ -47,7 +47,7 @@ export interface DialOptions {
  * Returns the id of the member that the socket's verified certificate names, or an error if it names no
  * member of this cluster.
  */
-export function whoIs(socket: SecureSocket, clusterId: ClusterId): Result<MemberId, string> {
+export function memberIdOfSocket(socket: SecureSocket, clusterId: ClusterId): Result<MemberId, string> {
   const { subject } = socket.certificate;
   if (subject === undefined) return err("it presents no certificate");
   if (subject.O !== clusterId) return err(`its certificate belongs to cluster ${String(subject.O)}`);
@@ -59,58 +59,60 @@ export function whoIs(socket: SecureSocket, clusterId: ClusterId): Result<Member
  * once the connection is open or has failed.
  */
 export function dialMember(options: DialOptions): () => void {
-  const { id, address: text, credentials, clusterId, deadlineMs, limits, events } = options;
+  const { id, address: addressText, credentials, clusterId, deadlineMs, limits, events } = options;
   let connection: Connection | null = null;
-  let isOver = false;
-  let abandon = (): void => undefined;
-  const end = (reason: string | null, other: MemberId | null = null): void => {
-    if (isOver) return;
-    isOver = true;
+  let isSettled = false;
+  let cancelDial = (): void => undefined;
+  const finishAttempt = (reason: string | null, otherMemberId: MemberId | null = null): void => {
+    if (isSettled) return;
+    isSettled = true;
     clearTimeout(timer);
-    abandon();
+    cancelDial();
     connection?.close(null);
-    if (reason !== null) events.onFailed(reason, other);
+    if (reason !== null) events.onFailed(reason, otherMemberId);
   };
   const timer = setTimeout(() => {
-    end(`no ${connection === null ? "connection" : "hello"} within ${deadlineMs / 1_000} s`);
+    finishAttempt(`no ${connection === null ? "connection" : "hello"} within ${deadlineMs / 1_000} s`);
   }, deadlineMs);
   const onSecure = (socket: SecureSocket): void => {
-    const who = whoIs(socket, clusterId);
-    if (!who.ok || who.value !== id || isOver) {
-      const stranger = isOver ? null : strangerAt(socket, clusterId);
-      if (stranger === null) socket.destroy();
-      else options.onStranger(socket, stranger);
-      if (!who.ok) end(who.error);
-      else if (who.value !== id) end(`member ${who.value} answers at ${text}`, who.value);
+    const peerId = memberIdOfSocket(socket, clusterId);
+    if (!peerId.ok || peerId.value !== id || isSettled) {
+      const foreignMember = isSettled ? null : foreignMemberOf(socket, clusterId);
+      if (foreignMember === null) socket.destroy();
+      else options.onStranger(socket, foreignMember);
+      if (!peerId.ok) finishAttempt(peerId.error);
+      else if (peerId.value !== id)
+        finishAttempt(`member ${peerId.value} answers at ${addressText}`, peerId.value);
       return;
     }
     const hello = options.hello();
     if (hello === null) {
       socket.destroy();
-      end("it is not needed any more");
+      finishAttempt("it is not needed any more");
       return;
     }
     let isOpen = false;
     const connectionEvents: ConnectionEvents = {
       onFrame: events.onFrame,
       onCall: events.onCall,
-      onHeard: events.onHeard,
+      onContact: events.onContact,
       onOpen: (opened) => {
         clearTimeout(timer);
-        isOver = true;
+        isSettled = true;
         isOpen = true;
         events.onOpen(opened);
       },
       onClose: (closed, reason) => {
         if (isOpen) events.onClosed(closed, reason);
-        else if (reason !== null) end(reason);
+        else if (reason !== null) finishAttempt(reason);
       },
     };
     connection = new Connection(socket, id, hello, connectionEvents, limits);
   };
-  const address = parseAddress(text);
-  if (address.ok) abandon = dialSecurely(address.value, credentials, { onSecure, onFailed: end });
+  const address = parseAddress(addressText);
+  if (address.ok)
+    cancelDial = dialSecurely(address.value, credentials, { onSecure, onFailed: finishAttempt });
   // The failure is deferred, because no callback may be called before this function returns.
-  else setImmediate(() => end(address.error));
-  return () => end(null);
+  else setImmediate(() => finishAttempt(address.error));
+  return () => finishAttempt(null);
 }

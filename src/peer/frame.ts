@@ -54,7 +54,7 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
 /** Splits a stream of bytes into frames. */
 export class FrameReader {
   #chunks: Uint8Array[] = [];
-  #bytes = 0;
+  #bufferedBytes = 0;
 
   /**
    * Returns the frames that `chunk` completes.
@@ -63,51 +63,51 @@ export class FrameReader {
    */
   push(chunk: Uint8Array): readonly Frame[] {
     this.#chunks.push(chunk);
-    this.#bytes += chunk.byteLength;
+    this.#bufferedBytes += chunk.byteLength;
     const frames: Frame[] = [];
-    for (let frame = this.#next(); frame !== null; frame = this.#next()) frames.push(frame);
+    for (let frame = this.#nextFrame(); frame !== null; frame = this.#nextFrame()) frames.push(frame);
     return frames;
   }
 
-  #next(): Frame | null {
-    if (this.#bytes < LENGTH_BYTES) return null;
-    const length = this.#length();
+  #nextFrame(): Frame | null {
+    if (this.#bufferedBytes < LENGTH_BYTES) return null;
+    const length = this.#peekLength();
     if (length < 1 || length > FRAME_BYTES_MAX) {
       throw new MalformedError(`a frame of ${length} bytes, where 1 to ${FRAME_BYTES_MAX} are allowed`);
     }
-    if (this.#bytes < LENGTH_BYTES + length) return null;
-    const all = this.#join();
-    const kind = FRAME_KINDS[all[LENGTH_BYTES] ?? -1];
-    if (kind === undefined) throw new MalformedError(`a frame of unknown kind ${all[LENGTH_BYTES]}`);
+    if (this.#bufferedBytes < LENGTH_BYTES + length) return null;
+    const buffer = this.#joinChunks();
+    const kind = FRAME_KINDS[buffer[LENGTH_BYTES] ?? -1];
+    if (kind === undefined) throw new MalformedError(`a frame of unknown kind ${buffer[LENGTH_BYTES]}`);
     const end = LENGTH_BYTES + length;
     // The payload is copied, because it may be retained for a long time in a log entry, and must not hold the
     // entire chunk in memory.
-    const payload = all.slice(LENGTH_BYTES + 1, end);
-    this.#chunks = end === all.byteLength ? [] : [all.subarray(end)];
-    this.#bytes = all.byteLength - end;
+    const payload = buffer.slice(LENGTH_BYTES + 1, end);
+    this.#chunks = end === buffer.byteLength ? [] : [buffer.subarray(end)];
+    this.#bufferedBytes = buffer.byteLength - end;
     return { kind, payload };
   }
 
-  #length(): number {
+  #peekLength(): number {
     const first = this.#chunks[0];
-    const head = first !== undefined && first.byteLength >= LENGTH_BYTES ? first : this.#join();
-    return new DataView(head.buffer, head.byteOffset, LENGTH_BYTES).getUint32(0);
+    const headerBytes = first !== undefined && first.byteLength >= LENGTH_BYTES ? first : this.#joinChunks();
+    return new DataView(headerBytes.buffer, headerBytes.byteOffset, LENGTH_BYTES).getUint32(0);
   }
 
   /**
    * Concatenates the buffered chunks. This happens once per frame, not per chunk, so that a large frame that
    * arrives in small chunks is copied only once.
    */
-  #join(): Uint8Array {
-    const [only] = this.#chunks;
-    if (this.#chunks.length === 1 && only !== undefined) return only;
-    const all = new Uint8Array(this.#bytes);
-    let at = 0;
+  #joinChunks(): Uint8Array {
+    const [onlyChunk] = this.#chunks;
+    if (this.#chunks.length === 1 && onlyChunk !== undefined) return onlyChunk;
+    const buffer = new Uint8Array(this.#bufferedBytes);
+    let offset = 0;
     for (const chunk of this.#chunks) {
-      all.set(chunk, at);
-      at += chunk.byteLength;
+      buffer.set(chunk, offset);
+      offset += chunk.byteLength;
     }
-    this.#chunks = [all];
-    return all;
+    this.#chunks = [buffer];
+    return buffer;
   }
 }

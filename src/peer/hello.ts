@@ -11,7 +11,7 @@ export const PROTOCOL_VERSION = 1;
  * A `bulk` connection carries only the bytes of a snapshot, which are requested by calls, so that no other
  * traffic waits behind them.
  */
-export type Purpose = "raft" | "bulk";
+export type ConnectionPurpose = "raft" | "bulk";
 
 export interface Hello {
   readonly protocol: number;
@@ -22,7 +22,7 @@ export interface Hello {
    * Raft group cannot connect.
    */
   readonly recoveryEpoch: number;
-  readonly purpose: Purpose;
+  readonly purpose: ConnectionPurpose;
   /** A random id of the sender's process, which is new at each start. Older releases do not send it. */
   readonly life?: string;
   /** The last index of the Raft log on the sender's disk. Older releases do not send it. */
@@ -58,15 +58,15 @@ export function parseHello(value: unknown): Hello | null {
 }
 
 /** Returns why this member refuses the sender of `hello`, or null if the sender is accepted. */
-export function whyRefused(hello: Hello, own: Hello, peerId: MemberId): string | null {
+export function whyHelloRefused(hello: Hello, ownHello: Hello, peerId: MemberId): string | null {
   if (hello.protocol !== PROTOCOL_VERSION) {
     return `it speaks version ${hello.protocol} of the peer protocol, this member ${PROTOCOL_VERSION}: upgrade the older of the two`;
   }
-  if (hello.clusterId !== own.clusterId) {
-    return `it says that it belongs to cluster ${hello.clusterId}, this member belongs to ${own.clusterId}`;
+  if (hello.clusterId !== ownHello.clusterId) {
+    return `it says that it belongs to cluster ${hello.clusterId}, this member belongs to ${ownHello.clusterId}`;
   }
-  if (hello.recoveryEpoch !== own.recoveryEpoch) {
-    return `its recovery number is ${hello.recoveryEpoch}, and this member's is ${own.recoveryEpoch}: one of the two was left out when the cluster was recovered. On that host, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]) and let it join as a new member`;
+  if (hello.recoveryEpoch !== ownHello.recoveryEpoch) {
+    return `its recovery number is ${hello.recoveryEpoch}, and this member's is ${ownHello.recoveryEpoch}: one of the two was left out when the cluster was recovered. On that host, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]) and let it join as a new member`;
   }
   if (hello.memberId !== peerId) {
     return `it says that it is ${hello.memberId}, its certificate says ${peerId}`;

@@ -5,17 +5,17 @@
 
 export type KnownAddresses = ReadonlyMap<string, readonly string[]>;
 
-let known: KnownAddresses = new Map();
+let addressesByHost: KnownAddresses = new Map();
 
 export function knownAddresses(): KnownAddresses {
-  return known;
+  return addressesByHost;
 }
 
 export function setKnownAddresses(addresses: KnownAddresses): void {
-  known = addresses;
+  addressesByHost = addresses;
 }
 
 /** Returns the known IP addresses of `host`, or `host` itself if none are known. */
 export function hostsToDial(host: string): readonly string[] {
-  return known.get(host) ?? [host];
+  return addressesByHost.get(host) ?? [host];
 }

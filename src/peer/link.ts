@@ -14,24 +14,24 @@ export interface PeerAddress {
 }
 
 /** The outgoing connection to one member, and the attempts to open it. */
-export interface Link {
+export interface PeerLink {
   readonly id: MemberId;
   peer: PeerAddress;
   /**
    * True if the link was created because this member answered at an address at which a different member was
    * expected.
    */
-  readonly isMet: boolean;
+  readonly isDiscovered: boolean;
   /** The address of the current or the next connection attempt. */
   address: string;
   outgoing: Connection | null;
   /** Cancels the current connection attempt. Null if no attempt is running. */
-  dialing: (() => void) | null;
+  cancelDial: (() => void) | null;
   /**
    * True once the current attempt has sent its hello. On receiving the hello, the peer closes the previous
    * connection, which is then no failure.
    */
-  isGreeting: boolean;
+  hasSentHello: boolean;
   /**
    * When the first Raft message was sent to the member since data last arrived from it. Null if none has been
    * sent since.
@@ -45,12 +45,12 @@ export interface Link {
    * True after the member's incoming connection was lost. The member is then reported as disconnected until
    * data arrives from it, or a new connection opens.
    */
-  isDoubtful: boolean;
+  isIncomingLost: boolean;
   /**
    * The failures that were logged since the last successful connection. Each is logged once, so that a dead
    * member does not fill the log.
    */
-  readonly complaints: Set<string>;
+  readonly loggedFailures: Set<string>;
 }
 
 /**
@@ -58,30 +58,32 @@ export interface Link {
  * waiting for TCP's next retransmission, which can take up to twice as long as the outage. A new connection
  * does not wait for that.
  */
-export function needsDial({ outgoing }: Link): boolean {
+export function needsDial({ outgoing }: PeerLink): boolean {
   return outgoing === null || outgoing.isAwaited;
 }
 
-/** Checks whether `place` is the current or the former address of one of `peers`. */
-export function isExpectedAt(place: string, peers: readonly PeerAddress[]): boolean {
-  return peers.some(({ address, formerAddress }) => place === address || place === formerAddress);
+/** Checks whether `candidateAddress` is the current or the former address of one of `peers`. */
+export function isExpectedAt(candidateAddress: string, peers: readonly PeerAddress[]): boolean {
+  return peers.some(
+    ({ address, formerAddress }) => candidateAddress === address || candidateAddress === formerAddress,
+  );
 }
 
-/** @param isMet whether the member answered at an address at which a different member was expected. */
-export function newLink(peer: PeerAddress, isMet: boolean): Link {
+/** @param isDiscovered whether the member answered at an address at which a different member was expected. */
+export function newPeerLink(peer: PeerAddress, isDiscovered: boolean): PeerLink {
   return {
     id: peer.id,
     peer,
-    isMet,
+    isDiscovered,
     address: peer.address,
     outgoing: null,
-    dialing: null,
-    isGreeting: false,
+    cancelDial: null,
+    hasSentHello: false,
     unansweredSinceMs: null,
     redialTimer: null,
     redialMs: REDIAL_MS_MIN,
     isConnected: false,
-    isDoubtful: false,
-    complaints: new Set(),
+    isIncomingLost: false,
+    loggedFailures: new Set(),
   };
 }

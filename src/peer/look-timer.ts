@@ -1,5 +1,5 @@
 /** Runs the check of the connections about once a second, if possible when the thread is awake anyway. */
-import { LOOK_EVERY_MS } from "./connection.ts";
+import { CONNECTION_CHECK_INTERVAL_MS } from "./connection.ts";
 
 /**
  * A check may run this much early. The timer fires this much late, so that another wake-up of the thread
@@ -7,23 +7,23 @@ import { LOOK_EVERY_MS } from "./connection.ts";
  */
 const LEEWAY_MS = 40;
 
-export class LookTimer {
-  readonly #look: () => void;
+export class CheckTimer {
+  readonly #check: () => void;
   readonly #timer: ReturnType<typeof setInterval>;
-  #lookedAtMs = performance.now();
+  #checkedAtMs = performance.now();
 
-  constructor(look: () => void) {
-    this.#look = look;
-    this.#timer = setInterval(() => this.offer(), LOOK_EVERY_MS + LEEWAY_MS);
+  constructor(check: () => void) {
+    this.#check = check;
+    this.#timer = setInterval(() => this.runIfDue(), CONNECTION_CHECK_INTERVAL_MS + LEEWAY_MS);
   }
 
   /** Runs the check if it is due. Call this when the thread is awake anyway. */
-  offer(): void {
+  runIfDue(): void {
     const nowMs = performance.now();
-    if (nowMs - this.#lookedAtMs < LOOK_EVERY_MS - LEEWAY_MS) return;
-    this.#lookedAtMs = nowMs;
+    if (nowMs - this.#checkedAtMs < CONNECTION_CHECK_INTERVAL_MS - LEEWAY_MS) return;
+    this.#checkedAtMs = nowMs;
     this.#timer.refresh();
-    this.#look();
+    this.#check();
   }
 
   stop(): void {

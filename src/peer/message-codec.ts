@@ -12,7 +12,7 @@ import { MalformedError } from "./malformed.ts";
 type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 
 /** New types must be added at the end, because a type's position in this list is its byte on the wire. */
-const TYPES = [
+const MESSAGE_TYPES = [
   "pre-vote",
   "vote",
   "pre-vote-response",
@@ -24,12 +24,12 @@ const TYPES = [
   "timeout-now",
 ] as const satisfies readonly WireMessage["type"][];
 
-const KINDS = ["noop", "command", "config"] as const satisfies readonly EntryKind[];
+const ENTRY_KINDS = ["noop", "command", "config"] as const satisfies readonly EntryKind[];
 
 /** The encoded size of a log entry without its data: term, index, kind and length. */
-const ENTRY_BYTES = 8 + 8 + 1 + 4;
+const ENTRY_HEADER_BYTES = 8 + 8 + 1 + 4;
 /** The largest encoded size of a message without its entries. */
-const HEAD_BYTES = 1 + 7 * 8;
+const MESSAGE_HEADER_BYTES_MAX = 1 + 7 * 8;
 
 /**
  * Encodes any Raft message but a snapshot. The follower that has downloaded a snapshot creates that message
@@ -38,9 +38,12 @@ const HEAD_BYTES = 1 + 7 * 8;
 export function encodeMessage(message: Message): Uint8Array {
   assert(message.type !== "snapshot", "a snapshot does not travel as a message");
   const entries = message.type === "append" ? message.entries : [];
-  const bytes = entries.reduce((sum, { data }) => sum + ENTRY_BYTES + data.byteLength, HEAD_BYTES);
+  const bytes = entries.reduce(
+    (sum, { data }) => sum + ENTRY_HEADER_BYTES + data.byteLength,
+    MESSAGE_HEADER_BYTES_MAX,
+  );
   const writer = new Writer(bytes);
-  writer.byte(TYPES.indexOf(message.type));
+  writer.byte(MESSAGE_TYPES.indexOf(message.type));
   writer.number(message.term);
   switch (message.type) {
     case "pre-vote":
@@ -58,7 +61,7 @@ export function encodeMessage(message: Message): Uint8Array {
       writer.number(message.entries.length);
       for (const entry of message.entries) {
         writer.id(entry);
-        writer.byte(KINDS.indexOf(entry.kind));
+        writer.byte(ENTRY_KINDS.indexOf(entry.kind));
         writer.bytes(entry.data);
       }
       break;
@@ -79,7 +82,7 @@ export function encodeMessage(message: Message): Uint8Array {
     default:
       unreachable(message);
   }
-  return writer.done();
+  return writer.toBytes();
 }
 
 /**
@@ -87,41 +90,41 @@ export function encodeMessage(message: Message): Uint8Array {
  */
 export function decodeMessage(payload: Uint8Array, from: MemberId, to: MemberId): Message {
   const reader = new Reader(payload);
-  const type = TYPES[reader.byte()];
+  const type = MESSAGE_TYPES[reader.byte()];
   if (type === undefined) throw new MalformedError("a Raft message of unknown type");
-  const head = { from, to, term: reader.number() as Term };
-  const message = decodeBody(reader, type, head);
-  reader.end();
+  const header = { from, to, term: reader.number() as Term };
+  const message = decodeBody(reader, type, header);
+  reader.requireEnd();
   return message;
 }
 
 function decodeBody(
   reader: Reader,
   type: WireMessage["type"],
-  head: { from: MemberId; to: MemberId; term: Term },
+  header: { from: MemberId; to: MemberId; term: Term },
 ): Message {
   switch (type) {
     case "pre-vote":
     case "vote":
-      return { ...head, type, last: reader.id(), isTransfer: reader.flag() };
+      return { ...header, type, last: reader.id(), isTransfer: reader.flag() };
     case "pre-vote-response":
     case "vote-response":
-      return { ...head, type, isGranted: reader.flag() };
+      return { ...header, type, isGranted: reader.flag() };
     case "append": {
       const previous = reader.id();
       const commit = reader.index();
-      return { ...head, type, previous, commit, entries: decodeEntries(reader, previous, head.term) };
+      return { ...header, type, previous, commit, entries: decodeEntries(reader, previous, header.term) };
     }
     case "append-response": {
       const index = reader.index();
-      return { ...head, type, index, rejection: reader.flag() ? reader.id() : null };
+      return { ...header, type, index, rejection: reader.flag() ? reader.id() : null };
     }
     case "heartbeat":
-      return { ...head, type, commit: reader.index(), round: reader.number() };
+      return { ...header, type, commit: reader.index(), round: reader.number() };
     case "heartbeat-response":
-      return { ...head, type, round: reader.number() };
+      return { ...header, type, round: reader.number() };
     case "timeout-now":
-      return { ...head, type };
+      return { ...header, type };
     default:
       return unreachable(type);
   }
@@ -134,20 +137,21 @@ function decodeBody(
 function decodeEntries(reader: Reader, previous: EntryId, term: Term): readonly Entry[] {
   const count = reader.number();
   const entries: Entry[] = [];
-  let before = previous;
+  let precedingEntry = previous;
   while (entries.length < count) {
     const { term: entryTerm, index } = reader.id();
-    const kind = KINDS[reader.byte()];
+    const kind = ENTRY_KINDS[reader.byte()];
     if (kind === undefined) throw new MalformedError("an entry of unknown kind");
-    if (index !== before.index + 1) throw new MalformedError(`entry ${index} after entry ${before.index}`);
-    if (entryTerm < before.term || entryTerm > term) {
+    if (index !== precedingEntry.index + 1)
+      throw new MalformedError(`entry ${index} after entry ${precedingEntry.index}`);
+    if (entryTerm < precedingEntry.term || entryTerm > term) {
       throw new MalformedError(
-        `entry ${index} of term ${entryTerm}, after ${before.term}, in a message of ${term}`,
+        `entry ${index} of term ${entryTerm}, after ${precedingEntry.term}, in a message of ${term}`,
       );
     }
     const entry: Entry = { term: entryTerm, index, kind, data: reader.bytes() };
     entries.push(entry);
-    before = entry;
+    precedingEntry = entry;
   }
   return entries;
 }
@@ -155,7 +159,7 @@ function decodeEntries(reader: Reader, previous: EntryId, term: Term): readonly 
 class Writer {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytesMax: number) {
     this.#bytes = new Uint8Array(bytesMax);
@@ -163,14 +167,14 @@ class Writer {
   }
 
   byte(value: number): void {
-    this.#view.setUint8(this.#at, value);
-    this.#at += 1;
+    this.#view.setUint8(this.#offset, value);
+    this.#offset += 1;
   }
 
   number(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, "numbers on the wire are exact");
-    this.#view.setFloat64(this.#at, value);
-    this.#at += 8;
+    this.#view.setFloat64(this.#offset, value);
+    this.#offset += 8;
   }
 
   id({ term, index }: EntryId): void {
@@ -179,20 +183,20 @@ class Writer {
   }
 
   bytes(value: Uint8Array): void {
-    this.#view.setUint32(this.#at, value.byteLength);
-    this.#bytes.set(value, this.#at + 4);
-    this.#at += 4 + value.byteLength;
+    this.#view.setUint32(this.#offset, value.byteLength);
+    this.#bytes.set(value, this.#offset + 4);
+    this.#offset += 4 + value.byteLength;
   }
 
-  done(): Uint8Array {
-    return this.#bytes.subarray(0, this.#at);
+  toBytes(): Uint8Array {
+    return this.#bytes.subarray(0, this.#offset);
   }
 }
 
 class Reader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
@@ -200,7 +204,7 @@ class Reader {
   }
 
   byte(): number {
-    return this.#view.getUint8(this.#take(1));
+    return this.#view.getUint8(this.#consume(1));
   }
 
   flag(): boolean {
@@ -210,7 +214,7 @@ class Reader {
   }
 
   number(): number {
-    const value = this.#view.getFloat64(this.#take(8));
+    const value = this.#view.getFloat64(this.#consume(8));
     if (!Number.isSafeInteger(value) || value < 0) throw new MalformedError(`${value} is not a count`);
     return value;
   }
@@ -224,21 +228,21 @@ class Reader {
   }
 
   bytes(): Uint8Array {
-    const length = this.#view.getUint32(this.#take(4));
-    const start = this.#take(length);
+    const length = this.#view.getUint32(this.#consume(4));
+    const start = this.#consume(length);
     return this.#bytes.slice(start, start + length);
   }
 
-  end(): void {
-    if (this.#at !== this.#bytes.byteLength)
+  requireEnd(): void {
+    if (this.#offset !== this.#bytes.byteLength)
       throw new MalformedError("bytes after the end of a Raft message");
   }
 
-  #take(count: number): number {
-    const start = this.#at;
+  #consume(count: number): number {
+    const start = this.#offset;
     if (start + count > this.#bytes.byteLength)
       throw new MalformedError("a Raft message that ends too early");
-    this.#at += count;
+    this.#offset += count;
     return start;
   }
 }

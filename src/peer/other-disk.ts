@@ -18,14 +18,14 @@ export interface DiskFacts {
   /** Returns the last index of the Raft log on this member's disk. */
   logIndex(): LogIndex;
   /** Returns the index up to which the Raft log is known to have been on that member's disk. */
-  knownOf(id: MemberId): LogIndex;
+  recordedLogIndexOf(id: MemberId): LogIndex;
 }
 
 /**
  * Why a host is refused. If its disk was restored, `hadIndex` is the index that its Raft log once reached.
  * `hadIndex` is null if the member already runs on another host.
  */
-export interface OtherDisk {
+export interface DiskMismatch {
   readonly hadIndex: LogIndex | null;
 }
 
@@ -36,13 +36,16 @@ export const OTHER_DISK_METHOD = "peer.other-disk";
  */
 export const ALIVE_METHOD = "peer.alive";
 
-const TOLD_MS_MAX = 1_000;
-const ALIVE_MS_MAX = 2_000;
+const NOTIFY_TIMEOUT_MS = 1_000;
+const ALIVE_TIMEOUT_MS = 2_000;
 
 /** Returns a mismatch if the peer's Raft log is shorter than it is known to have been, and otherwise null. */
-export function setBack({ hello, peerId }: Connection, own: DiskFacts | undefined): OtherDisk | null {
-  if (own === undefined || hello?.logIndex === undefined) return null;
-  const hadIndex = own.knownOf(peerId);
+export function detectRestoredDisk(
+  { hello, peerId }: Connection,
+  diskFacts: DiskFacts | undefined,
+): DiskMismatch | null {
+  if (diskFacts === undefined || hello?.logIndex === undefined) return null;
+  const hadIndex = diskFacts.recordedLogIndexOf(peerId);
   return hello.logIndex < hadIndex ? { hadIndex } : null;
 }
 
@@ -50,9 +53,9 @@ export function setBack({ hello, peerId }: Connection, own: DiskFacts | undefine
  * Checks whether the process behind an older connection of a member is still running, after another process
  * of that member has connected. The older process is asked directly, so that no clocks are compared.
  */
-export async function isAlive(older: Connection): Promise<boolean> {
+export async function isAlive(olderConnection: Connection): Promise<boolean> {
   try {
-    await older.call(ALIVE_METHOD, null, ALIVE_MS_MAX);
+    await olderConnection.call(ALIVE_METHOD, null, ALIVE_TIMEOUT_MS);
     return true;
   } catch (error) {
     return error instanceof PeerError && error.kind === "refused";
@@ -60,17 +63,17 @@ export async function isAlive(older: Connection): Promise<boolean> {
 }
 
 /** Notifies the peer of the mismatch, and then closes the connection. */
-export function tellOtherDisk(connection: Connection, told: OtherDisk): void {
-  const close = () => connection.close(`refused: ${whyOther(told)}`);
-  connection.call(OTHER_DISK_METHOD, told, TOLD_MS_MAX).then(close, close);
+export function notifyOfDiskMismatch(connection: Connection, mismatch: DiskMismatch): void {
+  const close = () => connection.close(`refused: ${describeMismatch(mismatch)}`);
+  connection.call(OTHER_DISK_METHOD, mismatch, NOTIFY_TIMEOUT_MS).then(close, close);
 }
 
-export function parseOtherDisk(payload: unknown): OtherDisk {
+export function parseDiskMismatch(payload: unknown): DiskMismatch {
   const { hadIndex } = (payload ?? {}) as { hadIndex?: unknown };
   return { hadIndex: typeof hadIndex === "number" ? (hadIndex as LogIndex) : null };
 }
 
-function whyOther({ hadIndex }: OtherDisk): string {
+function describeMismatch({ hadIndex }: DiskMismatch): string {
   return hadIndex === null
     ? "this member already runs on another host, and this host is a copy of it"
     : `it was restored from a snapshot or an older copy: it had the Raft log up to entry ${hadIndex}, and now has less`;

@@ -24,7 +24,7 @@ export type Delivery =
   | { readonly kind: "urgent" | "repeated" | "once" }
   | { readonly kind: "latest"; readonly topic: string };
 
-interface Waiting {
+interface QueuedFrame {
   readonly delivery: Delivery;
   readonly bytes: Uint8Array;
 }
@@ -34,16 +34,16 @@ const FRAME_OVERHEAD_BYTES = 64;
 
 export class Outbox {
   readonly #limits: OutboxLimits;
-  #urgent: Uint8Array[] = [];
-  #others: Waiting[] = [];
-  #bytes = 0;
+  #urgentFrames: Uint8Array[] = [];
+  #ordinaryFrames: QueuedFrame[] = [];
+  #queuedBytes = 0;
 
   constructor(limits: OutboxLimits) {
     this.#limits = limits;
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#queuedBytes;
   }
 
   /**
@@ -52,50 +52,50 @@ export class Outbox {
    */
   push(delivery: Delivery, bytes: Uint8Array): boolean {
     if (delivery.kind === "urgent") {
-      this.#urgent.push(bytes);
-      if (this.#urgent.length > this.#limits.urgentMax) this.#urgent.shift();
+      this.#urgentFrames.push(bytes);
+      if (this.#urgentFrames.length > this.#limits.urgentMax) this.#urgentFrames.shift();
       return true;
     }
     if (delivery.kind === "latest") this.#dropStale(delivery.topic);
-    this.#others.push({ delivery, bytes });
-    this.#bytes += costOf(bytes);
-    while (this.#bytes > this.#limits.bytesMax) {
-      const oldest = this.#others.findIndex((waiting) => waiting.delivery.kind !== "once");
-      if (oldest < 0) return false;
-      this.#remove(oldest);
+    this.#ordinaryFrames.push({ delivery, bytes });
+    this.#queuedBytes += memoryBytesOf(bytes);
+    while (this.#queuedBytes > this.#limits.bytesMax) {
+      const droppableIndex = this.#ordinaryFrames.findIndex((queued) => queued.delivery.kind !== "once");
+      if (droppableIndex < 0) return false;
+      this.#remove(droppableIndex);
     }
     return true;
   }
 
   /** Removes and returns the next frame to send, or null if the queue is empty. */
   shift(): Uint8Array | null {
-    const urgent = this.#urgent.shift();
+    const urgent = this.#urgentFrames.shift();
     if (urgent !== undefined) return urgent;
-    const [first] = this.#others;
+    const [first] = this.#ordinaryFrames;
     if (first === undefined) return null;
     this.#remove(0);
     return first.bytes;
   }
 
   clear(): void {
-    this.#urgent = [];
-    this.#others = [];
-    this.#bytes = 0;
+    this.#urgentFrames = [];
+    this.#ordinaryFrames = [];
+    this.#queuedBytes = 0;
   }
 
   #dropStale(topic: string): void {
-    const stale = this.#others.findIndex(
+    const staleIndex = this.#ordinaryFrames.findIndex(
       ({ delivery }) => delivery.kind === "latest" && delivery.topic === topic,
     );
-    if (stale >= 0) this.#remove(stale);
+    if (staleIndex >= 0) this.#remove(staleIndex);
   }
 
-  #remove(place: number): void {
-    const [removed] = this.#others.splice(place, 1);
-    if (removed !== undefined) this.#bytes -= costOf(removed.bytes);
+  #remove(index: number): void {
+    const [removed] = this.#ordinaryFrames.splice(index, 1);
+    if (removed !== undefined) this.#queuedBytes -= memoryBytesOf(removed.bytes);
   }
 }
 
-function costOf(bytes: Uint8Array): number {
+function memoryBytesOf(bytes: Uint8Array): number {
   return bytes.byteLength + FRAME_OVERHEAD_BYTES;
 }

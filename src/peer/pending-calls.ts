@@ -29,10 +29,10 @@ export class PendingCalls {
    *
    * @throws {PeerError} (as a rejection) `unreachable`, `overloaded`, `lost`, `deadline` or `refused`.
    */
-  wait(method: string, deadlineMs: number, send: (id: number) => void): Promise<unknown> {
+  sendAndWait(method: string, deadlineMs: number, send: (id: number) => void): Promise<unknown> {
     if (this.#calls.size >= this.#countMax) {
-      const waiting = `${this.#calls.size} calls to ${this.#peerId} are already waiting for an answer`;
-      return Promise.reject(new PeerError("overloaded", `${waiting}: try again later`));
+      const problem = `${this.#calls.size} calls to ${this.#peerId} are already waiting for an answer`;
+      return Promise.reject(new PeerError("overloaded", `${problem}: try again later`));
     }
     const id = this.#nextId;
     this.#nextId += 1;
@@ -53,15 +53,15 @@ export class PendingCalls {
   }
 
   resolve(id: number, value: unknown): void {
-    this.#take(id)?.resolve(value);
+    this.#remove(id)?.resolve(value);
   }
 
   reject(id: number, error: PeerError): void {
-    this.#take(id)?.reject(error);
+    this.#remove(id)?.reject(error);
   }
 
   /** Rejects all pending calls as `lost`, because the connection has closed. */
-  loseAll(): void {
+  rejectAllAsLost(): void {
     for (const id of [...this.#calls.keys()]) {
       this.reject(id, new PeerError("lost", `the connection to ${this.#peerId} was lost before it answered`));
     }
@@ -71,7 +71,7 @@ export class PendingCalls {
    * Removes and returns a pending call. Returns undefined if the call is not pending, for example because its
    * deadline has passed.
    */
-  #take(id: number): PendingCall | undefined {
+  #remove(id: number): PendingCall | undefined {
     const call = this.#calls.get(id);
     this.#calls.delete(id);
     clearTimeout(call?.timer);

@@ -6,7 +6,7 @@ import { hostsToDial } from "./known-addresses.ts";
  * A host refuses a connection within one round trip. After this timeout, a new attempt is faster than waiting
  * for TCP's retransmission.
  */
-const ANSWER_MS = 500;
+const CONNECT_TIMEOUT_MS = 500;
 
 /**
  * Checks whether the host actively refuses connections to `host:port` at all its known IP addresses, which
@@ -21,16 +21,16 @@ export async function isPortRefusing(address: string): Promise<boolean> {
   );
 }
 
-function isRefusing(place: Address): Promise<boolean> {
+function isRefusing(target: Address): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(place);
-    const end = (isRefused: boolean): void => {
+    const socket = connect(target);
+    const finish = (isRefused: boolean): void => {
       clearTimeout(timer);
       socket.destroy();
       resolve(isRefused);
     };
-    const timer = setTimeout(() => end(false), ANSWER_MS);
-    socket.on("connect", () => end(false));
-    socket.on("error", (error: NodeJS.ErrnoException) => end(error.code === "ECONNREFUSED"));
+    const timer = setTimeout(() => finish(false), CONNECT_TIMEOUT_MS);
+    socket.on("connect", () => finish(false));
+    socket.on("error", (error: NodeJS.ErrnoException) => finish(error.code === "ECONNREFUSED"));
   });
 }

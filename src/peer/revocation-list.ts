@@ -54,6 +54,6 @@ export async function serialsRevokedBy(
   authorityPem: string,
 ): Promise<readonly string[] | null> {
   const list = new X509Crl(listPem);
-  const isOfAuthority = await list.verify({ publicKey: new X509Certificate(authorityPem) });
-  return isOfAuthority ? list.entries.map(({ serialNumber }) => serialNumber) : null;
+  const isSignedByAuthority = await list.verify({ publicKey: new X509Certificate(authorityPem) });
+  return isSignedByAuthority ? list.entries.map(({ serialNumber }) => serialNumber) : null;
 }

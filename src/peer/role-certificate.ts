@@ -26,9 +26,9 @@ import { ALGORITHM, fingerprint, importPrivateKey, keyOfRequest, pem, serialNumb
  */
 const ROLE_ORGANIZATION = "guacamole-roles";
 const RSA_BITS_MIN = 2048;
-const CURVES: ReadonlySet<string | undefined> = new Set(["prime256v1", "secp384r1", "secp521r1"]);
+const SUPPORTED_CURVES: ReadonlySet<string | undefined> = new Set(["prime256v1", "secp384r1", "secp521r1"]);
 
-export interface SignedRole {
+export interface SignedRoleCertificate {
   readonly certificatePem: string;
   /** The certificate's serial number, in hexadecimal. */
   readonly serial: string;
@@ -49,11 +49,11 @@ export async function signRole(
   csrPem: string,
   role: string,
   untilMs: number,
-): Promise<Result<SignedRole, string>> {
+): Promise<Result<SignedRoleCertificate, string>> {
   const publicKey = await keyOfRequest(csrPem);
   if (!publicKey.ok) return publicKey;
-  const weak = validateKey(publicKey.value.rawData);
-  if (weak !== null) return err(weak);
+  const keyProblem = validateKey(publicKey.value.rawData);
+  if (keyProblem !== null) return err(keyProblem);
   const issuer = new X509Certificate(authority.certificatePem);
   const serial = serialNumber();
   const expiresAtMs = Math.min(untilMs, issuer.notAfter.getTime());
@@ -91,7 +91,9 @@ function validateKey(spki: ArrayBuffer): string | null {
     case "rsa":
       return modulusLength >= RSA_BITS_MIN ? null : `an RSA key needs at least ${RSA_BITS_MIN} bits`;
     case "ec":
-      return CURVES.has(namedCurve) ? null : "the key's curve is not supported: use P-256, P-384 or P-521";
+      return SUPPORTED_CURVES.has(namedCurve)
+        ? null
+        : "the key's curve is not supported: use P-256, P-384 or P-521";
     case "ed25519":
       return null;
     default:

@@ -13,7 +13,7 @@ export const ERASED_METHOD = "peer.erased";
 
 const DEADLINE_MS = 2_000;
 
-export interface Farewell extends Pick<Hello, "clusterId" | "memberId" | "recoveryEpoch"> {
+export interface ErasureReport extends Pick<Hello, "clusterId" | "memberId" | "recoveryEpoch"> {
   readonly members: readonly { readonly id: MemberId; readonly peerAddress: string }[];
   readonly credentials: Credentials;
 }
@@ -22,20 +22,26 @@ export interface Farewell extends Pick<Hello, "clusterId" | "memberId" | "recove
  * Sends the report once to each other member. Resolves when every member has closed the connection, has timed
  * out, or is unreachable.
  */
-export async function sayErased({ members, credentials, ...who }: Farewell): Promise<void> {
-  const hello: Hello = { ...who, protocol: PROTOCOL_VERSION, purpose: "bulk", isErased: true };
-  const tell = ({ id, peerAddress }: Farewell["members"][number]) =>
+export async function reportErased({ members, credentials, ...sender }: ErasureReport): Promise<void> {
+  const hello: Hello = { ...sender, protocol: PROTOCOL_VERSION, purpose: "bulk", isErased: true };
+  const reportTo = ({ id, peerAddress }: ErasureReport["members"][number]) =>
     new Promise<void>((resolve) => {
-      const [end, ignore] = [() => resolve(), () => undefined];
+      const [finish, ignore] = [() => resolve(), () => undefined];
       dialMember({
-        ...{ id, address: peerAddress, credentials, clusterId: who.clusterId, hello: () => hello },
+        ...{ id, address: peerAddress, credentials, clusterId: sender.clusterId, hello: () => hello },
         ...{ deadlineMs: DEADLINE_MS, limits: DEFAULT_CONNECTION_LIMITS },
         onStranger: (socket) => socket.destroy(),
         events: {
-          ...{ onFrame: ignore, onHeard: ignore, onCall: async () => null, onFailed: end, onClosed: end },
-          onOpen: () => void setTimeout(end, DEADLINE_MS),
+          ...{
+            onFrame: ignore,
+            onContact: ignore,
+            onCall: async () => null,
+            onFailed: finish,
+            onClosed: finish,
+          },
+          onOpen: () => void setTimeout(finish, DEADLINE_MS),
         },
       });
     });
-  await Promise.all(members.filter(({ id }) => id !== who.memberId).map(tell));
+  await Promise.all(members.filter(({ id }) => id !== sender.memberId).map(reportTo));
 }

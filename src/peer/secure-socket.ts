@@ -26,19 +26,19 @@ export interface SecureEvents {
   onClose(reason: string): void;
 }
 
-type Raw = Bun.Socket<SecureSocket>;
+type RawSocket = Bun.Socket<SecureSocket>;
 
-export const CLOSED_BY_OTHER = "closed by the other side";
+export const CLOSED_BY_PEER = "closed by the other side";
 
 export class SecureSocket {
-  readonly #raw: Raw;
+  readonly #raw: RawSocket;
   /** The peer's IP address. It is stored because a closed socket cannot return it. */
   readonly remoteAddress: string;
   #events: SecureEvents | null = null;
-  #unsent: Uint8Array[] = [];
+  #unsentChunks: Uint8Array[] = [];
   #isClosed = false;
 
-  constructor(raw: Raw) {
+  constructor(raw: RawSocket) {
     this.#raw = raw;
     this.remoteAddress = raw.remoteAddress;
   }
@@ -49,7 +49,7 @@ export class SecureSocket {
 
   /** True if written bytes are still buffered, because the peer has not read enough. */
   get hasUnsent(): boolean {
-    return this.#unsent.length > 0;
+    return this.#unsentChunks.length > 0;
   }
 
   /** The peer's verified certificate. */
@@ -58,7 +58,7 @@ export class SecureSocket {
   }
 
   /** Sets the callbacks for all later events of the socket. */
-  take(events: SecureEvents): void {
+  setEvents(events: SecureEvents): void {
     this.#events = events;
   }
 
@@ -68,12 +68,12 @@ export class SecureSocket {
    */
   write(bytes: Uint8Array): boolean {
     if (this.#isClosed) return false;
-    if (this.#unsent.length === 0) {
+    if (this.#unsentChunks.length === 0) {
       const sent = Math.max(0, this.#raw.write(bytes));
       if (sent === bytes.byteLength) return true;
-      this.#unsent.push(bytes.subarray(sent));
+      this.#unsentChunks.push(bytes.subarray(sent));
     } else {
-      this.#unsent.push(bytes);
+      this.#unsentChunks.push(bytes);
     }
     return false;
   }
@@ -85,50 +85,50 @@ export class SecureSocket {
   destroy(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#unsent.length > 0) this.#raw.terminate();
+    if (this.#unsentChunks.length > 0) this.#raw.terminate();
     else this.#raw.close();
-    this.#unsent = [];
+    this.#unsentChunks = [];
   }
 
-  received(chunk: Uint8Array): void {
+  handleData(chunk: Uint8Array): void {
     if (!this.#isClosed) this.#events?.onData(chunk);
   }
 
-  drained(): void {
+  handleDrain(): void {
     while (!this.#isClosed) {
-      const [first] = this.#unsent;
+      const [first] = this.#unsentChunks;
       if (first === undefined) break;
       const sent = Math.max(0, this.#raw.write(first));
       if (sent < first.byteLength) {
-        this.#unsent[0] = first.subarray(sent);
+        this.#unsentChunks[0] = first.subarray(sent);
         return;
       }
-      this.#unsent.shift();
+      this.#unsentChunks.shift();
     }
     if (!this.#isClosed) this.#events?.onDrain();
   }
 
-  ended(error: Error | undefined): void {
+  handleClose(error: Error | undefined): void {
     if (this.#isClosed) return;
     this.destroy();
-    this.#events?.onClose(error?.message ?? CLOSED_BY_OTHER);
+    this.#events?.onClose(error?.message ?? CLOSED_BY_PEER);
   }
 }
 
 /** The socket handlers that every `SecureSocket` uses, whichever side opened the connection. */
-const LIVE = {
-  data: (raw: Raw, chunk: Uint8Array) => loudly(() => raw.data.received(chunk)),
-  drain: (raw: Raw) => loudly(() => raw.data.drained()),
-  end: (raw: Raw) => loudly(() => raw.data.ended(undefined)),
-  error: (raw: Raw, error: Error) => loudly(() => raw.data.ended(error)),
-  close: (raw: Raw, error?: Error) => loudly(() => raw.data.ended(error)),
+const SOCKET_HANDLERS = {
+  data: (raw: RawSocket, chunk: Uint8Array) => withUncaughtErrors(() => raw.data.handleData(chunk)),
+  drain: (raw: RawSocket) => withUncaughtErrors(() => raw.data.handleDrain()),
+  end: (raw: RawSocket) => withUncaughtErrors(() => raw.data.handleClose(undefined)),
+  error: (raw: RawSocket, error: Error) => withUncaughtErrors(() => raw.data.handleClose(error)),
+  close: (raw: RawSocket, error?: Error) => withUncaughtErrors(() => raw.data.handleClose(error)),
 };
 
 /**
  * Runs `step`, and rethrows its exception outside the socket handler. Bun would pass the exception to the
  * socket's error handler, but it is a bug in guacamole, not an error of the socket.
  */
-function loudly(step: () => void): void {
+function withUncaughtErrors(step: () => void): void {
   try {
     step();
   } catch (error) {
@@ -154,10 +154,10 @@ export interface HandshakeLimits {
 export interface ListenEvents {
   onSecure(socket: SecureSocket): void;
   /**
-   * @param shown the refused certificate (DER), if the client has proved that it holds the certificate's key.
+   * @param presentedCertificate the refused certificate (DER), if the client has proved that it holds the certificate's key.
    * Otherwise null.
    */
-  onRefused(reason: string, address: string, shown: Uint8Array | null): void;
+  onRefused(reason: string, address: string, presentedCertificate: Uint8Array | null): void;
 }
 
 /**
@@ -167,55 +167,63 @@ export interface ListenEvents {
 export function listenSecurely(
   { host, port }: Address,
   credentials: Credentials,
-  handshakes: HandshakeLimits,
+  handshakeLimits: HandshakeLimits,
   events: ListenEvents,
 ): SecureListener {
-  const timers = new Map<SecureSocket, ReturnType<typeof setTimeout>>();
-  const shake = (socket: SecureSocket): void => {
-    clearTimeout(timers.get(socket));
-    timers.delete(socket);
+  const handshakeTimers = new Map<SecureSocket, ReturnType<typeof setTimeout>>();
+  const clearHandshakeTimer = (socket: SecureSocket): void => {
+    clearTimeout(handshakeTimers.get(socket));
+    handshakeTimers.delete(socket);
   };
   const listener = Bun.listen<SecureSocket>({
     hostname: host,
     port,
     tls: { ...credentials, requestCert: true, rejectUnauthorized: true },
     socket: {
-      ...LIVE,
+      ...SOCKET_HANDLERS,
       open(raw) {
         const socket = new SecureSocket(raw);
         raw.data = socket;
-        if (timers.size >= handshakes.countMax) {
-          events.onRefused(`${timers.size} other TLS handshakes are still pending`, raw.remoteAddress, null);
+        if (handshakeTimers.size >= handshakeLimits.countMax) {
+          events.onRefused(
+            `${handshakeTimers.size} other TLS handshakes are still pending`,
+            raw.remoteAddress,
+            null,
+          );
           socket.destroy();
           return;
         }
         raw.setNoDelay(true);
         const timer = setTimeout(() => {
-          timers.delete(socket);
-          events.onRefused(`no handshake in ${handshakes.deadlineMs / 1_000} s`, socket.remoteAddress, null);
+          handshakeTimers.delete(socket);
+          events.onRefused(
+            `no handshake in ${handshakeLimits.deadlineMs / 1_000} s`,
+            socket.remoteAddress,
+            null,
+          );
           socket.destroy();
-        }, handshakes.deadlineMs);
-        timers.set(socket, timer);
+        }, handshakeLimits.deadlineMs);
+        handshakeTimers.set(socket, timer);
       },
-      handshake(raw, isThrough, error) {
-        shake(raw.data);
+      handshake(raw, isCompleted, error) {
+        clearHandshakeTimer(raw.data);
         if (raw.data.isClosed) return;
-        loudly(() => {
+        withUncaughtErrors(() => {
           if (error === null && raw.authorized) {
             events.onSecure(raw.data);
             return;
           }
           // The handshake can complete although the certificate is refused. The client has then proved that
           // it holds the certificate's key.
-          const shown = isThrough ? (raw.getPeerCertificate().raw ?? null) : null;
+          const presentedCertificate = isCompleted ? (raw.getPeerCertificate().raw ?? null) : null;
           raw.data.destroy();
           const reason = error?.message ?? "its certificate was not verified";
-          events.onRefused(reason, raw.data.remoteAddress, shown);
+          events.onRefused(reason, raw.data.remoteAddress, presentedCertificate);
         });
       },
       close(raw, error) {
-        shake(raw.data);
-        LIVE.close(raw, error);
+        clearHandshakeTimer(raw.data);
+        SOCKET_HANDLERS.close(raw, error);
       },
     },
   });
@@ -223,11 +231,11 @@ export function listenSecurely(
     port: listener.port,
     stop: () => {
       listener.stop(false);
-      for (const [socket, timer] of timers) {
+      for (const [socket, timer] of handshakeTimers) {
         clearTimeout(timer);
         socket.destroy();
       }
-      timers.clear();
+      handshakeTimers.clear();
     },
   };
 }
@@ -239,24 +247,24 @@ export interface DialEvents {
   onFailed(reason: string): void;
 }
 
-const OTHER_AUTHORITY = /self.signed certificate|unable to (get|verify)/;
+const UNKNOWN_CA_PATTERN = /self.signed certificate|unable to (get|verify)/;
 
 /**
  * Returns OpenSSL's error message. For an unknown CA it adds the remedy for a member that was down while the
  * cluster's CA was replaced.
  */
 function explainUnverified(error: Error | null): string {
-  const said = error?.message ?? "its certificate was not verified";
-  return OTHER_AUTHORITY.test(said)
-    ? `${said}: it presents a certificate from a CA that this member does not trust. If the cluster's CA was replaced while this member was down, this member was removed: empty guacamole's own data-dir (not PostgreSQL's), and join as a new member`
-    : said;
+  const message = error?.message ?? "its certificate was not verified";
+  return UNKNOWN_CA_PATTERN.test(message)
+    ? `${message}: it presents a certificate from a CA that this member does not trust. If the cluster's CA was replaced while this member was down, this member was removed: empty guacamole's own data-dir (not PostgreSQL's), and join as a new member`
+    : message;
 }
 
 /**
  * The interval between additional TCP connection attempts. The kernel retransmits an unanswered SYN only
  * after a second or more.
  */
-const KNOCK_EVERY_MS = 400;
+const CONNECT_RETRY_INTERVAL_MS = 400;
 
 /**
  * Opens a TLS connection. While the host does not answer, further TCP connections are started, and the first
@@ -272,56 +280,56 @@ export function dialSecurely(
   credentials: Credentials,
   events: DialEvents,
 ): () => void {
-  let raw: Raw | null = null;
-  let isOver = false;
+  let raw: RawSocket | null = null;
+  let isSettled = false;
   const fail = (reason: string): void => {
-    if (isOver) return;
-    giveUp();
-    loudly(() => events.onFailed(reason));
+    if (isSettled) return;
+    cancel();
+    withUncaughtErrors(() => events.onFailed(reason));
   };
-  const giveUp = (): void => {
-    if (isOver) return;
-    isOver = true;
-    clearInterval(knocking);
+  const cancel = (): void => {
+    if (isSettled) return;
+    isSettled = true;
+    clearInterval(retryTimer);
     raw?.data.destroy();
   };
   const candidates = [...hostsToDial(host)];
   const failToConnect = (hostname: string, error: unknown): void => {
-    if (raw !== null || isOver || !candidates.includes(hostname)) return;
+    if (raw !== null || isSettled || !candidates.includes(hostname)) return;
     candidates.splice(candidates.indexOf(hostname), 1);
     if (candidates.length === 0) fail(messageOf(error));
-    else knock();
+    else startConnection();
   };
   const optionsFor = (hostname: string): Bun.TCPSocketConnectOptions<SecureSocket> => ({
     hostname,
     port,
     tls: { ...credentials, rejectUnauthorized: true, ...(hostname === host ? {} : { serverName: host }) },
     socket: {
-      ...LIVE,
+      ...SOCKET_HANDLERS,
       open(opened) {
         const socket = new SecureSocket(opened);
         opened.data = socket;
         opened.setNoDelay(true);
-        clearInterval(knocking);
-        if (isOver || raw !== null) socket.destroy();
+        clearInterval(retryTimer);
+        if (isSettled || raw !== null) socket.destroy();
         else raw = opened;
       },
       handshake(opened, _, error) {
-        if (isOver || opened !== raw) return;
+        if (isSettled || opened !== raw) return;
         if (error !== null || !opened.authorized) {
           fail(explainUnverified(error));
           return;
         }
-        isOver = true;
-        loudly(() => events.onSecure(opened.data));
+        isSettled = true;
+        withUncaughtErrors(() => events.onSecure(opened.data));
       },
       error(opened, error) {
         if (opened === raw) fail(error.message);
-        LIVE.error(opened, error);
+        SOCKET_HANDLERS.error(opened, error);
       },
       close(opened, error) {
         if (opened === raw) fail(error?.message ?? "closed during the TLS handshake");
-        LIVE.close(opened, error);
+        SOCKET_HANDLERS.close(opened, error);
       },
       // The failure is deferred, because Bun calls this handler before `connect` returns if there is no route
       // to the host.
@@ -330,14 +338,14 @@ export function dialSecurely(
   });
   // Starts one TCP connection. Failures are handled asynchronously, because no callback may be called before
   // `dialSecurely` returns.
-  const knock = (): void => {
+  const startConnection = (): void => {
     const hostname = candidates.shift() ?? host;
     candidates.push(hostname);
     Promise.try(() => Bun.connect(optionsFor(hostname))).catch((error: unknown) =>
       failToConnect(hostname, error),
     );
   };
-  const knocking = setInterval(knock, KNOCK_EVERY_MS);
-  knock();
-  return giveUp;
+  const retryTimer = setInterval(startConnection, CONNECT_RETRY_INTERVAL_MS);
+  startConnection();
+  return cancel;
 }

@@ -10,7 +10,7 @@ import {
   X509Certificate,
 } from "@peculiar/x509";
 
-const NAMES_MAX = 100;
+const ALTERNATIVE_NAMES_MAX = 100;
 
 /**
  * Returns the contents of a certificate, without deciding whether to trust it. Times are in milliseconds
@@ -20,16 +20,16 @@ const NAMES_MAX = 100;
  * @param der a certificate that TLS has verified.
  * @throws if `der` is not a certificate.
  */
-export function readShownCertificate(der: Uint8Array) {
+export function readClientCertificate(der: Uint8Array) {
   const bytes = new Uint8Array(der);
   const certificate = new X509Certificate(bytes);
   const { subjectName } = certificate;
-  const alternatives = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
-  const named = (type: string) =>
-    alternatives
+  const alternativeNames = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
+  const namesOfType = (type: string) =>
+    alternativeNames
       .filter((each) => each.type === type)
       .map(({ value }) => value)
-      .slice(0, NAMES_MAX);
+      .slice(0, ALTERNATIVE_NAMES_MAX);
   const usage = certificate.getExtension(ExtendedKeyUsageExtension);
   return {
     subject: certificate.subject,
@@ -38,9 +38,9 @@ export function readShownCertificate(der: Uint8Array) {
       cn: subjectName.getField("CN"),
       o: subjectName.getField("O"),
       ou: subjectName.getField("OU"),
-      email: named("email"),
-      dns: named("dns"),
-      uri: named("url"),
+      email: namesOfType("email"),
+      dns: namesOfType("dns"),
+      uri: namesOfType("url"),
       sha256: [createHash("sha256").update(bytes).digest("hex")],
     },
     notBeforeMs: certificate.notBefore.getTime(),

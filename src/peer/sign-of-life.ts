@@ -12,18 +12,18 @@ const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
  * free connection slot. An accepted TCP connection is no evidence, because the kernel also accepts one for a
  * frozen server, and a proxy for a dead server. Never rejects.
  */
-export function askForSign(address: string, deadlineMs: number): Promise<boolean> {
-  const place = parseAddress(address);
-  if (!place.ok) return Promise.resolve(false);
-  const { host, port } = place.value;
-  const asked = hostsToDial(host).map((each) => askAt({ host: each, port }, deadlineMs));
+export function pingPostgres(address: string, deadlineMs: number): Promise<boolean> {
+  const parsedAddress = parseAddress(address);
+  if (!parsedAddress.ok) return Promise.resolve(false);
+  const { host, port } = parsedAddress.value;
+  const pings = hostsToDial(host).map((each) => pingAddress({ host: each, port }, deadlineMs));
   // The first answer decides immediately, because another IP address of the host may never answer.
-  return Promise.any(asked.map(async (sign) => (await sign) || Promise.reject(sign))).catch(() => false);
+  return Promise.any(pings.map(async (ping) => (await ping) || Promise.reject(ping))).catch(() => false);
 }
 
-function askAt(place: Address, deadlineMs: number): Promise<boolean> {
+function pingAddress(target: Address, deadlineMs: number): Promise<boolean> {
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  const socket = connect(place, () => socket.write(SSL_REQUEST));
+  const socket = connect(target, () => socket.write(SSL_REQUEST));
   const giveUp = (): void => {
     clearTimeout(timer);
     socket.destroy();
@@ -37,8 +37,8 @@ function askAt(place: Address, deadlineMs: number): Promise<boolean> {
     if (letter !== "S") return void socket.end();
     // The TLS handshake is completed, because the server would log an aborted one. The server's certificate
     // need not be verified, because nothing is sent after the handshake.
-    const secure = connectTls({ socket, rejectUnauthorized: false }, () => secure.end());
-    secure.on("error", giveUp).on("close", giveUp).resume();
+    const tlsSocket = connectTls({ socket, rejectUnauthorized: false }, () => tlsSocket.end());
+    tlsSocket.on("error", giveUp).on("close", giveUp).resume();
   });
   return promise;
 }

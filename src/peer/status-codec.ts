@@ -44,7 +44,7 @@ export interface DigestEntry {
  * Stands in for an unchanged status, and carries only its age. All statuses of the process `bootId` with the
  * sequence numbers from `since` to `sequence` have the same content.
  */
-export interface Repeat {
+export interface RepeatedStatus {
   readonly memberId: MemberId;
   readonly bootId: string;
   readonly since: number;
@@ -57,8 +57,8 @@ export interface Repeat {
  * The ages of unchanged statuses. A heartbeat carries them instead of an unchanged digest, and its response
  * carries them instead of an unchanged status.
  */
-export interface Ages {
-  readonly repeats: readonly Repeat[];
+export interface StatusAges {
+  readonly repeats: readonly RepeatedStatus[];
   /** The sender's report on its host. Null if the sender is the leader. */
   readonly host: HostReport | null;
   /**
@@ -81,53 +81,57 @@ const POSTGRES_KINDS: ReadonlySet<string> = new Set<PostgresStatus["kind"]>([
 
 /** @throws {MalformedError} if `value` is not a status of the member `from`. */
 export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
-  const { status, ageMs, host } = record(value, "a status");
+  const { status, ageMs, host } = requireObject(value, "a status");
   const parsed = parseStatus(status);
   if (parsed.memberId !== from) throw new MalformedError(`a status of ${parsed.memberId}, sent by ${from}`);
-  return { status: parsed, ageMs: duration(ageMs), host: (host ?? null) === null ? null : parseHost(host) };
+  return {
+    status: parsed,
+    ageMs: requireDuration(ageMs),
+    host: (host ?? null) === null ? null : parseHost(host),
+  };
 }
 
-/** @throws {MalformedError} if `value` is not a valid `Ages`. */
-export function parseAges(value: unknown): Ages {
-  const { repeats, host, isLacking } = record(value, "a list of ages");
+/** @throws {MalformedError} if `value` is not a valid `StatusAges`. */
+export function parseAges(value: unknown): StatusAges {
+  const { repeats, host, isLacking } = requireObject(value, "a list of ages");
   if (!Array.isArray(repeats)) throw new MalformedError("ages that are not a list");
   for (const item of repeats) {
-    const repeat = record(item, "a repeated status");
-    text(repeat, "memberId");
-    text(repeat, "bootId");
-    counts(repeat, ["since", "sequence"]);
-    duration(repeat["statusAgeMs"]);
-    duration(repeat["heardAgeMs"]);
+    const repeat = requireObject(item, "a repeated status");
+    requireString(repeat, "memberId");
+    requireString(repeat, "bootId");
+    requireCounts(repeat, ["since", "sequence"]);
+    requireDuration(repeat["statusAgeMs"]);
+    requireDuration(repeat["heardAgeMs"]);
   }
   return { repeats, host: (host ?? null) === null ? null : parseHost(host), isLacking: isLacking === true };
 }
 
 function parseHost(value: unknown): HostReport {
-  const { commitWorstMs, latenessMs, isDiskFull, stateHash } = record(value, "a status' host");
+  const { commitWorstMs, latenessMs, isDiskFull, stateHash } = requireObject(value, "a status' host");
   if (typeof isDiskFull !== "boolean") throw new MalformedError("a host without isDiskFull");
   return {
-    commitWorstMs: duration(commitWorstMs),
-    latenessMs: duration(latenessMs),
+    commitWorstMs: requireDuration(commitWorstMs),
+    latenessMs: requireDuration(latenessMs),
     isDiskFull,
-    stateHash: stateHash === null ? null : parseStateHash(record(stateHash, "a state's hash")),
+    stateHash: stateHash === null ? null : parseStateHash(requireObject(stateHash, "a state's hash")),
   };
 }
 
 function parseStateHash(value: Record<string, unknown>): StateHash {
-  count(value, "index");
-  return { index: value["index"] as LogIndex, hash: text(value, "hash") };
+  requireCount(value, "index");
+  return { index: value["index"] as LogIndex, hash: requireString(value, "hash") };
 }
 
 /** @throws {MalformedError} if `value` is not a digest. */
 export function parseDigest(value: unknown): readonly DigestEntry[] {
   if (!Array.isArray(value)) throw new MalformedError("a digest that is not a list");
   return value.map((item: unknown) => {
-    const { status, statusAgeMs, heardAgeMs, isConnected } = record(item, "a digest's entry");
+    const { status, statusAgeMs, heardAgeMs, isConnected } = requireObject(item, "a digest's entry");
     if (typeof isConnected !== "boolean") throw new MalformedError("a digest's entry without isConnected");
     return {
       status: parseStatus(status),
-      statusAgeMs: duration(statusAgeMs),
-      heardAgeMs: duration(heardAgeMs),
+      statusAgeMs: requireDuration(statusAgeMs),
+      heardAgeMs: requireDuration(heardAgeMs),
       isConnected,
     };
   });
@@ -139,59 +143,63 @@ export function parseDigest(value: unknown): readonly DigestEntry[] {
  * The other fields are only displayed.
  */
 function parseStatus(value: unknown): MemberStatus {
-  const status = record(value, "a status");
-  const id = parseMemberId(text(status, "memberId"));
+  const status = requireObject(value, "a status");
+  const id = parseMemberId(requireString(status, "memberId"));
   if (!id.ok) throw new MalformedError(id.error);
-  text(status, "bootId");
-  if (status["life"] !== undefined) count(status, "life");
-  count(status, "sequence");
-  if (status["logIndex"] !== undefined) count(status, "logIndex");
-  text(status, "reason");
-  text(status, "version");
-  const postgres = record(status["postgres"], "a status' postgres");
-  const kind = text(postgres, "kind");
+  requireString(status, "bootId");
+  if (status["life"] !== undefined) requireCount(status, "life");
+  requireCount(status, "sequence");
+  if (status["logIndex"] !== undefined) requireCount(status, "logIndex");
+  requireString(status, "reason");
+  requireString(status, "version");
+  const postgres = requireObject(status["postgres"], "a status' postgres");
+  const kind = requireString(postgres, "kind");
   if (!POSTGRES_KINDS.has(kind)) throw new MalformedError(`a PostgreSQL of unknown kind '${kind}'`);
-  if (kind === "standby") counts(postgres, ["timeline", "receivedLsn", "replayedLsn"]);
-  if (kind === "stopped") counts(postgres, ["timeline", "checkpointLsn"]);
+  if (kind === "standby") requireCounts(postgres, ["timeline", "receivedLsn", "replayedLsn"]);
+  if (kind === "stopped") requireCounts(postgres, ["timeline", "checkpointLsn"]);
   if (kind === "primary") {
-    counts(postgres, ["timeline", "writtenLsn", "checkpointTimeline"]);
-    const synchronous = record(postgres["synchronous"], "a primary's synchronous");
-    text(synchronous, "names");
-    count(synchronous, "sinceLsn");
+    requireCounts(postgres, ["timeline", "writtenLsn", "checkpointTimeline"]);
+    const synchronous = requireObject(postgres["synchronous"], "a primary's synchronous");
+    requireString(synchronous, "names");
+    requireCount(synchronous, "sinceLsn");
     for (const name of ["ancestors", "standbys"]) {
       if (!Array.isArray(postgres[name])) throw new MalformedError(`a primary without ${name}`);
     }
   }
-  const promises = record(status["promises"], "a status' promises");
-  counts(promises, ["newestEpoch", "pledgedEpoch", "walEpoch"] satisfies readonly (keyof FencingState)[]);
+  const promises = requireObject(status["promises"], "a status' promises");
+  requireCounts(promises, [
+    "newestEpoch",
+    "pledgedEpoch",
+    "walEpoch",
+  ] satisfies readonly (keyof FencingState)[]);
   return value as MemberStatus;
 }
 
-function record(value: unknown, what: string): Record<string, unknown> {
+function requireObject(value: unknown, what: string): Record<string, unknown> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new MalformedError(`${what} that is not a JSON object`);
   }
   return value as Record<string, unknown>;
 }
 
-function text(from: Record<string, unknown>, name: string): string {
-  const value = from[name];
+function requireString(fields: Record<string, unknown>, name: string): string {
+  const value = fields[name];
   if (typeof value !== "string") throw new MalformedError(`a status whose ${name} is not a text`);
   return value;
 }
 
-function count(from: Record<string, unknown>, name: string): void {
-  const value = from[name];
+function requireCount(fields: Record<string, unknown>, name: string): void {
+  const value = fields[name];
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new MalformedError(`a status whose ${name} is not a count`);
   }
 }
 
-function counts(from: Record<string, unknown>, names: readonly string[]): void {
-  for (const name of names) count(from, name);
+function requireCounts(fields: Record<string, unknown>, names: readonly string[]): void {
+  for (const name of names) requireCount(fields, name);
 }
 
-function duration(value: unknown): number {
+function requireDuration(value: unknown): number {
   if (typeof value !== "number" || !Number.isFinite(value) || value < 0) {
     throw new MalformedError("an age that is not a duration");
   }

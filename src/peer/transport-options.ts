@@ -3,13 +3,13 @@ import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Message } from "../raft/engine/message.ts";
 import type { ConnectionLimits } from "./connection.ts";
-import type { DiskFacts, OtherDisk } from "./other-disk.ts";
+import type { DiskFacts, DiskMismatch } from "./other-disk.ts";
 import type { SecureSocket } from "./secure-socket.ts";
-import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
-import type { Stranger } from "./stranger.ts";
+import type { AgedStatus, DigestEntry, StatusAges } from "./status-codec.ts";
+import type { ForeignMember } from "./stranger.ts";
 
 /** This member's identity, and the credentials that prove it. */
-export interface PeerIdentity extends PeerProof {
+export interface PeerIdentity extends PeerCredentials {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   /** 0 unless the Raft group was recovered from one surviving member. */
@@ -17,7 +17,7 @@ export interface PeerIdentity extends PeerProof {
 }
 
 /** The certificates and the private key with which a member authenticates itself and its peers. */
-export interface PeerProof {
+export interface PeerCredentials {
   readonly certificatePem: string;
   readonly privateKeyPem: string;
   /** The certificate of the cluster's CA. Only members with a certificate from this CA may connect. */
@@ -28,12 +28,12 @@ export interface TransportEvents {
   onMessage(message: Message): void;
   onStatus(from: MemberId, status: AgedStatus): void;
   onDigest(from: MemberId, digest: readonly DigestEntry[]): void;
-  onAges?(from: MemberId, ages: Ages): void;
+  onAges?(from: MemberId, ages: StatusAges): void;
   /**
    * Called when the outgoing connection to the member has closed, or an attempt to connect to `address` has
    * failed.
    */
-  onMissed?(id: MemberId, address: string): void;
+  onConnectionFailed?(id: MemberId, address: string): void;
   /**
    * Handles a member's call and returns the answer. If the promise rejects, the caller gets the error's
    * message.
@@ -52,9 +52,9 @@ export interface TransportEvents {
    * Called when another member reports that this host is a copy, or that its disk was restored from a
    * snapshot.
    */
-  onOtherDisk(told: OtherDisk): void;
+  onDiskMismatch(mismatch: DiskMismatch): void;
   /** Called whenever any data has arrived from the member. */
-  onHeard(from: MemberId): void;
+  onContact(from: MemberId): void;
   /**
    * Called when the member becomes reachable or unreachable. A reset or a refused connection is reported
    * immediately.
@@ -77,7 +77,7 @@ export interface TransportOptions {
   /** If absent, copied hosts and restored disks are not detected. */
   readonly disk?: DiskFacts;
   /** Receives each socket whose peer is a member of another cluster. If absent, such sockets are closed. */
-  readonly onStranger?: (socket: SecureSocket, stranger: Stranger) => void;
+  readonly onStranger?: (socket: SecureSocket, foreignMember: ForeignMember) => void;
   /**
    * Returns the heartbeat timeout, for which a silent connection stays open at least. If absent, a silent
    * connection is closed after a few seconds.

@@ -13,40 +13,47 @@ import type { Message } from "../raft/engine/message.ts";
 import type { Transport } from "../raft/ports.ts";
 import { type Address, parseAddress } from "./address.ts";
 import {
+  CONNECTION_CHECK_INTERVAL_MS,
   Connection,
   type ConnectionEvents,
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,
-  LOOK_EVERY_MS,
 } from "./connection.ts";
-import { deliver } from "./deliver.ts";
-import { dialMember, whoIs } from "./dial-member.ts";
+import { deliverFrame } from "./deliver.ts";
+import { dialMember, memberIdOfSocket } from "./dial-member.ts";
 import type { Frame } from "./frame.ts";
-import { type Hello, PROTOCOL_VERSION, type Purpose } from "./hello.ts";
-import { isExpectedAt, type Link, needsDial, newLink, type PeerAddress, REDIAL_MS_MIN } from "./link.ts";
+import { type ConnectionPurpose, type Hello, PROTOCOL_VERSION } from "./hello.ts";
+import {
+  isExpectedAt,
+  needsDial,
+  newPeerLink,
+  type PeerAddress,
+  type PeerLink,
+  REDIAL_MS_MIN,
+} from "./link.ts";
 import { LogLimiter } from "./log-limiter.ts";
-import { LookTimer } from "./look-timer.ts";
+import { CheckTimer } from "./look-timer.ts";
 import { MalformedError } from "./malformed.ts";
 import { encodeMessage } from "./message-codec.ts";
 import {
   ALIVE_METHOD,
+  detectRestoredDisk,
   isAlive,
+  notifyOfDiskMismatch,
   OTHER_DISK_METHOD,
-  parseOtherDisk,
-  setBack,
-  tellOtherDisk,
+  parseDiskMismatch,
 } from "./other-disk.ts";
 import { PeerError } from "./peer-error.ts";
 import {
-  CLOSED_BY_OTHER,
+  CLOSED_BY_PEER,
   type Credentials,
   listenSecurely,
   type SecureListener,
   type SecureSocket,
 } from "./secure-socket.ts";
-import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
-import { strangerAt } from "./stranger.ts";
-import type { PeerProof, TransportOptions } from "./transport-options.ts";
+import type { AgedStatus, DigestEntry, StatusAges } from "./status-codec.ts";
+import { foreignMemberOf } from "./stranger.ts";
+import type { PeerCredentials, TransportOptions } from "./transport-options.ts";
 
 /** A separate connection for the bytes of a snapshot, so that no other traffic waits behind them. */
 export interface BulkConnection {
@@ -60,13 +67,13 @@ export interface BulkConnection {
 
 const REDIAL_MS_MAX = 500;
 const DIAL_DEADLINE_MS = 2000;
-const HANDSHAKES = { deadlineMs: DIAL_DEADLINE_MS, countMax: 128 };
+const HANDSHAKE_LIMITS = { deadlineMs: DIAL_DEADLINE_MS, countMax: 128 };
 /** A member is pinged if nothing has arrived from it for this long after a Raft message was sent to it. */
-const UNANSWERED_MS = 400;
+const UNANSWERED_BEFORE_PING_MS = 400;
 /** A second connection is dialed if a ping is not answered within this time. */
-const PONG_MS = 200;
+const PONG_TIMEOUT_MS = 200;
 /** The time limit for a removed member to receive the notice of its removal. */
-const REMOVED_DEADLINE_MS = 1000;
+const REMOVAL_NOTICE_DEADLINE_MS = 1000;
 /** The call that notifies a member that it was removed from the cluster. */
 const REMOVED_METHOD = "peer.removed";
 
@@ -74,24 +81,24 @@ const REMOVED_METHOD = "peer.removed";
  * The only Raft messages that may wait in a queue. All others are urgent, because a delayed vote costs an
  * election.
  */
-const ORDINARY: ReadonlySet<Message["type"]> = new Set(["append", "append-response"]);
+const NON_URGENT_TYPES: ReadonlySet<Message["type"]> = new Set(["append", "append-response"]);
 
 /** The callbacks of an outgoing bulk connection, on which only answers may arrive. */
-const BULK_EVENTS: Pick<ConnectionEvents, "onFrame" | "onCall" | "onHeard"> = {
+const BULK_EVENTS: Pick<ConnectionEvents, "onFrame" | "onCall" | "onContact"> = {
   onFrame: (_, { kind }) => {
     throw new MalformedError(`a ${kind} on a bulk connection`);
   },
   onCall: () => Promise.reject(new Error("whoever opened a bulk connection answers no calls on it")),
-  onHeard: () => undefined,
+  onContact: () => undefined,
 };
 
 export class PeerTransport implements Transport {
   readonly #options: TransportOptions;
   readonly #limits: ConnectionLimits;
-  readonly #hello: Hello;
-  readonly #onStranger: NonNullable<TransportOptions["onStranger"]>;
-  #proof: PeerProof;
-  readonly #links = new Map<MemberId, Link>();
+  readonly #baseHello: Hello;
+  readonly #onForeignMember: NonNullable<TransportOptions["onStranger"]>;
+  #credentials: PeerCredentials;
+  readonly #links = new Map<MemberId, PeerLink>();
   readonly #incoming = new Map<MemberId, Connection>();
   /** The connections on which other members download snapshots, at most one per member. */
   readonly #incomingBulk = new Map<MemberId, Connection>();
@@ -99,30 +106,30 @@ export class PeerTransport implements Transport {
    * The connections whose peer may be a copied host or a restored disk (`other-disk.ts`). Their frames are
    * dropped.
    */
-  readonly #doubted = new Set<Connection>();
+  readonly #unverifiedConnections = new Set<Connection>();
   /**
-   * The open connections that no `Link` holds: all incoming connections, and outgoing connections that were
+   * The open connections that no `PeerLink` holds: all incoming connections, and outgoing connections that were
    * replaced.
    */
-  readonly #unlinked = new Set<Connection>();
+  readonly #unlinkedConnections = new Set<Connection>();
   /** For each outgoing bulk connection or attempt, the function that closes it. */
-  readonly #openBulk = new Set<() => void>();
-  readonly #complaints = new LogLimiter();
-  #removed: ReadonlyMap<MemberId, LogIndex> = new Map();
+  readonly #bulkClosers = new Set<() => void>();
+  readonly #logLimiter = new LogLimiter();
+  #removedMembers: ReadonlyMap<MemberId, LogIndex> = new Map();
   #server: SecureListener | null = null;
   /** The port on which the transport listens. Null before `listen()`. */
   #port: number | null = null;
-  #lookTimer: LookTimer | null = null;
-  #looks = 0;
+  #checkTimer: CheckTimer | null = null;
+  #checkCount = 0;
   #isClosed = false;
 
   constructor(options: TransportOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_CONNECTION_LIMITS, ...options.limits };
     const { clusterId, memberId, recoveryEpoch } = options.identity;
-    this.#proof = options.identity;
-    this.#onStranger = options.onStranger ?? ((socket) => socket.destroy());
-    this.#hello = { protocol: PROTOCOL_VERSION, clusterId, memberId, recoveryEpoch, purpose: "raft" };
+    this.#credentials = options.identity;
+    this.#onForeignMember = options.onStranger ?? ((socket) => socket.destroy());
+    this.#baseHello = { protocol: PROTOCOL_VERSION, clusterId, memberId, recoveryEpoch, purpose: "raft" };
   }
 
   /**
@@ -135,17 +142,17 @@ export class PeerTransport implements Transport {
     const address = parseAddress(listen);
     if (!address.ok) return Promise.reject(new Error(address.error));
     try {
-      this.#server = this.#open(address.value);
+      this.#server = this.#openListener(address.value);
     } catch (error) {
-      const isTaken = error instanceof Error && "code" in error && error.code === "EADDRINUSE";
-      const said = messageOf(error);
-      const reason = isTaken ? "the port is in use" : said;
+      const isPortInUse = error instanceof Error && "code" in error && error.code === "EADDRINUSE";
+      const errorMessage = messageOf(error);
+      const reason = isPortInUse ? "the port is in use" : errorMessage;
       return Promise.reject(
         new Error(`cannot listen for other members on ${listen}: ${reason}`, { cause: error }),
       );
     }
     this.#port = this.#server.port;
-    this.#lookTimer = new LookTimer(() => this.#look());
+    this.#checkTimer = new CheckTimer(() => this.#checkConnections());
     return Promise.resolve(this.#port);
   }
 
@@ -153,32 +160,34 @@ export class PeerTransport implements Transport {
    * Uses another certificate for all new connections, in both directions. Established connections continue,
    * because a certificate is checked only in the handshake.
    */
-  renew(proof: PeerProof): void {
-    this.#proof = proof;
+  renew(newCredentials: PeerCredentials): void {
+    this.#credentials = newCredentials;
     if (this.#port === null || this.#isClosed) return;
     // A listener's certificate cannot be changed, so the listener is replaced. Stopping it frees the port
     // immediately.
     this.#server?.stop();
     this.#server = null;
-    this.#reopen();
+    this.#reopenListener();
   }
 
   /** Listens again on the same port. If that fails, each periodic check tries again. */
-  #reopen(): void {
+  #reopenListener(): void {
     const address = parseAddress(this.#options.listen);
     if (!address.ok || this.#port === null) return;
     try {
-      this.#server = this.#open({ ...address.value, port: this.#port });
+      this.#server = this.#openListener({ ...address.value, port: this.#port });
     } catch (error) {
       const reason = messageOf(error);
-      this.#refused(`cannot listen with the new certificate: ${reason}`, { address: this.#options.listen });
+      this.#logRefusal(`cannot listen with the new certificate: ${reason}`, {
+        address: this.#options.listen,
+      });
     }
   }
 
-  #open(address: Address): SecureListener {
-    return listenSecurely(address, this.credentials(), HANDSHAKES, {
+  #openListener(address: Address): SecureListener {
+    return listenSecurely(address, this.credentials(), HANDSHAKE_LIMITS, {
       onSecure: (socket) => this.#accept(socket),
-      onRefused: (reason, from) => this.#refused(reason, { address: from }),
+      onRefused: (reason, from) => this.#logRefusal(reason, { address: from }),
     });
   }
 
@@ -188,25 +197,26 @@ export class PeerTransport implements Transport {
    */
   setPeers(peers: readonly PeerAddress[]): void {
     if (this.#isClosed) return;
-    const wanted = new Map(peers.map((peer) => [peer.id, peer]));
-    wanted.delete(this.#hello.memberId);
+    const peersById = new Map(peers.map((peer) => [peer.id, peer]));
+    peersById.delete(this.#baseHello.memberId);
     for (const link of this.#links.values()) {
-      const isStillMet = link.isMet && !this.#removed.has(link.id) && isExpectedAt(link.peer.address, peers);
-      if (!wanted.has(link.id) && !isStillMet) this.#forget(link);
+      const isStillDiscovered =
+        link.isDiscovered && !this.#removedMembers.has(link.id) && isExpectedAt(link.peer.address, peers);
+      if (!peersById.has(link.id) && !isStillDiscovered) this.#removeLink(link);
     }
-    for (const [id, peer] of wanted) {
+    for (const [id, peer] of peersById) {
       const link = this.#links.get(id);
       if (link === undefined) {
-        const fresh = newLink(peer, false);
-        this.#links.set(id, fresh);
-        this.#dial(fresh);
+        const addedLink = newPeerLink(peer, false);
+        this.#links.set(id, addedLink);
+        this.#dial(addedLink);
         continue;
       }
       link.peer = peer;
-      const isElsewhere = link.address !== peer.address && link.address !== peer.formerAddress;
+      const hasMoved = link.address !== peer.address && link.address !== peer.formerAddress;
       // A working connection is never replaced because of a new address. While this member catches up on the
       // Raft log, it applies addresses that the others gave up long ago.
-      if (isElsewhere && link.outgoing === null) {
+      if (hasMoved && link.outgoing === null) {
         link.address = peer.address;
         link.redialMs = REDIAL_MS_MIN;
         this.#dialNow(link);
@@ -217,35 +227,39 @@ export class PeerTransport implements Transport {
   /**
    * @param ages status ages to send with the message. Allowed only if `takesAges` is true for the receiver.
    */
-  send(message: Message, ages: Ages | null = null): void {
-    this.#route(message.to)?.sendRaft(encodeMessage(message), !ORDINARY.has(message.type), ages);
+  send(message: Message, ages: StatusAges | null = null): void {
+    this.#connectionTo(message.to)?.sendRaft(
+      encodeMessage(message),
+      !NON_URGENT_TYPES.has(message.type),
+      ages,
+    );
     const link = this.#links.get(message.to);
     if (link === undefined) return;
     const nowMs = performance.now();
     link.unansweredSinceMs ??= nowMs;
-    if (nowMs - link.unansweredSinceMs >= UNANSWERED_MS) this.#probe(link);
+    if (nowMs - link.unansweredSinceMs >= UNANSWERED_BEFORE_PING_MS) this.#pingOrRedial(link);
   }
 
   takesAges(id: MemberId): boolean {
-    return this.#route(id)?.hello?.takesAges === true;
+    return this.#connectionTo(id)?.hello?.takesAges === true;
   }
 
   /** Checks the connections if a check is due. Call this when the thread is awake anyway. */
-  lookIfDue(): void {
-    this.#lookTimer?.offer();
+  checkIfDue(): void {
+    this.#checkTimer?.runIfDue();
   }
 
   sendStatus(to: MemberId, status: AgedStatus): void {
-    this.#route(to)?.sendLatest("status", status);
+    this.#connectionTo(to)?.sendLatest("status", status);
   }
 
   sendDigest(to: MemberId, digest: readonly DigestEntry[]): void {
-    this.#route(to)?.sendLatest("digest", digest);
+    this.#connectionTo(to)?.sendLatest("digest", digest);
   }
 
   /** Calls another member. Rejects with a `PeerError`. */
   call(to: MemberId, method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
-    const connection = this.#route(to);
+    const connection = this.#connectionTo(to);
     if (connection !== null) return connection.call(method, payload, deadlineMs);
     return Promise.reject(new PeerError("unreachable", "there is currently no connection to that member"));
   }
@@ -254,8 +268,8 @@ export class PeerTransport implements Transport {
    * Calls all connected members, and resolves with the first successful answer. Rejects if no call succeeds.
    */
   callAll(method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
-    const connected = [...this.#links.values()].filter(({ isConnected }) => isConnected);
-    return Promise.any(connected.map(({ id }) => this.call(id, method, payload, deadlineMs)));
+    const connectedLinks = [...this.#links.values()].filter(({ isConnected }) => isConnected);
+    return Promise.any(connectedLinks.map(({ id }) => this.call(id, method, payload, deadlineMs)));
   }
 
   /** Opens a bulk connection to a member. If that fails, rejects with a `PeerError` within two seconds. */
@@ -265,29 +279,29 @@ export class PeerTransport implements Transport {
       return Promise.reject(new PeerError("unreachable", `no address of member ${to} is known`));
     }
     return new Promise((resolve, reject) => {
-      let end = (): void => undefined;
-      const ended = () => this.#openBulk.delete(end);
-      end = dialMember({
+      let closeBulk = (): void => undefined;
+      const unregister = () => this.#bulkClosers.delete(closeBulk);
+      closeBulk = dialMember({
         ...this.#dialOptions(link, "bulk"),
         events: {
           ...BULK_EVENTS,
           onOpen: (connection) => {
-            ended();
-            end = () => connection.close(null);
-            this.#openBulk.add(end);
+            unregister();
+            closeBulk = () => connection.close(null);
+            this.#bulkClosers.add(closeBulk);
             resolve({
               call: (method, payload, deadlineMs) => connection.call(method, payload, deadlineMs),
-              close: end,
+              close: closeBulk,
             });
           },
           onFailed: (reason) => {
-            ended();
+            unregister();
             reject(new PeerError("unreachable", `no bulk connection to member ${to}: ${reason}`));
           },
-          onClosed: ended,
+          onClosed: unregister,
         },
       });
-      this.#openBulk.add(end);
+      this.#bulkClosers.add(closeBulk);
     });
   }
 
@@ -296,12 +310,12 @@ export class PeerTransport implements Transport {
    * member is notified immediately if it is connected, and otherwise when it next connects.
    */
   setRemoved(removed: ReadonlyMap<MemberId, LogIndex>): void {
-    const before = this.#removed;
-    this.#removed = removed;
+    const previouslyRemoved = this.#removedMembers;
+    this.#removedMembers = removed;
     for (const [id, index] of removed) {
-      if (before.has(id)) continue;
-      const connection = this.#route(id);
-      if (connection !== null) tellRemoved(connection, index);
+      if (previouslyRemoved.has(id)) continue;
+      const connection = this.#connectionTo(id);
+      if (connection !== null) notifyRemoved(connection, index);
     }
   }
 
@@ -312,16 +326,16 @@ export class PeerTransport implements Transport {
   /** Closes the listener and all connections. No callback is called afterwards. */
   close(): void {
     this.#isClosed = true;
-    this.#lookTimer?.stop();
-    this.#lookTimer = null;
-    for (const link of this.#links.values()) this.#forget(link);
-    for (const connection of [...this.#unlinked]) connection.close(null);
-    for (const close of [...this.#openBulk]) close();
+    this.#checkTimer?.stop();
+    this.#checkTimer = null;
+    for (const link of this.#links.values()) this.#removeLink(link);
+    for (const connection of [...this.#unlinkedConnections]) connection.close(null);
+    for (const close of [...this.#bulkClosers]) close();
     this.#server?.stop();
   }
 
   credentials(): Credentials {
-    const { certificatePem, privateKeyPem, authorityPem } = this.#proof;
+    const { certificatePem, privateKeyPem, authorityPem } = this.#credentials;
     return { cert: certificatePem, key: privateKeyPem, ca: authorityPem };
   }
 
@@ -329,7 +343,7 @@ export class PeerTransport implements Transport {
    * Returns the connection on which to send to a member. That is the outgoing connection, or the incoming one
    * if only the other member can connect.
    */
-  #route(to: MemberId): Connection | null {
+  #connectionTo(to: MemberId): Connection | null {
     const outgoing = this.#links.get(to)?.outgoing;
     if (outgoing?.isOpen === true) return outgoing;
     const incoming = this.#incoming.get(to);
@@ -339,12 +353,12 @@ export class PeerTransport implements Transport {
   // --- Incoming ---------------------------------------------------------------------------------------------------
 
   #accept(socket: SecureSocket): void {
-    const who = whoIs(socket, this.#hello.clusterId);
-    if (!who.ok || this.#isClosed) {
-      if (!who.ok) this.#refused(who.error, { address: socket.remoteAddress });
-      const stranger = this.#isClosed ? null : strangerAt(socket, this.#hello.clusterId);
-      if (stranger === null) socket.destroy();
-      else this.#onStranger(socket, stranger);
+    const identified = memberIdOfSocket(socket, this.#baseHello.clusterId);
+    if (!identified.ok || this.#isClosed) {
+      if (!identified.ok) this.#logRefusal(identified.error, { address: socket.remoteAddress });
+      const foreignMember = this.#isClosed ? null : foreignMemberOf(socket, this.#baseHello.clusterId);
+      if (foreignMember === null) socket.destroy();
+      else this.#onForeignMember(socket, foreignMember);
       return;
     }
     const events: ConnectionEvents = {
@@ -359,41 +373,47 @@ export class PeerTransport implements Transport {
           : this.#onCall(from, method, payload),
       onClose: (closed, reason) => {
         clearTimeout(timer);
-        this.#parted(closed, reason);
+        this.#onIncomingClosed(closed, reason);
       },
     };
-    const connection = new Connection(socket, who.value, this.#greeting("raft"), events, this.#limits);
-    this.#unlinked.add(connection);
+    const connection = new Connection(
+      socket,
+      identified.value,
+      this.#createHello("raft"),
+      events,
+      this.#limits,
+    );
+    this.#unlinkedConnections.add(connection);
     // The hello has a deadline, so that neither a hanging member nor the holder of a stolen certificate can
     // accumulate silent connections.
     const timer = setTimeout(() => connection.close("no hello in time"), DIAL_DEADLINE_MS);
   }
 
-  #admit(connection: Connection, purpose: Purpose): void {
+  #admit(connection: Connection, purpose: ConnectionPurpose): void {
     const { peerId } = connection;
     if (connection.hello?.isErased === true) {
       connection.close(null);
       this.#options.events.onErased?.(peerId);
       return;
     }
-    const removedAt = this.#removed.get(peerId);
+    const removedAt = this.#removedMembers.get(peerId);
     if (removedAt !== undefined) {
-      this.#refused(`it was removed from the cluster by entry ${removedAt}, and is told so`, { peerId });
-      tellRemoved(connection, removedAt);
+      this.#logRefusal(`it was removed from the cluster by entry ${removedAt}, and is told so`, { peerId });
+      notifyRemoved(connection, removedAt);
       return;
     }
-    if (purpose === "raft" && this.#doubt(connection)) return;
-    const kept = purpose === "bulk" ? this.#incomingBulk : this.#incoming;
-    const older = kept.get(peerId);
-    kept.set(peerId, connection);
-    older?.close(null);
+    if (purpose === "raft" && this.#screenConnection(connection)) return;
+    const connectionsByMember = purpose === "bulk" ? this.#incomingBulk : this.#incoming;
+    const olderConnection = connectionsByMember.get(peerId);
+    connectionsByMember.set(peerId, connection);
+    olderConnection?.close(null);
     if (purpose === "bulk") return;
     const link = this.#links.get(peerId);
     // The member is evidently running, so the next connection attempt need not wait.
     if (link !== undefined && needsDial(link)) this.#dialNow(link);
     // The member has replaced its connection. Whatever stalled the old one may have stalled the outgoing
     // connection too.
-    else if (link !== undefined && older !== undefined) this.#probe(link);
+    else if (link !== undefined && olderConnection !== undefined) this.#pingOrRedial(link);
   }
 
   /**
@@ -405,37 +425,38 @@ export class PeerTransport implements Transport {
    *
    * @returns true if the connection must not be admitted, or not yet.
    */
-  #doubt(newcomer: Connection): boolean {
-    const { peerId, hello } = newcomer;
-    const less = setBack(newcomer, this.#options.disk);
-    const older = [this.#incoming.get(peerId), this.#links.get(peerId)?.outgoing].find(
+  #screenConnection(newConnection: Connection): boolean {
+    const { peerId, hello } = newConnection;
+    const restoredDisk = detectRestoredDisk(newConnection, this.#options.disk);
+    const olderConnection = [this.#incoming.get(peerId), this.#links.get(peerId)?.outgoing].find(
       (each) => each?.isOpen === true && each.hello?.life !== hello?.life && each.hello?.life !== undefined,
     );
-    if (less === null && (older == null || hello?.life === undefined)) return false;
-    this.#doubted.add(newcomer);
-    if (less !== null || older == null) {
-      tellOtherDisk(newcomer, less ?? { hadIndex: null });
+    if (restoredDisk === null && (olderConnection == null || hello?.life === undefined)) return false;
+    this.#unverifiedConnections.add(newConnection);
+    if (restoredDisk !== null || olderConnection == null) {
+      notifyOfDiskMismatch(newConnection, restoredDisk ?? { hadIndex: null });
       return true;
     }
-    void isAlive(older).then((isCopy) => {
-      if (!newcomer.isOpen) return;
+    void isAlive(olderConnection).then((isCopy) => {
+      if (!newConnection.isOpen) return;
       if (isCopy) {
-        tellOtherDisk(newcomer, { hadIndex: null });
+        notifyOfDiskMismatch(newConnection, { hadIndex: null });
         return;
       }
-      older.close("another process of this member has taken its place");
-      this.#doubted.delete(newcomer);
-      this.#admit(newcomer, "raft");
+      olderConnection.close("another process of this member has taken its place");
+      this.#unverifiedConnections.delete(newConnection);
+      this.#admit(newConnection, "raft");
     });
     return true;
   }
 
-  #parted(connection: Connection, reason: string | null): void {
+  #onIncomingClosed(connection: Connection, reason: string | null): void {
     const { peerId } = connection;
-    this.#doubted.delete(connection);
-    this.#unlinked.delete(connection);
-    if (reason?.startsWith("refused: ") === true) this.#refused(reason.slice("refused: ".length), { peerId });
-    if (reason?.startsWith("malformed") === true && this.#isNew(peerId, reason)) {
+    this.#unverifiedConnections.delete(connection);
+    this.#unlinkedConnections.delete(connection);
+    if (reason?.startsWith("refused: ") === true)
+      this.#logRefusal(reason.slice("refused: ".length), { peerId });
+    if (reason?.startsWith("malformed") === true && this.#shouldLog(peerId, reason)) {
       this.#options.log.warn("peer.malformed", { peerId, reason });
     }
     if (this.#incomingBulk.get(peerId) === connection) this.#incomingBulk.delete(peerId);
@@ -443,102 +464,102 @@ export class PeerTransport implements Transport {
     this.#incoming.delete(peerId);
     const link = this.#links.get(peerId);
     if (link === undefined || this.#isClosed) return;
-    link.isDoubtful = true;
-    this.#tell(link);
-    if (reason === CLOSED_BY_OTHER) this.#options.events.onHungUp?.(peerId);
+    link.isIncomingLost = true;
+    this.#reportConnectivity(link);
+    if (reason === CLOSED_BY_PEER) this.#options.events.onHungUp?.(peerId);
     link.outgoing?.ping();
   }
 
-  #refused(reason: string, who: { readonly peerId: MemberId } | { readonly address: string }): void {
-    const name = "peerId" in who ? who.peerId : who.address;
-    if (this.#isNew(name, reason)) this.#options.log.warn("peer.refused", { reason, ...who });
+  #logRefusal(reason: string, source: { readonly peerId: MemberId } | { readonly address: string }): void {
+    const name = "peerId" in source ? source.peerId : source.address;
+    if (this.#shouldLog(name, reason)) this.#options.log.warn("peer.refused", { reason, ...source });
   }
 
-  #isNew(who: string, reason: string): boolean {
-    return this.#complaints.isNew(who, reason, this.#looks * LOOK_EVERY_MS);
+  #shouldLog(source: string, reason: string): boolean {
+    return this.#logLimiter.isNew(source, reason, this.#checkCount * CONNECTION_CHECK_INTERVAL_MS);
   }
 
   // --- Outgoing ---------------------------------------------------------------------------------------------------
 
-  #dialNow(link: Link): void {
-    if (link.dialing !== null || this.#isClosed) return;
+  #dialNow(link: PeerLink): void {
+    if (link.cancelDial !== null || this.#isClosed) return;
     if (link.redialTimer !== null) clearTimeout(link.redialTimer);
     link.redialTimer = null;
     this.#dial(link);
   }
 
   /** Pings the outgoing connection, and dials a second connection if no answer arrives in time. */
-  #probe(link: Link): void {
-    if (link.outgoing === null || link.dialing !== null || link.redialTimer !== null) return;
+  #pingOrRedial(link: PeerLink): void {
+    if (link.outgoing === null || link.cancelDial !== null || link.redialTimer !== null) return;
     link.outgoing.ping();
-    this.#dialIn(link, PONG_MS);
+    this.#scheduleDial(link, PONG_TIMEOUT_MS);
   }
 
-  #dialIn(link: Link, delayMs: number): void {
+  #scheduleDial(link: PeerLink, delayMs: number): void {
     link.redialTimer = setTimeout(() => {
       link.redialTimer = null;
-      if (needsDial(link) && link.dialing === null && this.#isCurrent(link)) this.#dial(link);
+      if (needsDial(link) && link.cancelDial === null && this.#isCurrent(link)) this.#dial(link);
     }, delayMs);
   }
 
-  #dial(link: Link): void {
-    const [{ address }, beganAtMs] = [link, performance.now()];
-    const failed = (reason: string, spentMs = 0): void => {
+  #dial(link: PeerLink): void {
+    const [{ address }, startedAtMs] = [link, performance.now()];
+    const handleFailure = (reason: string, spentMs = 0): void => {
       if (!needsDial(link)) return;
-      this.#complain(link, reason);
-      this.#lost(link, spentMs);
-      if (this.#isCurrent(link)) this.#options.events.onMissed?.(link.id, address);
+      this.#logUnreachable(link, reason);
+      this.#reportLostAndRedial(link, spentMs);
+      if (this.#isCurrent(link)) this.#options.events.onConnectionFailed?.(link.id, address);
     };
-    const giveUp = dialMember({
+    const cancelAttempt = dialMember({
       ...this.#dialOptions(link, "raft"),
       hello: () => {
-        link.isGreeting = needsDial(link);
-        return link.isGreeting ? this.#greeting("raft") : null;
+        link.hasSentHello = needsDial(link);
+        return link.hasSentHello ? this.#createHello("raft") : null;
       },
       events: {
         ...this.#commonEvents(),
         onOpen: (opened) => {
-          link.dialing = null;
-          link.isGreeting = false;
+          link.cancelDial = null;
+          link.hasSentHello = false;
           if (!this.#isCurrent(link)) {
             opened.close(null);
             return;
           }
-          const less = setBack(opened, this.#options.disk);
-          if (less !== null || link.outgoing?.hello?.life !== opened.hello?.life)
+          const restoredDisk = detectRestoredDisk(opened, this.#options.disk);
+          if (restoredDisk !== null || link.outgoing?.hello?.life !== opened.hello?.life)
             link.outgoing?.close("another process of this member has taken its place");
-          if (less !== null) {
-            this.#tell(link);
-            this.#doubted.add(opened);
-            tellOtherDisk(opened, less);
+          if (restoredDisk !== null) {
+            this.#reportConnectivity(link);
+            this.#unverifiedConnections.add(opened);
+            notifyOfDiskMismatch(opened, restoredDisk);
             return;
           }
           // Closing the replaced connection is up to the peer. If this side closed it, the peer could
           // conclude that this member's process has exited.
-          if (link.outgoing !== null) this.#unlinked.add(link.outgoing);
+          if (link.outgoing !== null) this.#unlinkedConnections.add(link.outgoing);
           link.outgoing = opened;
           link.address = address;
-          link.isDoubtful = false;
+          link.isIncomingLost = false;
           link.redialMs = REDIAL_MS_MIN;
-          link.complaints.clear();
+          link.loggedFailures.clear();
           this.#options.log.info("peer.connected", { peerId: link.id, address: link.address });
-          this.#tell(link);
+          this.#reportConnectivity(link);
         },
-        onFailed: (reason, other) => {
-          link.dialing = null;
-          link.isGreeting = false;
-          if (other !== null) this.#meet(other, address);
-          failed(reason, performance.now() - beganAtMs);
+        onFailed: (reason, otherMemberId) => {
+          link.cancelDial = null;
+          link.hasSentHello = false;
+          if (otherMemberId !== null) this.#addDiscoveredMember(otherMemberId, address);
+          handleFailure(reason, performance.now() - startedAtMs);
         },
         onClosed: (closed, reason) => {
-          this.#doubted.delete(closed);
-          if (this.#unlinked.delete(closed)) return;
+          this.#unverifiedConnections.delete(closed);
+          if (this.#unlinkedConnections.delete(closed)) return;
           if (link.outgoing === closed) link.outgoing = null;
-          if (reason !== null && !link.isGreeting) failed(reason);
+          if (reason !== null && !link.hasSentHello) handleFailure(reason);
         },
       },
     });
-    link.dialing = giveUp;
+    link.cancelDial = cancelAttempt;
   }
 
   /**
@@ -546,100 +567,107 @@ export class PeerTransport implements Transport {
    * the unknown member may have replaced the expected one. It may be the leader, and has the log entries that
    * this member has missed, but may not know this member's current address.
    */
-  #meet(id: MemberId, address: string): void {
-    if (this.#isClosed || id === this.#hello.memberId || this.#links.has(id) || this.#removed.has(id)) return;
-    const link = newLink({ id, address }, true);
+  #addDiscoveredMember(id: MemberId, address: string): void {
+    if (
+      this.#isClosed ||
+      id === this.#baseHello.memberId ||
+      this.#links.has(id) ||
+      this.#removedMembers.has(id)
+    )
+      return;
+    const link = newPeerLink({ id, address }, true);
     this.#links.set(id, link);
     this.#dial(link);
   }
 
-  #dialOptions(link: Link, purpose: Purpose) {
+  #dialOptions(link: PeerLink, purpose: ConnectionPurpose) {
     return {
       id: link.id,
       address: link.address,
       credentials: this.credentials(),
-      clusterId: this.#hello.clusterId,
-      hello: () => this.#greeting(purpose),
+      clusterId: this.#baseHello.clusterId,
+      hello: () => this.#createHello(purpose),
       deadlineMs: DIAL_DEADLINE_MS,
       limits: this.#limits,
-      onStranger: this.#onStranger,
+      onStranger: this.#onForeignMember,
     };
   }
 
-  #greeting(purpose: Purpose): Hello {
+  #createHello(purpose: ConnectionPurpose): Hello {
     const { disk } = this.#options;
-    const facts = disk === undefined ? {} : { life: disk.life, logIndex: disk.logIndex() };
-    return { ...this.#hello, purpose, ...facts, takesAges: true };
+    const diskFields = disk === undefined ? {} : { life: disk.life, logIndex: disk.logIndex() };
+    return { ...this.#baseHello, purpose, ...diskFields, takesAges: true };
   }
 
   /**
    * Reports immediately that the member is unreachable, and schedules the next attempt with exponential
    * backoff. The duration of the failed attempt is subtracted from the delay.
    */
-  #lost(link: Link, spentMs: number): void {
+  #reportLostAndRedial(link: PeerLink, spentMs: number): void {
     if (!this.#isCurrent(link)) return;
-    this.#tell(link);
+    this.#reportConnectivity(link);
     if (link.redialTimer !== null) return;
     const { address, formerAddress = address } = link.peer;
     if (link.outgoing === null) link.address = link.address === address ? formerAddress : address;
-    this.#dialIn(link, Math.max(0, link.redialMs - spentMs));
+    this.#scheduleDial(link, Math.max(0, link.redialMs - spentMs));
     link.redialMs = Math.min(link.redialMs * 2, REDIAL_MS_MAX);
   }
 
-  #forget(link: Link): void {
+  #removeLink(link: PeerLink): void {
     this.#links.delete(link.id);
     if (link.redialTimer !== null) clearTimeout(link.redialTimer);
     link.redialTimer = null;
     link.outgoing?.close(null);
     link.outgoing = null;
-    const { dialing } = link;
-    link.dialing = null;
-    dialing?.();
-    if (!this.#isClosed) this.#tell(link);
+    const { cancelDial } = link;
+    link.cancelDial = null;
+    cancelDial?.();
+    if (!this.#isClosed) this.#reportConnectivity(link);
   }
 
-  #isCurrent(link: Link): boolean {
+  #isCurrent(link: PeerLink): boolean {
     return !this.#isClosed && this.#links.get(link.id) === link;
   }
 
   // --- Both ways --------------------------------------------------------------------------------------------------
 
-  #commonEvents(): Pick<ConnectionEvents, "onFrame" | "onCall" | "onHeard"> {
+  #commonEvents(): Pick<ConnectionEvents, "onFrame" | "onCall" | "onContact"> {
     return {
       onFrame: (connection, frame) => this.#onFrame(connection, frame),
       onCall: (connection, method, payload) => this.#onCall(connection, method, payload),
-      onHeard: (connection) => {
+      onContact: (connection) => {
         const { peerId } = connection;
-        if (this.#doubted.has(connection)) return;
+        if (this.#unverifiedConnections.has(connection)) return;
         // Traffic on a bulk connection is no evidence that the member's Raft engine is working.
         if (this.#incomingBulk.get(peerId) === connection) return;
         const link = this.#links.get(peerId);
         if (link !== undefined) link.unansweredSinceMs = null;
-        if (link?.isDoubtful === true) {
-          link.isDoubtful = false;
-          this.#tell(link);
+        if (link?.isIncomingLost === true) {
+          link.isIncomingLost = false;
+          this.#reportConnectivity(link);
         }
-        this.#options.events.onHeard(peerId);
+        this.#options.events.onContact(peerId);
       },
     };
   }
 
   #onFrame(connection: Connection, frame: Frame): void {
     const from = connection.peerId;
-    if (this.#doubted.has(connection)) return;
+    if (this.#unverifiedConnections.has(connection)) return;
     if (this.#incomingBulk.get(from) === connection)
       throw new MalformedError(`a ${frame.kind} on a bulk connection`);
-    deliver(frame, from, this.#hello.memberId, this.#options.events);
+    deliverFrame(frame, from, this.#baseHello.memberId, this.#options.events);
   }
 
   #onCall(connection: Connection, method: string, payload: unknown): Promise<unknown> {
     const { peerId } = connection;
     if (method === ALIVE_METHOD) return Promise.resolve(null);
     if (method === OTHER_DISK_METHOD) {
-      this.#options.events.onOtherDisk(parseOtherDisk(payload));
+      this.#options.events.onDiskMismatch(parseDiskMismatch(payload));
       return Promise.resolve(null);
     }
-    if (this.#doubted.has(connection)) return Promise.reject(new Error("it is not clear yet who asks"));
+    if (this.#unverifiedConnections.has(connection))
+      return Promise.reject(new Error("it is not clear yet who asks"));
     if (method !== REMOVED_METHOD) return this.#options.events.onCall(peerId, method, payload);
     const { index } = (payload ?? {}) as { index?: unknown };
     if (typeof index !== "number") return Promise.reject(new Error("removed, but not by which entry"));
@@ -648,36 +676,37 @@ export class PeerTransport implements Transport {
   }
 
   /** Calls `onConnected` if the member's reachability has changed since the last report. */
-  #tell(link: Link): void {
+  #reportConnectivity(link: PeerLink): void {
     const isConnected =
-      this.#links.get(link.id) === link && link.outgoing?.isOpen === true && !link.isDoubtful;
+      this.#links.get(link.id) === link && link.outgoing?.isOpen === true && !link.isIncomingLost;
     if (isConnected === link.isConnected) return;
     link.isConnected = isConnected;
     this.#options.events.onConnected(link.id, isConnected);
   }
 
-  #complain(link: Link, reason: string): void {
-    const complaint = `${link.address} ${reason}`;
-    if (!this.#isCurrent(link) || link.complaints.has(complaint)) return;
-    link.complaints.add(complaint);
+  #logUnreachable(link: PeerLink, reason: string): void {
+    const failureKey = `${link.address} ${reason}`;
+    if (!this.#isCurrent(link) || link.loggedFailures.has(failureKey)) return;
+    link.loggedFailures.add(failureKey);
     this.#options.log.warn("peer.unreachable", { peerId: link.id, address: link.address, reason });
   }
 
-  #look(): void {
-    this.#looks += 1;
+  #checkConnections(): void {
+    this.#checkCount += 1;
     this.#options.onLook?.();
-    if (this.#server === null) this.#reopen();
-    const patienceMs = this.#options.patienceMs?.() ?? 0;
-    const isAtRest = this.#options.isAtRest?.() ?? false;
+    if (this.#server === null) this.#reopenListener();
+    const heartbeatTimeoutMs = this.#options.patienceMs?.() ?? 0;
+    const isGroupIdle = this.#options.isAtRest?.() ?? false;
     for (const link of this.#links.values()) {
-      if (link.outgoing?.isAwaited === true) this.#probe(link);
-      link.outgoing?.look(patienceMs, isAtRest);
+      if (link.outgoing?.isAwaited === true) this.#pingOrRedial(link);
+      link.outgoing?.checkLiveness(heartbeatTimeoutMs, isGroupIdle);
     }
-    for (const connection of this.#unlinked) connection.look(patienceMs, isAtRest);
+    for (const connection of this.#unlinkedConnections)
+      connection.checkLiveness(heartbeatTimeoutMs, isGroupIdle);
   }
 }
 
-function tellRemoved(connection: Connection, index: LogIndex): void {
+function notifyRemoved(connection: Connection, index: LogIndex): void {
   const close = () => connection.close(null);
-  connection.call(REMOVED_METHOD, { index }, REMOVED_DEADLINE_MS).then(close, close);
+  connection.call(REMOVED_METHOD, { index }, REMOVAL_NOTICE_DEADLINE_MS).then(close, close);
 }

@@ -3,7 +3,7 @@
  * the host names, and the period of validity.
  */
 import { X509Certificate } from "node:crypto";
-import { authorityKeyOf } from "../base/der.ts";
+import { authorityKeyIdOf } from "../base/der.ts";
 import type { CertificatePath } from "../cluster/identity/own-tls.ts";
 
 /**
@@ -14,12 +14,12 @@ import type { CertificatePath } from "../cluster/identity/own-tls.ts";
  * @param chain the certificates in PEM, with the server's first.
  * @throws if a certificate cannot be parsed.
  */
-export function pathOf([first = "", ...others]: readonly string[]): CertificatePath {
-  const endOf = ({ validToDate }: X509Certificate) => validToDate.getTime();
+export function certificatePathOf([first = "", ...others]: readonly string[]): CertificatePath {
+  const expiryMsOf = ({ validToDate }: X509Certificate) => validToDate.getTime();
   const candidates = others
     .map((pem) => new X509Certificate(pem))
     .filter(({ subject, issuer }) => subject !== issuer)
-    .sort((a, b) => endOf(b) - endOf(a));
+    .sort((a, b) => expiryMsOf(b) - expiryMsOf(a));
   let top = new X509Certificate(first);
   const path = [top];
   for (;;) {
@@ -30,10 +30,10 @@ export function pathOf([first = "", ...others]: readonly string[]): CertificateP
   }
   const { issuer = "", raw } = top;
   return {
-    root: { name: issuer.replaceAll("\n", ", "), keyId: authorityKeyOf(raw) },
+    root: { name: issuer.replaceAll("\n", ", "), keyId: authorityKeyIdOf(raw) },
     names: namesIn(path[0]?.subjectAltName ?? ""),
     startsAtMs: Math.max(...path.map(({ validFromDate }) => validFromDate.getTime())),
-    intermediatesEndAtMs: path.length === 1 ? null : Math.min(...path.slice(1).map(endOf)),
+    intermediatesEndAtMs: path.length === 1 ? null : Math.min(...path.slice(1).map(expiryMsOf)),
   };
 }
 
@@ -43,7 +43,7 @@ export function pathOf([first = "", ...others]: readonly string[]): CertificateP
  */
 const NAMES_MAX = 50;
 
-function namesIn(alternatives: string): readonly string[] {
-  const found = alternatives.matchAll(/(?:^|, )(?:DNS|IP Address):([\w*.:-]{1,253})(?=,|$)/g);
+function namesIn(subjectAltName: string): readonly string[] {
+  const found = subjectAltName.matchAll(/(?:^|, )(?:DNS|IP Address):([\w*.:-]{1,253})(?=,|$)/g);
   return [...found].map(([, name = ""]) => name.toLowerCase()).slice(0, NAMES_MAX);
 }

@@ -20,8 +20,8 @@ export interface MemberFiles {
  * Returns the files for a connection to a server outside the cluster: that server's CAs and the password for
  * it. No client certificate is presented.
  */
-export function outsideFiles(caFile: string, passwordFile: string): MemberFiles {
-  return { caFile, passwordFile, certificateFile: NO_FILE, keyFile: NO_FILE };
+export function externalServerFiles(caFile: string, passwordFile: string): MemberFiles {
+  return { caFile, passwordFile, certificateFile: NONEXISTENT_FILE, keyFile: NONEXISTENT_FILE };
 }
 
 /** How PostgreSQL's programs connect to another server. */
@@ -36,12 +36,15 @@ export interface ReplicationConnection extends Upstream, MemberFiles {
 
 /** Renders libpq's `key='value' …` connection string for a short query, with short timeouts. */
 export function renderConninfo(connection: ReplicationConnection): string {
-  return render(connection, connection.outside === undefined ? NEAR_LIMITS : FAR_LIMITS);
+  return render(
+    connection,
+    connection.outside === undefined ? CLUSTER_QUERY_TIMEOUTS : EXTERNAL_QUERY_TIMEOUTS,
+  );
 }
 
 /** Renders the connection string for streaming replication. */
 export function renderStreamConninfo(connection: ReplicationConnection): string {
-  return render(connection, lastingLimits(STREAM_TIMEOUT_S));
+  return render(connection, longLivedTimeouts(STREAM_TIMEOUT_S));
 }
 
 /**
@@ -49,7 +52,7 @@ export function renderStreamConninfo(connection: ReplicationConnection): string 
  * compile `pg_rewind`'s query for the file list than to run it.
  */
 export function renderCopyConninfo(connection: ReplicationConnection): string {
-  return render(connection, lastingLimits(COPY_TIMEOUT_S, ["jit=off"]));
+  return render(connection, longLivedTimeouts(COPY_TIMEOUT_S, ["jit=off"]));
 }
 
 /**
@@ -61,10 +64,10 @@ export function hostFields({ host, addresses }: Upstream): {
   readonly hostaddr?: string;
 } {
   if (addresses === undefined) return { host };
-  const fitting = addresses.filter(
-    (address, at) => at === 0 || (at + 1) * (host.length + address.length + 2) <= HOSTS_LENGTH_MAX,
+  const fittingAddresses = addresses.filter(
+    (address, index) => index === 0 || (index + 1) * (host.length + address.length + 2) <= HOSTS_LENGTH_MAX,
   );
-  return { host: fitting.map(() => host).join(), hostaddr: fitting.join() };
+  return { host: fittingAddresses.map(() => host).join(), hostaddr: fittingAddresses.join() };
 }
 
 /**
@@ -73,7 +76,10 @@ export function hostFields({ host, addresses }: Upstream): {
  */
 const HOSTS_LENGTH_MAX = 330;
 
-function render(connection: ReplicationConnection, limits: readonly (readonly [string, string])[]): string {
+function render(
+  connection: ReplicationConnection,
+  timeoutFields: readonly (readonly [string, string])[],
+): string {
   const { outside } = connection;
   const fields: readonly (readonly [string, string])[] = [
     ...Object.entries(hostFields(connection)),
@@ -81,11 +87,11 @@ function render(connection: ReplicationConnection, limits: readonly (readonly [s
     ["user", outside?.user ?? REPLICATION_ROLE],
     ...(connection.database === null ? [] : [["dbname", connection.database] as const]),
     ["application_name", outside?.name ?? connection.applicationName],
-    ...(outside === undefined ? proofOfServer(connection) : proofOfOutside(outside, connection)),
+    ...(outside === undefined ? memberAuthFields(connection) : externalAuthFields(outside, connection)),
     ["sslcert", connection.certificateFile],
     ["sslkey", connection.keyFile],
     ["gssencmode", "disable"],
-    ...limits,
+    ...timeoutFields,
   ];
   return fields.map(([key, value]) => `${key}=${quoteConninfoValue(value)}`).join(" ");
 }
@@ -108,10 +114,13 @@ const COPY_TIMEOUT_S = 300;
  * Returns the timeout and keepalive fields for a long-lived connection. They configure the client and,
  * through `options`, the server.
  */
-function lastingLimits(timeoutS: number, settings: string[] = []): readonly (readonly [string, string])[] {
+function longLivedTimeouts(
+  timeoutS: number,
+  settings: string[] = [],
+): readonly (readonly [string, string])[] {
   // A standby replies every second, so the server sends keepalive probes only to a silent standby. The
   // supervisor counts these probes (`supervisor/process/client-socket.ts`).
-  const ofSender = [
+  const serverSettings = [
     `wal_sender_timeout=${timeoutS}s`,
     `tcp_user_timeout=${timeoutS * 1_000}`,
     "tcp_keepalives_idle=2",
@@ -130,7 +139,7 @@ function lastingLimits(timeoutS: number, settings: string[] = []): readonly (rea
     ["keepalives_interval", "5"],
     ["keepalives_count", String(timeoutS / 5)],
     ["tcp_user_timeout", String(timeoutS * 1_000)],
-    ["options", ofSender.map((setting) => `-c ${setting}`).join(" ")],
+    ["options", serverSettings.map((setting) => `-c ${setting}`).join(" ")],
   ];
 }
 
@@ -138,7 +147,7 @@ function lastingLimits(timeoutS: number, settings: string[] = []): readonly (rea
  * The timeouts for a short query within the cluster. They detect a vanished peer within seconds, where the
  * kernel's defaults would take hours.
  */
-const NEAR_LIMITS = [
+const CLUSTER_QUERY_TIMEOUTS = [
   ["connect_timeout", "3"],
   ["keepalives_idle", "2"],
   ["keepalives_interval", "1"],
@@ -150,7 +159,7 @@ const NEAR_LIMITS = [
  * The timeouts for a short query to a server outside the cluster. They are longer, because the network to
  * another site may lose packets for seconds.
  */
-const FAR_LIMITS = [
+const EXTERNAL_QUERY_TIMEOUTS = [
   ["connect_timeout", "5"],
   ["keepalives_idle", "10"],
   ["keepalives_interval", "5"],
@@ -162,7 +171,7 @@ const FAR_LIMITS = [
  * A path at which nobody can create a file. If libpq finds a root certificate file, even the default one in
  * the home directory, `sslmode=require` verifies the server against it.
  */
-const NO_FILE = "/dev/null/none";
+const NONEXISTENT_FILE = "/dev/null/none";
 
 /**
  * Returns the fields with which libpq authenticates another member's server. A server that asks for the
@@ -170,7 +179,7 @@ const NO_FILE = "/dev/null/none";
  * Channel binding then proves that the server knows the password's verifier, and that there is no man in the
  * middle.
  */
-function proofOfServer(connection: ReplicationConnection): readonly (readonly [string, string])[] {
+function memberAuthFields(connection: ReplicationConnection): readonly (readonly [string, string])[] {
   if (connection.asksPassword !== true)
     return [
       ["sslmode", "verify-ca"],
@@ -178,21 +187,21 @@ function proofOfServer(connection: ReplicationConnection): readonly (readonly [s
     ];
   return [
     ["sslmode", "require"],
-    ["sslrootcert", NO_FILE],
+    ["sslrootcert", NONEXISTENT_FILE],
     ["channel_binding", "require"],
     ["passfile", connection.passwordFile],
   ];
 }
 
 /** Returns the fields with which libpq authenticates a server outside the cluster, and logs in to it. */
-function proofOfOutside(
+function externalAuthFields(
   { tls, caPem, password }: SourceLogin,
   { caFile, passwordFile }: MemberFiles,
 ): readonly (readonly [string, string])[] {
   return [
     ["sslmode", tls === "bound" ? "require" : tls],
-    ["sslrootcert", tls.startsWith("verify") && caPem !== undefined ? caFile : NO_FILE],
+    ["sslrootcert", tls.startsWith("verify") && caPem !== undefined ? caFile : NONEXISTENT_FILE],
     ...(tls === "bound" ? [["channel_binding", "require"] as const] : []),
-    ["passfile", password === null ? NO_FILE : passwordFile],
+    ["passfile", password === null ? NONEXISTENT_FILE : passwordFile],
   ];
 }

@@ -10,7 +10,7 @@ import { LSN_ZERO, type Lsn, type Position, parseLsn } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { askProgram } from "../system/program.ts";
 import type { StandbyLimits } from "./parameters/standby-limits.ts";
-import type { WalForm } from "./wal/wal-segments.ts";
+import type { WalSizes } from "./wal/wal-segments.ts";
 
 /** The contents of a stopped server's control file, as `pg_controldata` prints them. */
 export interface ControlData {
@@ -55,7 +55,7 @@ export interface ControlData {
 }
 
 /** Returns the segment size and the page size, which are needed to read this data's WAL files. */
-export function formOf({ walSegmentBytes, walPageBytes }: ControlData): WalForm {
+export function walSizesOf({ walSegmentBytes, walPageBytes }: ControlData): WalSizes {
   return { segmentBytes: walSegmentBytes, pageBytes: walPageBytes };
 }
 
@@ -67,12 +67,12 @@ export async function readControlData(
   binDirectory: string,
   dataDirectory: string,
 ): Promise<Result<ControlData, string>> {
-  const text = await askControlData(binDirectory, dataDirectory);
+  const text = await runPgControldata(binDirectory, dataDirectory);
   return text.ok ? parseControlData(text.value) : text;
 }
 
 /** Runs `pg_controldata` like `readControlData`, but returns the output unparsed. */
-export async function askControlData(
+export async function runPgControldata(
   binDirectory: string,
   dataDirectory: string,
 ): Promise<Result<string, string>> {
@@ -84,7 +84,7 @@ export async function askControlData(
  * Like `readControlData`, for data whose control file must be readable.
  * @throws {Error} with the message of `pg_controldata` if the file is not readable.
  */
-export async function controlOf(
+export async function requireControlData(
   { binDirectory }: { readonly binDirectory: string },
   dataDirectory: string,
 ): Promise<ControlData> {
@@ -110,30 +110,35 @@ export async function readCheckpointTime(binDirectory: string, dataDirectory: st
  * The byte offset of the state in PostgreSQL's `ControlFileData`. The state follows the system identifier and
  * two version numbers.
  */
-const STATE_AT = 16;
+const STATE_OFFSET = 16;
 /** The values of the states `DB_SHUTDOWNED` and `DB_SHUTDOWNED_IN_RECOVERY`. */
-const SHUT_DOWN: ReadonlySet<number> = new Set([1, 2]);
+const SHUT_DOWN_STATES: ReadonlySet<number> = new Set([1, 2]);
 
 /**
  * Checks whether a server that is being stopped has written its shutdown checkpoint. The check is polled, so
  * it reads the control file directly.
  */
 export function hasShutDown(dataDirectory: string): boolean {
-  const state = readFileSync(join(dataDirectory, "global", "pg_control")).subarray(STATE_AT, STATE_AT + 4);
-  return SHUT_DOWN.has(endianness() === "LE" ? state.readUInt32LE() : state.readUInt32BE());
+  const state = readFileSync(join(dataDirectory, "global", "pg_control")).subarray(
+    STATE_OFFSET,
+    STATE_OFFSET + 4,
+  );
+  return SHUT_DOWN_STATES.has(endianness() === "LE" ? state.readUInt32LE() : state.readUInt32BE());
 }
 
 /**
  * The byte offset of the latest checkpoint's LSN in `ControlFileData`. The LSN follows the state and a
  * timestamp.
  */
-const CHECKPOINT_AT = 32;
+const CHECKPOINT_LSN_OFFSET = 32;
 
 /** Reads the current `checkpointLsn` directly from the control file, without running `pg_controldata`. */
 export function latestCheckpoint(dataDirectory: string): Lsn {
   const file = readFileSync(join(dataDirectory, "global", "pg_control"));
   const lsn =
-    endianness() === "LE" ? file.readBigUInt64LE(CHECKPOINT_AT) : file.readBigUInt64BE(CHECKPOINT_AT);
+    endianness() === "LE"
+      ? file.readBigUInt64LE(CHECKPOINT_LSN_OFFSET)
+      : file.readBigUInt64BE(CHECKPOINT_LSN_OFFSET);
   return Number(lsn) as Lsn;
 }
 
@@ -141,8 +146,8 @@ export function latestCheckpoint(dataDirectory: string): Lsn {
  * The byte offset of the redo LSN in `ControlFileData`. A copy of the checkpoint record follows the
  * checkpoint's LSN, and starts with the redo LSN and the timeline.
  */
-const REDO_AT = 40;
-const REDO_TIMELINE_AT = 48;
+const REDO_LSN_OFFSET = 40;
+const REDO_TIMELINE_OFFSET = 48;
 
 /**
  * Returns the position at which a crash recovery would start at this moment. It reads the control file
@@ -150,15 +155,18 @@ const REDO_TIMELINE_AT = 48;
  */
 export function latestRedo(dataDirectory: string): Position {
   const file = readFileSync(join(dataDirectory, "global", "pg_control"));
-  const [view, isLittle] = [new DataView(file.buffer, file.byteOffset, file.length), endianness() === "LE"];
+  const [view, isLittleEndian] = [
+    new DataView(file.buffer, file.byteOffset, file.length),
+    endianness() === "LE",
+  ];
   return {
-    timeline: view.getUint32(REDO_TIMELINE_AT, isLittle) as TimelineId,
-    lsn: Number(view.getBigUint64(REDO_AT, isLittle)) as Lsn,
+    timeline: view.getUint32(REDO_TIMELINE_OFFSET, isLittleEndian) as TimelineId,
+    lsn: Number(view.getBigUint64(REDO_LSN_OFFSET, isLittleEndian)) as Lsn,
   };
 }
 
 /** Matches the labels of the values that are fixed when PostgreSQL is compiled. */
-const OF_BUILD = /version number$|block size$|^(?:Maximum|Blocks per|Size of|Float8) /;
+const COMPILE_TIME_LABELS = /version number$|block size$|^(?:Maximum|Blocks per|Size of|Float8) /;
 
 /** Parses the output of `pg_controldata`, which must have run with `LC_ALL=C`. */
 export function parseControlData(text: string): Result<ControlData, string> {
@@ -197,7 +205,7 @@ export function parseControlData(text: string): Result<ControlData, string> {
     walPageBytes,
     hasChecksums: Number(fields.get("Data page checksum version")) > 0,
     ...(fields.get("wal_level setting") === "minimal" ? { isMinimal: true } : {}),
-    build: Object.fromEntries([...fields].filter(([name]) => OF_BUILD.test(name))),
+    build: Object.fromEntries([...fields].filter(([name]) => COMPILE_TIME_LABELS.test(name))),
     consistentAt: consistentAt(fields),
     limits: {
       max_connections: Number(fields.get("max_connections setting") ?? 0),

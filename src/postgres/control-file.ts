@@ -12,19 +12,19 @@ import { join } from "node:path";
 import { crc32c } from "../base/crc32c.ts";
 import { formatLsn, type Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
-import { askControlData, type ControlData, parseControlData } from "./control-data.ts";
+import { type ControlData, parseControlData, runPgControldata } from "./control-data.ts";
 
-const IS_LITTLE = endianness() === "LE";
+const IS_LITTLE_ENDIAN = endianness() === "LE";
 /**
  * The byte range of `ControlFileData` (`pg_control.h`) that a running server changes: from the state to the
  * parameters that standbys need. The offsets assume a checkpoint record of 88 bytes.
  */
-const CHANGING = { from: 16, to: 204 } as const;
+const CHANGING_BYTE_RANGE = { from: 16, to: 204 } as const;
 /**
  * The known layouts of the control file: up to PostgreSQL 17, in 18, and in 19. The key is the offset of the
  * checksum, and the value is by how many bytes the copy of the checkpoint record is longer than 88.
  */
-const SHIFTS: Readonly<Record<number, number>> = { 288: 0, 292: 0, 308: 8 };
+const EXTRA_BYTES_BY_CHECKSUM_OFFSET: Readonly<Record<number, number>> = { 288: 0, 292: 0, 308: 8 };
 /** The values of PostgreSQL's `DBState`, as `pg_controldata` prints them. */
 const STATES = [
   "starting up",
@@ -40,25 +40,25 @@ const STATES = [
  * The last output of `pg_controldata` that agreed with the fields decoded from the file, together with the
  * file's bytes.
  */
-let judged: { readonly of: string; readonly bytes: Buffer; readonly text: string } | null = null;
+let verifiedOutput: { readonly of: string; readonly bytes: Buffer; readonly text: string } | null = null;
 
 /**
  * Like `readControlData`, but runs `pg_controldata` only when necessary. The read is synchronous, so it
  * blocks while the data's disk hangs.
  */
-export async function readOwnControl(
+export async function readControlDataCached(
   binDirectory: string,
   dataDirectory: string,
 ): Promise<Result<ControlData, string>> {
-  const of = `${binDirectory}\n${dataDirectory}`;
-  const bytes = checkedBytes(dataDirectory);
-  if (bytes !== null && judged?.of === of && isOfSameData(bytes, judged.bytes))
-    return withChanges(judged.text, bytes);
-  const text = await askControlData(binDirectory, dataDirectory);
+  const cacheKey = `${binDirectory}\n${dataDirectory}`;
+  const bytes = readChecksummedBytes(dataDirectory);
+  if (bytes !== null && verifiedOutput?.of === cacheKey && isOfSameData(bytes, verifiedOutput.bytes))
+    return parseWithCurrentFields(verifiedOutput.text, bytes);
+  const text = await runPgControldata(binDirectory, dataDirectory);
   if (!text.ok) return text;
   const control = parseControlData(text.value);
-  if (bytes !== null && control.ok && Bun.deepEquals(control, withChanges(text.value, bytes)))
-    judged = { of, bytes, text: text.value };
+  if (bytes !== null && control.ok && Bun.deepEquals(control, parseWithCurrentFields(text.value, bytes)))
+    verifiedOutput = { of: cacheKey, bytes, text: text.value };
   return control;
 }
 
@@ -66,7 +66,7 @@ export async function readOwnControl(
  * Returns the bytes of the control file before its checksum, if the checksum is valid. Returns null if the
  * file is missing, torn, damaged or of an unknown layout; `pg_controldata` then reports the problem.
  */
-function checkedBytes(dataDirectory: string): Buffer | null {
+function readChecksummedBytes(dataDirectory: string): Buffer | null {
   let file: Buffer;
   try {
     file = readFileSync(join(dataDirectory, "global", "pg_control"));
@@ -74,40 +74,46 @@ function checkedBytes(dataDirectory: string): Buffer | null {
     return null;
   }
   const view = new DataView(file.buffer, file.byteOffset, file.length);
-  const end = Object.keys(SHIFTS)
+  const checksumOffset = Object.keys(EXTRA_BYTES_BY_CHECKSUM_OFFSET)
     .map(Number)
-    .find((at) => at + 4 <= file.length && crc32c(view, 0, at) === view.getUint32(at, IS_LITTLE));
-  return end === undefined ? null : file.subarray(0, end);
+    .find(
+      (offset) =>
+        offset + 4 <= file.length && crc32c(view, 0, offset) === view.getUint32(offset, IS_LITTLE_ENDIAN),
+    );
+  return checksumOffset === undefined ? null : file.subarray(0, checksumOffset);
 }
 
 /** Checks whether two control files differ only in the bytes that a running server changes. */
 function isOfSameData(one: Buffer, other: Buffer): boolean {
   const isSame = (from: number, to?: number) => one.subarray(from, to).equals(other.subarray(from, to));
-  return isSame(0, CHANGING.from) && isSame(CHANGING.to + (SHIFTS[one.length] ?? 0));
+  return (
+    isSame(0, CHANGING_BYTE_RANGE.from) &&
+    isSame(CHANGING_BYTE_RANGE.to + (EXTRA_BYTES_BY_CHECKSUM_OFFSET[one.length] ?? 0))
+  );
 }
 
 /**
  * Parses an earlier output of `pg_controldata`, updated with the changing fields from `bytes`. These fields
  * are appended as lines, because the parser lets a later line override an earlier one.
  */
-function withChanges(text: string, bytes: Buffer): Result<ControlData, string> {
+function parseWithCurrentFields(text: string, bytes: Buffer): Result<ControlData, string> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const shift = SHIFTS[bytes.length] ?? 0;
-  const whole = (at: number) => view.getUint32(at, IS_LITTLE);
-  const lsn = (at: number) => formatLsn(Number(view.getBigUint64(at, IS_LITTLE)) as Lsn);
+  const extraBytes = EXTRA_BYTES_BY_CHECKSUM_OFFSET[bytes.length] ?? 0;
+  const uint32At = (offset: number) => view.getUint32(offset, IS_LITTLE_ENDIAN);
+  const lsnAt = (offset: number) => formatLsn(Number(view.getBigUint64(offset, IS_LITTLE_ENDIAN)) as Lsn);
   return parseControlData(`${text}
-Database cluster state: ${STATES[whole(16)] ?? ""}
-Latest checkpoint location: ${lsn(32)}
-Latest checkpoint's REDO location: ${lsn(40)}
-Latest checkpoint's TimeLineID: ${whole(48)}
-Minimum recovery ending location: ${lsn(136 + shift)}
-Min recovery ending loc's timeline: ${whole(144 + shift)}
-Backup start location: ${lsn(152 + shift)}
-Backup end location: ${lsn(160 + shift)}
-wal_level setting: ${["minimal", "replica", "logical"][whole(172 + shift)]}
-max_connections setting: ${whole(180 + shift)}
-max_worker_processes setting: ${whole(184 + shift)}
-max_wal_senders setting: ${whole(188 + shift)}
-max_prepared_xacts setting: ${whole(192 + shift)}
-max_locks_per_xact setting: ${whole(196 + shift)}`);
+Database cluster state: ${STATES[uint32At(16)] ?? ""}
+Latest checkpoint location: ${lsnAt(32)}
+Latest checkpoint's REDO location: ${lsnAt(40)}
+Latest checkpoint's TimeLineID: ${uint32At(48)}
+Minimum recovery ending location: ${lsnAt(136 + extraBytes)}
+Min recovery ending loc's timeline: ${uint32At(144 + extraBytes)}
+Backup start location: ${lsnAt(152 + extraBytes)}
+Backup end location: ${lsnAt(160 + extraBytes)}
+wal_level setting: ${["minimal", "replica", "logical"][uint32At(172 + extraBytes)]}
+max_connections setting: ${uint32At(180 + extraBytes)}
+max_worker_processes setting: ${uint32At(184 + extraBytes)}
+max_wal_senders setting: ${uint32At(188 + extraBytes)}
+max_prepared_xacts setting: ${uint32At(192 + extraBytes)}
+max_locks_per_xact setting: ${uint32At(196 + extraBytes)}`);
 }

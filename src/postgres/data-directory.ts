@@ -6,14 +6,14 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } fr
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
-import type { Marker } from "../cluster/failover/noted-data.ts";
+import type { DataMarkerFile } from "../cluster/failover/noted-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
 import { type DirectoryId, directoryId } from "../system/own-processes.ts";
-import { MARKER } from "./data-conventions.ts";
+import { DATA_MARKER_FILE } from "./data-conventions.ts";
 import { writeDataFile } from "./data-files.ts";
-import { wayOutInImage } from "./stock-image.ts";
+import { remedyInImage } from "./stock-image.ts";
 
 /**
  * What a data directory contains, judged only by its files: nothing, guacamole's data (which has the marker
@@ -58,14 +58,15 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
       detail: `${dataDirectory} has files, but no PostgreSQL data (${names.slice(0, 3).join(", ")})`,
     };
   }
-  if (!names.includes(MARKER)) {
-    const systemIdentifier = majorOfData(dataDirectory) === major ? identifierOf(dataDirectory) : null;
-    const detail = describeStranger(dataDirectory);
+  if (!names.includes(DATA_MARKER_FILE)) {
+    const systemIdentifier =
+      majorOfData(dataDirectory) === major ? readSystemIdentifier(dataDirectory) : null;
+    const detail = describeForeignData(dataDirectory);
     return { kind: "foreign", detail, ...(systemIdentifier === null ? {} : { systemIdentifier }) };
   }
   const clusterId = readMarker(dataDirectory)?.clusterId;
   if (clusterId === undefined) {
-    return { kind: "foreign", detail: `${join(dataDirectory, MARKER)} does not name a cluster` };
+    return { kind: "foreign", detail: `${join(dataDirectory, DATA_MARKER_FILE)} does not name a cluster` };
   }
   const version = majorOfData(dataDirectory);
   if (version === null)
@@ -73,7 +74,7 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
   if (version !== major) {
     const detail =
       `${dataDirectory} holds data of PostgreSQL ${version}, but the binaries are PostgreSQL ${major}; ` +
-      (wayOutInImage(version) ??
+      (remedyInImage(version) ??
         `install PostgreSQL ${version} as well, or set postgres.bin-dir to where it is`);
     return { kind: "foreign", detail, isOfOtherMajor: true };
   }
@@ -95,17 +96,17 @@ export function whyNoMountPoint(dataDirectory: string): string {
  * @param forbidden the mode bits to clear.
  * @returns whether any of these bits was cleared.
  */
-export function closeToOthers(path: string, forbidden: number): boolean {
-  if (!isOpenToOthers(path, forbidden)) return false;
+export function clearForbiddenModeBits(path: string, forbidden: number): boolean {
+  if (!hasForbiddenModeBits(path, forbidden)) return false;
   chmodSync(path, statSync(path).mode & 0o7777 & ~forbidden);
   return true;
 }
 
 /**
  * Checks whether the file belongs to this user and has any of the `forbidden` mode bits, so that
- * `closeToOthers` would change it.
+ * `clearForbiddenModeBits` would change it.
  */
-export function isOpenToOthers(path: string, forbidden: number): boolean {
+export function hasForbiddenModeBits(path: string, forbidden: number): boolean {
   const stat = statSync(path, { throwIfNoEntry: false });
   return stat !== undefined && (stat.mode & forbidden) !== 0 && stat.uid === process.getuid?.();
 }
@@ -115,7 +116,7 @@ export function isOpenToOthers(path: string, forbidden: number): boolean {
  * `PG_VERSION` cannot be read.
  */
 export function majorOfData(dataDirectory: string): number | null {
-  const version = readIfAllowed(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8"));
+  const version = readOrNull(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8"));
   const major = Number.parseInt(version ?? "", 10);
   return Number.isNaN(major) ? null : major;
 }
@@ -124,21 +125,24 @@ export function majorOfData(dataDirectory: string): number | null {
  * Describes a data directory that guacamole did not create, as far as its files show. Only a person can know
  * whose data it is.
  */
-function describeStranger(dataDirectory: string): string {
-  const version = readIfAllowed(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8").trim());
-  const known = readIfAllowed(() => {
-    const written = statSync(controlFileOf(dataDirectory)).mtime.toISOString().slice(0, 16).replace("T", " ");
-    return ` (system identifier ${identifierOf(dataDirectory)}, last written ${written} UTC)`;
+function describeForeignData(dataDirectory: string): string {
+  const version = readOrNull(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8").trim());
+  const details = readOrNull(() => {
+    const lastWrittenAt = statSync(controlFileOf(dataDirectory))
+      .mtime.toISOString()
+      .slice(0, 16)
+      .replace("T", " ");
+    return ` (system identifier ${readSystemIdentifier(dataDirectory)}, last written ${lastWrittenAt} UTC)`;
   });
-  return `${dataDirectory} holds a PostgreSQL${version === null ? "" : ` ${version}`} data directory that guacamole did not create${known ?? ""}`;
+  return `${dataDirectory} holds a PostgreSQL${version === null ? "" : ` ${version}`} data directory that guacamole did not create${details ?? ""}`;
 }
 
 /**
  * Returns the system identifier, or null if it cannot be read. The control file starts with the identifier in
  * the machine's byte order, which is assumed to be little-endian.
  */
-export function identifierOf(dataDirectory: string): string | null {
-  return readIfAllowed(() => String(readFileSync(controlFileOf(dataDirectory)).readBigUInt64LE(0)));
+export function readSystemIdentifier(dataDirectory: string): string | null {
+  return readOrNull(() => String(readFileSync(controlFileOf(dataDirectory)).readBigUInt64LE(0)));
 }
 
 function controlFileOf(dataDirectory: string): string {
@@ -149,7 +153,7 @@ function controlFileOf(dataDirectory: string): string {
  * Returns the result of `read`, or null if it throws, as it does for a file that is missing, belongs to
  * another user or is damaged.
  */
-function readIfAllowed(read: () => string): string | null {
+function readOrNull(read: () => string): string | null {
   try {
     return read();
   } catch {
@@ -162,8 +166,8 @@ function readIfAllowed(read: () => string): string | null {
  * Reads guacamole's marker file. Returns null if the file is missing, unreadable or damaged. The caller then
  * reports that, and nothing touches the directory.
  */
-export function readMarker(dataDirectory: string): Marker | null {
-  return parseMarker(readIfAllowed(() => readFileSync(join(dataDirectory, MARKER), "utf8")));
+export function readMarker(dataDirectory: string): DataMarkerFile | null {
+  return parseMarker(readOrNull(() => readFileSync(join(dataDirectory, DATA_MARKER_FILE), "utf8")));
 }
 
 /**
@@ -171,11 +175,11 @@ export function readMarker(dataDirectory: string): Marker | null {
  * Returns null if the marker file is missing or its contents are invalid.
  * @throws errors of the file system.
  */
-export function readMarkerOrThrow(dataDirectory: string): Marker | null {
-  return parseMarker(unlessMissingSync(() => readFileSync(join(dataDirectory, MARKER), "utf8")));
+export function readMarkerOrThrow(dataDirectory: string): DataMarkerFile | null {
+  return parseMarker(unlessMissingSync(() => readFileSync(join(dataDirectory, DATA_MARKER_FILE), "utf8")));
 }
 
-function parseMarker(text: string | null): Marker | null {
+function parseMarker(text: string | null): DataMarkerFile | null {
   if (text === null) return null;
   try {
     const { clusterId, dataId, foundBy } = parseJson(text) as Readonly<Record<string, unknown>>;
@@ -199,14 +203,14 @@ function parseMarker(text: string | null): Marker | null {
 export function markDataDirectory(
   dataDirectory: string,
   clusterId: ClusterId,
-  more: Omit<Marker, "clusterId"> = {},
+  otherFields: Omit<DataMarkerFile, "clusterId"> = {},
 ): void {
-  writeDataFile(join(dataDirectory, MARKER), `${JSON.stringify({ clusterId, ...more })}\n`);
+  writeDataFile(join(dataDirectory, DATA_MARKER_FILE), `${JSON.stringify({ clusterId, ...otherFields })}\n`);
 }
 
 /** Removes the marker file. From then on the data belongs to no cluster, and guacamole does not touch it. */
 export function unmarkDataDirectory(dataDirectory: string): void {
-  removeDurably(join(dataDirectory, MARKER));
+  removeDurably(join(dataDirectory, DATA_MARKER_FILE));
 }
 
 /**
@@ -238,7 +242,7 @@ export function isStandby(dataDirectory: string): boolean {
  * Checks for `recovery.signal`. That file means that somebody has put a backup here, which the next start
  * would recover from an archive. guacamole never leaves the file behind.
  */
-export function isToRecover(dataDirectory: string): boolean {
+export function hasRecoverySignal(dataDirectory: string): boolean {
   return existsSync(join(dataDirectory, "recovery.signal"));
 }
 
@@ -246,7 +250,7 @@ export function isToRecover(dataDirectory: string): boolean {
  * Returns the directory's device and inode, or null if the directory lacks guacamole's marker file. A server
  * that runs in any other directory is foreign, whatever its path.
  */
-export function ownDirectory(dataDirectory: string): DirectoryId | null {
+export function managedDirectoryId(dataDirectory: string): DirectoryId | null {
   const directory = directoryId(dataDirectory);
-  return existsSync(join(dataDirectory, MARKER)) ? directory : null;
+  return existsSync(join(dataDirectory, DATA_MARKER_FILE)) ? directory : null;
 }

@@ -28,12 +28,12 @@ export function initdbWorkDirectory(dataDirectory: string): string {
  * directory when it is complete. So a crash in between leaves nothing that looks like data.
  */
 export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFailure>> {
-  const work = initdbWorkDirectory(run.dataDirectory);
-  rmSync(work, { recursive: true, force: true });
-  const made = await runProgram({
+  const workDirectory = initdbWorkDirectory(run.dataDirectory);
+  rmSync(workDirectory, { recursive: true, force: true });
+  const initdbResult = await runProgram({
     command: [
       join(run.binDirectory, "initdb"),
-      `--pgdata=${work}`,
+      `--pgdata=${workDirectory}`,
       "--data-checksums",
       "--username=postgres",
       "--auth-local=peer",
@@ -45,15 +45,15 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     ],
     ...run.program,
   });
-  const lowered = made.ok ? await recordLowLimits(run, work) : made;
-  if (!lowered.ok) {
-    rmSync(work, { recursive: true, force: true });
-    return err(lowered.error);
+  const result = initdbResult.ok ? await recordLowLimits(run, workDirectory) : initdbResult;
+  if (!result.ok) {
+    rmSync(workDirectory, { recursive: true, force: true });
+    return err(result.error);
   }
-  adjustBaseFile(work, run.options);
-  markDataDirectory(work, run.clusterId);
-  ensureStandbySignal(work);
-  renameDurably(work, run.dataDirectory);
+  adjustBaseFile(workDirectory, run.options);
+  markDataDirectory(workDirectory, run.clusterId);
+  ensureStandbySignal(workDirectory);
+  renameDurably(workDirectory, run.dataDirectory);
   return ok(undefined);
 }
 
@@ -89,7 +89,7 @@ const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector:
  */
 export const SEGMENT_MB_MAX = 32;
 
-const TUNED =
+const TUNED_PARAMETERS_HEADING =
   "# Suggested for the hardware at initialization. The spec overrides them: 'guacamole config show'.";
 
 /**
@@ -100,10 +100,13 @@ function adjustBaseFile(dataDirectory: string, { walSegmentMb = 16, parameters =
   const { logging_collector } = DEFAULTS;
   const file = join(dataDirectory, "postgresql.conf");
   const text = Object.entries(walSegmentMb > SEGMENT_MB_MAX ? { logging_collector } : DEFAULTS).reduce(
-    (so, [name, size]) => so.replace(new RegExp(`^${name} = \\S+`, "m"), `${name} = ${size}`),
+    (textSoFar, [name, value]) => textSoFar.replace(new RegExp(`^${name} = \\S+`, "m"), `${name} = ${value}`),
     readFileSync(file, "utf8"),
   );
   const lines = Object.entries(parameters).map(([name, value]) => `${name} = ${quoteSetting(value)}\n`);
-  const others = withoutOwnedSettings(text, new Set(Object.keys(parameters)));
-  writeDurably(file, lines.length === 0 ? text : `${others}\n${TUNED}\n${lines.join("")}`);
+  const textWithoutTuned = withoutOwnedSettings(text, new Set(Object.keys(parameters)));
+  writeDurably(
+    file,
+    lines.length === 0 ? text : `${textWithoutTuned}\n${TUNED_PARAMETERS_HEADING}\n${lines.join("")}`,
+  );
 }

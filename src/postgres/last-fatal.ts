@@ -1,25 +1,30 @@
 /** Finds the error in PostgreSQL's log that made a server exit. */
-import { GRAVE, type Message, pidOf } from "../cluster/monitoring/server-messages.ts";
+import { FATAL_SEVERITIES, type Message, pidOf } from "../cluster/monitoring/server-messages.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
-import { withoutQuoted } from "./backup/log-without-keys.ts";
+import { maskQuotedValue } from "./backup/log-without-keys.ts";
 
 /** Matches the fatal errors of client sessions and of the WAL receiver, which do not make the server exit. */
-const OF_OTHERS = /the database system is|terminating|could not (?:connect|receive|start WAL)/;
+const HARMLESS_FATAL_ERRORS = /the database system is|terminating|could not (?:connect|receive|start WAL)/;
 /** How many of the last messages are searched if the log does not show which process wrote each message. */
-const UNNAMED_MAX = 12;
+const MESSAGES_WITHOUT_PID_MAX = 12;
 
 /**
  * Returns the last fatal error that may have made the server exit. That is an error of the postmaster, or of
  * a process that the log names as failed. `fatal` is absent if there is no such error.
  */
 export function fatalIn(log: readonly Message[], postmasterPid: number): { readonly fatal?: string } {
-  const failed = [String(postmasterPid), ...log.flatMap(({ text }) => /\(PID (\d+)\)/.exec(text)?.[1] ?? [])];
+  const suspectPids = [
+    String(postmasterPid),
+    ...log.flatMap(({ text }) => /\(PID (\d+)\)/.exec(text)?.[1] ?? []),
+  ];
   // `log_line_prefix` may lack the process id, and `log_min_messages` may hide the postmaster's messages.
-  const hasNames = log.some((each) => each.severity === "LOG" && pidOf(each) !== undefined);
-  const theirs = hasNames
-    ? log.filter((each) => failed.includes(pidOf(each) ?? ""))
-    : log.slice(-UNNAMED_MAX);
-  const last = theirs.findLast(({ severity, text }) => GRAVE.has(severity) && !OF_OTHERS.test(text));
+  const hasPids = log.some((each) => each.severity === "LOG" && pidOf(each) !== undefined);
+  const candidates = hasPids
+    ? log.filter((each) => suspectPids.includes(pidOf(each) ?? ""))
+    : log.slice(-MESSAGES_WITHOUT_PID_MAX);
+  const last = candidates.findLast(
+    ({ severity, text }) => FATAL_SEVERITIES.has(severity) && !HARMLESS_FATAL_ERRORS.test(text),
+  );
   if (last === undefined) return {};
-  return { fatal: `${last.severity}: ${maskedText(withoutQuoted(last.text)).replace(/\s+/g, " ")}` };
+  return { fatal: `${last.severity}: ${maskedText(maskQuotedValue(last.text)).replace(/\s+/g, " ")}` };
 }

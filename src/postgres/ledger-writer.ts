@@ -29,7 +29,7 @@ export interface LedgerOptions {
 }
 
 /** An acknowledged commit. */
-export interface Acknowledged {
+export interface AcknowledgedCommit {
   readonly row: number;
   readonly atMs: number;
 }
@@ -41,22 +41,22 @@ type Sql = postgres.Sql;
  * just as long at each new attempt.
  */
 const ANSWER_DEADLINE_MS = 5_000;
-const FIND_DEADLINE_MS = 30_000;
+const FIND_PRIMARY_DEADLINE_MS = 30_000;
 const RETRY_MS = 3;
 const RECONNECT_MS = 20;
 
 export class LedgerWriter {
   readonly #options: LedgerOptions;
   readonly #connections: readonly { readonly server: LedgerServer; sql: Sql }[];
-  readonly #acknowledged: Acknowledged[] = [];
+  readonly #acknowledged: AcknowledgedCommit[] = [];
   readonly #abort = new AbortController();
   #nextRow = 1;
-  #unknown = 0;
-  #failed = 0;
+  #unknownCount = 0;
+  #errorCount = 0;
   #longestInsertMs = 0;
-  #running: Promise<unknown> = Promise.resolve();
+  #writersDone: Promise<unknown> = Promise.resolve();
   /** The index in `#connections` of the server that was last found to be the primary. */
-  #primary = 0;
+  #primaryIndex = 0;
 
   constructor(options: LedgerOptions) {
     this.#options = options;
@@ -64,18 +64,18 @@ export class LedgerWriter {
   }
 
   /** All acknowledged rows, in order. */
-  get acknowledged(): readonly Acknowledged[] {
+  get acknowledged(): readonly AcknowledgedCommit[] {
     return this.#acknowledged;
   }
 
   /** The number of inserts whose outcome is unknown, as when the connection broke before the answer. */
   get unknownCount(): number {
-    return this.#unknown;
+    return this.#unknownCount;
   }
 
   /** The number of inserts that failed with an error of any kind. */
   get errorCount(): number {
-    return this.#failed;
+    return this.#errorCount;
   }
 
   /** The longest time that one insert has waited for its answer. */
@@ -91,12 +91,12 @@ export class LedgerWriter {
 
   start(): void {
     const writers = Array.from({ length: this.#options.writers }, () => this.#write());
-    this.#running = Promise.all(writers);
+    this.#writersDone = Promise.all(writers);
   }
 
   async stop(): Promise<void> {
     this.#abort.abort();
-    await this.#running;
+    await this.#writersDone;
   }
 
   async close(): Promise<void> {
@@ -104,17 +104,17 @@ export class LedgerWriter {
   }
 
   /** Returns the acknowledged rows that are missing on the current primary. There must be none. */
-  async missing(): Promise<readonly number[]> {
+  async findMissingRows(): Promise<readonly number[]> {
     const { clock } = this.#options;
-    const deadlineMs = clock.nowMs() + FIND_DEADLINE_MS;
+    const deadlineMs = clock.nowMs() + FIND_PRIMARY_DEADLINE_MS;
     // The list is copied before the table is read, because rows that are acknowledged later may be missing
     // from that read.
     const acknowledged = this.#acknowledged.map(({ row }) => row);
     for (;;) {
       const { server } = await this.#findPrimary();
       try {
-        const stored = await this.#rowsOn(server);
-        return acknowledged.filter((row) => !stored.has(row));
+        const storedRows = await this.#rowsOn(server);
+        return acknowledged.filter((row) => !storedRows.has(row));
       } catch (error) {
         // The read is retried, because a load balancer may route to the old primary for some seconds.
         if (clock.nowMs() >= deadlineMs) throw error;
@@ -127,14 +127,14 @@ export class LedgerWriter {
    * Reads all rows over a separate connection, because the writers drop a shared connection when it is slow.
    */
   async #rowsOn(server: LedgerServer): Promise<ReadonlySet<number>> {
-    const own = connect(this.#options, server);
+    const connection = connect(this.#options, server);
     try {
-      const [found] = await own<{ standby: boolean; rows: string | null }[]>`
+      const [found] = await connection<{ standby: boolean; rows: string | null }[]>`
         select pg_is_in_recovery() as standby, string_agg(row::text, ',') as rows from ledger`;
       if (found?.standby !== false) throw new Error(`${server.name} leads to a standby`);
       return new Set(found.rows?.split(",").map(Number));
     } finally {
-      await own.end({ timeout: 1 });
+      await connection.end({ timeout: 1 });
     }
   }
 
@@ -156,13 +156,13 @@ export class LedgerWriter {
       const isAcknowledged = await this.#insert(row);
       this.#longestInsertMs = Math.max(this.#longestInsertMs, clock.nowMs() - sentAtMs);
       if (isAcknowledged) this.#acknowledged.push({ row, atMs: clock.nowMs() });
-      else await this.#findNext();
+      else await this.#switchToPrimary();
       if (pauseMs > 0) await clock.sleep(pauseMs);
     }
   }
 
   async #insert(row: number): Promise<boolean> {
-    const index = this.#primary;
+    const index = this.#primaryIndex;
     const sql = this.#connections[index]?.sql;
     if (sql === undefined) return false;
     try {
@@ -170,39 +170,39 @@ export class LedgerWriter {
       await within(insert, ANSWER_DEADLINE_MS, { clock: this.#options.clock, what: "insert" });
       return true;
     } catch (error) {
-      this.#failed += 1;
+      this.#errorCount += 1;
       // After a read-only error the row was certainly not written. After any other error the outcome is
       // unknown.
       if (isReadOnly(error)) return false;
-      this.#unknown += 1;
-      this.#renew(index, sql);
+      this.#unknownCount += 1;
+      this.#reconnect(index, sql);
       return false;
     }
   }
 
-  async #findNext(): Promise<void> {
-    const found = await this.#firstPrimary(() => this.#abort.signal.aborted);
-    if (found !== null) this.#primary = found;
+  async #switchToPrimary(): Promise<void> {
+    const found = await this.#pollForPrimary(() => this.#abort.signal.aborted);
+    if (found !== null) this.#primaryIndex = found;
   }
 
   async #findPrimary(): Promise<{ readonly server: LedgerServer; readonly sql: Sql }> {
-    const deadlineMs = this.#options.clock.nowMs() + FIND_DEADLINE_MS;
-    const found = await this.#firstPrimary(() => this.#options.clock.nowMs() >= deadlineMs);
+    const deadlineMs = this.#options.clock.nowMs() + FIND_PRIMARY_DEADLINE_MS;
+    const found = await this.#pollForPrimary(() => this.#options.clock.nowMs() >= deadlineMs);
     const connection = found === null ? undefined : this.#connections[found];
     if (connection === undefined || found === null) throw new Error("no server takes writes");
-    this.#primary = found;
+    this.#primaryIndex = found;
     return connection;
   }
 
   /**
    * Polls the servers until one is a primary, and returns its index. Each server is polled independently, so
-   * that one that hangs does not delay the others. Returns null if `isGivenUp` returns true first.
+   * that one that hangs does not delay the others. Returns null if `shouldGiveUp` returns true first.
    */
-  async #firstPrimary(isGivenUp: () => boolean): Promise<number | null> {
+  async #pollForPrimary(shouldGiveUp: () => boolean): Promise<number | null> {
     let isFound = false;
     const searches = this.#connections.map(async (_, index) => {
-      while (!isFound && !isGivenUp()) {
-        const answer = await this.#ask(index);
+      while (!isFound && !shouldGiveUp()) {
+        const answer = await this.#queryRole(index);
         if (answer === "primary") {
           isFound = true;
           return index;
@@ -219,16 +219,16 @@ export class LedgerWriter {
     }
   }
 
-  async #ask(index: number): Promise<"primary" | "standby" | "silent"> {
+  async #queryRole(index: number): Promise<"primary" | "standby" | "silent"> {
     const sql = this.#connections[index]?.sql;
     if (sql === undefined) return "silent";
     try {
-      const asked = sql<{ standby: boolean }[]>`select pg_is_in_recovery() as standby`;
-      const [row] = await within(asked, ANSWER_DEADLINE_MS, { clock: this.#options.clock, what: "role" });
+      const query = sql<{ standby: boolean }[]>`select pg_is_in_recovery() as standby`;
+      const [row] = await within(query, ANSWER_DEADLINE_MS, { clock: this.#options.clock, what: "role" });
       return row?.standby === false ? "primary" : "standby";
     } catch {
       // The server does not answer, so the next query uses a new connection.
-      this.#renew(index, sql);
+      this.#reconnect(index, sql);
       return "silent";
     }
   }
@@ -237,11 +237,11 @@ export class LedgerWriter {
    * Replaces a failed connection, unless another writer has done so already. The driver would keep the
    * queries of a broken connection, and retry them for seconds before it runs a new one.
    */
-  #renew(index: number, failed: Sql): void {
+  #reconnect(index: number, failedSql: Sql): void {
     const connection = this.#connections[index];
-    if (connection === undefined || connection.sql !== failed) return;
+    if (connection === undefined || connection.sql !== failedSql) return;
     connection.sql = connect(this.#options, connection.server);
-    failed.end({ timeout: 0 }).catch(() => {
+    failedSql.end({ timeout: 0 }).catch(() => {
       // The connection was discarded, so an error in closing it does not matter.
     });
   }
@@ -251,25 +251,25 @@ export class LedgerWriter {
  * Creates the role and the database for a ledger writer. It connects to the primary's Unix socket as the
  * superuser.
  */
-export async function createLedgerDatabase(place: {
+export async function createLedgerDatabase(target: {
   readonly socketDirectory: string;
   readonly port: number;
   readonly username: string;
   readonly password: string;
 }): Promise<void> {
   const sql = postgres({
-    host: place.socketDirectory,
-    port: place.port,
+    host: target.socketDirectory,
+    port: target.port,
     username: "postgres",
     database: "postgres",
     max: 1,
   });
   try {
-    const name = sql(place.username);
+    const name = sql(target.username);
     await sql`create role ${name} login`;
     // A utility statement cannot take parameters. The password needs no quoting, because this process has
     // generated it.
-    await sql.unsafe(`alter role "${place.username}" password '${place.password}'`);
+    await sql.unsafe(`alter role "${target.username}" password '${target.password}'`);
     await sql`create database ${name} owner ${name}`;
   } finally {
     await sql.end({ timeout: 1 });

@@ -4,9 +4,9 @@ import { lstat, open, readdir } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { type LogFormat, type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
 
-const LIST_BYTES_MAX = 8_192;
+const CURRENT_LOGFILES_BYTES_MAX = 8_192;
 
-export interface LogEnd {
+export interface LogFileTail {
   /** The last lines of the log. A first line that would be cut off is omitted. */
   readonly text: string;
   /** True if the log has earlier lines than those in `text`. */
@@ -18,9 +18,12 @@ export interface LogEnd {
  * the files exists.
  * @param paths the log's files, with the newest first.
  */
-export async function readLogEnd(paths: readonly string[], bytesMax: number): Promise<LogEnd | null> {
+export async function readLogFileTail(
+  paths: readonly string[],
+  bytesMax: number,
+): Promise<LogFileTail | null> {
   const texts: string[] = [];
-  let left = bytesMax;
+  let remainingBytes = bytesMax;
   for (const path of paths) {
     // The member may run as root, and PostgreSQL's system user could put a symbolic link or a named pipe at
     // this path.
@@ -30,12 +33,12 @@ export async function readLogEnd(paths: readonly string[], bytesMax: number): Pr
     if (file === null) continue;
     try {
       const { size } = await file.stat();
-      const length = Math.min(size, left);
+      const length = Math.min(size, remainingBytes);
       const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, size - length);
       const text = buffer.toString("utf8", 0, bytesRead);
-      if (length < size) return { text: [fromNextLine(text), ...texts].join(""), isCut: true };
+      if (length < size) return { text: [withoutFirstLine(text), ...texts].join(""), isCut: true };
       texts.unshift(text === "" || text.endsWith("\n") ? text : `${text}\n`);
-      left -= length;
+      remainingBytes -= length;
     } finally {
       await file.close();
     }
@@ -44,7 +47,7 @@ export async function readLogEnd(paths: readonly string[], bytesMax: number): Pr
 }
 
 /** Returns the text without its first line, whose beginning may be cut off. */
-export function fromNextLine(text: string): string {
+export function withoutFirstLine(text: string): string {
   return text.replace(/^[^\n]*\n?/, "");
 }
 
@@ -52,10 +55,12 @@ export function fromNextLine(text: string): string {
  * Returns the logging collector's current file and its earlier files, with the newest first. Their names
  * differ only in the date and time.
  */
-export async function collectorFiles(current: string): Promise<readonly string[]> {
-  const shapeOf = (name: string) => name.replace(/\d+|Mon|Tue|Wed|Thu|Fri|Sat|Sun/g, "0");
-  const directory = dirname(current);
-  const names = (await readdir(directory)).filter((name) => shapeOf(name) === shapeOf(basename(current)));
+export async function collectorFiles(currentFile: string): Promise<readonly string[]> {
+  const namePatternOf = (name: string) => name.replace(/\d+|Mon|Tue|Wed|Thu|Fri|Sat|Sun/g, "0");
+  const directory = dirname(currentFile);
+  const names = (await readdir(directory)).filter(
+    (name) => namePatternOf(name) === namePatternOf(basename(currentFile)),
+  );
   const files = await Promise.all(
     names.map(async (name) => {
       const path = join(directory, name);
@@ -69,10 +74,10 @@ export async function collectorFiles(current: string): Promise<readonly string[]
  * Returns the files that the logging collector currently writes, with plain text first and JSON last. The
  * list is empty if the collector does not run.
  */
-export async function collectedLogs(
+export async function currentCollectorFiles(
   dataDirectory: string,
 ): Promise<readonly { readonly format: LogFormat; readonly path: string }[]> {
-  const list = await readLogEnd([join(dataDirectory, "current_logfiles")], LIST_BYTES_MAX);
+  const list = await readLogFileTail([join(dataDirectory, "current_logfiles")], CURRENT_LOGFILES_BYTES_MAX);
   return [...(list?.text ?? "").matchAll(/^(stderr|csvlog|jsonlog) (.+)$/gm)].map(
     ([, format, path = ""]) => ({
       format: format as LogFormat,
@@ -86,8 +91,8 @@ export async function collectedMessages(
   dataDirectory: string,
   bytesMax: number,
 ): Promise<readonly Message[]> {
-  const [file] = await collectedLogs(dataDirectory);
-  const log = file ? messagesIn((await readLogEnd([file.path], bytesMax))?.text ?? "", file.format) : [];
+  const [file] = await currentCollectorFiles(dataDirectory);
+  const log = file ? messagesIn((await readLogFileTail([file.path], bytesMax))?.text ?? "", file.format) : [];
   // The file may contain earlier runs of the server. Each run starts with the line that gives the server's
   // version, which is never translated.
   return log.slice(log.findLastIndex(({ text }) => text.includes(", compiled by ")) + 1);

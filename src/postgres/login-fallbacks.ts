@@ -5,7 +5,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
-import type { EntryProblem } from "../cluster/observation.ts";
+import type { SuperuserLoginProblem } from "../cluster/observation.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { isLockTimeout } from "./status/lock-witness.ts";
 import { refusalOf } from "./status/refusals.ts";
@@ -35,23 +35,23 @@ const LOGINS: readonly Login[] = [
  * How often the preferred logins are retried while a later one works. The interval is long, because each
  * refused login adds a line to PostgreSQL's log.
  */
-const FIRST_AGAIN_MS = 60_000;
+const PREFERRED_LOGIN_RETRY_MS = 60_000;
 /**
  * The retry interval if the refusal affects other clients too. Such a refusal raises a warning, which has to
  * clear soon after its cause is gone.
  */
-const TROUBLE_AGAIN_MS = 2_000;
+const SERVER_REFUSAL_RETRY_MS = 2_000;
 /** The first pause before a retry while no login works. It doubles after each failure. */
-const NONE_AGAIN_MS = 500;
-const NONE_AGAIN_MS_MAX = 15_000;
+const ALL_REFUSED_RETRY_MS = 500;
+const ALL_REFUSED_RETRY_MS_MAX = 15_000;
 
 /** The error codes that mean that the server cannot accept connections at the moment. */
-export const NOT_ACCEPTING: ReadonlySet<string> = new Set(["ENOENT", "ECONNREFUSED", "57P03"]);
+export const NOT_ACCEPTING_CODES: ReadonlySet<string> = new Set(["ENOENT", "ECONNREFUSED", "57P03"]);
 /**
  * The error codes of an established connection that was closed. Only a new connection shows what state the
  * server is in.
  */
-export const STALE: ReadonlySet<string> = new Set([
+export const CONNECTION_LOST_CODES: ReadonlySet<string> = new Set([
   "57P01",
   "57P02",
   "CONNECTION_CLOSED",
@@ -75,7 +75,7 @@ export class LacksPrivilege extends Error {
 export class LoginFallbacks {
   readonly #clock: Clock;
   /** The index in `LOGINS` of the login that worked last. */
-  #current = 0;
+  #currentIndex = 0;
   /** PostgreSQL's error for each refused login. `refusal` is null if the error concerns only that login. */
   readonly #refusals = new Map<Login, { readonly why: string; readonly refusal: Refusal | null }>();
   #triedFirstAtMs = Number.NEGATIVE_INFINITY;
@@ -92,7 +92,7 @@ export class LoginFallbacks {
 
   /** The database in which the superuser can log in, as far as is known. */
   get database(): string {
-    const login = LOGINS[this.#current];
+    const login = LOGINS[this.#currentIndex];
     return login?.user === SUPERUSER ? login.database : "postgres";
   }
 
@@ -100,8 +100,8 @@ export class LoginFallbacks {
    * Why the superuser cannot log in, with the remedy. Null if the superuser can log in, or if other clients
    * are refused as well.
    */
-  get problem(): EntryProblem | null {
-    const isSuperuser = this.#allRefused === null && LOGINS[this.#current]?.user === SUPERUSER;
+  get problem(): SuperuserLoginProblem | null {
+    const isSuperuser = this.#allRefused === null && LOGINS[this.#currentIndex]?.user === SUPERUSER;
     const [first] = this.#refusals.values();
     if (isSuperuser || first === undefined || first.refusal !== null) return null;
     return { why: first.why, remedy: remedyFor(first.why) };
@@ -113,18 +113,23 @@ export class LoginFallbacks {
    */
   get refusal(): Refusal | null {
     const refusals = [...this.#refusals.values()].flatMap(({ refusal }) => refusal ?? []);
-    const of = (cause: Refusal["cause"]) => refusals.find((each) => each.cause === cause);
-    return of("memory") ?? (this.#allRefused === null ? null : of("fault")) ?? of("full") ?? null;
+    const withCause = (cause: Refusal["cause"]) => refusals.find((each) => each.cause === cause);
+    return (
+      withCause("memory") ??
+      (this.#allRefused === null ? null : withCause("fault")) ??
+      withCause("full") ??
+      null
+    );
   }
 
   /**
    * Forgets the previous server's refusals if they affected other clients too. Call it when another server
    * process has started.
    */
-  noteNewServer(): void {
+  resetForNewServer(): void {
     if (this.refusal === null) return;
     this.#refusals.clear();
-    this.#current = 0;
+    this.#currentIndex = 0;
     this.#allRefused = null;
   }
 
@@ -132,35 +137,35 @@ export class LoginFallbacks {
    * Skips the first login for a while. Call it when the database `postgres` is about to be dropped, because a
    * login there would block until the drop has finished.
    */
-  avoidFirst(): void {
-    this.#current ||= 1;
+  skipFirstLogin(): void {
+    this.#currentIndex ||= 1;
     this.#triedFirstAtMs = this.#clock.nowMs();
   }
 
   /** Checks whether a login that is preferred over `login` is known to work. */
-  isBetterThan(login: Login): boolean {
-    return this.#allRefused === null && this.#current < LOGINS.indexOf(login);
+  hasBetterLoginThan(login: Login): boolean {
+    return this.#allRefused === null && this.#currentIndex < LOGINS.indexOf(login);
   }
 
   /**
-   * Calls `enter` with one login after the other, and returns the first successful result.
+   * Calls `attempt` with one login after the other, and returns the first successful result.
    *
-   * @param enter rejects with PostgreSQL's error, if there is one.
-   * @throws {AllLoginsRefused} if PostgreSQL refuses every login. Any other error of `enter` is passed on.
+   * @param attempt rejects with PostgreSQL's error, if there is one.
+   * @throws {AllLoginsRefused} if PostgreSQL refuses every login. Any other error of `attempt` is passed on.
    */
-  async take<T>(enter: (login: Login) => Promise<T>, needsSuperuser = false): Promise<T> {
+  async withFirstWorkingLogin<T>(attempt: (login: Login) => Promise<T>, needsSuperuser = false): Promise<T> {
     const nowMs = this.#clock.nowMs();
     if (!needsSuperuser && this.#allRefused !== null && nowMs < this.#allRefused.untilMs)
       throw this.#allRefused.error;
-    const againMs = this.refusal === null ? FIRST_AGAIN_MS : TROUBLE_AGAIN_MS;
-    const isFirstDue = needsSuperuser || nowMs - this.#triedFirstAtMs >= againMs;
+    const retryMs = this.refusal === null ? PREFERRED_LOGIN_RETRY_MS : SERVER_REFUSAL_RETRY_MS;
+    const isFirstDue = needsSuperuser || nowMs - this.#triedFirstAtMs >= retryMs;
     if (isFirstDue) this.#triedFirstAtMs = nowMs;
-    const from = isFirstDue || this.#allRefused !== null ? 0 : this.#current;
-    for (const login of LOGINS.slice(from)) {
+    const startIndex = isFirstDue || this.#allRefused !== null ? 0 : this.#currentIndex;
+    for (const login of LOGINS.slice(startIndex)) {
       if (needsSuperuser && login.user !== SUPERUSER) break;
       try {
-        const result = await enter(login);
-        this.#noteAccepted(login);
+        const result = await attempt(login);
+        this.#recordAccepted(login);
         return result;
       } catch (error) {
         if (!isRefusal(error)) throw error;
@@ -170,21 +175,21 @@ export class LoginFallbacks {
     }
     const [first] = this.#refusals.values();
     const error = new AllLoginsRefused(first?.why ?? "PostgreSQL refuses guacamole's connections");
-    if (!needsSuperuser) this.#noteAllRefused(error, nowMs);
+    if (!needsSuperuser) this.#recordAllRefused(error, nowMs);
     throw error;
   }
 
-  #noteAccepted(login: Login): void {
-    this.#current = LOGINS.indexOf(login);
+  #recordAccepted(login: Login): void {
+    this.#currentIndex = LOGINS.indexOf(login);
     this.#allRefused = null;
-    for (const later of LOGINS.slice(this.#current)) this.#refusals.delete(later);
+    for (const later of LOGINS.slice(this.#currentIndex)) this.#refusals.delete(later);
   }
 
-  #noteAllRefused(error: AllLoginsRefused, nowMs: number): void {
-    const isTrouble = [...this.#refusals.values()].some(({ refusal }) => refusal !== null);
+  #recordAllRefused(error: AllLoginsRefused, nowMs: number): void {
+    const affectsOtherClients = [...this.#refusals.values()].some(({ refusal }) => refusal !== null);
     const pauseMs = Math.min(
-      isTrouble ? TROUBLE_AGAIN_MS : NONE_AGAIN_MS_MAX,
-      2 * (this.#allRefused?.pauseMs ?? NONE_AGAIN_MS / 2),
+      affectsOtherClients ? SERVER_REFUSAL_RETRY_MS : ALL_REFUSED_RETRY_MS_MAX,
+      2 * (this.#allRefused?.pauseMs ?? ALL_REFUSED_RETRY_MS / 2),
     );
     this.#allRefused = { error, untilMs: nowMs + pauseMs, pauseMs };
   }
@@ -194,7 +199,11 @@ export class LoginFallbacks {
 function isRefusal(error: unknown): error is Error {
   if (error instanceof LacksPrivilege) return true;
   if (isLockTimeout(error)) return false;
-  return error instanceof postgres.PostgresError && !NOT_ACCEPTING.has(error.code) && !STALE.has(error.code);
+  return (
+    error instanceof postgres.PostgresError &&
+    !NOT_ACCEPTING_CODES.has(error.code) &&
+    !CONNECTION_LOST_CODES.has(error.code)
+  );
 }
 
 /**

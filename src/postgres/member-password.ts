@@ -19,7 +19,8 @@ export function memberPasswordOf(
   const secret = sharedSecretOf(state);
   if (secret !== null) return linkPasswordOf(secret, REPLICATION_ROLE);
   return (
-    passwordOnSource(state.featureLevel, state.following?.source) ?? ownPasswordOf(state, REPLICATION_ROLE)
+    passwordOnSource(state.featureLevel, state.following?.source) ??
+    clusterPasswordOf(state, REPLICATION_ROLE)
   );
 }
 
@@ -29,7 +30,7 @@ export function memberPasswordOf(
  * is removed, or is left out of a recovered cluster, because a `pg_hba.conf` rule that asks for a password
  * cannot also check the name in the member's certificate.
  */
-function ownPasswordOf(
+function clusterPasswordOf(
   { authority, clusterId, removed }: Pick<ClusterState, "authority" | "clusterId" | "removed">,
   role: string,
 ): string {
@@ -45,7 +46,7 @@ function ownPasswordOf(
 export function poolerPasswordOf(
   state: Pick<ClusterState, "authority" | "clusterId" | "removed" | "link">,
 ): string {
-  if (state.link?.other == null) return ownPasswordOf(state, POOLER_ROLE);
+  if (state.link?.other == null) return clusterPasswordOf(state, POOLER_ROLE);
   return linkPasswordOf(state.link.secret, POOLER_ROLE);
 }
 
@@ -64,8 +65,11 @@ export function memberVerifierOf(password: string): Promise<string> {
 
 /** Checks whether a server that stores this SCRAM verifier accepts the password. */
 export async function isVerifierOf(password: string, verifier: string | null): Promise<boolean> {
-  const made = verifier === null ? null : saltOf(verifier);
-  return made !== null && (await scramVerifier(password, made.salt, made.iterations)) === verifier;
+  const saltAndIterations = verifier === null ? null : saltOf(verifier);
+  return (
+    saltAndIterations !== null &&
+    (await scramVerifier(password, saltAndIterations.salt, saltAndIterations.iterations)) === verifier
+  );
 }
 
 /**
@@ -80,7 +84,7 @@ export const VERIFIER_QUERY = `
  * Returns a row if the replication role exists, and either its verifier differs from `$1` or its password has
  * an expiry date.
  */
-export const OTHER_PASSWORD_QUERY = `
+export const PASSWORD_MISMATCH_QUERY = `
   SELECT FROM pg_authid WHERE rolname = '${REPLICATION_ROLE}'
     AND (rolpassword IS DISTINCT FROM $1 OR rolvaliduntil <> 'infinity')`;
 

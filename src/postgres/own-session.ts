@@ -6,7 +6,7 @@ import { within } from "../base/within.ts";
 import { SUPERUSER } from "../cluster/roles/check-role.ts";
 import { superuserSession } from "./session-settings.ts";
 
-export interface SessionPlace {
+export interface SessionTarget {
   readonly socketDirectory: string;
   readonly port: number;
   readonly user: string;
@@ -17,7 +17,7 @@ export interface SessionPlace {
  * What is needed to open a superuser session: a database in which the superuser can log in, and the major
  * version, which determines the settings that the server accepts.
  */
-export interface SuperuserHome {
+export interface SuperuserLoginInfo {
   readonly database: string;
   /** The server's major version, or null if it is not known. */
   readonly major: number | null;
@@ -30,7 +30,7 @@ export interface SuperuserHome {
  * client has given up.
  * @throws {Error} while logins are blocked.
  */
-export function requireEntry({ isLocked }: SuperuserHome): void {
+export function requireLoginsUnblocked({ isLocked }: SuperuserLoginInfo): void {
   if (isLocked === true) throw new Error("new connections are blocked by a lock on a system catalog");
 }
 
@@ -38,7 +38,7 @@ export function requireEntry({ isLocked }: SuperuserHome): void {
  * Checks whether a session may stay open in the database without blocking anybody. A session in `template1`
  * may not, because `CREATE DATABASE` copies that database and waits until it has no sessions.
  */
-export function mayStand(database: string): boolean {
+export function mayStayConnected(database: string): boolean {
   return database === "postgres";
 }
 
@@ -58,11 +58,11 @@ export interface SessionOptions {
 }
 
 /** The `application_name` of guacamole's sessions. */
-export const OWN_NAME = "guacamole";
+export const GUACAMOLE_APPLICATION_NAME = "guacamole";
 
 /** Creates a session, which does not connect until its first query. */
-export function openSession(place: SessionPlace, options: SessionOptions): postgres.Sql {
-  const { socketDirectory, port, user, database } = place;
+export function openSession(target: SessionTarget, options: SessionOptions): postgres.Sql {
+  const { socketDirectory, port, user, database } = target;
   return postgres({
     host: socketDirectory,
     port,
@@ -79,11 +79,11 @@ export function openSession(place: SessionPlace, options: SessionOptions): postg
     onparameter: (name: string, value: unknown) => {
       if (name === "server_version") options.onMajor?.(Number.parseInt(String(value), 10));
     },
-    connection: { application_name: OWN_NAME, ...options.settings },
+    connection: { application_name: GUACAMOLE_APPLICATION_NAME, ...options.settings },
   });
 }
 
-export interface SuperuserServer extends Pick<SessionPlace, "socketDirectory" | "port"> {
+export interface SuperuserServer extends Pick<SessionTarget, "socketDirectory" | "port"> {
   readonly clock: Clock;
 }
 
@@ -92,21 +92,21 @@ export interface SuperuserServer extends Pick<SessionPlace, "socketDirectory" | 
  * sessions.
  */
 export interface SuperuserAccess extends SuperuserServer {
-  readonly home: () => SuperuserHome;
+  readonly home: () => SuperuserLoginInfo;
 }
 
 /**
  * Opens a superuser session with the settings of `superuserSession`, overridden by `options.settings`.
- * @throws {Error} while logins are blocked (see `requireEntry`).
+ * @throws {Error} while logins are blocked (see `requireLoginsUnblocked`).
  */
 export function openAsSuperuser(
   server: Omit<SuperuserServer, "clock">,
-  home: SuperuserHome,
+  loginInfo: SuperuserLoginInfo,
   options: SessionOptions,
 ): postgres.Sql {
-  requireEntry(home);
-  const settings = { ...superuserSession(home.major), ...options.settings };
-  return openSession({ ...server, user: SUPERUSER, database: home.database }, { ...options, settings });
+  requireLoginsUnblocked(loginInfo);
+  const settings = { ...superuserSession(loginInfo.major), ...options.settings };
+  return openSession({ ...server, user: SUPERUSER, database: loginInfo.database }, { ...options, settings });
 }
 
 /**
@@ -115,7 +115,7 @@ export function openAsSuperuser(
  */
 export function queriesWithin(
   server: SuperuserServer,
-  home: SuperuserHome,
+  loginInfo: SuperuserLoginInfo,
   deadlineMs: number,
   settings: SessionOptions["settings"] = {},
 ) {
@@ -123,10 +123,10 @@ export function queriesWithin(
   const untilMs = clock.nowMs() + deadlineMs;
   const options = { idleTimeout: 5, settings: { statement_timeout: String(deadlineMs), ...settings } };
   return async <Row extends object>(database: string, query: string): Promise<readonly Row[]> => {
-    const sql = openAsSuperuser(server, { ...home, database }, options);
+    const sql = openAsSuperuser(server, { ...loginInfo, database }, options);
     try {
-      const leftMs = Math.max(1, untilMs - clock.nowMs());
-      return await within(sql.unsafe<Row[]>(query), leftMs, { clock, what: `the database ${database}` });
+      const remainingMs = Math.max(1, untilMs - clock.nowMs());
+      return await within(sql.unsafe<Row[]>(query), remainingMs, { clock, what: `the database ${database}` });
     } finally {
       await sql.end({ timeout: 0 });
     }

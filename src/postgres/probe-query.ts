@@ -4,22 +4,22 @@
  */
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
-import { DONE_PREFIX } from "../cluster/replication/paused-subscriptions.ts";
+import { APPLIED_PAUSE_ORIGIN_PREFIX } from "../cluster/replication/paused-subscriptions.ts";
 import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
-import { OWN_NAME } from "./own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "./own-session.ts";
 import { STOP_SETTING } from "./replication/stop-setting.ts";
 
 /**
  * The most roles and databases that are reported for lowering `synchronous_commit`. One is enough to make an
  * operator investigate.
  */
-const UNGUARDED_MAX = 10;
+const LOWERED_SYNC_COMMIT_LISTED_MAX = 10;
 
 /**
  * A condition on a row of `pg_stat_activity`: the process is the startup process, and its WAL replay is
  * waiting for a session to end. The wait event `BufferCleanup` exists since PostgreSQL 19.
  */
-const IS_HELD_UP = `backend_type = 'startup'
+const IS_REPLAY_BLOCKED = `backend_type = 'startup'
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
 /**
@@ -34,7 +34,7 @@ export const IS_DROPPING_DATABASE = "state = 'active' AND query ~* '^[[:space:]]
  */
 export const LEAVE_DATABASE_QUERY = `
   SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-  WHERE datname = current_database() AND usename = current_user AND application_name = '${OWN_NAME}' AND wait_event = 'ClientRead'`;
+  WHERE datname = current_database() AND usename = current_user AND application_name = '${GUACAMOLE_APPLICATION_NAME}' AND wait_event = 'ClientRead'`;
 
 /**
  * Builds the probe query, which reads a server's whole status in one statement and one round trip. Functions
@@ -54,7 +54,7 @@ export const LEAVE_DATABASE_QUERY = `
  *
  * @param walNames an SQL table expression that lists the files of `pg_wal` in the column `name`.
  */
-const lookQuery = (walNames: string): string => `
+const probeQuery = (walNames: string): string => `
   WITH receiver AS MATERIALIZED (
     -- A receiver calls itself streaming, and names a timeline, as soon as it has asked. One that has asked for the rest of a record may be
     -- left waiting for ever.
@@ -101,7 +101,7 @@ const lookQuery = (walNames: string): string => `
     (SELECT CASE WHEN sender_host LIKE '%:%' THEN '[' || sender_host || ']' ELSE sender_host END || ':' || sender_port
       FROM receiver) AS receiver_upstream,
     is_standby AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AS has_receiver,
-    CASE WHEN is_standby THEN EXISTS (SELECT FROM pg_stat_activity WHERE ${IS_HELD_UP}) ELSE false END AS is_held_up,
+    CASE WHEN is_standby THEN EXISTS (SELECT FROM pg_stat_activity WHERE ${IS_REPLAY_BLOCKED}) ELSE false END AS is_held_up,
     CASE WHEN is_standby THEN pg_is_wal_replay_paused() ELSE false END AS is_paused,
     CASE WHEN is_standby THEN (
       SELECT bool_or(coalesce(to_jsonb(slot)->>'synced' = 'true', false))
@@ -126,7 +126,7 @@ const lookQuery = (walNames: string): string => `
         'up', extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())
       )
     END AS late,
-    (SELECT max(roname) FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}')) AS pause_done,
+    (SELECT max(roname) FROM pg_replication_origin WHERE starts_with(roname, '${APPLIED_PAUSE_ORIGIN_PREFIX}')) AS pause_done,
     extract(epoch FROM pg_postmaster_start_time())::float8 AS started_at,
     split_part(current_setting('server_version'), ' ', 1) AS version,
     current_setting('data_checksums') = 'off' AS lacks_checksums,
@@ -142,7 +142,7 @@ const lookQuery = (walNames: string): string => `
         'replied', reply_time::text,
         'slotted', EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'physical'))
         ORDER BY application_name, pid)
-      FROM pg_stat_replication WHERE application_name <> '${OWN_NAME}'
+      FROM pg_stat_replication WHERE application_name <> '${GUACAMOLE_APPLICATION_NAME}'
     ) END AS standbys,
     CASE WHEN NOT is_standby THEN (
       -- With track_activities = off nothing is known of the query; whoever commits has a transaction, or prepared one before.
@@ -158,7 +158,7 @@ const lookQuery = (walNames: string): string => `
           LEFT JOIN pg_database ON pg_database.oid = setdatabase
         WHERE line ~* '^synchronous_commit=' AND line !~* '=(on|true|yes|1|remote_apply)$'
         ORDER BY whose
-        LIMIT ${UNGUARDED_MAX}
+        LIMIT ${LOWERED_SYNC_COMMIT_LISTED_MAX}
       ) AS unguarded
     ) END AS unguarded,
     (SELECT concat(count(*), ' ', sum(xmin::text::bigint)) FROM pg_db_role_setting) AS role_settings,
@@ -179,15 +179,15 @@ const lookQuery = (walNames: string): string => `
  * The probe query for the superuser. It lists the WAL files with `pg_ls_dir`, because `pg_ls_waldir()` calls
  * `stat` for each file, and there may be tens of thousands.
  */
-export const LOOK_QUERY = lookQuery("pg_ls_dir('pg_wal') AS name");
+export const PROBE_QUERY = probeQuery("pg_ls_dir('pg_wal') AS name");
 
 /**
  * The probe query for the replication role. It relies on `pg_monitor`, which applies in every database, but
  * does not allow `pg_ls_dir`.
  */
-export const MONITOR_LOOK_QUERY = lookQuery("pg_ls_waldir()");
+export const MONITOR_PROBE_QUERY = probeQuery("pg_ls_waldir()");
 
-const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((end) => `recovery_target${end}`);
+const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((suffix) => `recovery_target${suffix}`);
 
 /**
  * Removes whatever blocks a standby's WAL replay. It returns a row for each terminated session, and a null if
@@ -201,9 +201,9 @@ const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((end) => `re
  * A delayed standby stays paused. So does a server with a recovery target, because PostgreSQL would take the
  * end of that pause as the order to promote.
  */
-export const FREE_REPLAY_QUERY = `
+export const UNBLOCK_REPLAY_QUERY = `
   WITH replay AS MATERIALIZED (
-    SELECT pid, wait_event_type = 'Lock' AS is_locked FROM pg_stat_activity WHERE ${IS_HELD_UP}
+    SELECT pid, wait_event_type = 'Lock' AS is_locked FROM pg_stat_activity WHERE ${IS_REPLAY_BLOCKED}
   ), locks AS MATERIALIZED (
     SELECT pid, granted, locktype,
       (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text AS place
@@ -245,7 +245,7 @@ export const FREE_REPLAY_QUERY = `
  * The sessions that administer this host are never terminated: the superuser and the replication role on the
  * Unix socket, and break-glass access. Neither are standbys, which are not a `client backend`.
  */
-export const END_CLIENTS_QUERY = `
+export const TERMINATE_CLIENTS_QUERY = `
   WITH clients AS MATERIALIZED (
     SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, backend_start < pg_conf_load_time() AS is_earlier,
       state IS DISTINCT FROM 'idle' OR state_change > pg_conf_load_time() OR query ~* '^[[:space:]]*listen[[:space:]]'
@@ -270,17 +270,17 @@ export const END_CLIENTS_QUERY = `
  * Selects sessions: either by the common names of the members' certificates with which they logged in, or by
  * the process ids of WAL senders.
  */
-export type Sessions = readonly string[] | { readonly senderPids: readonly number[] };
+export type SessionSelector = readonly string[] | { readonly senderPids: readonly number[] };
 
 /**
  * Returns the query that terminates the selected sessions. The common name comes first in `client_dn`, and is
  * shorter than the 63 characters that PostgreSQL keeps of that column. The query has no parameters, so that a
  * replication connection accepts it too.
  */
-export function endSessionsQuery(whom: Sessions): string {
-  if ("senderPids" in whom)
-    return `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid IN (${whom.senderPids.join(", ")})`;
-  const names = whom.map((name) => `'/CN=${name.replaceAll("'", "''")}'`).join(", ");
+export function terminateSessionsQuery(selector: SessionSelector): string {
+  if ("senderPids" in selector)
+    return `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid IN (${selector.senderPids.join(", ")})`;
+  const names = selector.map((name) => `'/CN=${name.replaceAll("'", "''")}'`).join(", ");
   return `SELECT pg_terminate_backend(pid) FROM pg_stat_ssl WHERE '/' || split_part(client_dn, '/', 2) IN (${names})`;
 }
 
@@ -313,7 +313,7 @@ export const PROVISION_STATEMENTS: readonly string[] = [
  *
  * @see https://www.postgresql.org/docs/current/functions-admin.html (`pg_logical_emit_message`)
  */
-export const WRITE_STATEMENTS = {
+export const TEST_WRITE_STATEMENTS = {
   local: "SET LOCAL synchronous_commit = local",
   write: "SELECT pg_logical_emit_message(true, 'guacamole', '')",
 } as const;
@@ -338,7 +338,7 @@ export interface CheckRow {
   readonly is_logged: boolean;
 }
 
-/** One row of `LOOK_QUERY`. */
+/** One row of `PROBE_QUERY`. */
 export interface ProbeRow {
   /**
    * Whether the role has the privileges of `pg_read_all_stats`. Without them, PostgreSQL shows empty rows and
@@ -369,7 +369,7 @@ export interface ProbeRow {
    */
   readonly has_slot_copy?: boolean | null;
   /** The replay state of a standby that has an apply delay or a recovery target. Null on any other server. */
-  readonly late: LateRow | null;
+  readonly late: DelayedReplayRow | null;
   /**
    * The name of the replication origin which records that subscriptions were paused after a restore. Null if
    * there is no such origin.
@@ -398,9 +398,9 @@ export interface ProbeRow {
 
 /**
  * The replay state of a standby that has an apply delay or a recovery target. It is converted to a
- * `LateStatus`.
+ * `DelayedStatus`.
  */
-export interface LateRow {
+export interface DelayedReplayRow {
   /** The value of `recovery_target_time`, which is empty if there is none. */
   readonly until: string;
   /**

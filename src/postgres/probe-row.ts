@@ -2,10 +2,10 @@
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../base/lsn.ts";
 import { REPLAYING_OWN_WAL, type WalReceiver, type WalSender } from "../cluster/observation.ts";
-import type { OutsideLook, ProbedServer } from "../cluster/probed-server.ts";
-import type { LateStatus } from "../cluster/replication/late-status.ts";
-import type { LateRow, ProbeRow, StandbyRow } from "./probe-query.ts";
-import { stopIn } from "./replication/stop-setting.ts";
+import type { ProbedServer, ReplicationProbeResult } from "../cluster/probed-server.ts";
+import type { DelayedStatus } from "../cluster/replication/late-status.ts";
+import type { DelayedReplayRow, ProbeRow, StandbyRow } from "./probe-query.ts";
+import { parseStopSetting } from "./replication/stop-setting.ts";
 
 /**
  * Converts the row of the probe query into the status of a primary or a standby.
@@ -31,7 +31,7 @@ export function parseProbeRow(row: ProbeRow): ProbedServer {
       ...(row.is_held_up ? { isHeldUp: true } : {}),
       ...(row.is_paused ? { isPaused: true } : {}),
       ...(row.has_slot_copy == null ? {} : { logicalSlots: row.has_slot_copy ? "copies" : "own" }),
-      ...(row.late === null ? {} : { late: lateStatus(row.late) }),
+      ...(row.late === null ? {} : { late: delayedReplayStatusOf(row.late) }),
     };
   }
   return {
@@ -59,11 +59,11 @@ export interface SystemRow {
  * Converts what a server shows over a replication connection into its status.
  * @throws {Error} for an invalid LSN.
  */
-export function parseOutside(
+export function parseReplicationProbe(
   { systemid, timeline, xlogpos }: SystemRow,
   inHotStandby: string,
   synchronousStandbyNames: string,
-): OutsideLook {
+): ReplicationProbeResult {
   return {
     isStandby: inHotStandby === "on",
     systemIdentifier: systemid,
@@ -74,13 +74,13 @@ export function parseOutside(
 }
 
 /** A WAL receiver is reported as quiet once it has received nothing for this time. */
-const QUIET_MS = 300;
+const RECEIVER_QUIET_MS = 300;
 
 function walReceiver(row: ProbeRow): WalReceiver | null {
   if (row.receiver_status !== null) {
     const receiver = { upstream: row.receiver_upstream ?? "", status: row.receiver_status };
     const forMs = Math.round(row.receiver_quiet_ms ?? 0);
-    if (forMs < QUIET_MS) return receiver;
+    if (forMs < RECEIVER_QUIET_MS) return receiver;
     return { ...receiver, quiet: { forMs, isReplayed: row.is_replay_waiting } };
   }
   return row.has_receiver ? { upstream: "", status: "starting" } : null;
@@ -101,9 +101,18 @@ function walSender(row: StandbyRow): WalSender {
   };
 }
 
-function lateStatus({ until, stop, replayed, waiting, halted, locks, timeline, up }: LateRow): LateStatus {
+function delayedReplayStatusOf({
+  until,
+  stop,
+  replayed,
+  waiting,
+  halted,
+  locks,
+  timeline,
+  up,
+}: DelayedReplayRow): DelayedStatus {
   return {
-    ...(stop === null ? { untilMs: until === "" ? null : Date.parse(until) } : stopIn(stop)),
+    ...(stop === null ? { untilMs: until === "" ? null : Date.parse(until) } : parseStopSetting(stop)),
     replayedAtMs: replayed === null ? null : Math.round(replayed * 1_000),
     ...(waiting ? { isWaiting: true } : {}),
     ...(halted ? { isHalted: true } : {}),

@@ -6,27 +6,38 @@ import { withinOr } from "../base/within.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
-import type { CheckResult, OutsideLook, ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
-import { AllLoginsRefused, LacksPrivilege, type Login, NOT_ACCEPTING, SUPERUSER } from "./login-fallbacks.ts";
-import { openSession, type SuperuserHome } from "./own-session.ts";
+import type {
+  CheckResult,
+  ProbedServer,
+  ProbedStatus,
+  ReplicationProbeResult,
+} from "../cluster/probed-server.ts";
+import {
+  AllLoginsRefused,
+  LacksPrivilege,
+  type Login,
+  NOT_ACCEPTING_CODES,
+  SUPERUSER,
+} from "./login-fallbacks.ts";
+import { openSession, type SuperuserLoginInfo } from "./own-session.ts";
 import {
   PENDING_QUERY,
   type PendingRow,
   SETTINGS_QUERY,
   type SettingsRow,
 } from "./parameters/settings-query.ts";
-import { LOOK_QUERY, MONITOR_LOOK_QUERY, type ProbeRow, WRITE_STATEMENTS } from "./probe-query.ts";
-import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
+import { MONITOR_PROBE_QUERY, PROBE_QUERY, type ProbeRow, TEST_WRITE_STATEMENTS } from "./probe-query.ts";
+import { parseProbeRow, parseReplicationProbe, type SystemRow } from "./probe-row.ts";
 import { superuserSession } from "./session-settings.ts";
 import {
   CACHE_SUPERUSERS_QUERY,
   CATALOG_NAMES_QUERY,
-  completeLook,
+  completeProbeRow,
   isLockTimeout,
+  LOCK_FREE_PROBE_QUERY,
   LOCK_QUERY,
-  LOCKED_LOOK_QUERY,
-  type LockedLookRow,
-  WITNESS_SETTINGS,
+  type LockFreeProbeRow,
+  PROBE_SESSION_SETTINGS,
 } from "./status/lock-witness.ts";
 
 /**
@@ -34,13 +45,13 @@ import {
  * times as long as execution. Without these options the driver sends a query that has no parameters by the
  * simple protocol, which has no prepared statements.
  */
-export const PREPARED = { prepare: true, simple: false };
+export const AS_PREPARED_STATEMENT = { prepare: true, simple: false };
 
 /**
  * The time within which a probe query that waits for a lock fails. The query is retried only if at least this
  * much time remains.
  */
-const LAST_TRY_MS = 300;
+const LOCKED_PROBE_MS_MAX = 300;
 
 /** Thrown if the server has not answered in time. */
 export class DeadlinePassed extends Error {
@@ -48,7 +59,7 @@ export class DeadlinePassed extends Error {
 }
 
 /** The Unix socket on which the local server listens, and the clock for deadlines. */
-export interface Place {
+export interface ProbeTarget {
   readonly socketDirectory: string;
   readonly port: number;
   readonly clock: Clock;
@@ -60,24 +71,24 @@ export interface Session {
 }
 
 /** The long-lived session that runs the probe query. */
-export interface LookingSession extends Session {
+export interface ProbeSession extends Session {
   /**
    * The names of the system catalogs, by their OIDs. Absent if the session was not prepared to diagnose
-   * catalog locks (see `makeWitness`).
+   * catalog locks (see `prepareLockDiagnosis`).
    */
   catalogNames?: Readonly<Record<string, string>>;
   /** The row of this session's last complete probe query. */
   last?: ProbeRow;
 }
 
-export const UNKNOWN: CheckResult = { connection: "unknown", write: "unknown", detail: null };
+export const UNKNOWN_CHECK_RESULT: CheckResult = { connection: "unknown", write: "unknown", detail: null };
 
 /**
  * The settings that let a session with the server's ordinary settings run `SETTINGS_QUERY`. They do not
  * distort its result, because for a value that was set in the session the query reads the earlier value,
  * `reset_val`.
  */
-const SESSION_OF_ANYBODY: readonly string[] = [
+const SETTINGS_QUERY_OVERRIDES: readonly string[] = [
   "ROLE NONE",
   "statement_timeout = 0",
   "default_transaction_isolation = 'read committed'",
@@ -88,7 +99,7 @@ const SESSION_OF_ANYBODY: readonly string[] = [
  * Additional session settings, by role. `session_replication_role = replica` disables event triggers before
  * PostgreSQL 17 too, except for those that are enabled for replicas or always.
  */
-export const EVENTS_UNSEEN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+export const NO_EVENT_TRIGGERS_BY_ROLE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   [SUPERUSER]: { session_replication_role: "replica" },
 };
 
@@ -96,7 +107,7 @@ export const EVENTS_UNSEEN: Readonly<Record<string, Readonly<Record<string, stri
  * Requires that the query has returned a row, and that the role may read all statistics. A role without that
  * privilege would see a server that seems to have no sessions.
  */
-export function requireTrust<R extends { readonly sees_all: boolean }>(
+export function requireStatsPrivilege<R extends { readonly sees_all: boolean }>(
   { user }: Login,
   row: R | undefined,
 ): asserts row is R {
@@ -105,9 +116,11 @@ export function requireTrust<R extends { readonly sees_all: boolean }>(
 }
 
 /** Writes and flushes a little WAL, to test that the primary can write. */
-export async function writeLittle(sql: postgres.Sql): Promise<void> {
+export async function runTestWrite(sql: postgres.Sql): Promise<void> {
   // The statements are sent in one message, so they run as one transaction.
-  await sql.unsafe(`SET TRANSACTION READ WRITE; ${WRITE_STATEMENTS.local}; ${WRITE_STATEMENTS.write}`);
+  await sql.unsafe(
+    `SET TRANSACTION READ WRITE; ${TEST_WRITE_STATEMENTS.local}; ${TEST_WRITE_STATEMENTS.write}`,
+  );
 }
 
 /** Returns the server status that follows from the error of a failed probe. */
@@ -117,7 +130,7 @@ export function describeFailure(error: unknown, deadlineMs: number): ProbedStatu
   }
   if (error instanceof AllLoginsRefused) return { kind: "closed", detail: error.message, outside: null };
   return {
-    kind: NOT_ACCEPTING.has(errorCode(error)) ? "starting" : "unresponsive",
+    kind: NOT_ACCEPTING_CODES.has(errorCode(error)) ? "starting" : "unresponsive",
     detail: messageOf(error),
   };
 }
@@ -146,20 +159,21 @@ export async function inTransaction(sql: postgres.Sql, statements: readonly stri
 }
 
 /**
- * Waits for `work` until `untilMs`, and for as much longer as `moreMs` grants.
+ * Waits for `work` until `untilMs`, and for as much longer as `extendDeadline` grants.
  * @throws {DeadlinePassed} if the work has not finished by then.
  */
 export async function byDeadline<T>(
   clock: Clock,
   untilMs: number,
   work: Promise<T>,
-  moreMs?: MoreMs,
+  extendDeadline?: DeadlineExtension,
 ): Promise<T> {
-  for (let leftMs = Math.max(0, untilMs - clock.nowMs()); ; ) {
-    const result = await withinOr(work, leftMs, clock, (): typeof LATE => LATE);
-    if (result !== LATE) return result;
-    leftMs = (await moreMs?.()) ?? 0;
-    if (leftMs <= 0) throw new DeadlinePassed(moreMs === undefined ? "no answer in time" : "it has stalled");
+  for (let remainingMs = Math.max(0, untilMs - clock.nowMs()); ; ) {
+    const result = await withinOr(work, remainingMs, clock, (): typeof TIMED_OUT => TIMED_OUT);
+    if (result !== TIMED_OUT) return result;
+    remainingMs = (await extendDeadline?.()) ?? 0;
+    if (remainingMs <= 0)
+      throw new DeadlinePassed(extendDeadline === undefined ? "no answer in time" : "it has stalled");
   }
 }
 
@@ -167,27 +181,30 @@ export async function byDeadline<T>(
  * A function that is called each time a deadline passes, and returns how many more milliseconds the work may
  * take.
  */
-export type MoreMs = () => Promise<number>;
+export type DeadlineExtension = () => Promise<number>;
 
-const LATE = Symbol("late");
+const TIMED_OUT = Symbol("late");
 
 /**
  * Probes the server over a physical replication connection, which needs no database. It logs in as the
  * replication role, or else as the superuser. Returns null if both are refused, or the server does not
  * answer.
  */
-export async function lookFromOutside(options: Place, untilMs: number): Promise<OutsideLook | null> {
+export async function probeOverReplication(
+  options: ProbeTarget,
+  untilMs: number,
+): Promise<ReplicationProbeResult | null> {
   for (const user of [REPLICATION_ROLE, SUPERUSER]) {
-    const place = { ...options, user, database: "postgres" };
-    const sql = openSession(place, { idleTimeout: 5, settings: { replication: "true" } });
+    const target = { ...options, user, database: "postgres" };
+    const sql = openSession(target, { idleTimeout: 5, settings: { replication: "true" } });
     try {
       const ask = <T>(command: string) =>
         byDeadline(options.clock, untilMs, sql.unsafe<T[]>(command).simple());
       const [system] = await ask<SystemRow>("IDENTIFY_SYSTEM");
       const [recovery] = await ask<{ in_hot_standby: string }>("SHOW in_hot_standby");
-      const [rule] = await ask<{ synchronous_standby_names: string }>("SHOW synchronous_standby_names");
-      if (system !== undefined && recovery !== undefined && rule !== undefined)
-        return parseOutside(system, recovery.in_hot_standby, rule.synchronous_standby_names);
+      const [syncNames] = await ask<{ synchronous_standby_names: string }>("SHOW synchronous_standby_names");
+      if (system !== undefined && recovery !== undefined && syncNames !== undefined)
+        return parseReplicationProbe(system, recovery.in_hot_standby, syncNames.synchronous_standby_names);
     } catch (error) {
       if (!(error instanceof postgres.PostgresError)) return null;
     } finally {
@@ -201,36 +218,44 @@ export async function lookFromOutside(options: Place, untilMs: number): Promise<
  * Runs the probe query over the session. If a system catalog is locked, a primary is probed with a query that
  * needs no catalog, and a standby's query is retried. Rejects with the lock timeout if that does not succeed.
  */
-export async function lookBy(clock: Clock, session: LookingSession, untilMs: number): Promise<ProbedServer> {
+export async function probeOverSession(
+  clock: Clock,
+  session: ProbeSession,
+  untilMs: number,
+): Promise<ProbedServer> {
   const { sql, login, last } = session;
-  const how = login.isWalSender === true ? {} : PREPARED;
-  const query = login.user === SUPERUSER ? LOOK_QUERY : MONITOR_LOOK_QUERY;
+  const queryOptions = login.isWalSender === true ? {} : AS_PREPARED_STATEMENT;
+  const query = login.user === SUPERUSER ? PROBE_QUERY : MONITOR_PROBE_QUERY;
   try {
-    const [row] = await byDeadline(clock, untilMs, sql.unsafe<ProbeRow[]>(query, [], how));
-    requireTrust(login, row);
+    const [row] = await byDeadline(clock, untilMs, sql.unsafe<ProbeRow[]>(query, [], queryOptions));
+    requireStatsPrivilege(login, row);
     session.last = row;
     return parseProbeRow(row);
   } catch (error) {
     if (!isLockTimeout(error) || last === undefined) throw error;
     if (last.is_standby) {
       // The query is retried, because a short lock must not take a standby out of service for its readers.
-      if (untilMs - clock.nowMs() < LAST_TRY_MS) throw error;
-      return lookBy(clock, session, untilMs);
+      if (untilMs - clock.nowMs() < LOCKED_PROBE_MS_MAX) throw error;
+      return probeOverSession(clock, session, untilMs);
     }
     const [row] = await byDeadline(
       clock,
       untilMs,
-      sql.unsafe<LockedLookRow[]>(LOCKED_LOOK_QUERY, [], PREPARED),
+      sql.unsafe<LockFreeProbeRow[]>(LOCK_FREE_PROBE_QUERY, [], AS_PREPARED_STATEMENT),
     );
     if (row === undefined) throw error;
-    return parseProbeRow(completeLook(row, last, session.catalogNames));
+    return parseProbeRow(completeProbeRow(row, last, session.catalogNames));
   }
 }
 
 /** Prepares a new session so that it can diagnose locks on system catalogs (`status/lock-witness.ts`). */
-export async function makeWitness(clock: Clock, session: LookingSession, untilMs: number): Promise<void> {
+export async function prepareLockDiagnosis(
+  clock: Clock,
+  session: ProbeSession,
+  untilMs: number,
+): Promise<void> {
   const { sql } = session;
-  await byDeadline(clock, untilMs, sql.unsafe(WITNESS_SETTINGS));
+  await byDeadline(clock, untilMs, sql.unsafe(PROBE_SESSION_SETTINGS));
   const [row] = await byDeadline(
     clock,
     untilMs,
@@ -243,43 +268,43 @@ export async function makeWitness(clock: Clock, session: LookingSession, untilMs
  * Fills the session's caches, so that its queries for diagnosing locks will need no catalog lock themselves
  * (`status/lock-witness.ts`).
  */
-export async function warm(
+export async function warmLockDiagnosis(
   clock: Clock,
-  { sql, catalogNames }: LookingSession,
+  { sql, catalogNames }: ProbeSession,
   untilMs: number,
 ): Promise<void> {
   if (catalogNames === undefined) return;
-  const asked = [
-    sql.unsafe(LOCK_QUERY, [false, false], PREPARED),
-    sql.unsafe(LOCKED_LOOK_QUERY, [], PREPARED),
-    sql.unsafe(CACHE_SUPERUSERS_QUERY, [], PREPARED),
+  const queries = [
+    sql.unsafe(LOCK_QUERY, [false, false], AS_PREPARED_STATEMENT),
+    sql.unsafe(LOCK_FREE_PROBE_QUERY, [], AS_PREPARED_STATEMENT),
+    sql.unsafe(CACHE_SUPERUSERS_QUERY, [], AS_PREPARED_STATEMENT),
   ];
-  await byDeadline(clock, untilMs, Promise.all(asked));
+  await byDeadline(clock, untilMs, Promise.all(queries));
 }
 
 /** Reads the server's settings in a new session. */
 export async function readSettings(
-  options: Place,
-  { database, major }: SuperuserHome,
+  options: ProbeTarget,
+  { database, major }: SuperuserLoginInfo,
   names: readonly string[] | null,
   untilMs: number,
 ): Promise<Omit<ServerSettings, "takenOut">> {
-  const place = { ...options, user: SUPERUSER, database };
+  const target = { ...options, user: SUPERUSER, database };
   try {
     // The session starts with the settings that any client gets. Only those that would break the query are
     // overridden afterwards, and their values are read from `reset_val`.
-    return await settingsBy(options.clock, openSession(place, { idleTimeout: 5 }), names, untilMs);
+    return await readSettingsAndClose(options.clock, openSession(target, { idleTimeout: 5 }), names, untilMs);
   } catch (error) {
-    if (error instanceof DeadlinePassed || NOT_ACCEPTING.has(errorCode(error))) throw error;
+    if (error instanceof DeadlinePassed || NOT_ACCEPTING_CODES.has(errorCode(error))) throw error;
     // The server's own settings make an ordinary session fail. So they are read in a session that overrides
     // them from its login on.
-    const ours = openSession(place, { idleTimeout: 5, settings: superuserSession(major) });
-    return await settingsBy(options.clock, ours, names, untilMs);
+    const overridingSession = openSession(target, { idleTimeout: 5, settings: superuserSession(major) });
+    return await readSettingsAndClose(options.clock, overridingSession, names, untilMs);
   }
 }
 
 /** Reads the server's settings over the session, and closes the session afterwards. */
-async function settingsBy(
+async function readSettingsAndClose(
   clock: Clock,
   sql: postgres.Sql,
   names: readonly string[] | null,
@@ -287,7 +312,8 @@ async function settingsBy(
 ): Promise<Omit<ServerSettings, "takenOut">> {
   try {
     const parameters = [names === null ? null : JSON.stringify(names)];
-    for (const setting of SESSION_OF_ANYBODY) await byDeadline(clock, untilMs, sql.unsafe(`SET ${setting}`));
+    for (const setting of SETTINGS_QUERY_OVERRIDES)
+      await byDeadline(clock, untilMs, sql.unsafe(`SET ${setting}`));
     const [row] = await byDeadline(clock, untilMs, sql.unsafe<SettingsRow[]>(SETTINGS_QUERY, parameters));
     if (row === undefined) throw new Error("the query for settings answers with no row");
     const { file_errors: fileErrors, ...others } = row;
@@ -303,8 +329,8 @@ async function settingsBy(
  */
 export async function pendingRestart(clock: Clock, sql: postgres.Sql, untilMs: number): Promise<PendingRow> {
   try {
-    const asked = sql.unsafe<PendingRow[]>(PENDING_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
-    const [row] = await byDeadline(clock, untilMs, asked);
+    const query = sql.unsafe<PendingRow[]>(PENDING_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
+    const [row] = await byDeadline(clock, untilMs, query);
     return row ?? {};
   } catch {
     // The next check shows whether something is wrong with the server.

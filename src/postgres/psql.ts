@@ -65,7 +65,7 @@ export interface PsqlFailure extends ProgramFailure {
 
 export type PsqlResult = Result<PsqlAnswer, PsqlFailure>;
 
-const TOLD_CHARACTERS = 400;
+const ERROR_CHARACTERS_MAX = 400;
 /**
  * The most lines that are collected from a session other than a local superuser's. A timeline history has two
  * lines for each timeline.
@@ -81,7 +81,7 @@ export function psqlIn(binDirectory: string): string {
 export async function psql({ binDirectory, session, script, ...run }: PsqlRun): Promise<PsqlResult> {
   const lines: string[] = [];
   const { conninfo, environment } = loginOf(session);
-  const asked = await runProgram({
+  const result = await runProgram({
     ...run,
     command: [
       ...[psqlIn(binDirectory), "-XAtqw", "--set=ON_ERROR_STOP=on"],
@@ -95,9 +95,13 @@ export async function psql({ binDirectory, session, script, ...run }: PsqlRun): 
       run.onOutputLine?.(line);
     },
   });
-  if (asked.ok) return ok({ lines, stdout: asked.value.stdout });
-  const said = asked.error.stderr.replace(/^psql: error: /, "").replace(/\s+/g, " ");
-  return err({ ...asked.error, why: (said.trim() || asked.error.message).slice(0, TOLD_CHARACTERS), lines });
+  if (result.ok) return ok({ lines, stdout: result.value.stdout });
+  const errorOutput = result.error.stderr.replace(/^psql: error: /, "").replace(/\s+/g, " ");
+  return err({
+    ...result.error,
+    why: (errorOutput.trim() || result.error.message).slice(0, ERROR_CHARACTERS_MAX),
+    lines,
+  });
 }
 
 /**

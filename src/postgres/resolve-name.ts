@@ -1,5 +1,5 @@
 import { parseIpAddress } from "../base/ip-network.ts";
-import { BRIEF_MS_MAX, runProgram } from "../system/program.ts";
+import { runProgram, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 
 /**
  * Resolves a host name through the C library, as libpq does. It runs `getent` as a separate process. Within
@@ -10,8 +10,8 @@ import { BRIEF_MS_MAX, runProgram } from "../system/program.ts";
  * available. Null if the name does not resolve.
  */
 export async function resolveName(host: string): Promise<readonly string[] | null> {
-  const asked = await runProgram({ command: ["getent", "ahosts", host], deadlineMs: BRIEF_MS_MAX });
-  if (!asked.ok) return asked.error.hasTimedOut || asked.error.exitCode === 2 ? null : [];
-  const firstWords = asked.value.stdout.match(/^\S+/gm) ?? [];
+  const result = await runProgram({ command: ["getent", "ahosts", host], deadlineMs: SHORT_PROGRAM_MS_MAX });
+  if (!result.ok) return result.error.hasTimedOut || result.error.exitCode === 2 ? null : [];
+  const firstWords = result.value.stdout.match(/^\S+/gm) ?? [];
   return [...new Set(firstWords)].filter((word) => parseIpAddress(word) !== null);
 }

@@ -7,7 +7,7 @@
 import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
-import { childOf, type StartedProcess, signalProcess } from "../system/own-processes.ts";
+import { type StartedProcess, signalProcess, startedProcessOf } from "../system/own-processes.ts";
 import { type ProgramOptions, type ProgramResult, runProgram, serverEnvironment } from "../system/program.ts";
 import type { Limit } from "../system/program-limit.ts";
 
@@ -18,7 +18,7 @@ import type { Limit } from "../system/program-limit.ts";
 export type ScratchSettings = Readonly<Record<string, string | null>>;
 
 /** The default settings, which isolate a scratch server from everything else. */
-const SEALED: ScratchSettings = {
+const ISOLATED_SETTINGS: ScratchSettings = {
   // No client can reach the server. It must listen somewhere, so its socket is in its own directory, where
   // nobody finds it and where the path is never too long.
   listen_addresses: "",
@@ -54,14 +54,14 @@ const POLL_MS = 100;
  * How long an immediate shutdown may take before the server is killed. The postmaster kills its children
  * after five seconds, so only a disk that hangs makes it take longer.
  */
-const QUIT_MS_MAX = 60_000;
+const IMMEDIATE_SHUTDOWN_MS_MAX = 60_000;
 
-export interface Scratch extends ProgramOptions {
+export interface ScratchOptions extends ProgramOptions {
   readonly binDirectory: string;
   readonly dataDirectory: string;
-  /** The settings that add to or override the defaults in `SEALED`. */
+  /** The settings that add to or override the defaults in `ISOLATED_SETTINGS`. */
   readonly settings: ScratchSettings;
-  /** More arguments for `postgres`. `settings` and the defaults in `SEALED` take precedence over them. */
+  /** More arguments for `postgres`. `settings` and the defaults in `ISOLATED_SETTINGS` take precedence over them. */
   readonly commandLine?: readonly string[];
 }
 
@@ -70,7 +70,7 @@ export interface Scratch extends ProgramOptions {
  * server itself.
  */
 export function scratchArguments(settings: ScratchSettings): readonly string[] {
-  return Object.entries({ ...SEALED, ...settings }).flatMap(([name, value]) =>
+  return Object.entries({ ...ISOLATED_SETTINGS, ...settings }).flatMap(([name, value]) =>
     value === null ? [] : ["-c", `${name}=${value}`],
   );
 }
@@ -81,22 +81,26 @@ export function scratchArguments(settings: ScratchSettings): readonly string[] {
  * @param statement SQL on one line. If it is given, the server runs in single-user mode: it finishes any
  * recovery, runs the statement and shuts down.
  */
-export function runScratch(scratch: Scratch & Limit, statement?: string): Promise<ProgramResult> {
+export function runScratch(scratch: ScratchOptions & Limit, statement?: string): Promise<ProgramResult> {
   const { binDirectory, dataDirectory, settings, commandLine = [], ...run } = scratch;
-  const isAlone = statement !== undefined;
-  const own = { data_directory: dataDirectory, ...(isAlone ? { exit_on_error: "on" } : {}), ...settings };
-  const args = [...commandLine, "-D", dataDirectory, ...scratchArguments(own)];
+  const isSingleUser = statement !== undefined;
+  const allSettings = {
+    data_directory: dataDirectory,
+    ...(isSingleUser ? { exit_on_error: "on" } : {}),
+    ...settings,
+  };
+  const args = [...commandLine, "-D", dataDirectory, ...scratchArguments(allSettings)];
   return runProgram({
     directory: dataDirectory,
     ...run,
     // Single-user mode uses `template0`, because users may have dropped `postgres` and `template1`.
-    command: [join(binDirectory, "postgres"), ...(isAlone ? ["--single", ...args, "template0"] : args)],
+    command: [join(binDirectory, "postgres"), ...(isSingleUser ? ["--single", ...args, "template0"] : args)],
     environment: serverEnvironment(process.env, dataDirectory),
-    ...(isAlone ? { input: `${statement}\n` } : {}),
+    ...(isSingleUser ? { input: `${statement}\n` } : {}),
   });
 }
 
-export interface ScratchServerOptions extends Scratch {
+export interface ScratchServerOptions extends ScratchOptions {
   /** The directory for the server's configuration files and its socket. */
   readonly workDirectory: string;
   /** The prefix of the names of the server's configuration files. */
@@ -117,11 +121,11 @@ export interface ScratchServerOptions extends Scratch {
  */
 export class ScratchServer implements AsyncDisposable {
   /** Resolves when the server has exited, with true if it shut down cleanly. */
-  readonly ended: Promise<boolean>;
+  readonly exited: Promise<boolean>;
   /** The server's options, with which a single-user server can be run on the same data afterwards. */
-  readonly scratch: Scratch & Limit;
+  readonly scratch: ScratchOptions & Limit;
   readonly #files: readonly string[];
-  readonly #killed = new AbortController();
+  readonly #killController = new AbortController();
   #process: StartedProcess | null = null;
   #isRunning = true;
 
@@ -132,24 +136,24 @@ export class ScratchServer implements AsyncDisposable {
     this.#files = [configFile, hbaFile];
     writeFileSync(configFile, configuration, { mode: 0o600 });
     writeFileSync(hbaFile, `${hba}\n`, { mode: 0o600 });
-    const own = { config_file: configFile, hba_file: hbaFile, ident_file: "/dev/null" };
+    const fileSettings = { config_file: configFile, hba_file: hbaFile, ident_file: "/dev/null" };
     this.scratch = {
       ...scratch,
-      settings: { ...own, unix_socket_directories: workDirectory, ...scratch.settings },
+      settings: { ...fileSettings, unix_socket_directories: workDirectory, ...scratch.settings },
     };
     const output = logFile === undefined ? null : openSync(logFile, "a", 0o600);
-    if (scratch.signal.aborted) this.#killed.abort();
-    const quit = () => void this.stop("immediate");
-    scratch.signal.addEventListener("abort", quit);
-    this.ended = runScratch({
+    if (scratch.signal.aborted) this.#killController.abort();
+    const stopImmediately = () => void this.stop("immediate");
+    scratch.signal.addEventListener("abort", stopImmediately);
+    this.exited = runScratch({
       ...this.scratch,
       ...(output === null ? {} : { output }),
-      signal: this.#killed.signal,
+      signal: this.#killController.signal,
       onStarted: (pid) => {
-        this.#process = childOf(pid);
+        this.#process = startedProcessOf(pid);
       },
     }).then(({ ok }) => {
-      scratch.signal.removeEventListener("abort", quit);
+      scratch.signal.removeEventListener("abort", stopImmediately);
       this.#isRunning = false;
       // The postmaster exits with 0 after an immediate shutdown too, so the exit code is not enough.
       return ok && !scratch.signal.aborted;
@@ -162,13 +166,13 @@ export class ScratchServer implements AsyncDisposable {
   }
 
   /**
-   * Waits until the server accepts connections and `isSo` returns true.
+   * Waits until the server accepts connections and `extraCondition` returns true.
    * @returns false if the server has exited instead.
    */
-  async untilReady(clock: Clock, isSo = () => true): Promise<boolean> {
+  async untilReady(clock: Clock, extraCondition = () => true): Promise<boolean> {
     const file = join(this.scratch.dataDirectory, "postmaster.pid");
     const isReady = () => existsSync(file) && readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";
-    while (this.#isRunning && !(isSo() && isReady())) await clock.sleep(POLL_MS);
+    while (this.#isRunning && !(extraCondition() && isReady())) await clock.sleep(POLL_MS);
     return this.#isRunning;
   }
 
@@ -178,9 +182,9 @@ export class ScratchServer implements AsyncDisposable {
    */
   stop(mode: "fast" | "immediate"): Promise<boolean> {
     if (this.#process !== null) signalProcess(this.#process, mode === "fast" ? "SIGINT" : "SIGQUIT");
-    if (mode === "fast") return this.ended;
-    const timer = setTimeout(() => this.#killed.abort(), QUIT_MS_MAX);
-    return this.ended.finally(() => clearTimeout(timer));
+    if (mode === "fast") return this.exited;
+    const timer = setTimeout(() => this.#killController.abort(), IMMEDIATE_SHUTDOWN_MS_MAX);
+    return this.exited.finally(() => clearTimeout(timer));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

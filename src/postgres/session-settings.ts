@@ -7,7 +7,7 @@
  * The settings that turn off all logging and tracking of statements and their durations, in the server and in
  * extensions, whether or not those are loaded.
  */
-const UNSEEN: Readonly<Record<string, string>> = {
+const NO_STATEMENT_LOGGING: Readonly<Record<string, string>> = {
   track_activities: "off",
   client_min_messages: "error",
   log_min_messages: "fatal",
@@ -34,7 +34,7 @@ const UNSEEN: Readonly<Record<string, string>> = {
 };
 
 /** The settings that override whatever could terminate a session or change its results. */
-const UNHARMED: Readonly<Record<string, string>> = {
+const SAFE_SESSION_SETTINGS: Readonly<Record<string, string>> = {
   role: "none",
   // A user who may create functions in some schema must not be able to make the superuser call them.
   search_path: "pg_catalog",
@@ -59,17 +59,20 @@ const UNHARMED: Readonly<Record<string, string>> = {
  * The setting that makes a backend that waits for a lock exit once guacamole has closed the connection.
  * Otherwise each abandoned query would occupy a connection.
  */
-const NOT_LEFT_BEHIND: Readonly<Record<string, string>> = { client_connection_check_interval: "1000" };
+const DETECT_CLOSED_CLIENT: Readonly<Record<string, string>> = { client_connection_check_interval: "1000" };
 
 /**
  * The options that keep a session from preloading libraries, which may no longer be installed. They are
  * passed as `options`, because the driver omits settings whose value is empty.
  */
-const NOTHING_LOADED = "-c session_preload_libraries= -c local_preload_libraries=";
+const NO_PRELOAD_OPTIONS = "-c session_preload_libraries= -c local_preload_libraries=";
 
-/** The first major version that has the settings in `SINCE_17`. */
-const TIMED_MAJOR = 17;
-const SINCE_17: Readonly<Record<string, string>> = { transaction_timeout: "0", event_triggers: "off" };
+/** The first major version that has the settings in `SETTINGS_SINCE_17`. */
+const MAJOR_17 = 17;
+const SETTINGS_SINCE_17: Readonly<Record<string, string>> = {
+  transaction_timeout: "0",
+  event_triggers: "off",
+};
 
 /**
  * Returns the settings that a superuser session passes when it connects, so that not even its login depends
@@ -79,8 +82,14 @@ const SINCE_17: Readonly<Record<string, string>> = { transaction_timeout: "0", e
  * a setting that it does not have.
  */
 export function superuserSession(major: number | null): Readonly<Record<string, string>> {
-  const newer = major !== null && major >= TIMED_MAJOR ? SINCE_17 : {};
-  return { ...UNSEEN, ...UNHARMED, ...NOT_LEFT_BEHIND, ...newer, options: NOTHING_LOADED };
+  const newerSettings = major !== null && major >= MAJOR_17 ? SETTINGS_SINCE_17 : {};
+  return {
+    ...NO_STATEMENT_LOGGING,
+    ...SAFE_SESSION_SETTINGS,
+    ...DETECT_CLOSED_CLIENT,
+    ...newerSettings,
+    options: NO_PRELOAD_OPTIONS,
+  };
 }
 
 /**
@@ -88,13 +97,16 @@ export function superuserSession(major: number | null): Readonly<Record<string, 
  * triggers see what the session does. They are off at first, because the login must not depend on them.
  * Before PostgreSQL 17 the statement does nothing.
  */
-export function eventsSeen(major: number | null): string {
-  return major !== null && major >= TIMED_MAJOR ? "SET event_triggers = on" : "SELECT";
+export function enableEventTriggersStatement(major: number | null): string {
+  return major !== null && major >= MAJOR_17 ? "SET event_triggers = on" : "SELECT";
 }
 
 /** Like `superuserSession`, for a role that may not change the settings that are reserved for superusers. */
-export function plainSession(major: number | null): Readonly<Record<string, string>> {
-  return { ...UNHARMED, ...(major !== null && major >= TIMED_MAJOR ? { transaction_timeout: "0" } : {}) };
+export function nonSuperuserSession(major: number | null): Readonly<Record<string, string>> {
+  return {
+    ...SAFE_SESSION_SETTINGS,
+    ...(major !== null && major >= MAJOR_17 ? { transaction_timeout: "0" } : {}),
+  };
 }
 
 /**
@@ -102,14 +114,14 @@ export function plainSession(major: number | null): Readonly<Record<string, stri
  * major version is known to be 17 or later.
  */
 export function programSession(major: number | null): Readonly<Record<string, string>> {
-  return { ...UNHARMED, ...(major !== null && major >= TIMED_MAJOR ? SINCE_17 : {}) };
+  return { ...SAFE_SESSION_SETTINGS, ...(major !== null && major >= MAJOR_17 ? SETTINGS_SINCE_17 : {}) };
 }
 
 /**
  * The settings for a session that reads a server's own settings. Each session setting hides the server's
  * value in `pg_settings`, so the list has only what is necessary.
  */
-export const READING_SESSION: Readonly<Record<string, string>> = {
+export const SETTINGS_READER_SESSION: Readonly<Record<string, string>> = {
   role: "none",
   search_path: "pg_catalog",
   statement_timeout: "0",
@@ -129,6 +141,6 @@ export function renderOptions(settings: Readonly<Record<string, string>>): strin
  * server may be too old to have `jit`. It may also be behind a pooler that refuses settings at login and
  * shares its sessions, so the settings last for only one transaction.
  */
-export const GUEST_STATEMENTS = `
+export const FOREIGN_SERVER_PREAMBLE = `
   SELECT pg_catalog.set_config('search_path', 'pg_catalog', true);
   SELECT set_config(name, 'off', true) FROM pg_settings WHERE name = 'jit';`;

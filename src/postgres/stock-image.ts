@@ -11,15 +11,15 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * Returns null outside an image or for an untested version, and the usual choice then applies.
  */
 export function majorOfImage(environment: Environment): number | null {
-  const named = environment["PG_MAJOR"] ?? "";
-  return /^\d+$/.test(named) && whyUntested(Number(named)) === null ? Number(named) : null;
+  const imageMajor = environment["PG_MAJOR"] ?? "";
+  return /^\d+$/.test(imageMajor) && whyUntested(Number(imageMajor)) === null ? Number(imageMajor) : null;
 }
 
 /**
  * Returns the advice on how to get the programs of `major` in a container, where nothing can be installed.
  * Returns null outside a container image.
  */
-export function wayOutInImage(major: number, environment: Environment = process.env): string | null {
+export function remedyInImage(major: number, environment: Environment = process.env): string | null {
   return environment["PG_MAJOR"] === undefined
     ? null
     : `run an image that has PostgreSQL ${major}, such as one of 'make image SECOND_MAJOR=${major}'`;

@@ -12,20 +12,20 @@ import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { majorOfData } from "./data-directory.ts";
 
-const COPY = /^guacamole-\d+$/;
+const COPY_DIRECTORY_NAME = /^guacamole-\d+$/;
 
 /**
  * Returns the real path of each tablespace. A tablespace whose link leads nowhere, as when its disk is not
  * mounted, is omitted.
  */
 export function tablespacesOf(dataDirectory: string): readonly string[] {
-  return linksOf(dataDirectory)
+  return tablespaceLinksOf(dataDirectory)
     .filter((link) => existsSync(link))
     .map((link) => realpathSync(link));
 }
 
 /** Returns the symbolic links in `pg_tblspc`, each of which is named after the OID of its tablespace. */
-export function linksOf(dataDirectory: string): readonly string[] {
+export function tablespaceLinksOf(dataDirectory: string): readonly string[] {
   const links = join(dataDirectory, "pg_tblspc");
   if (!existsSync(links)) return [];
   return readdirSync(links, { withFileTypes: true })
@@ -39,21 +39,21 @@ export function linksOf(dataDirectory: string): readonly string[] {
  *
  * @param inUse the data directories whose tablespaces must not be touched, including tablespaces whose disk
  * is not mounted now.
- * @param chosen the directories that another copy is about to create.
+ * @param reservedPaths the directories that another copy is about to create.
  */
-export function placesForCopies(
+export function chooseTablespaceCopyPaths(
   locations: readonly string[],
   inUse: readonly string[],
-  chosen: readonly string[] = [],
+  reservedPaths: readonly string[] = [],
 ): readonly (readonly [location: string, place: string])[] {
   const isLinked = linkedBy(inUse);
-  const taken = new Set(chosen);
+  const takenPaths = new Set(reservedPaths);
   return locations.map((location) => {
     let number = 1;
-    const place = () => join(homeOf(location), `guacamole-${number}`);
-    while (existsSync(place()) || isLinked(place()) || taken.has(place())) number += 1;
-    taken.add(place());
-    return [location, place()];
+    const path = () => join(originalLocationOf(location), `guacamole-${number}`);
+    while (existsSync(path()) || isLinked(path()) || takenPaths.has(path())) number += 1;
+    takenPaths.add(path());
+    return [location, path()];
   });
 }
 
@@ -61,17 +61,19 @@ export function placesForCopies(
  * Removes the directories that an interrupted copy had chosen, except those that a data directory in `inUse`
  * links to.
  */
-export function removeCopies(places: readonly string[], inUse: readonly string[]): void {
+export function removeTablespaceCopies(paths: readonly string[], inUse: readonly string[]): void {
   const isLinked = linkedBy(inUse);
-  for (const place of places)
-    if (isCopy(place) && !isLinked(place)) rmSync(place, { recursive: true, force: true });
+  for (const path of paths)
+    if (isCopy(path) && !isLinked(path)) rmSync(path, { recursive: true, force: true });
 }
 
 /** Returns a function that checks whether any of the data directories has a tablespace at a path. */
-function linkedBy(dataDirectories: readonly string[]): (place: string) => boolean {
-  const named = dataDirectories.flatMap(linksOf).map((link) => resolve(dirname(link), readlinkSync(link)));
-  const taken = new Set([...named, ...dataDirectories.flatMap(tablespacesOf)]);
-  return (place) => taken.has(place) || (existsSync(place) && taken.has(realpathSync(place)));
+function linkedBy(dataDirectories: readonly string[]): (path: string) => boolean {
+  const linkTargets = dataDirectories
+    .flatMap(tablespaceLinksOf)
+    .map((link) => resolve(dirname(link), readlinkSync(link)));
+  const takenPaths = new Set([...linkTargets, ...dataDirectories.flatMap(tablespacesOf)]);
+  return (path) => takenPaths.has(path) || (existsSync(path) && takenPaths.has(realpathSync(path)));
 }
 
 /**
@@ -80,15 +82,16 @@ function linkedBy(dataDirectories: readonly string[]): (place: string) => boolea
  */
 export async function removeTablespaces(dataDirectory: string, others: readonly string[]): Promise<void> {
   const major = majorOfData(dataDirectory);
-  const kept = new Set(others.flatMap(tablespacesOf));
+  const usedByOthers = new Set(others.flatMap(tablespacesOf));
   // After a major upgrade two versions share a tablespace location, and each has its own subdirectory there.
-  const shared = new Set(
+  const usedBySameMajor = new Set(
     others.filter((other) => (majorOfData(other) ?? major) === major).flatMap(tablespacesOf),
   );
-  for (const place of tablespacesOf(dataDirectory)) {
-    if (shared.has(place)) continue;
-    for (const own of versionDirectoriesOf(place, major)) await rm(own, { recursive: true, force: true });
-    if (!kept.has(place) && isCopy(place)) await rm(place, { recursive: true, force: true });
+  for (const location of tablespacesOf(dataDirectory)) {
+    if (usedBySameMajor.has(location)) continue;
+    for (const versionDirectory of versionDirectoriesOf(location, major))
+      await rm(versionDirectory, { recursive: true, force: true });
+    if (!usedByOthers.has(location) && isCopy(location)) await rm(location, { recursive: true, force: true });
   }
 }
 
@@ -96,10 +99,10 @@ export async function removeTablespaces(dataDirectory: string, others: readonly 
  * Returns the subdirectories of a tablespace location that belong to one major version. PostgreSQL stores a
  * tablespace's files in a subdirectory that is named after the major version and the catalog version.
  */
-export function versionDirectoriesOf(place: string, major: number | null): readonly string[] {
-  return readdirSync(place)
+export function versionDirectoriesOf(location: string, major: number | null): readonly string[] {
+  return readdirSync(location)
     .filter((name) => name.startsWith(`PG_${major}_`))
-    .map((name) => join(place, name));
+    .map((name) => join(location, name));
 }
 
 /** Checks whether `path`, which must contain no symbolic links, is the directory or lies below it. */
@@ -108,26 +111,26 @@ export function isWithin(path: string, directory: string): boolean {
 }
 
 /** Returns the option with which `pg_basebackup` writes a tablespace to another directory. */
-export function mappingOption(location: string, place: string): string {
-  return `--tablespace-mapping=${[location, place].map((path) => path.replaceAll("=", "\\=")).join("=")}`;
+export function tablespaceMappingOption(location: string, copyPath: string): string {
+  return `--tablespace-mapping=${[location, copyPath].map((path) => path.replaceAll("=", "\\=")).join("=")}`;
 }
 
 /**
  * Returns the tablespace location that the user named, without guacamole's subdirectory for a copy. The
  * source of a copy may itself be a copy.
  */
-export function homeOf(location: string): string {
-  return COPY.test(basename(location)) ? dirname(location) : location;
+export function originalLocationOf(location: string): string {
+  return COPY_DIRECTORY_NAME.test(basename(location)) ? dirname(location) : location;
 }
 
 /**
  * Checks whether guacamole has created the directory for a copy, and nothing but PostgreSQL's subdirectories
  * was put there.
  */
-function isCopy(place: string): boolean {
+function isCopy(path: string): boolean {
   return (
-    COPY.test(basename(place)) &&
-    existsSync(place) &&
-    readdirSync(place).every((name) => name.startsWith("PG_"))
+    COPY_DIRECTORY_NAME.test(basename(path)) &&
+    existsSync(path) &&
+    readdirSync(path).every((name) => name.startsWith("PG_"))
   );
 }

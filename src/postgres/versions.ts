@@ -3,7 +3,7 @@ import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/members/tested-majors.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
+import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 
 /** A complete PostgreSQL installation that is new enough. */
 export interface Installation {
@@ -39,11 +39,11 @@ export function inspectInstallation(binDirectory: string): Result<Installation, 
     );
   }
   const command = [join(binDirectory, "postgres"), "--version"];
-  const asked = runBlocking(command, { environment: { LC_ALL: "C" }, deadlineMs: BRIEF_MS_MAX });
-  const version = asked.ok ? parseServerVersion(asked.value.stdout) : null;
+  const result = runBlocking(command, { environment: { LC_ALL: "C" }, deadlineMs: SHORT_PROGRAM_MS_MAX });
+  const version = result.ok ? parseServerVersion(result.value.stdout) : null;
   if (version === null) {
-    const said = asked.ok ? `${asked.value.stdout}${asked.value.stderr}`.trim() : asked.error.message;
-    return err(`${join(binDirectory, "postgres")} --version printed no version, but: ${said}`);
+    const output = result.ok ? `${result.value.stdout}${result.value.stderr}`.trim() : result.error.message;
+    return err(`${join(binDirectory, "postgres")} --version printed no version, but: ${output}`);
   }
   if (version.major < OLDEST_MAJOR) {
     return err(
@@ -85,27 +85,27 @@ function findInstallation(path: string, major: number | null): Result<Installati
     other === null || (other.major !== major && (one.major === major || one.major > other.major));
   let best: Installation | null = null;
   let untested: Installation | null = null;
-  let nearest: string | null = null;
+  let firstError: string | null = null;
   for (const candidate of new Set(candidates)) {
     if (!existsSync(join(candidate, "postgres"))) continue;
     const found = inspectInstallation(candidate);
-    if (!found.ok) nearest ??= found.error;
+    if (!found.ok) firstError ??= found.error;
     else if (found.value.major !== major && whyUntested(found.value.major) !== null) untested ??= found.value;
     else if (isBetter(found.value, best)) best = found.value;
   }
   if (best !== null) return ok(best);
   if (untested !== null) return err(whyNotChosen(untested, major));
   return err(
-    nearest ??
+    firstError ??
       `no PostgreSQL was found (looked in /usr/lib/postgresql, /usr/pgsql-*, /usr/local/pgsql and PATH); install ` +
         `PostgreSQL ${OLDEST_MAJOR} to ${NEWEST_TESTED_MAJOR}, or set postgres.bin-dir`,
   );
 }
 
-function whyNotChosen({ major, binDirectory }: Installation, ofData: number | null): string {
-  return ofData === null
+function whyNotChosen({ major, binDirectory }: Installation, dataMajor: number | null): string {
+  return dataMajor === null
     ? `${whyUntested(major)}, and no other was found: install PostgreSQL ${NEWEST_TESTED_MAJOR}, or set postgres.bin-dir to ${binDirectory} to use ${major} anyway`
-    : `the data is of PostgreSQL ${ofData}, and only ${major} was found (${binDirectory}): install PostgreSQL ${ofData}, or set postgres.bin-dir to where it is`;
+    : `the data is of PostgreSQL ${dataMajor}, and only ${major} was found (${binDirectory}): install PostgreSQL ${dataMajor}, or set postgres.bin-dir to where it is`;
 }
 
 /**
@@ -120,18 +120,20 @@ export function installationOf(
   path: string,
   major: number | null,
 ): Result<Installation, string> {
-  const named = binDirectory === null ? null : inspectInstallation(binDirectory);
+  const configured = binDirectory === null ? null : inspectInstallation(binDirectory);
   // After a major upgrade to 18, the setting may still name /opt/postgresql/15/bin, which may be gone. So the
   // same path with the data's version is tried too.
-  const beside =
+  const siblingDirectory =
     major === null ? binDirectory : (binDirectory?.replace(/\d+(?=\/bin\/?$)/, `${major}`) ?? null);
   if (
-    named !== null &&
-    (named.ok ? (major ?? named.value.major) === named.value.major : beside === binDirectory)
+    configured !== null &&
+    (configured.ok
+      ? (major ?? configured.value.major) === configured.value.major
+      : siblingDirectory === binDirectory)
   )
-    return named;
-  const found = findInstallation([beside ?? "", path].join(delimiter), major);
-  return named === null || (found.ok && found.value.major === major) ? found : named;
+    return configured;
+  const found = findInstallation([siblingDirectory ?? "", path].join(delimiter), major);
+  return configured === null || (found.ok && found.value.major === major) ? found : configured;
 }
 
 function versionedDirectories(root: string, accept: (name: string) => string | null): readonly string[] {

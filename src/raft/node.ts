@@ -67,7 +67,7 @@ export class RaftNode {
   readonly #options: NodeOptions;
   readonly #engine: Engine;
   readonly #limits: EngineLimits;
-  #reported: NodeStatus;
+  #reportedStatus: NodeStatus;
   #phase: "idle" | "processing" | "broken" = "idle";
 
   /**
@@ -86,7 +86,7 @@ export class RaftNode {
       random,
       limits: this.#limits,
     });
-    this.#reported = this.#engine.status();
+    this.#reportedStatus = this.#engine.status();
   }
 
   /**
@@ -101,8 +101,8 @@ export class RaftNode {
   }
 
   /** The ticks until the leader's next heartbeat is due. Null if this member is not the leader. */
-  get ticksUntilBeat(): number | null {
-    return this.#engine.ticksUntilBeat;
+  get ticksUntilHeartbeat(): number | null {
+    return this.#engine.ticksUntilHeartbeat;
   }
 
   receive(message: Message): void {
@@ -201,7 +201,7 @@ export class RaftNode {
     this.#phase = "processing";
     try {
       for (let ready = this.#engine.ready(); ready !== null; ready = this.#engine.ready())
-        this.#carryOut(ready);
+        this.#processReady(ready);
       this.#compactIfLong();
       this.#reportStatus(this.#engine.status());
     } catch (error) {
@@ -211,21 +211,21 @@ export class RaftNode {
     this.#phase = "idle";
   }
 
-  #carryOut({ urgent, snapshot, entries, hard, committed, mustSync, ...rest }: Ready): void {
+  #processReady({ urgent, snapshot, entries, hard, committed, mustSync, ...rest }: Ready): void {
     const { store, transport, onApplied, onReads, onSnapshotNeeded } = this.#options;
     // While this batch applies entries, an empty append only announces the new commit index. Such an append
     // need not wait for the disk, but it is sent after the messages and replies that other members are
     // waiting for.
-    const isNews = (message: Message): boolean =>
+    const isCommitAnnouncement = (message: Message): boolean =>
       committed.length > 0 && message.type === "append" && message.entries.length === 0;
-    for (const message of urgent) if (!isNews(message)) transport.send(message);
+    for (const message of urgent) if (!isCommitAnnouncement(message)) transport.send(message);
     // A batch with only heartbeats changes nothing on disk, so it must not wait for a transaction.
     const needsDisk = snapshot !== null || entries.length > 0 || hard !== null || committed.length > 0;
     const applied = needsDisk ? store.commit({ snapshot, entries, hard, committed, mustSync }) : [];
     this.#engine.persisted();
     for (const message of rest.messages) transport.send(message);
     if (applied.length > 0) onApplied(applied);
-    for (const message of urgent) if (isNews(message)) transport.send(message);
+    for (const message of urgent) if (isCommitAnnouncement(message)) transport.send(message);
     if (rest.reads.length > 0) onReads(rest.reads);
     for (const id of rest.snapshotsWanted) onSnapshotNeeded(id);
   }
@@ -244,8 +244,8 @@ export class RaftNode {
   }
 
   #reportStatus(status: NodeStatus): void {
-    if (isSameStatus(status, this.#reported)) return;
-    this.#reported = status;
+    if (isSameStatus(status, this.#reportedStatus)) return;
+    this.#reportedStatus = status;
     this.#options.onStatus(status);
   }
 }

@@ -1,6 +1,6 @@
 /** The interfaces through which Raft uses the disk and the network. */
 import type { LogIndex, Term } from "../base/ids.ts";
-import type { Entry, EntryId, HardState, Message, PlacedConfig, SnapshotMeta } from "./engine/message.ts";
+import type { Entry, EntryId, HardState, IndexedConfig, Message, SnapshotMeta } from "./engine/message.ts";
 
 /** Raft's state as a log store has it on disk when the member starts. */
 export interface StoredRaft {
@@ -11,9 +11,9 @@ export interface StoredRaft {
    */
   readonly floor: EntryId;
   /** The configuration that was in effect at the floor. Null if none was ever stored. */
-  readonly floorConfig: PlacedConfig | null;
+  readonly floorConfig: IndexedConfig | null;
   /** Every configuration in the log above the floor, committed or not, in ascending order. */
-  readonly configs: readonly PlacedConfig[];
+  readonly configs: readonly IndexedConfig[];
   readonly last: EntryId;
   /** The applied index. It is stored in the same transaction as the state machine's changes. */
   readonly applied: LogIndex;

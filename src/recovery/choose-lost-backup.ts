@@ -6,7 +6,7 @@ import { publicKeyOf } from "../api/backup/sealed-state.ts";
 import { toInstant } from "../api/http/instant.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Backup, BackupReport } from "../cluster/backup/backup.ts";
-import { type Aim, chooseBackup } from "../cluster/backup/restore-plan.ts";
+import { chooseBackup, type ParsedTarget } from "../cluster/backup/restore-plan.ts";
 import { keyIdOf } from "../cluster/backup/state-keys.ts";
 
 /**
@@ -17,52 +17,52 @@ import { keyIdOf } from "../cluster/backup/state-keys.ts";
 export function chooseLostBackup(
   { directory, backups, damaged = [] }: Pick<BackupReport, "directory" | "backups" | "damaged">,
   { keys, backup: name }: { readonly keys: readonly string[]; readonly backup?: string },
-  aim: Aim,
+  target: ParsedTarget,
 ): Result<{ readonly backup: Backup; readonly key: string }, string> {
   const [oldest] = backups;
-  const [broken] = damaged;
-  if (broken !== undefined && (name === undefined || oldest === undefined)) {
-    const way =
+  const [firstDamaged] = damaged;
+  if (firstDamaged !== undefined && (name === undefined || oldest === undefined)) {
+    const remedy =
       oldest === undefined
         ? "Repair it: there is no other backup"
         : `Name the one to use with --backup: the newest of the others is ${backups.at(-1)?.name}`;
-    return err(`The backup ${broken.name} in ${directory} is damaged: ${broken.why}. ${way}.`);
+    return err(`The backup ${firstDamaged.name} in ${directory} is damaged: ${firstDamaged.why}. ${remedy}.`);
   }
   if (oldest === undefined)
     return err(`There is no backup in ${directory}. Is that storage mounted, and the right one?`);
-  const named = backups.filter((each) => name === undefined || each.name === name);
-  if (named.length === 0)
+  const candidates = backups.filter((each) => name === undefined || each.name === name);
+  if (candidates.length === 0)
     return err(
       `${directory} has no backup of that name. The newest are ${backups
         .slice(-5)
         .map((each) => each.name)
         .join(", ")}.`,
     );
-  const backup = chooseBackup(named, aim, undefined, null);
+  const backup = chooseBackup(candidates, target, undefined, null);
   if (backup === null)
     return err(
-      `No suitable backup ended before the target: ${named[0]?.name} ended at ${toInstant(named[0]?.endedAtMs ?? 0)}.`,
+      `No suitable backup ended before the target: ${candidates[0]?.name} ended at ${toInstant(candidates[0]?.endedAtMs ?? 0)}.`,
     );
   if (backup.hasDamagedPages === true && name === undefined) {
-    const sound = chooseBackup(
+    const undamagedBackup = chooseBackup(
       backups.filter((each) => each.hasDamagedPages !== true),
-      aim,
+      target,
       undefined,
       null,
     );
-    const other = sound === null ? "" : ` The newest undamaged backup is ${sound.name}.`;
+    const other = undamagedBackup === null ? "" : ` The newest undamaged backup is ${undamagedBackup.name}.`;
     return err(`The backup ${backup.name} has damaged pages.${other} Name the one to use with --backup.`);
   }
   const idOf = (key: string) => keyIdOf(publicKeyOf(key));
   const keyOf = ({ stateKeys = [] }: Backup) => keys.find((key) => stateKeys.includes(idOf(key)));
   const key = keyOf(backup);
   if (key !== undefined) return ok({ backup, key });
-  const needed = backup.stateKeys ?? [];
+  const neededKeyIds = backup.stateKeys ?? [];
   const why =
-    needed.length === 0
+    neededKeyIds.length === 0
       ? `The backup ${backup.name} has no cluster state.`
-      : `The backup ${backup.name} needs the key ${needed.join(" or ")}, and the file has ${keys.map(idOf).join(", ")}.`;
-  const other = chooseBackup(backups.filter(keyOf), aim, undefined, null);
+      : `The backup ${backup.name} needs the key ${neededKeyIds.join(" or ")}, and the file has ${keys.map(idOf).join(", ")}.`;
+  const other = chooseBackup(backups.filter(keyOf), target, undefined, null);
   return err(
     other === null
       ? `${why} This key decrypts no other backup either. The data alone needs no key: see "Without a key" in docs/lost-cluster.md.`

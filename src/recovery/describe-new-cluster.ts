@@ -1,12 +1,12 @@
 /**
  * Describes what an operator has to know about a cluster that was recovered from a backup. The code is pure.
  */
-import { nameRecoveredTokens } from "../api/backup/describe-recovered.ts";
+import { listRecoveredTokens } from "../api/backup/describe-recovered.ts";
 import type { NewClusterDocument } from "../api/backup/from-backup-documents.ts";
 import { certificateFingerprint } from "../api/http/credential.ts";
 import { toInstant } from "../api/http/instant.ts";
 import { formatLsn } from "../base/lsn.ts";
-import type { LoneFindings, RestoreReport } from "../cluster/backup/restore.ts";
+import type { RestoreReport, StandaloneRecoveryResult } from "../cluster/backup/restore.ts";
 import { isUnconfirmed } from "../cluster/monitoring/apply-unconfirmed.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { countDeclared } from "../cluster/roles/declared.ts";
@@ -18,7 +18,7 @@ import type { MemberConfig } from "../config/config.ts";
  * The warning only says "may", because if the archive cannot be listed, a `restore_command` that failed
  * temporarily has the same symptom.
  */
-export function stillArchives(newWal: string): string {
+export function describeOldClusterArchiving(newWal: string): string {
   return `The old cluster may still run: the archive has ${newWal}, which was not seen there when the recovery began. Two clusters that write to one archive corrupt each other's backups.`;
 }
 
@@ -38,16 +38,16 @@ export function describeNewCluster(
     endLsn,
     newWal,
     isUnlisted,
-  }: LoneFindings & { readonly backup: string },
+  }: StandaloneRecoveryResult & { readonly backup: string },
   usedCommand: string,
 ): NewClusterDocument {
   const { removed = [], spec, isDrill } = state;
   const stateAt = toInstant(stateAtMs);
-  const rotated = Object.entries(spec.declared?.roles ?? {}).filter(
+  const rotatingRoles = Object.entries(spec.declared?.roles ?? {}).filter(
     ([, role]) => Date.parse(role.logins?.previous.until ?? "") > (state.epochFloor ?? 0),
   );
   const recoveredAtMs = state.unconfirmed?.find(({ subject }) => subject === "recovered-tokens")?.atMs;
-  const tokens = recoveredAtMs === undefined ? "" : nameRecoveredTokens(state, recoveredAtMs);
+  const tokens = recoveredAtMs === undefined ? "" : listRecoveredTokens(state, recoveredAtMs);
   const notes = [
     report.target?.kind === "latest"
       ? "WAL that the lost hosts had not archived is lost with its commits. Nothing here shows how much that was."
@@ -57,7 +57,7 @@ export function describeNewCluster(
           "The archive could not be listed, so its end is not certain: a gap of more than 31 files with little WAL behind it looks like the end. Compare the time of the last commit with what you expect, or set wal-dir under [backup] of guacamole.toml.",
         ]
       : []),
-    ...forks.map((fork) => `Not replayed: ${fork}.`),
+    ...forks.map((divergedTimeline) => `Not replayed: ${divergedTimeline}.`),
     `The spec, API tokens and CA are as of ${stateAt}. Repeat any later changes: a token or certificate that was revoked since is valid again.`,
     ...(tokens === ""
       ? []
@@ -69,12 +69,12 @@ export function describeNewCluster(
       : [
           "The spec's roles and databases may be older than the data, so differences are now only reported, not corrected. 'guacamole role list' and 'guacamole database list' show them. Correct the spec, and then set declared.drift back to its previous value.",
         ]),
-    ...(rotated.length === 0
+    ...(rotatingRoles.length === 0
       ? []
       : [
-          `A password rotation was in progress at the backup. When its overlap ends, the older login is locked, even if it was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotated.map(([role]) => role).join(", ")}.`,
+          `A password rotation was in progress at the backup. When its overlap ends, the older login is locked, even if it was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotatingRoles.map(([role]) => role).join(", ")}.`,
         ]),
-    ...(isDrill === true ? notesOfDrill(newWal) : notesOfSuccessor(state, usedCommand, newWal)),
+    ...(isDrill === true ? notesOfDrill(newWal) : notesOfRealRecovery(state, usedCommand, newWal)),
   ];
   return {
     cluster: state.name,
@@ -105,13 +105,13 @@ function notesOfDrill(newWal: string | undefined): readonly string[] {
   ];
 }
 
-function notesOfSuccessor(
+function notesOfRealRecovery(
   state: ClusterState,
   usedCommand: string,
   newWal: string | undefined,
 ): readonly string[] {
   return [
-    ...(newWal === undefined ? [] : [`${stillArchives(newWal)} Stop one of them now.`]),
+    ...(newWal === undefined ? [] : [`${describeOldClusterArchiving(newWal)} Stop one of them now.`]),
     ...(usedCommand === restoreCommandOf(state.spec)
       ? []
       : [

@@ -22,21 +22,21 @@ import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { FounderOptions } from "../bootstrap/founder-options.ts";
-import type { Aim } from "../cluster/backup/restore-plan.ts";
+import type { BootstrapperOptions } from "../bootstrap/founder-options.ts";
+import type { ParsedTarget } from "../cluster/backup/restore-plan.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import { endsFor } from "../cluster/members/recover-group.ts";
+import { isRecoveryPromoting } from "../cluster/members/recover-group.ts";
 import type { Operation } from "../cluster/state.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import type { Enrolment } from "../host/members/enrolment.ts";
 import { refusal } from "../host/members/membership.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
 import { describeNewCluster } from "./describe-new-cluster.ts";
-import { askSupervisor, NotRecovered, recoverLost, restoreCommandFor } from "./recover-lost.ts";
+import { askSupervisor, RecoveryError, recoverLostCluster, restoreCommandFor } from "./recover-lost.ts";
 
 const COMMAND = "guacamole recover from-backup";
 const POLL_MS = 200;
-const AGAIN = "Run the same command again: it continues.";
+const RETRY_HINT = "Run the same command again: it continues.";
 
 /** The parts of the control plane that a recovery uses. */
 interface RunningMember {
@@ -50,27 +50,27 @@ export interface FromBackupHost {
   readonly isMember: () => boolean;
   /** Returns the running control plane, or null if the member is still starting or belongs to no cluster. */
   readonly plane: () => RunningMember | null;
-  readonly asOwner: FounderOptions["asOwner"];
+  readonly asOwner: BootstrapperOptions["asOwner"];
 }
 
 /**
  * Returns a hash that identifies a request. Only the hash is retained, because the request contains secret
  * keys.
  */
-function keyOf(body: FromBackupBody): string {
+function requestHashOf(body: FromBackupBody): string {
   return Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
 }
 
-function questionKeyOf({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
-  return keyOf(body);
+function questionHashOf({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
+  return requestHashOf(body);
 }
 
-export class FromBackup {
+export class RecoveryFromBackup {
   readonly #options: MemberProcessOptions;
   readonly #host: FromBackupHost;
-  #shown: FromBackupDocument | null = null;
+  #status: FromBackupDocument | null = null;
   /** The hash of the request whose recovery is running, or whose result nobody has fetched yet. */
-  #key: string | null = null;
+  #requestHash: string | null = null;
   /**
    * Set while the recovery waits for the operator to answer a question. The answer is a request that matches
    * `key`, which is a hash that ignores `drill` and `confirm`.
@@ -84,8 +84,8 @@ export class FromBackup {
 
   /** Returns the status of the latest recovery, or null if none was started. */
   show(): FromBackupDocument | null {
-    if (this.#shown?.result != null) this.#key = null;
-    return this.#shown;
+    if (this.#status?.result != null) this.#requestHash = null;
+    return this.#status;
   }
 
   /**
@@ -93,70 +93,76 @@ export class FromBackup {
    * @param canAsk whether somebody would answer a question. If a question is pending, the same request
    * without `canAsk`, or with `drill`, is the answer to continue.
    */
-  begin(body: FromBackupBody, aim: Aim, canAsk: boolean): Result<FromBackupDocument, Refusal> {
-    const key = keyOf(body);
-    if (this.#question?.key === questionKeyOf(body) && (body.drill === true || !canAsk)) {
+  begin(body: FromBackupBody, target: ParsedTarget, canAsk: boolean): Result<FromBackupDocument, Refusal> {
+    const key = requestHashOf(body);
+    if (this.#question?.key === questionHashOf(body) && (body.drill === true || !canAsk)) {
       this.#question.answer(body);
-      [this.#key, this.#question] = [key, null];
-      this.#tell("creating the cluster");
+      [this.#requestHash, this.#question] = [key, null];
+      this.#reportProgress("creating the cluster");
     }
-    if (this.#shown !== null && this.#key === key) return ok(this.#shown);
-    if (this.#key !== null && this.#shown?.result === null) {
+    if (this.#status !== null && this.#requestHash === key) return ok(this.#status);
+    if (this.#requestHash !== null && this.#status?.result === null) {
       const hint =
         "Run the command with the same options to follow it, or restart guacamole here to abandon it.";
       return err(
         refusal(409, "operation-running", "A backup is being recovered here, with other options.", hint),
       );
     }
-    const begun = { progress: "looking for the backup", failure: null, result: null };
-    [this.#key, this.#shown] = [key, begun];
+    const initialStatus = { progress: "looking for the backup", failure: null, result: null };
+    [this.#requestHash, this.#status] = [key, initialStatus];
     const { log } = this.#options;
-    this.#run(body, aim, key, canAsk).then(
+    this.#run(body, target, key, canAsk).then(
       (result) => {
         log.info("recover.done", { backup: result.backup, reached: result.reached, missing: result.missing });
-        this.#shown = { progress: "done", failure: null, result };
+        this.#status = { progress: "done", failure: null, result };
       },
       (error: unknown) => {
         const { message, hint, output } =
-          error instanceof NotRecovered ? error : new NotRecovered(messageOf(error));
+          error instanceof RecoveryError ? error : new RecoveryError(messageOf(error));
         log.warn("recover.failed", { message });
-        [this.#key, this.#shown] = [
+        [this.#requestHash, this.#status] = [
           null,
           { progress: "failed", failure: { message, hint, output }, result: null },
         ];
       },
     );
-    return ok(begun);
+    return ok(initialStatus);
   }
 
-  #tell(progress: string): void {
-    this.#shown = { progress, failure: null, result: null };
+  #reportProgress(progress: string): void {
+    this.#status = { progress, failure: null, result: null };
   }
 
   #ask(body: FromBackupBody, question: string): Promise<FromBackupBody> {
     const { promise, resolve } = Promise.withResolvers<FromBackupBody>();
-    this.#question = { key: questionKeyOf(body), answer: resolve };
-    this.#shown = { progress: "waiting for an answer", failure: null, question, result: null };
+    this.#question = { key: questionHashOf(body), answer: resolve };
+    this.#status = { progress: "waiting for an answer", failure: null, question, result: null };
     return promise;
   }
 
-  async #run(body: FromBackupBody, aim: Aim, key: string, canAsk: boolean): Promise<NewClusterDocument> {
+  async #run(
+    body: FromBackupBody,
+    target: ParsedTarget,
+    key: string,
+    canAsk: boolean,
+  ): Promise<NewClusterDocument> {
     const { enrolment, isMember, plane } = this.#host;
     if (!isMember() || enrolment.isBegun) {
-      const onProgress = (clause: string) => this.#tell(clause);
+      const onProgress = (clause: string) => this.#reportProgress(clause);
       const ask = canAsk ? (question: string) => this.#ask(body, question) : null;
       const enrolled = await enrolment.enrol({
         command: COMMAND,
         key,
-        afterRestart: "the cluster exists then, the command continues all the same",
-        makeMembership: async () => ok(await recoverLost(this.#options, { body, aim, onProgress, ask })),
+        remedyAfterRestart: "the cluster exists then, the command continues all the same",
+        createMembership: async () =>
+          ok(await recoverLostCluster(this.#options, { body, aim: target, onProgress, ask })),
       });
-      if (!enrolled.ok) throw new NotRecovered(enrolled.error.message, enrolled.error.hint);
+      if (!enrolled.ok) throw new RecoveryError(enrolled.error.message, enrolled.error.hint);
     }
-    const started = plane();
-    if (started === null)
-      throw new NotRecovered("This member belongs to a cluster, and is starting.", "Try again in a moment.");
-    return this.#adopt(started, body);
+    const runningMember = plane();
+    if (runningMember === null)
+      throw new RecoveryError("This member belongs to a cluster, and is starting.", "Try again in a moment.");
+    return this.#adopt(runningMember, body);
   }
 
   async #adopt(
@@ -164,35 +170,37 @@ export class FromBackup {
     body: FromBackupBody,
   ): Promise<NewClusterDocument> {
     const { config } = this.#options;
-    const seen =
+    const response =
       supervisor === null
         ? null
         : await askSupervisor(supervisor, { kind: "describe-restore", isPatient: true });
-    const { restore = null, look } = seen ?? {};
+    const { restore = null, look } = response ?? {};
     const { reign } = consensus.state;
     // Recovered data is adopted only if the recovery's fence names this member, and the data is already in
     // place or the data directory is empty. A copy that remains from an interrupted run must never replace
     // the data of a cluster that this host has joined since.
     const isInPlace = restore?.phase === "in-place" || restore?.phase === "adopted";
-    const isAwaited =
-      reign !== null && endsFor(reign, selfId) && (isInPlace || look?.dataDirectory.kind === "absent");
-    if (supervisor === null || restore?.lone?.found === undefined || !(isAwaited || isInPlace))
-      throw new NotRecovered(
+    const needsAdoption =
+      reign !== null &&
+      isRecoveryPromoting(reign, selfId) &&
+      (isInPlace || look?.dataDirectory.kind === "absent");
+    if (supervisor === null || restore?.lone?.found === undefined || !(needsAdoption || isInPlace))
+      throw new RecoveryError(
         "This member belongs to a cluster already.",
         "'guacamole status' shows it. To restore the data of a running cluster, use 'guacamole restore begin'.",
       );
     if (body.drill === true && consensus.state.isDrill !== true)
-      throw new NotRecovered(
+      throw new RecoveryError(
         "An earlier run without --drill created this cluster, so it is not a drill.",
         "If the old cluster is still running, stop guacamole and PostgreSQL here at once, empty this host, and run the command again.",
       );
-    if (isAwaited) {
-      this.#tell("starting PostgreSQL with the recovered data");
+    if (needsAdoption) {
+      this.#reportProgress("starting PostgreSQL with the recovered data");
       const adopted = await this.#host.asOwner("POST", "/v1/restore/adopt", { member: config.name });
-      if (!adopted.ok) throw new NotRecovered(adopted.error.why, AGAIN);
+      if (!adopted.ok) throw new RecoveryError(adopted.error.why, RETRY_HINT);
     }
     await this.#untilWritable();
-    const described = describeNewCluster(
+    const document = describeNewCluster(
       config,
       consensus.state,
       restore,
@@ -205,7 +213,7 @@ export class FromBackup {
     const isAdopting = ({ kind, status }: Operation) => kind === "restore-adopt" && status === "running";
     while (consensus.state.operations.some(isAdopting)) await this.#options.clock.sleep(POLL_MS);
     if (restore.keptIn === null) await askSupervisor(supervisor, { kind: "forget-restore" });
-    return described;
+    return document;
   }
 
   async #untilWritable(): Promise<void> {
@@ -213,11 +221,11 @@ export class FromBackup {
       const answer = await this.#host.asOwner("GET", "/v1/cluster");
       const cluster = answer.ok ? (answer.value as ClusterDocument) : null;
       if (cluster?.isWritable === true) return;
-      const own = cluster?.members.find(({ name }) => name === this.#options.config.name);
+      const localMember = cluster?.members.find(({ name }) => name === this.#options.config.name);
       const why = answer.ok
-        ? [cluster?.writableReason, own?.detail].filter((each) => each != null)
+        ? [cluster?.writableReason, localMember?.detail].filter((each) => each != null)
         : [answer.error.why];
-      this.#tell(`not writable yet: ${why.join("; ")}`);
+      this.#reportProgress(`not writable yet: ${why.join("; ")}`);
       await this.#options.clock.sleep(POLL_MS);
     }
   }

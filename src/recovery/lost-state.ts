@@ -22,15 +22,15 @@ import { readBackup } from "./recover-command.ts";
  * Reads the cluster state from a snapshot.
  * @throws {Error} if the snapshot is damaged, or was written by a later release.
  */
-export function stateIn(dataDir: string, snapshot: Uint8Array): ClusterState | null {
-  return asFile(dataDir, snapshot, readBackup);
+export function readStateSnapshot(dataDir: string, snapshot: Uint8Array): ClusterState | null {
+  return withSnapshotFile(dataDir, snapshot, readBackup);
 }
 
 /**
  * Writes the snapshot to a temporary file, and calls `read` with the file's path. The snapshot contains the
  * CA's key, so the file is created only in the member's own directory, and is removed immediately.
  */
-function asFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) => T): T {
+function withSnapshotFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) => T): T {
   const file = join(dataDir, "from-backup.state");
   try {
     writeFileSync(file, snapshot, { mode: 0o600 });
@@ -73,7 +73,7 @@ export async function membershipFrom(
   const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer, former };
   const commands: Command[] = [];
   let state = before;
-  const take = (change: Change): void => {
+  const applyChange = (change: Change): void => {
     const command: Command = { id: newId(), atMs: wallMs, by: "local", change };
     const { state: after, outcome, error } = apply(state, command);
     if (error !== undefined) throw error;
@@ -81,8 +81,8 @@ export async function membershipFrom(
     state = after;
     commands.push(command);
   };
-  recoveryChanges(before, isDrill ? { ...request, isDrill } : request).forEach(take);
-  keepingCatalog(state).forEach(take);
+  recoveryChanges(before, isDrill ? { ...request, isDrill } : request).forEach(applyChange);
+  reportOnlyDriftChanges(state).forEach(applyChange);
   const { csrPem, privateKeyPem } = await createKeyAndRequest(commonNameOf(memberId));
   const subject = { memberId, name: config.name, hosts: hostsOf(config), clusterId };
   const signed = await signMember(state.authority, csrPem, subject, wallMs);
@@ -91,7 +91,7 @@ export async function membershipFrom(
   const followUp = () => commands.map((command) => encodeCommand(command));
   const store = () =>
     storeOnce(config, memberId, tls, (databasePath) => {
-      asFile(config.dataDir, snapshot, (snapshotPath) =>
+      withSnapshotFile(config.dataDir, snapshot, (snapshotPath) =>
         restoreGroup({ snapshotPath, databasePath, clusterId, memberId, followUp, rules: { apply } }),
       );
       log.info("member.formed", { clusterId, memberId, clusterName: state.name });
@@ -104,7 +104,7 @@ export async function membershipFrom(
  * catalog, instead of correcting them. The replayed WAL may contain newer passwords than the declarations, or
  * a database that the declarations would drop.
  */
-function keepingCatalog({ spec: { declared }, generation }: ClusterState): readonly Change[] {
+function reportOnlyDriftChanges({ spec: { declared }, generation }: ClusterState): readonly Change[] {
   if (countDeclared(declared ?? null) === 0) return [];
   return [
     { kind: "declare", generation, changes: { drift: "report" } },

@@ -11,7 +11,7 @@ import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type {
   Inspection,
-  MemberPlace,
+  MemberPaths,
   NewGroup,
   NewGroupPlan,
   NewGroupRequest,
@@ -24,8 +24,8 @@ import { commonNameOf } from "../cluster/identity/common-name.ts";
 import { recoveryChanges } from "../cluster/members/recover-group.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
-import { liftReplacement } from "../consensus/removal-note.ts";
-import { alone, attempt } from "../host/data-lock.ts";
+import { deleteReplacementRecord } from "../consensus/removal-note.ts";
+import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
 import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
 import { storePaths } from "../store/marker.ts";
 import { writeMemberTls } from "../store/member-files.ts";
@@ -33,24 +33,24 @@ import { inspectStore, recoverGroup, restoreGroup } from "../store/recover.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
 import { planOf } from "./recovery-plan.ts";
-import { lookAtSurvivor, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
+import { inspectSurvivingData, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
 
 const RULES = { apply };
 
 /** Reads and checks the member's Raft store and PostgreSQL data, without changing anything. */
-export async function inspect(place: MemberPlace): Promise<Result<Inspection, string>> {
-  const { dataDir } = place;
-  return attempt(() => {
+export async function inspect(location: MemberPaths): Promise<Result<Inspection, string>> {
+  const { dataDir } = location;
+  return catchStorageErrors(() => {
     const { database } = storePaths(dataDir);
     const { identity, state, hard, last, floor, applied, config, flaws } = inspectStore(database);
     if (identity === null) return err(whyUnreadable(database, flaws));
-    const names = (ids: readonly MemberId[]) =>
+    const namesOf = (ids: readonly MemberId[]) =>
       ids.map((id) => (state === null ? id : memberName(state, id))).sort();
     const reign = state?.reign ?? null;
     // PostgreSQL's data may belong to a log entry that is not applied yet, as after a major upgrade. The data
     // is therefore compared with the state that the whole log produces.
-    const latest =
-      state === null || flaws.length > 0 ? state : withWholeLog(database, newId() as ClusterId).state;
+    const latestState =
+      state === null || flaws.length > 0 ? state : applyWholeLogOnCopy(database, newId() as ClusterId).state;
     return ok({
       dataDir,
       clusterId: identity.clusterId,
@@ -58,16 +58,16 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
       recoveryEpoch: identity.recoveryEpoch,
       memberId: identity.memberId,
       memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
-      ...(latest === null ? {} : commitsOf(place, latest, identity.memberId)),
+      ...(latestState === null ? {} : commitsOf(location, latestState, identity.memberId)),
       term: hard?.term ?? 0,
       lastTerm: last?.term ?? 0,
       lastIndex: last?.index ?? 0,
       commitIndex: hard?.commit ?? 0,
       appliedIndex: applied ?? 0,
       floorIndex: floor?.index ?? 0,
-      voters: names(config?.config.voters ?? []),
-      learners: names(config?.config.learners ?? []),
-      members: names(state?.members.map(({ id }) => id) ?? []),
+      voters: namesOf(config?.config.voters ?? []),
+      learners: namesOf(config?.config.learners ?? []),
+      members: namesOf(state?.members.map(({ id }) => id) ?? []),
       primary: state === null || reign === null ? null : memberName(state, reign.primaryId),
       epoch: reign?.epoch ?? null,
       featureLevel: state === null ? 0 : state.featureLevel,
@@ -81,13 +81,13 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
  * other survivors.
  */
 function commitsOf(
-  place: MemberPlace,
+  location: MemberPaths,
   state: ClusterState,
   id: MemberId,
 ): Pick<Inspection, "lacks" | "wal" | "whyNoWal"> {
   const member = memberById(state, id);
   if (member?.kind === "witness") return { lacks: "witness" };
-  const data = lookAtSurvivor(place, identifierOn(state, id));
+  const data = inspectSurvivingData(location, systemIdentifierOn(state, id));
   if (data?.problem != null) return { lacks: "data", whyNoWal: data.problem };
   const isDelayed = member !== undefined && delayOf(state.spec, member.name) !== null;
   const wal =
@@ -104,7 +104,7 @@ function commitsOf(
  * Returns the system identifier that a member's data should have. During the rollback window of a major
  * upgrade, one standby still has the data from before the upgrade.
  */
-function identifierOn(state: ClusterState, id: MemberId): string | null {
+function systemIdentifierOn(state: ClusterState, id: MemberId): string | null {
   return (state.wayBack?.memberId === id ? state.wayBack : state).systemIdentifier;
 }
 
@@ -116,9 +116,9 @@ export function whyUnreadable(database: string, flaws: readonly string[]): strin
 
 /** Returns what `forceNewGroup` would do, by running the recovery on a copy of the store. */
 export async function plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>> {
-  return attempt(() => {
-    const tried = tryRecovery(request, newId() as ClusterId);
-    return tried.ok ? ok(tried.value.plan) : tried;
+  return catchStorageErrors(() => {
+    const dryRun = dryRunRecovery(request, newId() as ClusterId);
+    return dryRun.ok ? ok(dryRun.value.plan) : dryRun;
   });
 }
 
@@ -127,19 +127,19 @@ export async function forceNewGroup(
   request: NewGroupRequest,
   onChange?: () => void,
 ): Promise<Result<NewGroup, string>> {
-  return alone(request.dataDir, async () => {
+  return withDataLock(request.dataDir, async () => {
     const clusterId = newId() as ClusterId;
-    const tried = tryRecovery(request, clusterId);
-    if (!tried.ok) return tried;
-    const { plan: planned, state, memberId, entries } = tried.value;
+    const dryRun = dryRunRecovery(request, clusterId);
+    if (!dryRun.ok) return dryRun;
+    const { plan: planned, state, memberId, entries } = dryRun.value;
     // The certificate is written before the identity changes, as when a member joins. A member that has the
     // new identity can therefore always prove it.
-    const certified = await certify(request.dataDir, state, memberId, clusterId);
+    const certified = await issueMemberCertificate(request.dataDir, state, memberId, clusterId);
     if (!certified.ok) return certified;
     onChange?.();
     const databasePath = storePaths(request.dataDir).database;
     recoverGroup({ databasePath, clusterId, followUp: () => entries, rules: RULES, isDryRun: false });
-    liftReplacement(databasePath);
+    deleteReplacementRecord(databasePath);
     return ok({ ...planned, newClusterId: clusterId });
   });
 }
@@ -149,23 +149,23 @@ export async function restore(
   request: RestoreRequest,
   onChange?: () => void,
 ): Promise<Result<NewGroup, string>> {
-  return alone(request.dataDir, async () => {
+  return withDataLock(request.dataDir, async () => {
     const { database, marker } = storePaths(request.dataDir);
     if (existsSync(database) || existsSync(marker)) {
       return err(`${request.dataDir} already has data: name an empty directory, or recover from that data`);
     }
-    const backedUp = readBackup(request.file);
-    if (backedUp === null) return err(`${request.file} has no cluster state: use another backup`);
-    const member = memberByName(backedUp, request.memberName);
+    const backupState = readBackup(request.file);
+    if (backupState === null) return err(`${request.file} has no cluster state: use another backup`);
+    const member = memberByName(backupState, request.memberName);
     if (member === undefined) {
-      const names = backedUp.members.map(({ name }) => name).join(", ");
+      const names = backupState.members.map(({ name }) => name).join(", ");
       return err(`the backup has no member '${request.memberName}': its members are ${names}`);
     }
     const clusterId = newId() as ClusterId;
-    const tried = recoveryOf(backedUp, request, member.id, clusterId);
-    if (!tried.ok) return tried;
-    const { state, entries, data } = tried.value;
-    const certified = await certify(request.dataDir, state, member.id, clusterId);
+    const dryRun = recoveryOf(backupState, request, member.id, clusterId);
+    if (!dryRun.ok) return dryRun;
+    const { state, entries, data } = dryRun.value;
+    const certified = await issueMemberCertificate(request.dataDir, state, member.id, clusterId);
     if (!certified.ok) return certified;
     onChange?.();
     const restored = restoreGroup({
@@ -177,7 +177,7 @@ export async function restore(
       rules: RULES,
     });
     const planned = planOf({
-      before: backedUp,
+      before: backupState,
       after: state,
       data,
       memberId: member.id,
@@ -189,7 +189,7 @@ export async function restore(
 }
 
 /** The computed result of a recovery, before anything is written. */
-interface Recovery {
+interface RecoveryResult {
   readonly state: ClusterState;
   /** The first log entries of the new Raft group. */
   readonly entries: readonly Uint8Array[];
@@ -197,7 +197,7 @@ interface Recovery {
   readonly data: SurvivingData | null;
 }
 
-interface Tried extends Recovery {
+interface RecoveryDryRun extends RecoveryResult {
   readonly plan: NewGroupPlan;
   readonly memberId: MemberId;
 }
@@ -205,22 +205,22 @@ interface Tried extends Recovery {
 /**
  * Applies all log entries on a copy of the store, including the entries that were not known to be committed.
  */
-function withWholeLog(databasePath: string, clusterId: ClusterId) {
+function applyWholeLogOnCopy(databasePath: string, clusterId: ClusterId) {
   return recoverGroup({ databasePath, clusterId, followUp: () => [], rules: RULES, isDryRun: true });
 }
 
-function tryRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<Tried, string> {
+function dryRunRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<RecoveryDryRun, string> {
   const { database } = storePaths(request.dataDir);
   const { identity, flaws } = inspectStore(database);
   if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
   const { memberId } = identity;
-  const { state: before, lastBefore: last, adoptedCount } = withWholeLog(database, clusterId);
+  const { state: before, lastBefore: last, adoptedCount } = applyWholeLogOnCopy(database, clusterId);
   if (before === null) return err(`${database} has no cluster state to continue with`);
-  const tried = recoveryOf(before, request, memberId, clusterId, { logIndex: last.index });
-  if (!tried.ok) return tried;
-  const { state: after, data } = tried.value;
+  const dryRun = recoveryOf(before, request, memberId, clusterId, { logIndex: last.index });
+  if (!dryRun.ok) return dryRun;
+  const { state: after, data } = dryRun.value;
   return ok({
-    ...tried.value,
+    ...dryRun.value,
     memberId,
     plan: planOf({ before, after, data, memberId, last, adoptedCount }),
   });
@@ -236,9 +236,9 @@ function recoveryOf(
   memberId: MemberId,
   clusterId: ClusterId,
   former: { readonly logIndex?: LogIndex } = {},
-): Result<Recovery, string> {
+): Result<RecoveryResult, string> {
   const { makePrimary } = request;
-  const data = lookAtSurvivor(request, identifierOn(before, memberId));
+  const data = inspectSurvivingData(request, systemIdentifierOn(before, memberId));
   const atMs = systemClock.wallMs();
   const promisedEpoch = data?.promises.newestEpoch ?? 0;
   const changes = recoveryChanges(before, {
@@ -292,7 +292,7 @@ export function readBackup(file: string): ClusterState | null {
 }
 
 /** Issues and writes the member's certificate for the new cluster. The CA in the cluster state signs it. */
-async function certify(
+async function issueMemberCertificate(
   dataDir: string,
   state: ClusterState,
   memberId: MemberId,

@@ -5,7 +5,7 @@
 
 import { posix } from "node:path";
 import type { FromBackupBody } from "../api/backup/from-backup-documents.ts";
-import { openState } from "../api/backup/sealed-state.ts";
+import { decryptState } from "../api/backup/sealed-state.ts";
 import { certificateFingerprint } from "../api/http/credential.ts";
 import { defined } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
@@ -21,13 +21,13 @@ import { restoreSourceOf } from "../cluster/backup/backup.ts";
 import { toolFields } from "../cluster/backup/backup-tool.ts";
 import { highestTimeline } from "../cluster/backup/histories.ts";
 import type { RestoreReport } from "../cluster/backup/restore.ts";
-import type { Aim } from "../cluster/backup/restore-plan.ts";
+import type { ParsedTarget } from "../cluster/backup/restore-plan.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../cluster/spec/spec.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { parseHostPort } from "../config/host-port.ts";
-import { linkSupervisor, supervisorStart } from "../host/local-postgres.ts";
+import { howToStartSupervisor, linkSupervisor } from "../host/local-postgres.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import type { Membership } from "../host/members/membership.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
@@ -35,15 +35,15 @@ import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind } from "../supervisor/socket/protocol.ts";
 import { http } from "../system/http.ts";
 import { chooseLostBackup } from "./choose-lost-backup.ts";
-import { stillArchives } from "./describe-new-cluster.ts";
-import { membershipFrom, stateIn } from "./lost-state.ts";
+import { describeOldClusterArchiving } from "./describe-new-cluster.ts";
+import { membershipFrom, readStateSnapshot } from "./lost-state.ts";
 
 const POLL_MS = 200;
 
-const DEADLINE_MS = 5_000;
+const PROBE_TIMEOUT_MS = 5_000;
 
 /** The error for a recovery that cannot continue. */
-export class NotRecovered extends Error {
+export class RecoveryError extends Error {
   readonly hint: string | null;
   /** The output of a command that failed. The output may contain a key, so it is not logged. */
   readonly output: string;
@@ -55,9 +55,9 @@ export class NotRecovered extends Error {
   }
 }
 
-export interface LostRequest {
+export interface LostClusterRequest {
   readonly body: FromBackupBody;
-  readonly aim: Aim;
+  readonly aim: ParsedTarget;
   readonly onProgress: (clause: string) => void;
   /**
    * Asks the operator a question, and resolves with the request that answers it. Null if nobody can be asked.
@@ -74,7 +74,7 @@ export async function askSupervisor<Kind extends MessageKind>(
   request: RequestOfKind<Kind>,
 ) {
   const answer = await supervisor.request<Kind>(request);
-  if (!answer.ok) throw new NotRecovered(`${answer.message}.`);
+  if (!answer.ok) throw new RecoveryError(`${answer.message}.`);
   return answer;
 }
 
@@ -83,27 +83,28 @@ export async function askSupervisor<Kind extends MessageKind>(
  * membership in the new cluster.
  * @throws {Error} if the recovery fails.
  */
-export async function recoverLost(
+export async function recoverLostCluster(
   options: MemberProcessOptions,
-  request: LostRequest,
+  request: LostClusterRequest,
 ): Promise<Membership<null>> {
   const { postgres } = options.config;
-  const tool = namedTool(options.config);
+  const tool = configuredTool(options.config);
   if (postgres === null || tool === null)
-    throw new NotRecovered(
+    throw new RecoveryError(
       "This host's guacamole.toml does not say where the backups are.",
       "It needs [postgres] with backup-dir, or [backup] with tool and stanza, for the place that the lost cluster used. Then restart guacamole.",
     );
-  const supervisor = linkSupervisor(options, postgres, supervisorStart(options, postgres));
-  const ask = <Kind extends MessageKind>(question: RequestOfKind<Kind>) =>
-    askSupervisor<Kind>(supervisor, question);
+  const supervisor = linkSupervisor(options, postgres, howToStartSupervisor(options, postgres));
+  const ask = <Kind extends MessageKind>(message: RequestOfKind<Kind>) =>
+    askSupervisor<Kind>(supervisor, message);
   try {
-    await supervisor.connectAsStranger();
-    const { look, restore: earlier } = await ask({ kind: "describe-restore", isPatient: true });
-    const found = look.dataDirectory.kind === "absent" ? keptBy(earlier) : postgres.dataDir;
-    if (found !== null)
-      throw new NotRecovered(
-        `${found} is not empty.`,
+    await supervisor.connectWithoutCluster();
+    const { look, restore: earlierRestore } = await ask({ kind: "describe-restore", isPatient: true });
+    const occupiedDirectory =
+      look.dataDirectory.kind === "absent" ? retainedDataOf(earlierRestore) : postgres.dataDir;
+    if (occupiedDirectory !== null)
+      throw new RecoveryError(
+        `${occupiedDirectory} is not empty.`,
         "Use a host without PostgreSQL's data, or move that directory away.",
       );
     const { backups: report } = await ask({
@@ -112,7 +113,7 @@ export async function recoverLost(
       isPatient: true,
     });
     const chosen = chooseLostBackup(report, request.body, request.aim);
-    if (!chosen.ok) throw new NotRecovered(chosen.error);
+    if (!chosen.ok) throw new RecoveryError(chosen.error);
     const { backup, key } = chosen.value;
     const { kind, value, atMs } = request.aim;
     // This removes whatever remains from an interrupted run.
@@ -129,12 +130,14 @@ export async function recoverLost(
         ...(request.body.acceptShorter === true ? { acceptsShorter: true } : {}),
       },
     });
-    const recovered = await recoverBegun(options, supervisor, request, key).catch(async (error: unknown) => {
-      await ask({ kind: "forget-restore" }).catch((why: unknown) =>
-        options.log.warn("recover.copy-not-removed", { why: messageOf(why) }),
-      );
-      throw error;
-    });
+    const recovered = await continueRecovery(options, supervisor, request, key).catch(
+      async (error: unknown) => {
+        await ask({ kind: "forget-restore" }).catch((why: unknown) =>
+          options.log.warn("recover.copy-not-removed", { why: messageOf(why) }),
+        );
+        throw error;
+      },
+    );
     return await membershipFrom(options, { ...recovered, promisedEpoch: look.promises.newestEpoch });
   } finally {
     supervisor.close();
@@ -145,7 +148,7 @@ export async function recoverLost(
  * Returns the backup tool that the host's configuration names. The spec may also name the stanza, but the
  * spec is itself inside the backups.
  */
-function namedTool({ postgres }: MemberProcessOptions["config"]) {
+function configuredTool({ postgres }: MemberProcessOptions["config"]) {
   return toolFor(postgres?.backupTool ?? null, "");
 }
 
@@ -153,18 +156,18 @@ function namedTool({ postgres }: MemberProcessOptions["config"]) {
  * Returns the directory in which another kind of restore has retained data on this host, or null. That data
  * may be the only copy of something.
  */
-function keptBy(report: RestoreReport | null): string | null {
+function retainedDataOf(report: RestoreReport | null): string | null {
   return report?.keptIn ?? (report?.lone === undefined ? report?.copyIn : undefined) ?? null;
 }
 
-async function recoverBegun(
+async function continueRecovery(
   options: MemberProcessOptions,
   supervisor: SupervisorLink,
-  { body, onProgress, ask }: LostRequest,
+  { body, onProgress, ask }: LostClusterRequest,
   key: string,
 ) {
   const { config, clock } = options;
-  const follow = async <T>(look: (report: RestoreReport) => Promise<T | null>): Promise<T> => {
+  const pollRestore = async <T>(extract: (report: RestoreReport) => Promise<T | null>): Promise<T> => {
     while (true) {
       const { restore } = await askSupervisor(supervisor, {
         kind: "describe-restore",
@@ -172,39 +175,39 @@ async function recoverBegun(
         isPatient: true,
       });
       if (restore == null || restore.phase === "failed")
-        throw new NotRecovered(
+        throw new RecoveryError(
           `The backup could not be recovered: ${restore?.problem ?? "it was removed"}.`,
           null,
           restore?.output,
         );
-      const seen = await look(restore);
-      if (seen !== null) return seen;
+      const extracted = await extract(restore);
+      if (extracted !== null) return extracted;
       onProgress(`${restore.phase} ${restore.lone?.backup}: ${restore.progress}`);
       await clock.sleep(POLL_MS);
     }
   };
-  const sealed = await follow(
+  const encryptedState = await pollRestore(
     async () => (await askSupervisor(supervisor, { kind: "read-sealed-state" })).sealedState,
   );
-  const opened = await openState(sealed, key);
-  if (!opened.ok)
-    throw new NotRecovered(
-      `The cluster state in the backup is damaged: ${opened.error}.`,
+  const decrypted = await decryptState(encryptedState, key);
+  if (!decrypted.ok)
+    throw new RecoveryError(
+      `The cluster state in the backup is damaged: ${decrypted.error}.`,
       "Name another backup with --backup.",
     );
-  const { snapshot, sealedAtMs: stateAtMs } = opened.value;
-  const state = requireUsable(options, stateIn(config.dataDir, snapshot));
+  const { snapshot, sealedAtMs: stateAtMs } = decrypted.value;
+  const state = requireUsable(options, readStateSnapshot(config.dataDir, snapshot));
   const restoreCommand = restoreCommandFor(state.spec, body);
   if (restoreCommand === "")
-    throw new NotRecovered(
+    throw new RecoveryError(
       "The spec in the backup has no restore_command, so the WAL after the backup cannot be fetched.",
       "Name the archive with --archive-dir or --restore-command. Without an archive, --restore-command false --accept-shorter gives the data of the backup.",
     );
   onProgress("checking whether any former member is still running");
-  await requireLost(state, body);
+  await requireClusterLost(state, body);
   const plan = {
     tool: withArchiveOf(
-      defined(namedTool(config) ?? undefined, "the backup was listed with it"),
+      defined(configuredTool(config) ?? undefined, "the backup was listed with it"),
       restoreCommand,
     ),
     restoreCommand,
@@ -216,11 +219,11 @@ async function recoverBegun(
     ...(body.drill === true ? ({ isDrill: true } as const) : {}),
   };
   await askSupervisor(supervisor, { kind: "recover-lone", plan });
-  const { history, newWal } = await follow(async ({ lone }) => lone?.found ?? null);
+  const { history, newWal } = await pollRestore(async ({ lone }) => lone?.found ?? null);
   // The check is repeated, because the recovery may have taken hours.
-  await requireLost(state, body);
-  const isAsked = newWal !== undefined && body.drill !== true && ask !== null;
-  const { drill, confirm } = isAsked ? await ask(stillArchives(newWal)) : body;
+  await requireClusterLost(state, body);
+  const shouldAsk = newWal !== undefined && body.drill !== true && ask !== null;
+  const { drill, confirm } = shouldAsk ? await ask(describeOldClusterArchiving(newWal)) : body;
   return { snapshot, state, history, isDrill: drill === true, isConfirmed: confirm === true };
 }
 
@@ -233,39 +236,40 @@ export function restoreCommandFor(
 ): string {
   if (archiveDirectory === undefined) return restoreCommand ?? restoreCommandOf(spec);
   // After a major upgrade, the WAL is in a subdirectory of the configured archive directory.
-  const former = directoryInCommand(restoreCommandOf(spec)) ?? "";
-  const inside = former.slice(withoutMajor(former).length);
-  return directoryCommands(`${withoutMajor(posix.resolve(archiveDirectory))}${inside}`).restore_command;
+  const specDirectory = directoryInCommand(restoreCommandOf(spec)) ?? "";
+  const majorSubdirectory = specDirectory.slice(withoutMajor(specDirectory).length);
+  return directoryCommands(`${withoutMajor(posix.resolve(archiveDirectory))}${majorSubdirectory}`)
+    .restore_command;
 }
 
 function requireUsable({ config, version }: MemberProcessOptions, state: ClusterState | null): ClusterState {
   if (state?.reign == null)
-    throw new NotRecovered(
+    throw new RecoveryError(
       "The cluster state in the backup is from before PostgreSQL was initialized.",
       "Name another backup with --backup.",
     );
   if (state.featureLevel > FEATURE_LEVEL)
-    throw new NotRecovered(
+    throw new RecoveryError(
       `The backup is from a later release of guacamole than ${version}.`,
       "Install the release that the lost hosts ran.",
     );
-  const wanted = config.founding?.clusterName ?? state.name;
-  if (wanted === state.name) return state;
-  throw new NotRecovered(
-    `The backup is of the cluster '${state.name}', but this host is configured for '${wanted}'.`,
+  const configuredName = config.founding?.clusterName ?? state.name;
+  if (configuredName === state.name) return state;
+  throw new RecoveryError(
+    `The backup is of the cluster '${state.name}', but this host is configured for '${configuredName}'.`,
     "Correct [cluster] name in guacamole.toml on all hosts, or name another backup with --backup.",
   );
 }
 
-async function requireLost(
+async function requireClusterLost(
   state: ClusterState,
   { ignoredAddresses = [], drill }: FromBackupBody,
 ): Promise<void> {
   if (drill === true) return;
-  const signs = await signsOfLife(state, ignoredAddresses);
-  if (signs.length === 0) return;
-  throw new NotRecovered(
-    `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to the same archive.`,
+  const findings = await findRunningMembers(state, ignoredAddresses);
+  if (findings.length === 0) return;
+  throw new RecoveryError(
+    `The cluster may not be lost: ${findings.join("; ")}. Two clusters would write to the same archive.`,
     "To practise while the cluster is running, add --drill. A surviving member has newer data than the backup: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
   );
 }
@@ -275,8 +279,11 @@ async function requireLost(
  * archive. Returns one clause for each former member at whose addresses the cluster may still be running.
  * Nothing secret is sent.
  */
-async function signsOfLife(state: ClusterState, ignored: readonly string[]): Promise<readonly string[]> {
-  const signs = await Promise.all(
+async function findRunningMembers(
+  state: ClusterState,
+  ignored: readonly string[],
+): Promise<readonly string[]> {
+  const findings = await Promise.all(
     state.members.map(async ({ name, kind, apiAddress, postgresAddress }) => {
       if (!ignored.includes(apiAddress) && (await isMemberAt(apiAddress, state)))
         return `a member of '${state.name}' answers at ${apiAddress}`;
@@ -286,7 +293,7 @@ async function signsOfLife(state: ClusterState, ignored: readonly string[]): Pro
       return null;
     }),
   );
-  return signs.filter((sign) => sign !== null);
+  return findings.filter((finding) => finding !== null);
 }
 
 /**
@@ -298,7 +305,7 @@ async function isMemberAt(address: string, { name, authority }: ClusterState): P
   const answer = await http({
     url: `https://${address}/v1/ca`,
     route: "direct",
-    deadlineMs: DEADLINE_MS,
+    deadlineMs: PROBE_TIMEOUT_MS,
     tls: { rejectUnauthorized: false },
     reads: "first-chunk",
   });
@@ -311,11 +318,11 @@ async function isMemberAt(address: string, { name, authority }: ClusterState): P
 }
 
 function listensAt(address: string): Promise<boolean> {
-  const place = parseHostPort(address);
-  if (place === null) return Promise.resolve(false);
+  const hostPort = parseHostPort(address);
+  if (hostPort === null) return Promise.resolve(false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  AbortSignal.timeout(DEADLINE_MS).addEventListener("abort", () => resolve(false));
-  Bun.connect({ hostname: place.host, port: place.port, socket: { data: () => undefined } }).then(
+  AbortSignal.timeout(PROBE_TIMEOUT_MS).addEventListener("abort", () => resolve(false));
+  Bun.connect({ hostname: hostPort.host, port: hostPort.port, socket: { data: () => undefined } }).then(
     (socket) => {
       socket.end();
       resolve(true);

@@ -24,22 +24,22 @@ export interface Recovery {
 
 export function planOf({ before, after, data, memberId, last, adoptedCount }: Recovery): NewGroupPlan {
   const name = memberName(before, memberId);
-  const lost = before.members.filter(({ id }) => id !== memberId).map((each) => each.name);
-  const adopted =
+  const lostNames = before.members.filter(({ id }) => id !== memberId).map((each) => each.name);
+  const uncommittedClause =
     adoptedCount === 0
       ? ""
       : `, including ${adoptedCount} ${adoptedCount === 1 ? "entry" : "entries"} that may not have been committed`;
   const delay = delayOf(before.spec, name);
   const { wayBack } = before;
-  const isTagged = (state: ClusterState) => memberById(state, memberId)?.tags.isNoFailover;
+  const hasNoFailoverTag = (state: ClusterState) => memberById(state, memberId)?.tags.isNoFailover;
   return {
     memberName: name,
     clusterName: before.name,
     clusterId: before.clusterId,
     kept: [
-      `the cluster state up to entry ${last.index} of term ${last.term}${adopted}`,
+      `the cluster state up to entry ${last.index} of term ${last.term}${uncommittedClause}`,
       "the certificate authority, the API tokens, the settings",
-      postgresOf(after, data, name),
+      describePostgres(after, data, name),
       ...(after.link?.other == null
         ? []
         : [
@@ -47,7 +47,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
           ]),
     ],
     dropped: [
-      ...lost.map((each) => `${each} is removed, and its id can never be used again`),
+      ...lostNames.map((each) => `${each} is removed, and its id can never be used again`),
       "the cluster's id: the new cluster has another one, and tells members of the old cluster to stop",
       "join tokens, and running operations",
       ...(delay === null
@@ -60,22 +60,22 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
             `the rollback to PostgreSQL ${wayBack.from}, and every commit since the upgrade: ${name} still has the data from before the upgrade, and upgrades that data to PostgreSQL ${wayBack.to}`,
           ]
         : []),
-      ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
+      ...(hasNoFailoverTag(before) === hasNoFailoverTag(after) ? [] : [`the tag no-failover of ${name}`]),
       ...(before.featureLevel === after.featureLevel
         ? []
         : ["the option to downgrade guacamole: the recovery finishes the upgrade to this release"]),
     ],
-    elsewhere: lost.flatMap((each) => {
+    elsewhere: lostNames.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
-      const stop = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it, unless it runs a release before 0.5.0. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
+      const stopAdvice = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it, unless it runs a release before 0.5.0. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
       return isPrimary
-        ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stop]
-        : [stop];
+        ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stopAdvice]
+        : [stopAdvice];
     }),
   };
 }
 
-function postgresOf(
+function describePostgres(
   { reign, following, link }: ClusterState,
   data: SurvivingData | null,
   name: string,
@@ -89,18 +89,20 @@ function postgresOf(
   if (reign === null) return "PostgreSQL has no primary yet";
   if (data?.problem != null)
     return `no usable PostgreSQL on ${name}, so there will be no primary: ${data.problem}`;
-  const standby = (why: string) =>
+  const describeStandby = (why: string) =>
     `PostgreSQL on ${name}, as a standby, because ${why}. --make-primary promotes it; commits that it has not received are lost`;
-  if (reign.isAbandoned) return standby("another member was primary or a failover was running");
+  if (reign.isAbandoned) return describeStandby("another member was primary or a failover was running");
   const { knownEpoch } = reign;
   const primary = `PostgreSQL on ${name} as primary`;
-  const how =
+  const primaryDetails =
     "If it runs as primary, it is not restarted. Commits wait for no standby; those that it has not received are lost";
   if (data === null) {
-    const unless = knownEpoch === undefined ? "" : " and it has followed no other primary since";
-    return `${primary}, if its data is complete${unless} (not checked: that needs --config with the member's valid file). ${how}`;
+    const condition = knownEpoch === undefined ? "" : " and it has followed no other primary since";
+    return `${primary}, if its data is complete${condition} (not checked: that needs --config with the member's valid file). ${primaryDetails}`;
   }
   return knownEpoch !== undefined && data.promises.walEpoch > knownEpoch
-    ? standby("the primary has changed since this state (if it is running as primary now, it stays primary)")
-    : `${primary}. ${how}`;
+    ? describeStandby(
+        "the primary has changed since this state (if it is running as primary now, it stays primary)",
+      )
+    : `${primary}. ${primaryDetails}`;
 }

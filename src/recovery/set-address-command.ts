@@ -7,8 +7,8 @@ import { err, ok, type Result } from "../base/result.ts";
 import type { MovedMember, SetAddressRequest } from "../cli/members/recover-ports.ts";
 import { type ClusterState, memberByName } from "../cluster/state.ts";
 import { formatHostPort, parseHostPort } from "../config/host-port.ts";
-import { alone } from "../host/data-lock.ts";
-import { type KnownPeer, keepPeers } from "../store/identity.ts";
+import { withDataLock } from "../host/data-lock.ts";
+import { type KnownPeer, recordPeerAddresses } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
 import { inspectStore } from "../store/recover.ts";
 import { whyUnreadable } from "./recover-command.ts";
@@ -21,14 +21,14 @@ export async function setAddresses({
   dataDir,
   addresses,
 }: SetAddressRequest): Promise<Result<readonly MovedMember[], string>> {
-  return alone(dataDir, async () => {
+  return withDataLock(dataDir, async () => {
     const { database } = storePaths(dataDir);
     const { identity, state, flaws } = inspectStore(database);
     if (identity === null || state === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
-    const read = readMoves(state, identity.memberId, addresses);
-    if (!read.ok) return read;
-    const { moved, unknown } = read.value;
-    keepPeers(
+    const moves = readMoves(state, identity.memberId, addresses);
+    if (!moves.ok) return moves;
+    const { moved, unknown } = moves.value;
+    recordPeerAddresses(
       database,
       moved.map(({ id, address, insteadOf }) => ({ id, address, insteadOf })),
     );
@@ -66,7 +66,7 @@ export function readMoves(
   for (const [name, text] of addresses) {
     const member = memberByName(state, name);
     if (member === undefined) continue;
-    const address = completed(text, member.peerAddress);
+    const address = withDefaultPort(text, member.peerAddress);
     if (address === null)
       return err(`'${text}' is not an address: write ${name}=10.0.0.1 or ${name}=10.0.0.1:8009`);
     // This member's own address is skipped, because it comes from the configuration file. The same command
@@ -80,9 +80,9 @@ export function readMoves(
  * Normalizes an address to `host:port`, or returns null if it is invalid. If `text` has no port, the port of
  * the member's known address is used.
  */
-function completed(text: string, known: string): string | null {
-  const port = known.slice(known.lastIndexOf(":") + 1);
-  const bare = text.includes(":") && !text.startsWith("[") && text.split(":").length > 2 ? `[${text}]` : text;
-  const parsed = parseHostPort(text) ?? parseHostPort(`${bare}:${port}`);
+function withDefaultPort(text: string, knownAddress: string): string | null {
+  const port = knownAddress.slice(knownAddress.lastIndexOf(":") + 1);
+  const host = text.includes(":") && !text.startsWith("[") && text.split(":").length > 2 ? `[${text}]` : text;
+  const parsed = parseHostPort(text) ?? parseHostPort(`${host}:${port}`);
   return parsed === null ? null : formatHostPort(parsed);
 }

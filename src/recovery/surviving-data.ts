@@ -7,12 +7,12 @@ import { join, resolve } from "node:path";
 import { EPOCH_ZERO } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { MemberPlace, SurvivingWal } from "../cli/members/recover-ports.ts";
+import type { MemberPaths, SurvivingWal } from "../cli/members/recover-ports.ts";
 import { epochOfTimeline } from "../cluster/failover/timelines.ts";
 import type { FencingState } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
-import { identifierOf, isStandby, majorOfData } from "../postgres/data-directory.ts";
+import { isStandby, majorOfData, readSystemIdentifier } from "../postgres/data-directory.ts";
 import { readAncestors } from "../postgres/wal/timeline-history.ts";
 import { endOfWal } from "../postgres/wal/wal-end.ts";
 import { INITIAL_FENCING_STATE, parseFencingState } from "../supervisor/failover/fencing-state.ts";
@@ -31,8 +31,8 @@ export interface SurvivingData {
  * Inspects the member's PostgreSQL data. Returns null if no configuration says where that data is, or if this
  * process cannot see the data.
  */
-export function lookAtSurvivor(
-  { dataDir, configPath }: MemberPlace,
+export function inspectSurvivingData(
+  { dataDir, configPath }: MemberPaths,
   systemIdentifier: string | null,
 ): SurvivingData | null {
   const config = loadMemberConfig(configPath ?? null, process.env);
@@ -88,7 +88,7 @@ function whyUnusable(paths: StatePaths, systemIdentifier: string | null): string
   if (!existsSync(join(dataDirectory, "pg_wal")))
     return `${dataDirectory}/pg_wal is missing or a broken link (is its volume mounted?)`;
   if (isHalfRewound(paths)) return `a rewind of ${dataDirectory} did not finish, so its data is inconsistent`;
-  if (identifierOf(dataDirectory) !== systemIdentifier)
+  if (readSystemIdentifier(dataDirectory) !== systemIdentifier)
     return `${dataDirectory} does not have the system identifier of this cluster's data`;
   return null;
 }

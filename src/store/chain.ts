@@ -10,12 +10,17 @@ export const CHAIN_START: Uint8Array = new Uint8Array(32);
 // One hasher is reused, because creating a hasher takes longer than hashing a small entry. `digest` resets
 // the hasher.
 const hasher = new Bun.CryptoHasher("sha256");
-const head = new DataView(new ArrayBuffer(16));
-const headBytes = new Uint8Array(head.buffer);
+const indexAndTerm = new DataView(new ArrayBuffer(16));
+const indexAndTermBytes = new Uint8Array(indexAndTerm.buffer);
 
 /** Returns the chain hash of `entry`, given the chain hash `previous` of the row before it. */
 export function chainHash(previous: Uint8Array, entry: Entry): Uint8Array {
-  head.setFloat64(0, entry.index);
-  head.setFloat64(8, entry.term);
-  return hasher.update(previous).update(headBytes).update(`${entry.kind}:`).update(entry.data).digest();
+  indexAndTerm.setFloat64(0, entry.index);
+  indexAndTerm.setFloat64(8, entry.term);
+  return hasher
+    .update(previous)
+    .update(indexAndTermBytes)
+    .update(`${entry.kind}:`)
+    .update(entry.data)
+    .digest();
 }

@@ -9,7 +9,7 @@ import type { Applied } from "../raft/ports.ts";
  * The client session in which a command was proposed, and the sequence number that the client gave the
  * command.
  */
-export interface SessionUse {
+export interface SessionSequence {
   readonly client: string;
   readonly sequence: number;
 }
@@ -25,7 +25,7 @@ export type CommandReply =
       readonly outcome: Outcome;
       readonly isRepeat: boolean;
       /** Null if the command came without a session. */
-      readonly session: SessionUse | null;
+      readonly session: SessionSequence | null;
     }
   /**
    * The session is open, and the client can use it from the next entry on. Opening a session that is already
@@ -36,7 +36,7 @@ export type CommandReply =
    * The command was refused because of its session, and this entry did not apply it. `SessionRefusal`
    * explains whether an earlier attempt may have been applied.
    */
-  | ({ readonly kind: SessionRefusal; readonly commandId: string } & SessionUse);
+  | ({ readonly kind: SessionRefusal; readonly commandId: string } & SessionSequence);
 
 /**
  * The reasons for which a command is refused because of its session:

@@ -9,13 +9,13 @@ import { dirname } from "node:path";
 import { drizzle } from "drizzle-orm/bun-sqlite";
 import { messageOf } from "../base/message-of.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
-import { encryptedValue } from "./encrypted-places.ts";
+import { anyEncryptedValue } from "./encrypted-places.ts";
 import { migrate, verifySchema } from "./migrations.ts";
-import { keepWalAtClose } from "./reserve.ts";
+import { retainWalAtClose } from "./reserve.ts";
 import { RowCipher } from "./row-cipher.ts";
-import { DiskFullError, isDiskFull, REJOIN, StoreError } from "./store-error.ts";
-import { makeStoreKey, readStoreKey, storeKeyPathOf } from "./store-key.ts";
-import { refuseRottenWal } from "./wal-check.ts";
+import { DiskFullError, isDiskFull, REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { createStoreKey, readStoreKey, storeKeyPathOf } from "./store-key.ts";
+import { requireIntactWal } from "./wal-check.ts";
 
 export type Drizzle = ReturnType<typeof drizzle>;
 
@@ -35,7 +35,7 @@ export interface StoreDatabase {
  * The oldest SQLite version that is accepted. Older versions can corrupt a WAL when it is reset
  * (sqlite.org/wal.html, "The WAL-reset bug").
  */
-const SQLITE_OLDEST = [3, 51, 3] as const;
+const SQLITE_VERSION_MIN = [3, 51, 3] as const;
 
 /** The number of pages in SQLite's WAL at which a checkpoint copies them into the database file. */
 const CHECKPOINT_PAGES = 1000;
@@ -63,8 +63,8 @@ export interface OpenOptions {
  */
 export function openDatabase(path: string, options: OpenOptions = {}): StoreDatabase {
   const { wal = "whole", keyPath = storeKeyPathOf(path) } = options;
-  createPrivately(path);
-  if (wal === "whole") refuseRottenWal(path);
+  createPrivateFile(path);
+  if (wal === "whole") requireIntactWal(path);
   let raw: Database;
   try {
     raw = new Database(path, { create: true, readwrite: true, strict: true });
@@ -75,18 +75,18 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
   let isOpen = false;
   const close = () => {
     finalizeAll();
-    if (isOpen) keepWalAtClose(raw, path);
+    if (isOpen) retainWalAtClose(raw, path);
     isOpen = false;
     raw.close(true);
   };
   try {
     // The locking mode must be set before any other access. Otherwise SQLite creates a shared-memory index
     // file beside the WAL, which fails on a full disk.
-    setting(raw, "locking_mode = EXCLUSIVE", "locking_mode", "exclusive");
-    refuseOldSqlite(raw);
+    setPragma(raw, "locking_mode = EXCLUSIVE", "locking_mode", "exclusive");
+    requireSafeSqlite(raw);
     configure(raw);
     isOpen = true;
-    const cipher = new RowCipher(readStoreKey(keyPath) ?? newKey(raw, path, keyPath));
+    const cipher = new RowCipher(readStoreKey(keyPath) ?? createKeyIfNothingEncrypted(raw, path, keyPath));
     migrate(raw, path);
     verifySchema(raw, path);
     return { path, raw, drizzle: drizzle({ client: raw }), cipher, keyPath, close };
@@ -94,7 +94,7 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
     close();
     if (error instanceof StoreError) throw error;
     if (isDiskFull(error)) throw new DiskFullError(path, { cause: error });
-    throw new StoreError(explain(path, error), { cause: error });
+    throw new StoreError(describeOpenError(path, error), { cause: error });
   }
 }
 
@@ -105,11 +105,11 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
  */
 function trackStatements(raw: Database): () => void {
   const statements: { finalize(): void }[] = [];
-  const original = raw.prepare;
+  const originalPrepare = raw.prepare;
   Object.defineProperty(raw, "prepare", {
     configurable: true,
     value: (...parameters: Parameters<Database["prepare"]>) => {
-      const statement = original.apply(raw, parameters);
+      const statement = originalPrepare.apply(raw, parameters);
       statements.push(statement);
       return statement;
     },
@@ -123,10 +123,10 @@ function trackStatements(raw: Database): () => void {
  * Creates a key, but only for a database without encrypted values. Existing encrypted values could never be
  * read with a new key.
  */
-function newKey(raw: Database, path: string, keyPath: string): Uint8Array {
-  if (encryptedValue(raw) === null) return makeStoreKey(keyPath);
+function createKeyIfNothingEncrypted(raw: Database, path: string, keyPath: string): Uint8Array {
+  if (anyEncryptedValue(raw) === null) return createStoreKey(keyPath);
   throw new StoreError(
-    `${keyPath} is gone, and without it ${path} cannot be read. Put it back, or ${REJOIN}`,
+    `${keyPath} is gone, and without it ${path} cannot be read. Put it back, or ${REJOIN_REMEDY}`,
   );
 }
 
@@ -137,17 +137,17 @@ function newKey(raw: Database, path: string, keyPath: string): Uint8Array {
  *
  * @throws {StoreError} if the database was written with another key.
  */
-export function refuseOtherKey({ raw, path, cipher, keyPath }: StoreDatabase): void {
-  const value = encryptedValue(raw);
-  if (value === null || !cipher.isOfOtherKey(value)) return;
+export function requireMatchingKey({ raw, path, cipher, keyPath }: StoreDatabase): void {
+  const value = anyEncryptedValue(raw);
+  if (value === null || !cipher.usesOtherKey(value)) return;
   throw new StoreError(
     `${path} was written with another key than the one in ${keyPath}: put the right one back. It is each member's own, and never changes`,
   );
 }
 
-function createPrivately(path: string): void {
+function createPrivateFile(path: string): void {
   try {
-    makeDirectory(dirname(path));
+    createDirectoryDurably(dirname(path));
     closeSync(openSync(path, "a", 0o600));
     chmodSync(path, 0o600);
   } catch (error) {
@@ -162,21 +162,21 @@ function createPrivately(path: string): void {
  * Creates a directory with its missing parents, and syncs each parent so that the directory survives a power
  * failure.
  */
-function makeDirectory(path: string): void {
+function createDirectoryDurably(path: string): void {
   if (existsSync(path)) return;
-  makeDirectory(dirname(path));
+  createDirectoryDurably(dirname(path));
   mkdirSync(path, { mode: 0o700 });
   syncDirectory(dirname(path));
 }
 
 function configure(raw: Database): void {
-  setting(raw, "journal_mode = WAL", "journal_mode", "wal");
-  setting(raw, "synchronous = FULL", "synchronous", 2);
-  setting(raw, "mmap_size = 0", "mmap_size", 0);
-  setting(raw, "trusted_schema = OFF", "trusted_schema", 0);
+  setPragma(raw, "journal_mode = WAL", "journal_mode", "wal");
+  setPragma(raw, "synchronous = FULL", "synchronous", 2);
+  setPragma(raw, "mmap_size = 0", "mmap_size", 0);
+  setPragma(raw, "trusted_schema = OFF", "trusted_schema", 0);
   // SQLite's automatic checkpoint at the end of a commit hides disk errors, so `checkpointIfDue` runs the
   // checkpoints instead.
-  setting(raw, "wal_autocheckpoint = 0", "wal_autocheckpoint", 0);
+  setPragma(raw, "wal_autocheckpoint = 0", "wal_autocheckpoint", 0);
   raw.run(`PRAGMA journal_size_limit = ${WAL_BYTES_MAX}`);
   // A negative cache size is in kilobytes. The cluster state is in memory and a commit touches few pages, so
   // the default of 2 MB would hold pages that nobody reads.
@@ -188,15 +188,17 @@ function configure(raw: Database): void {
 }
 
 /** Sets a pragma and reads it back, because SQLite silently ignores invalid pragmas. */
-function setting(raw: Database, assignment: string, name: string, wanted: string | number): void {
+function setPragma(raw: Database, assignment: string, name: string, expectedValue: string | number): void {
   raw.run(`PRAGMA ${assignment}`);
   const row = raw.query<Record<string, string | number>, []>(`PRAGMA ${name}`).get();
-  const found = row?.[name];
+  const actualValue = row?.[name];
   // A build of SQLite without memory mapping does not know `mmap_size`. That is fine, because the pragma only
   // turns memory mapping off.
-  if (found === undefined && name === "mmap_size") return;
-  if (found !== wanted)
-    throw new StoreError(`SQLite keeps ${name} = ${String(found)}, but ${String(wanted)} is needed`);
+  if (actualValue === undefined && name === "mmap_size") return;
+  if (actualValue !== expectedValue)
+    throw new StoreError(
+      `SQLite keeps ${name} = ${String(actualValue)}, but ${String(expectedValue)} is needed`,
+    );
 }
 
 /**
@@ -207,15 +209,15 @@ function setting(raw: Database, assignment: string, name: string, wanted: string
  * the error.
  */
 export function checkpointIfDue(raw: Database): void {
-  const wal = raw.query<WalState, []>("PRAGMA wal_checkpoint(NOOP)").get();
-  if (wal !== null && wal.log - wal.checkpointed >= CHECKPOINT_PAGES) rewindWal(raw);
+  const wal = raw.query<CheckpointResult, []>("PRAGMA wal_checkpoint(NOOP)").get();
+  if (wal !== null && wal.log - wal.checkpointed >= CHECKPOINT_PAGES) checkpointWal(raw);
 }
 
 /**
  * Runs a checkpoint whatever the size of the WAL, so that the next commit writes from the start of the WAL
  * file, into space that the file already has. A full disk is ignored.
  */
-export function rewindWal(raw: Database): void {
+export function checkpointWal(raw: Database): void {
   try {
     raw.query("PRAGMA wal_checkpoint(PASSIVE)").get();
   } catch (error) {
@@ -223,7 +225,7 @@ export function rewindWal(raw: Database): void {
   }
 }
 
-interface WalState {
+interface CheckpointResult {
   /** The length of the WAL, in pages. */
   readonly log: number;
   readonly checkpointed: number;
@@ -234,7 +236,7 @@ interface WalState {
  *
  * @throws {DiskFullError} if the disk is full. Any other error of `body` is passed on.
  */
-export function transactOnce({ raw, path }: StoreDatabase, body: () => void): void {
+export function runInTransaction({ raw, path }: StoreDatabase, body: () => void): void {
   try {
     raw.transaction(body).immediate();
   } catch (error) {
@@ -242,26 +244,26 @@ export function transactOnce({ raw, path }: StoreDatabase, body: () => void): vo
   }
 }
 
-function refuseOldSqlite(raw: Database): void {
+function requireSafeSqlite(raw: Database): void {
   const text = raw.query<{ version: string }, []>("SELECT sqlite_version() AS version").get()?.version ?? "0";
-  if (isOlder(text)) {
+  if (isSqliteTooOld(text)) {
     throw new StoreError(
-      `SQLite ${text} can corrupt its write-ahead log; ${SQLITE_OLDEST.join(".")} or newer is needed: use the Bun version that guacamole pins`,
+      `SQLite ${text} can corrupt its write-ahead log; ${SQLITE_VERSION_MIN.join(".")} or newer is needed: use the Bun version that guacamole pins`,
     );
   }
 }
 
-/** Checks whether a version of SQLite is older than `SQLITE_OLDEST`, and therefore unsafe. */
-export function isOlder(version: string): boolean {
+/** Checks whether a version of SQLite is older than `SQLITE_VERSION_MIN`, and therefore unsafe. */
+export function isSqliteTooOld(version: string): boolean {
   const parts = version.split(".").map(Number);
-  for (const [place, oldest] of SQLITE_OLDEST.entries()) {
-    const part = parts[place] ?? 0;
-    if (part !== oldest) return part < oldest;
+  for (const [position, minimumPart] of SQLITE_VERSION_MIN.entries()) {
+    const part = parts[position] ?? 0;
+    if (part !== minimumPart) return part < minimumPart;
   }
   return false;
 }
 
-function explain(path: string, error: unknown): string {
+function describeOpenError(path: string, error: unknown): string {
   const text = messageOf(error);
   if (/locked|busy/i.test(text)) {
     return `the database ${path} is in use by another guacamole process: stop that one, or give this one its own data-dir`;

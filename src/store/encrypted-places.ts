@@ -7,15 +7,15 @@ import type { Entry } from "../raft/engine/message.ts";
 import { isEncrypted } from "./row-cipher.ts";
 
 /** The location of the cluster state's main row, for `RowCipher`. */
-export const STATE_PLACE = "sm_state";
+export const STATE_LOCATION = "sm_state";
 
 /** Returns the location of a long part of the cluster state, which has a row of its own, for `RowCipher`. */
-export function partPlace(name: string): string {
+export function partLocation(name: string): string {
   return `sm_part ${name}`;
 }
 
 /** Returns the location of a log entry, for `RowCipher`. */
-export function entryPlace({ index, term, kind }: Pick<Entry, "index" | "term" | "kind">): string {
+export function entryLocation({ index, term, kind }: Pick<Entry, "index" | "term" | "kind">): string {
   return `raft_log ${index} ${term} ${kind}`;
 }
 
@@ -23,9 +23,9 @@ export function entryPlace({ index, term, kind }: Pick<Entry, "index" | "term" |
  * Returns any one encrypted value of the database, with which the key can be checked. Returns null if the
  * database has no encrypted value.
  */
-export function encryptedValue(database: Database): Uint8Array | null {
-  const isEmpty = database.query("SELECT 1 FROM sqlite_schema WHERE name = 'sm_state'").get() === null;
-  if (isEmpty) return null;
+export function anyEncryptedValue(database: Database): Uint8Array | null {
+  const hasNoTables = database.query("SELECT 1 FROM sqlite_schema WHERE name = 'sm_state'").get() === null;
+  if (hasNoTables) return null;
   const row = database
     .query<{ value: unknown }, []>(
       "SELECT state AS value FROM sm_state UNION ALL SELECT data FROM raft_log LIMIT 1",

@@ -9,14 +9,14 @@ import { existsSync, statSync } from "node:fs";
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
 import type { Entry } from "../raft/engine/message.ts";
-import { openDatabase, type StoreDatabase, transactOnce } from "./database.ts";
-import { beginLog } from "./log-rows.ts";
-import { type Marker, markerPathOf, readMarker, writeMarker } from "./marker.ts";
+import { openDatabase, runInTransaction, type StoreDatabase } from "./database.ts";
+import { initializeLog } from "./log-rows.ts";
+import { type MemberMarker, markerPathOf, readMarker, writeMarker } from "./marker.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { raftIdentity } from "./schema.ts";
 import { SqliteLogStore } from "./sqlite-log-store.ts";
 import type { Rules } from "./state-machine.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 /**
  * The address of another member, for use while the Raft log does not contain that member's current address.
@@ -33,7 +33,7 @@ export interface KnownPeer {
   readonly insteadOf?: string;
 }
 
-export interface StoreIdentity extends Marker {
+export interface StoreIdentity extends MemberMarker {
   /**
    * The member may not campaign before this index is committed. It is 0 unless the member joined an existing
    * group.
@@ -59,7 +59,7 @@ export function loadIdentity(databasePath: string): StoreIdentity | null {
   const isEmpty = !existsSync(databasePath) || statSync(databasePath).size === 0;
   if (isEmpty) {
     if (marker === null) return null;
-    throw forgotten(databasePath, markerPath, marker);
+    throw lostDatabaseError(databasePath, markerPath, marker);
   }
   const database = openDatabase(databasePath);
   try {
@@ -81,9 +81,9 @@ export function verifyIdentity(database: StoreDatabase): StoreIdentity | null {
   const identity = readIdentity(database);
   if (identity === null) {
     if (marker === null) return null;
-    throw forgotten(database.path, markerPath, marker);
+    throw lostDatabaseError(database.path, markerPath, marker);
   }
-  if (marker === null || isRecoveryCut(marker, identity)) {
+  if (marker === null || isRecoveryInterrupted(marker, identity)) {
     writeMarker(markerPath, markerOf(identity));
   } else if (marker.clusterId !== identity.clusterId) {
     throw new StoreError(
@@ -121,7 +121,7 @@ export function formStore(input: FormInput): StoreIdentity {
     peers: [],
     recoveryEpoch: 0,
   };
-  beginStore(input.databasePath, identity, (database) => {
+  initializeStore(input.databasePath, identity, (database) => {
     const last = input.entries.at(-1);
     if (last === undefined) throw new StoreError("a control plane is formed with at least its configuration");
     const store = new SqliteLogStore(database, input.rules, "beginning");
@@ -160,7 +160,7 @@ export interface JoinInput {
 export function joinStore(input: JoinInput): StoreIdentity {
   const { databasePath, recoveryEpoch = 0, ...rest } = input;
   const identity: StoreIdentity = { ...rest, origin: "join", recoveryEpoch };
-  beginStore(databasePath, identity, null);
+  initializeStore(databasePath, identity, null);
   return identity;
 }
 
@@ -170,22 +170,22 @@ export function joinStore(input: JoinInput): StoreIdentity {
  *
  * @throws {StoreError} if the data directory already belongs to a member, or if the disk is full.
  */
-export function beginStore(
+export function initializeStore(
   path: string,
   identity: StoreIdentity,
   fill: ((database: StoreDatabase) => void) | null,
 ): void {
-  const before = loadIdentity(path);
-  if (before !== null) {
+  const existingIdentity = loadIdentity(path);
+  if (existingIdentity !== null) {
     throw new StoreError(
-      `${path} already belongs to member ${before.memberId} of cluster ${before.clusterId}: a new member needs an empty data-dir (guacamole's own, not PostgreSQL's)`,
+      `${path} already belongs to member ${existingIdentity.memberId} of cluster ${existingIdentity.clusterId}: a new member needs an empty data-dir (guacamole's own, not PostgreSQL's)`,
     );
   }
   const database = openDatabase(path);
   try {
-    transactOnce(database, () => {
+    runInTransaction(database, () => {
       writeIdentity(database, identity);
-      beginLog(database);
+      initializeLog(database);
       fill?.(database);
     });
     writeMarker(markerPathOf(path), markerOf(identity));
@@ -200,13 +200,13 @@ export function beginStore(
  *
  * @throws {StoreError} if the database belongs to no member, or disagrees with its marker file.
  */
-export function keepPeers(databasePath: string, peers: readonly KnownPeer[]): void {
+export function recordPeerAddresses(databasePath: string, peers: readonly KnownPeer[]): void {
   const database = openDatabase(databasePath);
   try {
     const identity = verifyIdentity(database);
     if (identity === null) throw new StoreError(`${databasePath} belongs to no member`);
-    const known = withPeers(identity.peers, peers);
-    transactOnce(database, () => writeIdentity(database, { ...identity, peers: known }));
+    const mergedPeers = mergePeers(identity.peers, peers);
+    runInTransaction(database, () => writeIdentity(database, { ...identity, peers: mergedPeers }));
   } finally {
     database.close();
   }
@@ -216,9 +216,12 @@ export function keepPeers(databasePath: string, peers: readonly KnownPeer[]): vo
  * Merges two lists of peer addresses. An entry of `peers` replaces the previously known entry for the same
  * member.
  */
-export function withPeers(known: readonly KnownPeer[], peers: readonly KnownPeer[]): readonly KnownPeer[] {
-  const renewed = new Set(peers.map(({ id }) => id));
-  return [...known.filter(({ id }) => !renewed.has(id)), ...peers];
+export function mergePeers(
+  knownPeers: readonly KnownPeer[],
+  peers: readonly KnownPeer[],
+): readonly KnownPeer[] {
+  const updatedIds = new Set(peers.map(({ id }) => id));
+  return [...knownPeers.filter(({ id }) => !updatedIds.has(id)), ...peers];
 }
 
 /** Writes the identity in the caller's transaction. The caller must write the marker file. */
@@ -261,19 +264,19 @@ export function readIdentity(database: StoreDatabase): StoreIdentity | null {
  * the old or the new cluster id, depending on whether the recovery's transaction was committed, and is right
  * in both cases.
  */
-function isRecoveryCut(marker: Marker, identity: StoreIdentity): boolean {
+function isRecoveryInterrupted(marker: MemberMarker, identity: StoreIdentity): boolean {
   const { recoveringTo, clusterId, memberId } = marker;
   if (recoveringTo === undefined || memberId !== identity.memberId) return false;
   return identity.clusterId === recoveringTo || identity.clusterId === clusterId;
 }
 
 /** Returns the contents of the marker file for a database with this identity. */
-export function markerOf({ clusterId, memberId, origin }: StoreIdentity): Marker {
+export function markerOf({ clusterId, memberId, origin }: StoreIdentity): MemberMarker {
   return { clusterId, memberId, origin };
 }
 
-function forgotten(databasePath: string, markerPath: string, marker: Marker): StoreError {
+function lostDatabaseError(databasePath: string, markerPath: string, marker: MemberMarker): StoreError {
   return new StoreError(
-    `${markerPath} says that this is member ${marker.memberId} of cluster ${marker.clusterId}, but ${databasePath} is empty or gone: its Raft log and votes are lost, so it must not take part again. Put the database back, or ${REJOIN}`,
+    `${markerPath} says that this is member ${marker.memberId} of cluster ${marker.clusterId}, but ${databasePath} is empty or gone: its Raft log and votes are lost, so it must not take part again. Put the database back, or ${REJOIN_REMEDY}`,
   );
 }

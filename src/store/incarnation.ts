@@ -13,7 +13,7 @@ import { writeDurably } from "../disk/durable-file.ts";
  * The name of the file that stores the incarnation number. The name must stay as the first release spelled
  * it.
  */
-const FILE = "life";
+const INCARNATION_FILE = "life";
 
 export interface Incarnation {
   /** This process's number, which is higher than the number of every earlier process on this host. */
@@ -34,10 +34,10 @@ export interface Incarnation {
  * if that is higher. So a lost file does no harm while the clock is right, and a clock that was set back does
  * no harm while the file exists.
  */
-export function beginIncarnation(dataDirectory: string, wallMs: number): Incarnation {
-  const path = join(dataDirectory, FILE);
+export function startIncarnation(dataDirectory: string, wallMs: number): Incarnation {
+  const path = join(dataDirectory, INCARNATION_FILE);
   const isFirst = !existsSync(path);
-  const last = isFirst ? { number: 0, problem: null } : lastIncarnation(path);
+  const last = isFirst ? { number: 0, problem: null } : readLastIncarnation(path);
   const former = last.number;
   const number = Math.max(last.number + 1, Math.floor(wallMs));
   try {
@@ -50,7 +50,7 @@ export function beginIncarnation(dataDirectory: string, wallMs: number): Incarna
   }
 }
 
-function lastIncarnation(path: string): Pick<Incarnation, "number" | "problem"> {
+function readLastIncarnation(path: string): Pick<Incarnation, "number" | "problem"> {
   const text = readFileSync(path, "utf8").trim();
   const number = Number(text);
   if (text !== "" && Number.isSafeInteger(number)) return { number, problem: null };

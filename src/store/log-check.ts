@@ -4,13 +4,13 @@
  * its end may have been acknowledged.
  */
 import type { LogIndex, Term } from "../base/ids.ts";
-import type { Entry, EntryId, PlacedConfig } from "../raft/engine/message.ts";
+import type { Entry, EntryId, IndexedConfig } from "../raft/engine/message.ts";
 import type { StoredRaft } from "../raft/ports.ts";
 import { chainHash } from "./chain.ts";
 import type { StoreDatabase } from "./database.ts";
-import { entryOf, hardOf, type LogRow, type LogStatements } from "./log-rows.ts";
+import { entryOf, hardStateOf, type LogRow, type LogStatements } from "./log-rows.ts";
 import { configOf, floorConfigOf } from "./placed-config.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 export interface VerifiedLog {
   readonly stored: StoredRaft;
@@ -24,18 +24,20 @@ export interface VerifiedLog {
 /**
  * Verifies the log's hash chain and its consistency with the hard state and the applied index, and returns
  * what is stored.
- * @param expected `beginning` only while a new database's first entries are being written, and otherwise
+ * @param expectedContents `beginning` only while a new database's first entries are being written, and otherwise
  * `history`.
  * @throws {StoreError} with the first error that was found.
  */
 export function verifyLog(
   database: StoreDatabase,
   statements: LogStatements,
-  expected: "history" | "beginning",
+  expectedContents: "history" | "beginning",
 ): VerifiedLog {
   const { path } = database;
   const refuse = (what: string): never => {
-    throw new StoreError(`the Raft log in ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN}`);
+    throw new StoreError(
+      `the Raft log in ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
+    );
   };
   const identity = statements.readIdentity.get();
   const hardRow = statements.readHard.get();
@@ -53,7 +55,7 @@ export function verifyLog(
   if (statements.anyBelow.get({ index: floor.index + 1 }) !== undefined)
     refuse("entries lie below its beginning");
 
-  const hard = hardOf(hardRow);
+  const hard = hardStateOf(hardRow);
   const applied = appliedRow.index as LogIndex;
   if (applied < floor.index) refuse(`applied up to ${applied}, but the log begins after ${floor.index}`);
   if (applied > last.index) refuse(`applied up to ${applied}, but the log ends at ${last.index}`);
@@ -63,8 +65,9 @@ export function verifyLog(
   const floorConfig = floorConfigOf(floorRow);
   // An empty log needs no configuration yet. A joining member starts without entries, and gets the
   // configuration with its first entries.
-  const isFresh = last.index === 0 && (identity.origin === "join" || expected === "beginning");
-  if (floorConfig === null && configs.length === 0 && !isFresh) refuse("no configuration says who votes");
+  const isNewEmptyLog = last.index === 0 && (identity.origin === "join" || expectedContents === "beginning");
+  if (floorConfig === null && configs.length === 0 && !isNewEmptyLog)
+    refuse("no configuration says who votes");
   const promotableFrom = identity.promotableFrom as LogIndex;
   return {
     stored: { hard, floor, floorConfig, configs, last, applied, promotableFrom },
@@ -74,11 +77,11 @@ export function verifyLog(
   };
 }
 
-interface Walk {
+interface LogWalkResult {
   /** The last intact entry. */
   readonly last: EntryId;
   readonly lastChain: Uint8Array;
-  readonly configs: readonly PlacedConfig[];
+  readonly configs: readonly IndexedConfig[];
   /** A description of the damage in the entry after `last`. Null if the log is intact up to its end. */
   readonly flaw: string | null;
 }
@@ -89,27 +92,27 @@ export function walkLog(
   statements: LogStatements,
   floor: EntryId,
   floorChain: Uint8Array,
-): Walk {
-  const portion = 1024;
-  const configs: PlacedConfig[] = [];
+): LogWalkResult {
+  const batchSize = 1024;
+  const configs: IndexedConfig[] = [];
   let last = floor;
   let chain = floorChain;
   for (;;) {
-    const rows = statements.readLog.all(last.index + 1, portion);
+    const rows = statements.readLog.all(last.index + 1, batchSize);
     for (const row of rows) {
-      const link = linkOf(database, row, last, chain);
-      if (typeof link === "string") return { last, lastChain: chain, configs, flaw: link };
-      const { entry } = link;
+      const verified = verifyLogRow(database, row, last, chain);
+      if (typeof verified === "string") return { last, lastChain: chain, configs, flaw: verified };
+      const { entry } = verified;
       const config = configOf(entry);
       if (config !== null) configs.push(config);
-      chain = link.chain;
+      chain = verified.chain;
       last = { term: entry.term, index: entry.index };
     }
-    if (rows.length < portion) return { last, lastChain: chain, configs, flaw: null };
+    if (rows.length < batchSize) return { last, lastChain: chain, configs, flaw: null };
   }
 }
 
-interface Link {
+interface VerifiedEntry {
   readonly entry: Entry;
   /** The chain hash of this entry. */
   readonly chain: Uint8Array;
@@ -119,12 +122,17 @@ interface Link {
  * Decodes and verifies the row that should follow the entry `last`. Returns the row's entry with its chain
  * hash, or a description of the damage.
  */
-function linkOf(database: StoreDatabase, row: LogRow, last: EntryId, before: Uint8Array): Link | string {
+function verifyLogRow(
+  database: StoreDatabase,
+  row: LogRow,
+  last: EntryId,
+  previousChain: Uint8Array,
+): VerifiedEntry | string {
   if (row.idx !== last.index + 1) return `entry ${last.index + 1} is missing`;
   if (row.term < last.term) return `the term of entry ${row.idx} is older than that of the one before`;
   // A value in a damaged row can have a different type than its column declares.
   const entry = row.chain instanceof Uint8Array ? entryOf(database, row) : null;
-  const chain = entry === null ? null : chainHash(before, entry);
+  const chain = entry === null ? null : chainHash(previousChain, entry);
   if (entry === null || chain === null || !Buffer.from(chain).equals(row.chain))
     return `entry ${row.idx} is not what was written (hash chain)`;
   return { entry, chain };

@@ -4,13 +4,13 @@
  */
 import { and, asc, eq, gte, lt, lte, sql } from "drizzle-orm";
 import type { LogIndex, MemberId, Term } from "../base/ids.ts";
-import type { Entry, EntryId, EntryKind, HardState, PlacedConfig } from "../raft/engine/message.ts";
+import type { Entry, EntryId, EntryKind, HardState, IndexedConfig } from "../raft/engine/message.ts";
 import { CHAIN_START } from "./chain.ts";
 import type { StoreDatabase } from "./database.ts";
-import { entryPlace } from "./encrypted-places.ts";
+import { entryLocation } from "./encrypted-places.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { raftApplied, raftFloor, raftHard, raftIdentity, raftLog } from "./schema.ts";
-import { hotStatement, upsert } from "./statement.ts";
+import { prepareRawStatement, prepareUpsert } from "./statement.ts";
 
 /** A row of the table `raft_log`. The fields have the names of the columns. */
 export interface LogRow {
@@ -23,13 +23,13 @@ export interface LogRow {
   readonly chain: Uint8Array;
 }
 
-export type LogStatements = ReturnType<typeof prepareLog>;
+export type LogStatements = ReturnType<typeof prepareLogStatements>;
 
 /** Decrypts a row of the log into an entry. Returns null if the row is damaged. */
 export function entryOf({ cipher }: StoreDatabase, row: LogRow): Entry | null {
-  const place = { index: row.idx as LogIndex, term: row.term as Term, kind: row.kind };
-  const data = cipher.decrypt(entryPlace(place), row.data);
-  return data === null ? null : { ...place, data };
+  const entryHeader = { index: row.idx as LogIndex, term: row.term as Term, kind: row.kind };
+  const data = cipher.decrypt(entryLocation(entryHeader), row.data);
+  return data === null ? null : { ...entryHeader, data };
 }
 
 /** Encrypts an entry and inserts it into the log. @param chain the chain hash of this entry. */
@@ -40,10 +40,10 @@ export function appendEntry(
   chain: Uint8Array,
 ): void {
   const { index, term, kind, data } = entry;
-  statements.appendLog.run(index, term, kind, cipher.encrypt(entryPlace(entry), data), chain);
+  statements.appendLog.run(index, term, kind, cipher.encrypt(entryLocation(entry), data), chain);
 }
 
-export function hardOf(row: {
+export function hardStateOf(row: {
   readonly term: number;
   readonly vote: string | null;
   readonly commitIndex: number;
@@ -51,7 +51,7 @@ export function hardOf(row: {
   return { term: row.term as Term, vote: row.vote as MemberId | null, commit: row.commitIndex as LogIndex };
 }
 
-export function writeHard(statements: LogStatements, { term, vote, commit }: HardState): void {
+export function writeHardState(statements: LogStatements, { term, vote, commit }: HardState): void {
   statements.writeHard.run(0, term, vote, commit, rowChecksum("raft_hard", term, vote, commit));
 }
 
@@ -62,26 +62,26 @@ export function writeApplied(statements: LogStatements, index: LogIndex, stateHa
 export function writeFloor(
   statements: LogStatements,
   { index, term }: EntryId,
-  placed: PlacedConfig | null,
+  floorConfig: IndexedConfig | null,
   chain: Uint8Array,
 ): void {
-  const config = placed === null ? null : JSON.stringify(placed.config);
-  const configIndex = placed?.index ?? null;
+  const config = floorConfig === null ? null : JSON.stringify(floorConfig.config);
+  const configIndex = floorConfig?.index ?? null;
   const checksum = rowChecksum("raft_floor", index, term, config, chain, configIndex);
   statements.writeFloor.run(0, index, term, config, chain, configIndex, checksum);
 }
 
 /** Writes the rows of an empty log. Call it in the transaction that sets the database's identity. */
-export function beginLog(database: StoreDatabase): void {
-  const statements = prepareLog(database);
+export function initializeLog(database: StoreDatabase): void {
+  const statements = prepareLogStatements(database);
   writeFloor(statements, { index: 0 as LogIndex, term: 0 as Term }, null, CHAIN_START);
   writeApplied(statements, 0 as LogIndex, null);
-  writeHard(statements, { term: 0 as Term, vote: null, commit: 0 as LogIndex });
+  writeHardState(statements, { term: 0 as Term, vote: null, commit: 0 as LogIndex });
 }
 
-export function prepareLog(database: StoreDatabase) {
+export function prepareLogStatements(database: StoreDatabase) {
   const { raw, drizzle: db } = database;
-  const place = sql.placeholder;
+  const placeholder = sql.placeholder;
   return {
     readIdentity: db.select().from(raftIdentity).prepare(),
     readHard: db.select().from(raftHard).prepare(),
@@ -90,60 +90,63 @@ export function prepareLog(database: StoreDatabase) {
     anyBelow: db
       .select({ index: raftLog.index })
       .from(raftLog)
-      .where(and(lt(raftLog.index, place("index"))))
+      .where(and(lt(raftLog.index, placeholder("index"))))
       .limit(1)
       .prepare(),
-    writeHard: upsert<[number, number, string | null, number, number]>(database, raftHard, raftHard.id, [
-      "id",
-      "term",
-      "vote",
-      "commitIndex",
-      "checksum",
-    ]),
-    writeApplied: upsert<[number, number, Uint8Array | null, number]>(database, raftApplied, raftApplied.id, [
-      "id",
-      "index",
-      "stateHash",
-      "checksum",
-    ]),
-    writeFloor: upsert<[number, number, number, string | null, Uint8Array, number | null, number]>(
+    writeHard: prepareUpsert<[number, number, string | null, number, number]>(
+      database,
+      raftHard,
+      raftHard.id,
+      ["id", "term", "vote", "commitIndex", "checksum"],
+    ),
+    writeApplied: prepareUpsert<[number, number, Uint8Array | null, number]>(
+      database,
+      raftApplied,
+      raftApplied.id,
+      ["id", "index", "stateHash", "checksum"],
+    ),
+    writeFloor: prepareUpsert<[number, number, number, string | null, Uint8Array, number | null, number]>(
       database,
       raftFloor,
       raftFloor.id,
       ["id", "index", "term", "config", "chain", "configIndex", "checksum"],
     ),
-    readLog: hotStatement<[number, number], LogRow>(
+    readLog: prepareRawStatement<[number, number], LogRow>(
       raw,
       db
         .select()
         .from(raftLog)
-        .where(gte(raftLog.index, place("from")))
+        .where(gte(raftLog.index, placeholder("from")))
         .orderBy(asc(raftLog.index))
-        .limit(place("countMax")),
+        .limit(placeholder("countMax")),
       ["from", "countMax"],
     ),
-    placeAt: hotStatement<[number], { readonly term: number; readonly chain: Uint8Array }>(
+    placeAt: prepareRawStatement<[number], { readonly term: number; readonly chain: Uint8Array }>(
       raw,
       db
         .select({ term: raftLog.term, chain: raftLog.chain })
         .from(raftLog)
-        .where(eq(raftLog.index, place("index"))),
+        .where(eq(raftLog.index, placeholder("index"))),
       ["index"],
     ),
-    truncateLog: hotStatement<[number]>(raw, db.delete(raftLog).where(gte(raftLog.index, place("from"))), [
-      "from",
-    ]),
-    forgetLog: hotStatement<[number]>(raw, db.delete(raftLog).where(lte(raftLog.index, place("upTo"))), [
-      "upTo",
-    ]),
-    appendLog: hotStatement<[number, number, string, Uint8Array, Uint8Array]>(
+    truncateLog: prepareRawStatement<[number]>(
+      raw,
+      db.delete(raftLog).where(gte(raftLog.index, placeholder("from"))),
+      ["from"],
+    ),
+    forgetLog: prepareRawStatement<[number]>(
+      raw,
+      db.delete(raftLog).where(lte(raftLog.index, placeholder("upTo"))),
+      ["upTo"],
+    ),
+    appendLog: prepareRawStatement<[number, number, string, Uint8Array, Uint8Array]>(
       raw,
       db.insert(raftLog).values({
-        index: place("index"),
-        term: place("term"),
-        kind: place("kind"),
-        data: place("data"),
-        chain: place("chain"),
+        index: placeholder("index"),
+        term: placeholder("term"),
+        kind: placeholder("kind"),
+        data: placeholder("data"),
+        chain: placeholder("chain"),
       }),
       ["index", "term", "kind", "data", "chain"],
     ),

@@ -10,9 +10,9 @@ import { type ClusterId, type MemberId, parseClusterId, parseMemberId } from "..
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
-export interface Marker {
+export interface MemberMarker {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   /** How the member came into its cluster: by forming it, by joining it, or by a recovery. */
@@ -43,7 +43,7 @@ export function markerPathOf(databasePath: string): string {
  *
  * @throws {StoreError} if the file cannot be read or is damaged.
  */
-export function readMarker(path: string): Marker | null {
+export function readMarker(path: string): MemberMarker | null {
   let text: string;
   try {
     text = readFileSync(path, "utf8");
@@ -55,18 +55,18 @@ export function readMarker(path: string): Marker | null {
   }
   const marker = parseMarker(text);
   if (marker === null) {
-    throw new StoreError(`${path} is damaged: restore it, or ${REJOIN}`);
+    throw new StoreError(`${path} is damaged: restore it, or ${REJOIN_REMEDY}`);
   }
   return marker;
 }
 
 /** Writes the marker file so that it survives a crash. */
-export function writeMarker(path: string, marker: Marker): void {
+export function writeMarker(path: string, marker: MemberMarker): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeDurably(path, `${JSON.stringify(marker, null, 2)}\n`);
 }
 
-function parseMarker(text: string): Marker | null {
+function parseMarker(text: string): MemberMarker | null {
   let value: unknown;
   try {
     value = parseJson(text);
@@ -80,10 +80,10 @@ function parseMarker(text: string): Marker | null {
   const cluster = parseClusterId(clusterId);
   const member = parseMemberId(memberId);
   if (!cluster.ok || !member.ok) return null;
-  const marker: Marker = { clusterId: cluster.value, memberId: member.value, origin };
+  const marker: MemberMarker = { clusterId: cluster.value, memberId: member.value, origin };
   if (recoveringTo === undefined) return marker;
-  const next = typeof recoveringTo === "string" ? parseClusterId(recoveringTo) : null;
-  return next?.ok ? { ...marker, recoveringTo: next.value } : null;
+  const newClusterId = typeof recoveringTo === "string" ? parseClusterId(recoveringTo) : null;
+  return newClusterId?.ok ? { ...marker, recoveringTo: newClusterId.value } : null;
 }
 
 function isMissing(error: unknown): boolean {

@@ -18,7 +18,7 @@ export interface MemberTls {
  * The names of the TLS files. They are written in this order, so that a trusted CA always has its revocation
  * list, even after a crash between two writes.
  */
-const FILES = {
+const TLS_FILES = {
   revocationsPem: "revoked.crl",
   caPem: "ca.crt",
   certificatePem: "member.crt",
@@ -33,7 +33,7 @@ const FILES = {
 export function writeMemberTls(dataDirectory: string, tls: MemberTls): void {
   const directory = join(dataDirectory, "tls");
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  for (const [key, name] of Object.entries(FILES)) {
+  for (const [key, name] of Object.entries(TLS_FILES)) {
     const path = join(directory, name);
     const text = tls[key as keyof MemberTls];
     if (text === null) rmSync(path, { force: true });
@@ -53,11 +53,11 @@ export function readMemberTls(dataDirectory: string): MemberTls {
     return readFileSync(path, "utf8");
   };
   return {
-    caPem: read(FILES.caPem),
-    certificatePem: read(FILES.certificatePem),
-    privateKeyPem: read(FILES.privateKeyPem),
-    revocationsPem: existsSync(join(dataDirectory, "tls", FILES.revocationsPem))
-      ? read(FILES.revocationsPem)
+    caPem: read(TLS_FILES.caPem),
+    certificatePem: read(TLS_FILES.certificatePem),
+    privateKeyPem: read(TLS_FILES.privateKeyPem),
+    revocationsPem: existsSync(join(dataDirectory, "tls", TLS_FILES.revocationsPem))
+      ? read(TLS_FILES.revocationsPem)
       : null,
   };
 }

@@ -11,14 +11,14 @@ import { messageOf } from "../base/message-of.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { storePaths } from "./marker.ts";
 
-const FILE = "name";
+const NAME_FILE = "name";
 
 /**
  * Returns the recorded name of the member. Returns null if the data directory belongs to no member, has no
  * valid name yet, or cannot be read by this user.
  */
-export function keptName(dataDirectory: string): string | null {
-  const file = join(dataDirectory, FILE);
+export function readRecordedName(dataDirectory: string): string | null {
+  const file = join(dataDirectory, NAME_FILE);
   if (!existsSync(storePaths(dataDirectory).marker) || !existsSync(file)) return null;
   try {
     const name = parseMemberName(readFileSync(file, "utf8").trim());
@@ -33,9 +33,9 @@ export function keptName(dataDirectory: string): string | null {
  * Records the member's name. A failure, such as a full disk, is only logged, so that the member still starts.
  * The next start tries again.
  */
-export function keepName(dataDirectory: string, name: string, log: Log): void {
+export function recordMemberName(dataDirectory: string, name: string, log: Log): void {
   try {
-    if (keptName(dataDirectory) !== name) writeDurably(join(dataDirectory, FILE), `${name}\n`);
+    if (readRecordedName(dataDirectory) !== name) writeDurably(join(dataDirectory, NAME_FILE), `${name}\n`);
   } catch (error) {
     log.warn("member.name-not-kept", { why: messageOf(error) });
   }

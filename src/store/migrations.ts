@@ -8,7 +8,7 @@ import foundation from "../../migrations/0000_foundation.sql" with { type: "text
 import sessionsAndChecksums from "../../migrations/0001_sessions_and_checksums.sql" with { type: "text" };
 import encryption from "../../migrations/0002_encryption.sql" with { type: "text" };
 import longParts from "../../migrations/0003_long_parts.sql" with { type: "text" };
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 /**
  * The migrations in the order in which they are applied. Only append to this list, because a released
@@ -16,7 +16,7 @@ import { REJOIN, StoreError } from "./store-error.ts";
  */
 const MIGRATIONS: readonly string[] = [foundation, sessionsAndChecksums, encryption, longParts];
 /** The number of migrations that every database of release 0.2.0, the first release, has had. */
-const FIRST_RELEASE = 4;
+const FIRST_RELEASE_MIGRATION_COUNT = 4;
 
 /**
  * Applies the missing migrations, each in its own transaction.
@@ -25,22 +25,26 @@ const FIRST_RELEASE = 4;
  * migrations than the first release.
  */
 export function migrate(database: Database, path: string): void {
-  const seen = userVersion(database);
-  if (seen > MIGRATIONS.length) {
+  const appliedCount = userVersion(database);
+  if (appliedCount > MIGRATIONS.length) {
     throw new StoreError(
-      `${path} was written by a newer version of guacamole (schema ${seen}, this version knows ${MIGRATIONS.length}): run that version or a later one`,
+      `${path} was written by a newer version of guacamole (schema ${appliedCount}, this version knows ${MIGRATIONS.length}): run that version or a later one`,
     );
   }
-  if (seen === MIGRATIONS.length) return;
+  if (appliedCount === MIGRATIONS.length) return;
   // Only a database whose creation was interrupted can have fewer migrations than the first release, and such
   // a database has no log entries.
-  if (seen > 0 && seen < FIRST_RELEASE && database.query("SELECT 1 FROM raft_log LIMIT 1").get() !== null)
-    throw damaged(path, "it says that it is of a release before the first");
-  for (const [offset, sql] of MIGRATIONS.slice(seen).entries()) {
+  if (
+    appliedCount > 0 &&
+    appliedCount < FIRST_RELEASE_MIGRATION_COUNT &&
+    database.query("SELECT 1 FROM raft_log LIMIT 1").get() !== null
+  )
+    throw damagedDatabaseError(path, "it says that it is of a release before the first");
+  for (const [offset, sql] of MIGRATIONS.slice(appliedCount).entries()) {
     database
       .transaction(() => {
         for (const statement of sql.split("--> statement-breakpoint")) database.run(statement);
-        database.run(`PRAGMA user_version = ${seen + offset + 1}`);
+        database.run(`PRAGMA user_version = ${appliedCount + offset + 1}`);
       })
       .immediate();
   }
@@ -53,20 +57,20 @@ export function migrate(database: Database, path: string): void {
  * @throws {StoreError} if the schemas differ.
  */
 export function verifySchema(database: Database, path: string): void {
-  const model = new Database(":memory:");
+  const referenceDatabase = new Database(":memory:");
   try {
     // The in-memory database is empty, so the migrations only create the expected schema.
-    migrate(model, ":memory:");
-    if (schemaOf(model) === schemaOf(database)) return;
+    migrate(referenceDatabase, ":memory:");
+    if (schemaOf(referenceDatabase) === schemaOf(database)) return;
   } finally {
-    model.close(true);
+    referenceDatabase.close(true);
   }
-  throw damaged(path, "its tables are not as guacamole made them");
+  throw damagedDatabaseError(path, "its tables are not as guacamole made them");
 }
 
-function damaged(path: string, what: string): StoreError {
+function damagedDatabaseError(path: string, what: string): StoreError {
   return new StoreError(
-    `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN}`,
+    `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
   );
 }
 

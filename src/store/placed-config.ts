@@ -1,10 +1,10 @@
 /** Reads Raft configurations from stored log entries, and from the row of the log's floor. */
 import type { LogIndex } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
-import type { ClusterConfig, Entry, PlacedConfig } from "../raft/engine/message.ts";
+import type { ClusterConfig, Entry, IndexedConfig } from "../raft/engine/message.ts";
 
 /** Returns the configuration in a log entry, or null if the entry is of another kind. */
-export function configOf(entry: Entry): PlacedConfig | null {
+export function configOf(entry: Entry): IndexedConfig | null {
   if (entry.kind !== "config") return null;
   return { index: entry.index, config: parseConfig(new TextDecoder().decode(entry.data)) };
 }
@@ -19,7 +19,7 @@ export function floorConfigOf(row: {
   readonly index: number;
   readonly config: string | null;
   readonly configIndex: number | null;
-}): PlacedConfig | null {
+}): IndexedConfig | null {
   if (row.config === null || row.configIndex === null) return null;
   return { index: row.configIndex as LogIndex, config: parseConfig(row.config) };
 }

@@ -15,10 +15,10 @@ import { defined } from "../base/assert.ts";
 import type { ClusterId, LogIndex, MemberId, Term } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { Entry, EntryId, HardState, PlacedConfig } from "../raft/engine/message.ts";
-import { openDatabase, refuseOtherKey, type StoreDatabase, transactOnce } from "./database.ts";
+import type { Entry, EntryId, HardState, IndexedConfig } from "../raft/engine/message.ts";
+import { openDatabase, requireMatchingKey, runInTransaction, type StoreDatabase } from "./database.ts";
 import {
-  beginStore,
+  initializeStore,
   markerOf,
   readIdentity,
   type StoreIdentity,
@@ -26,8 +26,8 @@ import {
   writeIdentity,
 } from "./identity.ts";
 import { verifyLog, walkLog } from "./log-check.ts";
-import { hardOf, prepareLog } from "./log-rows.ts";
-import { type Marker, markerPathOf, readMarker, writeMarker } from "./marker.ts";
+import { hardStateOf, prepareLogStatements } from "./log-rows.ts";
+import { type MemberMarker, markerPathOf, readMarker, writeMarker } from "./marker.ts";
 import { floorConfigOf } from "./placed-config.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { verifySnapshot } from "./snapshot-file.ts";
@@ -36,16 +36,16 @@ import type { Rules } from "./state-machine.ts";
 import { readState } from "./state-row.ts";
 import { StoreError } from "./store-error.ts";
 import { storeKeyPathOf } from "./store-key.ts";
-import { refuseRottenWal } from "./wal-check.ts";
+import { requireIntactWal } from "./wal-check.ts";
 
 /**
  * The contents of a member's database and marker file. A field is null if it is missing or could not be read.
  */
-export interface Inspection {
+export interface StoreInspection {
   readonly databasePath: string;
   /** One sentence for each kind of damage that was found. Empty if nothing is damaged. */
   readonly flaws: readonly string[];
-  readonly marker: Marker | null;
+  readonly marker: MemberMarker | null;
   readonly identity: StoreIdentity | null;
   readonly hard: HardState | null;
   readonly floor: EntryId | null;
@@ -55,7 +55,7 @@ export interface Inspection {
   readonly brokenAt: LogIndex | null;
   readonly applied: LogIndex | null;
   /** The newest Raft configuration, committed or not. */
-  readonly config: PlacedConfig | null;
+  readonly config: IndexedConfig | null;
   /** The cluster state at the applied index. */
   readonly state: ClusterState | null;
 }
@@ -63,19 +63,19 @@ export interface Inspection {
 /**
  * Returns the encoded commands with which the new group's log continues, given the recovered cluster state.
  */
-export type FollowUp = (state: ClusterState | null) => readonly Uint8Array[];
+export type FollowUpCommands = (state: ClusterState | null) => readonly Uint8Array[];
 
 export interface RecoverInput {
   readonly databasePath: string;
   /** The id of the new group. The id must never have been used before. */
   readonly clusterId: ClusterId;
-  readonly followUp: FollowUp;
+  readonly followUp: FollowUpCommands;
   readonly rules: Rules;
   /** If true, the recovery runs on a copy of the database, and only reports what the result would be. */
   readonly isDryRun: boolean;
 }
 
-export interface Recovered {
+export interface RecoveryResult {
   readonly identity: StoreIdentity;
   /** The newest entry of the old group. */
   readonly lastBefore: EntryId;
@@ -95,7 +95,7 @@ export interface RestoreInput {
   readonly databasePath: string;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  readonly followUp: FollowUp;
+  readonly followUp: FollowUpCommands;
   readonly rules: Rules;
 }
 
@@ -105,10 +105,10 @@ export interface RestoreInput {
  *
  * @throws {StoreError} if there is no database, or if a process is using it.
  */
-export function inspectStore(databasePath: string): Inspection {
-  refuseMissing(databasePath);
-  refuseUsed(databasePath);
-  return onCopy(databasePath, (copy, keyPath) => inspectCopy(databasePath, copy, keyPath));
+export function inspectStore(databasePath: string): StoreInspection {
+  requireDatabaseExists(databasePath);
+  requireDatabaseNotInUse(databasePath);
+  return withDatabaseCopy(databasePath, (copy, keyPath) => inspectCopy(databasePath, copy, keyPath));
 }
 
 /**
@@ -117,11 +117,11 @@ export function inspectStore(databasePath: string): Inspection {
  *
  * @throws {StoreError} if the member has no cluster, if its database is damaged, or if it is running.
  */
-export function recoverGroup(input: RecoverInput): Recovered {
-  refuseMissing(input.databasePath);
-  refuseUsed(input.databasePath);
+export function recoverGroup(input: RecoverInput): RecoveryResult {
+  requireDatabaseExists(input.databasePath);
+  requireDatabaseNotInUse(input.databasePath);
   if (!input.isDryRun) return recover(input.databasePath, input);
-  return onCopy(input.databasePath, (copy, keyPath) => recover(copy, input, keyPath));
+  return withDatabaseCopy(input.databasePath, (copy, keyPath) => recover(copy, input, keyPath));
 }
 
 /**
@@ -130,8 +130,8 @@ export function recoverGroup(input: RecoverInput): Recovered {
  *
  * @throws {StoreError} if the snapshot is damaged, or if the data directory already belongs to a member.
  */
-export function restoreGroup(input: RestoreInput): Recovered {
-  const { meta, clusterId: before, path } = verifySnapshot(input.snapshotPath, null);
+export function restoreGroup(input: RestoreInput): RecoveryResult {
+  const { meta, clusterId: snapshotClusterId, path } = verifySnapshot(input.snapshotPath, null);
   const identity: StoreIdentity = {
     clusterId: input.clusterId,
     memberId: input.memberId,
@@ -140,27 +140,27 @@ export function restoreGroup(input: RestoreInput): Recovered {
     peers: [],
     recoveryEpoch: 1,
   };
-  let recovered: Recovered | null = null;
-  beginStore(input.databasePath, identity, (database) => {
+  let recovered: RecoveryResult | null = null;
+  initializeStore(input.databasePath, identity, (database) => {
     // A store installs only snapshots of its own cluster. So the database has the snapshot's cluster id until
     // the snapshot is installed.
-    writeIdentity(database, { ...identity, clusterId: before });
+    writeIdentity(database, { ...identity, clusterId: snapshotClusterId });
     const store = new SqliteLogStore(database, input.rules, "beginning");
     const hard = { term: nextTerm(meta.term), vote: null, commit: meta.index };
-    commitAll(store, { snapshot: { meta, content: path }, hard });
-    append(store, input.memberId, input.followUp);
+    commitBatch(store, { snapshot: { meta, content: path }, hard });
+    appendNewGroupEntries(store, input.memberId, input.followUp);
     writeIdentity(database, identity);
     const lastBefore = { index: meta.index, term: meta.term };
     recovered = { identity, lastBefore, adoptedCount: 0, last: store.load().last, state: store.state };
   });
-  return defined<Recovered>(recovered, "a database that was begun was filled");
+  return defined<RecoveryResult>(recovered, "a database that was begun was filled");
 }
 
-function inspectCopy(databasePath: string, copy: string, keyPath: string): Inspection {
+function inspectCopy(databasePath: string, copy: string, keyPath: string): StoreInspection {
   const flaws: string[] = [];
-  const attempt = <Result>(look: () => Result): Result | null => {
+  const tryOrRecordFlaw = <Result>(read: () => Result): Result | null => {
     try {
-      return look();
+      return read();
     } catch (error) {
       const text = messageOf(error);
       // The user does not know about the temporary copy, so the message names the original files.
@@ -171,19 +171,24 @@ function inspectCopy(databasePath: string, copy: string, keyPath: string): Inspe
       return null;
     }
   };
-  const marker = attempt(() => readMarker(markerPathOf(copy)));
-  attempt(() => refuseRottenWal(copy));
-  const database = attempt(() => openDatabase(copy, { wal: "as it is", keyPath }));
+  const marker = tryOrRecordFlaw(() => readMarker(markerPathOf(copy)));
+  tryOrRecordFlaw(() => requireIntactWal(copy));
+  const database = tryOrRecordFlaw(() => openDatabase(copy, { wal: "as it is", keyPath }));
   try {
-    return { databasePath, marker, ...(database === null ? NOTHING : contentsOf(database, attempt)), flaws };
+    return {
+      databasePath,
+      marker,
+      ...(database === null ? UNREADABLE_CONTENTS : contentsOf(database, tryOrRecordFlaw)),
+      flaws,
+    };
   } finally {
     database?.close();
   }
 }
 
-type Contents = Omit<Inspection, "databasePath" | "marker" | "flaws">;
+type DatabaseContents = Omit<StoreInspection, "databasePath" | "marker" | "flaws">;
 
-const NOTHING: Contents = {
+const UNREADABLE_CONTENTS: DatabaseContents = {
   identity: null,
   hard: null,
   floor: null,
@@ -195,32 +200,33 @@ const NOTHING: Contents = {
 };
 
 /**
- * Reads everything that is readable in the database. Each check and read runs through `attempt`, which
+ * Reads everything that is readable in the database. Each check and read runs through `tryOrRecordFlaw`, which
  * records any damage.
  */
 function contentsOf(
   database: StoreDatabase,
-  attempt: <Result>(look: () => Result) => Result | null,
-): Contents {
-  attempt(() => verifyRows(database.raw, database.path));
-  const statements = attempt(() => prepareLog(database));
-  if (statements === null) return NOTHING;
-  attempt(() => verifyIdentity(database));
-  attempt(() => refuseOtherKey(database));
-  attempt(() => verifyLog(database, statements, "history"));
-  const hardRow = attempt(() => statements.readHard.get());
-  const floorRow = attempt(() => statements.readFloor.get());
+  tryOrRecordFlaw: <Result>(read: () => Result) => Result | null,
+): DatabaseContents {
+  tryOrRecordFlaw(() => verifyRows(database.raw, database.path));
+  const statements = tryOrRecordFlaw(() => prepareLogStatements(database));
+  if (statements === null) return UNREADABLE_CONTENTS;
+  tryOrRecordFlaw(() => verifyIdentity(database));
+  tryOrRecordFlaw(() => requireMatchingKey(database));
+  tryOrRecordFlaw(() => verifyLog(database, statements, "history"));
+  const hardRow = tryOrRecordFlaw(() => statements.readHard.get());
+  const floorRow = tryOrRecordFlaw(() => statements.readFloor.get());
   const floor = floorRow ? { index: floorRow.index as LogIndex, term: floorRow.term as Term } : null;
-  const walk = floorRow && floor ? attempt(() => walkLog(database, statements, floor, floorRow.chain)) : null;
+  const walk =
+    floorRow && floor ? tryOrRecordFlaw(() => walkLog(database, statements, floor, floorRow.chain)) : null;
   return {
-    identity: attempt(() => readIdentity(database)),
-    hard: hardRow ? hardOf(hardRow) : null,
+    identity: tryOrRecordFlaw(() => readIdentity(database)),
+    hard: hardRow ? hardStateOf(hardRow) : null,
     floor,
     last: walk?.last ?? null,
     brokenAt: walk && walk.flaw !== null ? ((walk.last.index + 1) as LogIndex) : null,
-    applied: (attempt(() => statements.readApplied.get())?.index as LogIndex | undefined) ?? null,
-    config: walk?.configs.at(-1) ?? (floorRow ? attempt(() => floorConfigOf(floorRow)) : null),
-    state: attempt(() => readState(database)),
+    applied: (tryOrRecordFlaw(() => statements.readApplied.get())?.index as LogIndex | undefined) ?? null,
+    config: walk?.configs.at(-1) ?? (floorRow ? tryOrRecordFlaw(() => floorConfigOf(floorRow)) : null),
+    state: tryOrRecordFlaw(() => readState(database)),
   };
 }
 
@@ -228,30 +234,30 @@ function recover(
   databasePath: string,
   { clusterId, followUp, rules }: RecoverInput,
   keyPath = storeKeyPathOf(databasePath),
-): Recovered {
+): RecoveryResult {
   const database = openDatabase(databasePath, { keyPath });
   try {
-    const old = verifyIdentity(database);
-    if (old === null) throw nothingThere(databasePath);
-    if (old.clusterId === clusterId) {
+    const oldIdentity = verifyIdentity(database);
+    if (oldIdentity === null) throw noMemberError(databasePath);
+    if (oldIdentity.clusterId === clusterId) {
       throw new StoreError(`the new group needs a cluster id of its own, but ${clusterId} is the old one`);
     }
     const store = new SqliteLogStore(database, rules);
     const { last: lastBefore, hard } = store.load();
-    if (lastBefore.index === 0) throw nothingThere(databasePath);
+    if (lastBefore.index === 0) throw noMemberError(databasePath);
     const identity: StoreIdentity = {
       clusterId,
-      memberId: old.memberId,
+      memberId: oldIdentity.memberId,
       origin: "recover",
       promotableFrom: 0 as LogIndex,
       peers: [],
-      recoveryEpoch: old.recoveryEpoch + 1,
+      recoveryEpoch: oldIdentity.recoveryEpoch + 1,
     };
     const markerPath = markerPathOf(databasePath);
-    writeMarker(markerPath, { ...markerOf(old), recoveringTo: clusterId });
-    transactOnce(database, () => {
-      adopt(store);
-      append(store, identity.memberId, followUp);
+    writeMarker(markerPath, { ...markerOf(oldIdentity), recoveringTo: clusterId });
+    runInTransaction(database, () => {
+      commitWholeLog(store);
+      appendNewGroupEntries(store, identity.memberId, followUp);
       writeIdentity(database, identity);
     });
     writeMarker(markerPath, markerOf(identity));
@@ -263,13 +269,13 @@ function recover(
 }
 
 /** Commits and applies every entry of the log, and moves to the next term. */
-function adopt(store: SqliteLogStore): void {
-  const portion = 1000;
+function commitWholeLog(store: SqliteLogStore): void {
+  const batchSize = 1000;
   const { last, hard } = store.load();
-  commitAll(store, { hard: { term: nextTerm(hard.term), vote: null, commit: last.index } });
+  commitBatch(store, { hard: { term: nextTerm(hard.term), vote: null, commit: last.index } });
   while (store.appliedIndex < last.index) {
-    const committed = store.read((store.appliedIndex + 1) as LogIndex, portion, Number.MAX_SAFE_INTEGER);
-    commitAll(store, { committed });
+    const committed = store.read((store.appliedIndex + 1) as LogIndex, batchSize, Number.MAX_SAFE_INTEGER);
+    commitBatch(store, { committed });
   }
 }
 
@@ -277,7 +283,7 @@ function adopt(store: SqliteLogStore): void {
  * Appends and commits a configuration in which this member is the only voter, followed by the commands of
  * `followUp`.
  */
-function append(store: SqliteLogStore, memberId: MemberId, followUp: FollowUp): void {
+function appendNewGroupEntries(store: SqliteLogStore, memberId: MemberId, followUp: FollowUpCommands): void {
   const { last, hard } = store.load();
   const config = { voters: [memberId], outgoing: [], learners: [], learnersNext: [] };
   const data = [new TextEncoder().encode(JSON.stringify(config)), ...followUp(store.state)];
@@ -290,10 +296,10 @@ function append(store: SqliteLogStore, memberId: MemberId, followUp: FollowUp): 
     }),
   );
   const commit = (last.index + entries.length) as LogIndex;
-  commitAll(store, { entries, committed: entries, hard: { ...hard, commit } });
+  commitBatch(store, { entries, committed: entries, hard: { ...hard, commit } });
 }
 
-function commitAll(store: SqliteLogStore, batch: Partial<Parameters<SqliteLogStore["commit"]>[0]>): void {
+function commitBatch(store: SqliteLogStore, batch: Partial<Parameters<SqliteLogStore["commit"]>[0]>): void {
   store.commit({ snapshot: null, entries: [], hard: null, committed: [], mustSync: true, ...batch });
 }
 
@@ -305,7 +311,10 @@ function nextTerm(term: Term): Term {
  * Runs `body` on a copy of the database and its marker file, in a private directory that is removed
  * afterwards. The key is not copied, and no key is ever created beside the original database.
  */
-function onCopy<Result>(databasePath: string, body: (copy: string, keyPath: string) => Result): Result {
+function withDatabaseCopy<Result>(
+  databasePath: string,
+  body: (copy: string, keyPath: string) => Result,
+): Result {
   const directory = mkdtempSync(join(tmpdir(), "guacamole-copy-"));
   try {
     const copy = join(directory, basename(databasePath));
@@ -323,12 +332,12 @@ function onCopy<Result>(databasePath: string, body: (copy: string, keyPath: stri
   }
 }
 
-function refuseMissing(databasePath: string): void {
+function requireDatabaseExists(databasePath: string): void {
   const size = statSync(databasePath, { throwIfNoEntry: false })?.size ?? 0;
-  if (size === 0) throw nothingThere(databasePath);
+  if (size === 0) throw noMemberError(databasePath);
 }
 
-function nothingThere(databasePath: string): StoreError {
+function noMemberError(databasePath: string): StoreError {
   return new StoreError(
     `there is no member in ${databasePath} to recover from: give the data-dir of a former member of the cluster`,
   );
@@ -338,19 +347,20 @@ function nothingThere(databasePath: string): StoreError {
  * The range of file offsets that SQLite locks. Every process that has the database open holds a lock in this
  * range.
  */
-const LOCK_BYTES = { first: 0x4000_0000, last: 0x4000_0000 + 511 };
+const SQLITE_LOCK_RANGE = { first: 0x4000_0000, last: 0x4000_0000 + 511 };
 
 /**
  * Throws if a process has the database open, because a copy of a database that is being written would look
  * damaged. The check reads the kernel's list of locks. SQLite would have to open the database to find out,
  * and opening it writes to it.
  */
-function refuseUsed(databasePath: string): void {
+function requireDatabaseNotInUse(databasePath: string): void {
   const { ino } = statSync(databasePath);
   for (const line of readFileSync("/proc/locks", "utf8").split("\n")) {
-    const found = /:(?<inode>\d+) (?<start>\d+) (?:\d+|EOF)$/.exec(line)?.groups;
-    const start = Number(found?.["start"]);
-    if (Number(found?.["inode"]) !== ino || start < LOCK_BYTES.first || start > LOCK_BYTES.last) continue;
+    const lock = /:(?<inode>\d+) (?<start>\d+) (?:\d+|EOF)$/.exec(line)?.groups;
+    const start = Number(lock?.["start"]);
+    if (Number(lock?.["inode"]) !== ino || start < SQLITE_LOCK_RANGE.first || start > SQLITE_LOCK_RANGE.last)
+      continue;
     throw new StoreError(`${databasePath} is in use by a running guacamole: stop that member first`);
   }
 }

@@ -19,13 +19,13 @@ export const RESERVE_BYTES = 4 * 1024 * 1024;
  * The free space that a disk must have in addition to what refilling the reserve needs. A disk with less is
  * treated as full.
  */
-const MARGIN_BYTES = 4 * 1024 * 1024;
+const FREE_SPACE_MARGIN_BYTES = 4 * 1024 * 1024;
 
 /**
  * A transaction size that exceeds SQLite's smallest page cache, so that SQLite writes pages to the WAL before
  * the commit.
  */
-const SPILLED_BYTES = 256 * 1024;
+const CACHE_SPILL_BYTES = 256 * 1024;
 
 /**
  * Refills the reserve if it is low and the disk has enough free space. No row changes. Call it between
@@ -35,14 +35,14 @@ const SPILLED_BYTES = 256 * 1024;
  * the sizes cannot be read.
  * @throws any disk error except a full disk.
  */
-export function keepReserve(raw: Database, path: string): boolean {
-  const files = lookAtFiles(path);
-  if (files === null) return true;
-  const lacking = lackingBytes(raw, files);
-  if (files.diskFreeBytes < lacking + MARGIN_BYTES) return false;
-  if (lacking === 0) return true;
+export function refillDiskReserve(raw: Database, path: string): boolean {
+  const usage = readDiskUsage(path);
+  if (usage === null) return true;
+  const missingBytes = missingReserveBytes(raw, usage);
+  if (usage.diskFreeBytes < missingBytes + FREE_SPACE_MARGIN_BYTES) return false;
+  if (missingBytes === 0) return true;
   try {
-    fill(raw);
+    allocateReserve(raw);
   } catch (error) {
     if (!isDiskFull(error)) throw error;
     return false;
@@ -50,7 +50,7 @@ export function keepReserve(raw: Database, path: string): boolean {
   return true;
 }
 
-interface Files {
+interface DiskUsage {
   readonly databaseBytes: number;
   readonly walBytes: number;
   readonly diskFreeBytes: number;
@@ -60,7 +60,7 @@ interface Files {
  * Returns the sizes of the database and its WAL, and the disk's free space. Returns null if the directory
  * cannot be accessed. The open files may still work in that case, and a commit detects a full disk too.
  */
-function lookAtFiles(path: string): Files | null {
+function readDiskUsage(path: string): DiskUsage | null {
   try {
     // Releases up to 0.3.0 hold their reserve in this file, and create the file again after a downgrade.
     rmSync(join(dirname(path), "guacamole.ballast"), { force: true });
@@ -77,23 +77,24 @@ function lookAtFiles(path: string): Files | null {
  * Returns the number of bytes by which the database and its WAL must grow to refill the reserve, or 0 if the
  * reserve is large enough.
  */
-function lackingBytes(raw: Database, { databaseBytes, walBytes }: Files): number {
+function missingReserveBytes(raw: Database, { databaseBytes, walBytes }: DiskUsage): number {
   const pragma = (name: string) => Number(raw.query(`PRAGMA ${name}`).values()[0]?.[0]);
   const pageBytes = pragma("page_size");
   const freeBytes = pragma("freelist_count") * pageBytes;
   // Pages that are only in the WAL so far take no space in the database file yet.
   const unwrittenBytes = Math.max(0, pragma("page_count") * pageBytes - databaseBytes);
-  const inDatabase = freeBytes < RESERVE_BYTES / 2 ? RESERVE_BYTES - freeBytes : 0;
-  return unwrittenBytes + inDatabase + Math.max(0, RESERVE_BYTES - walBytes);
+  const missingInDatabaseBytes = freeBytes < RESERVE_BYTES / 2 ? RESERVE_BYTES - freeBytes : 0;
+  return unwrittenBytes + missingInDatabaseBytes + Math.max(0, RESERVE_BYTES - walBytes);
 }
 
 /**
  * Allocates the reserve by creating and dropping a large table. The table's pages pass through the WAL into
  * the database, so both files grow.
  */
-function fill(raw: Database): void {
+function allocateReserve(raw: Database): void {
   raw.run("PRAGMA wal_checkpoint(PASSIVE)");
-  const before = raw.query<{ secure_delete: number }, []>("PRAGMA secure_delete").get()?.secure_delete ?? 0;
+  const previousSecureDelete =
+    raw.query<{ secure_delete: number }, []>("PRAGMA secure_delete").get()?.secure_delete ?? 0;
   // Without `secure_delete`, SQLite would not write the pages that are already free again at the commit.
   raw.run("PRAGMA secure_delete = ON");
   try {
@@ -104,7 +105,7 @@ function fill(raw: Database): void {
       })
       .immediate();
   } finally {
-    raw.run(`PRAGMA secure_delete = ${["OFF", "ON", "FAST"][before]}`);
+    raw.run(`PRAGMA secure_delete = ${["OFF", "ON", "FAST"][previousSecureDelete]}`);
   }
   raw.run("PRAGMA wal_checkpoint(PASSIVE)");
 }
@@ -117,13 +118,13 @@ function fill(raw: Database): void {
  * possibly over a database that was replaced meanwhile, or only up to a flipped bit. So a checkpoint copies
  * all commits into the database, and then a transaction that is rolled back restarts the WAL.
  */
-export function keepWalAtClose(raw: Database, path: string): void {
+export function retainWalAtClose(raw: Database, path: string): void {
   try {
     if (raw.inTransaction || walBytesOf(path) < RESERVE_BYTES) return;
     raw.run("PRAGMA wal_checkpoint(PASSIVE)");
     raw.run("PRAGMA cache_size = 1");
     raw.run("BEGIN IMMEDIATE");
-    raw.run(`CREATE TABLE held_space AS SELECT zeroblob(${SPILLED_BYTES})`);
+    raw.run(`CREATE TABLE held_space AS SELECT zeroblob(${CACHE_SPILL_BYTES})`);
     raw.run("ROLLBACK");
     // With any size limit, SQLite would truncate the persisted WAL file to zero bytes.
     raw.run("PRAGMA journal_size_limit = -1");

@@ -5,12 +5,12 @@
 
 import type { Database } from "bun:sqlite";
 import { messageOf } from "../base/message-of.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
-type Value = string | number | null | Uint8Array;
+type ColumnValue = string | number | null | Uint8Array;
 
 /** The columns that the checksum of each table covers, in order. */
-const COVERED = {
+const CHECKSUMMED_COLUMNS = {
   raft_identity: ["cluster_id", "member_id", "origin", "promotable_from", "peers", "recovery_epoch"],
   raft_hard: ["term", "vote", "commit_index"],
   raft_floor: ["idx", "term", "config", "chain", "config_index"],
@@ -23,15 +23,15 @@ const COVERED = {
   sm_session_reply: ["client", "sequence", "outcome"],
 } as const satisfies Record<string, readonly string[]>;
 
-export type CheckedTable = keyof typeof COVERED;
+export type ChecksummedTable = keyof typeof CHECKSUMMED_COLUMNS;
 
 const SEPARATOR = "\u0000";
 
 /**
- * Returns the checksum of a row, which covers the name of its table and the values of the `COVERED` columns,
+ * Returns the checksum of a row, which covers the name of its table and the values of the `CHECKSUMMED_COLUMNS` columns,
  * in order.
  */
-export function rowChecksum(table: CheckedTable, ...values: readonly Value[]): number {
+export function rowChecksum(table: ChecksummedTable, ...values: readonly ColumnValue[]): number {
   let text: string = table;
   for (const value of values) text += SEPARATOR + asText(value);
   return Bun.hash.crc32(text);
@@ -41,7 +41,7 @@ export function rowChecksum(table: CheckedTable, ...values: readonly Value[]): n
  * Encodes a value for the checksum. Different values never give the same text: null differs from the string
  * "null", and a number differs from a string of digits.
  */
-function asText(value: Value): string {
+function asText(value: ColumnValue): string {
   if (typeof value === "string") return `"${value}`;
   if (value instanceof Uint8Array) return `x${Buffer.from(value).toString("hex")}`;
   return String(value);
@@ -55,13 +55,13 @@ function asText(value: Value): string {
 export function verifyRows(raw: Database, path: string): void {
   const refuse = (what: string): never => {
     throw new StoreError(
-      `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN}`,
+      `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
     );
   };
   try {
-    const structure = structureOf(raw);
-    if (structure !== "ok") refuse(structure);
-    for (const table of tables()) {
+    const integrityResult = runIntegrityCheck(raw);
+    if (integrityResult !== "ok") refuse(integrityResult);
+    for (const table of checksummedTables()) {
       for (const row of rowsOf(raw, table)) {
         if (row["checksum"] !== checksumOf(table, row)) refuse(`a row of ${table} is not what was written`);
       }
@@ -73,48 +73,50 @@ export function verifyRows(raw: Database, path: string): void {
 }
 
 /** Runs SQLite's integrity check. Returns "ok", or the first damage that SQLite finds, as one line. */
-function structureOf(raw: Database): string {
+function runIntegrityCheck(raw: Database): string {
   const found = raw.query<{ integrity_check: string }, []>("PRAGMA integrity_check(1)").get();
   return found?.integrity_check.replaceAll("\n", " ") ?? "it cannot be checked";
 }
 
 /** Recomputes the checksum of every row. Tests call this after they have changed rows directly. */
-export function sealRows(raw: Database): void {
-  const present = raw.query<{ name: string }, []>("SELECT name FROM sqlite_schema").all();
+export function recomputeChecksums(raw: Database): void {
+  const existingTables = raw.query<{ name: string }, []>("SELECT name FROM sqlite_schema").all();
   // A database with an older schema lacks the tables that later migrations add.
-  for (const table of tables().filter((each) => present.some(({ name }) => name === each))) {
+  for (const table of checksummedTables().filter((each) =>
+    existingTables.some(({ name }) => name === each),
+  )) {
     const update = raw.prepare<never, [number, number]>(`UPDATE ${table} SET checksum = ? WHERE rowid = ?`);
     for (const row of rowsOf(raw, table)) update.run(checksumOf(table, row), row["rowid"] as number);
     update.finalize();
   }
 }
 
-function tables(): readonly CheckedTable[] {
-  return Object.keys(COVERED) as CheckedTable[];
+function checksummedTables(): readonly ChecksummedTable[] {
+  return Object.keys(CHECKSUMMED_COLUMNS) as ChecksummedTable[];
 }
 
 /**
  * Yields all rows of a table. They are read in batches, so that a large table such as the events is not in
  * memory at once.
  */
-function* rowsOf(raw: Database, table: CheckedTable): Generator<Readonly<Record<string, Value>>> {
-  const portion = 512;
-  const page = raw.prepare<Record<string, Value>, [number]>(
-    `SELECT rowid AS rowid, * FROM ${table} WHERE rowid > ? ORDER BY rowid LIMIT ${portion}`,
+function* rowsOf(raw: Database, table: ChecksummedTable): Generator<Readonly<Record<string, ColumnValue>>> {
+  const batchSize = 512;
+  const readBatch = raw.prepare<Record<string, ColumnValue>, [number]>(
+    `SELECT rowid AS rowid, * FROM ${table} WHERE rowid > ? ORDER BY rowid LIMIT ${batchSize}`,
   );
   try {
-    for (let after = Number.MIN_SAFE_INTEGER; ; ) {
-      const rows = page.all(after);
+    for (let afterRowId = Number.MIN_SAFE_INTEGER; ; ) {
+      const rows = readBatch.all(afterRowId);
       yield* rows;
       const last = rows.at(-1);
-      if (last === undefined || rows.length < portion) return;
-      after = last["rowid"] as number;
+      if (last === undefined || rows.length < batchSize) return;
+      afterRowId = last["rowid"] as number;
     }
   } finally {
-    page.finalize();
+    readBatch.finalize();
   }
 }
 
-function checksumOf(table: CheckedTable, row: Readonly<Record<string, Value>>): number {
-  return rowChecksum(table, ...COVERED[table].map((column) => row[column] ?? null));
+function checksumOf(table: ChecksummedTable, row: Readonly<Record<string, ColumnValue>>): number {
+  return rowChecksum(table, ...CHECKSUMMED_COLUMNS[table].map((column) => row[column] ?? null));
 }

@@ -8,9 +8,9 @@
  */
 import { createCipheriv, createDecipheriv, randomFillSync } from "node:crypto";
 
-const VERSION = 1;
-const SALT_AT = 5;
-const TEXT_AT = SALT_AT + 24;
+const FORMAT_VERSION = 1;
+const SALT_OFFSET = 5;
+const CIPHERTEXT_OFFSET = SALT_OFFSET + 24;
 const TAG_BYTES = 16;
 const ALGORITHM = "aes-256-gcm";
 /** A constant nonce is safe, because each derived key encrypts only one value. */
@@ -18,7 +18,11 @@ const NONCE = new Uint8Array(12);
 
 /** Checks whether a stored value has the format of an encrypted value. Plain JSON does not. */
 export function isEncrypted(value: unknown): value is Uint8Array {
-  return value instanceof Uint8Array && value.byteLength >= TEXT_AT + TAG_BYTES && value[0] === VERSION;
+  return (
+    value instanceof Uint8Array &&
+    value.byteLength >= CIPHERTEXT_OFFSET + TAG_BYTES &&
+    value[0] === FORMAT_VERSION
+  );
 }
 
 export class RowCipher {
@@ -28,38 +32,42 @@ export class RowCipher {
   /** @param key the member's key of 32 bytes. */
   constructor(key: Uint8Array) {
     this.#key = key;
-    const name = new Bun.CryptoHasher("sha256").update("guacamole store key\n").update(key).digest();
-    this.#header = Uint8Array.of(VERSION, ...name.subarray(0, SALT_AT - 1));
+    const keyHash = new Bun.CryptoHasher("sha256").update("guacamole store key\n").update(key).digest();
+    this.#header = Uint8Array.of(FORMAT_VERSION, ...keyHash.subarray(0, SALT_OFFSET - 1));
   }
 
   /**
    * Encrypts a value.
-   * @param place the value's location in the database, which is authenticated, so that the value cannot be
+   * @param location the value's location in the database, which is authenticated, so that the value cannot be
    * decrypted for another location.
    */
-  encrypt(place: string, value: Uint8Array): Uint8Array {
-    const sealed = new Uint8Array(TEXT_AT + value.byteLength + TAG_BYTES);
-    sealed.set(this.#header);
-    const salt = randomFillSync(sealed.subarray(SALT_AT, TEXT_AT));
-    const cipher = createCipheriv(ALGORITHM, this.#derive(salt), NONCE);
-    cipher.setAAD(Buffer.from(place));
-    sealed.set(cipher.update(value), TEXT_AT);
+  encrypt(location: string, value: Uint8Array): Uint8Array {
+    const encrypted = new Uint8Array(CIPHERTEXT_OFFSET + value.byteLength + TAG_BYTES);
+    encrypted.set(this.#header);
+    const salt = randomFillSync(encrypted.subarray(SALT_OFFSET, CIPHERTEXT_OFFSET));
+    const cipher = createCipheriv(ALGORITHM, this.#deriveKey(salt), NONCE);
+    cipher.setAAD(Buffer.from(location));
+    encrypted.set(cipher.update(value), CIPHERTEXT_OFFSET);
     cipher.final();
-    sealed.set(cipher.getAuthTag(), TEXT_AT + value.byteLength);
-    return sealed;
+    encrypted.set(cipher.getAuthTag(), CIPHERTEXT_OFFSET + value.byteLength);
+    return encrypted;
   }
 
   /**
    * Decrypts a value. Returns null if the value is damaged, or was not encrypted for this location with this
    * key.
    */
-  decrypt(place: string, sealed: unknown): Uint8Array | null {
-    if (!isEncrypted(sealed) || this.isOfOtherKey(sealed)) return null;
-    const decipher = createDecipheriv(ALGORITHM, this.#derive(sealed.subarray(SALT_AT, TEXT_AT)), NONCE);
-    decipher.setAAD(Buffer.from(place));
-    const textEnd = sealed.byteLength - TAG_BYTES;
-    decipher.setAuthTag(sealed.subarray(textEnd));
-    const value = decipher.update(sealed.subarray(TEXT_AT, textEnd));
+  decrypt(location: string, encrypted: unknown): Uint8Array | null {
+    if (!isEncrypted(encrypted) || this.usesOtherKey(encrypted)) return null;
+    const decipher = createDecipheriv(
+      ALGORITHM,
+      this.#deriveKey(encrypted.subarray(SALT_OFFSET, CIPHERTEXT_OFFSET)),
+      NONCE,
+    );
+    decipher.setAAD(Buffer.from(location));
+    const ciphertextEnd = encrypted.byteLength - TAG_BYTES;
+    decipher.setAuthTag(encrypted.subarray(ciphertextEnd));
+    const value = decipher.update(encrypted.subarray(CIPHERTEXT_OFFSET, ciphertextEnd));
     try {
       decipher.final();
       return value;
@@ -70,11 +78,11 @@ export class RowCipher {
   }
 
   /** Checks whether a value was encrypted with another key, by the key identifier in its header. */
-  isOfOtherKey(sealed: Uint8Array): boolean {
-    return this.#header.some((byte, at) => sealed[at] !== byte);
+  usesOtherKey(encrypted: Uint8Array): boolean {
+    return this.#header.some((byte, at) => encrypted[at] !== byte);
   }
 
-  #derive(salt: Uint8Array): Uint8Array {
+  #deriveKey(salt: Uint8Array): Uint8Array {
     return new Bun.CryptoHasher("sha256", this.#key).update(salt).digest();
   }
 }

@@ -14,14 +14,14 @@ import type { SessionRefusal } from "./command-reply.ts";
 import type { StoreDatabase } from "./database.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smSession, smSessionReply } from "./schema.ts";
-import { hotStatement, upsert } from "./statement.ts";
+import { prepareRawStatement, prepareUpsert } from "./statement.ts";
 
 /**
  * The largest number of open sessions. When one more is opened, the least recently used session is dropped.
  */
 export const SESSIONS_MAX = 256;
 /** The largest number of unacknowledged replies that one client can have. */
-export const OPEN_REPLIES_MAX = 1000;
+export const UNACKNOWLEDGED_REPLIES_MAX = 1000;
 
 interface Session {
   /** The index of the newest log entry that used the session. */
@@ -36,21 +36,21 @@ interface Session {
 }
 
 export type SessionVerdict =
-  /** The command is new in its session. The caller applies it, and then passes the outcome to `remember`. */
+  /** The command is new in its session. The caller applies it, and then passes the outcome to `recordOutcome`. */
   | { readonly kind: "new" }
   | { readonly kind: "repeat"; readonly outcomeText: string }
   | { readonly kind: SessionRefusal };
 
 export class Sessions {
-  readonly #statements: ReturnType<typeof prepare>;
+  readonly #statements: ReturnType<typeof prepareStatements>;
   readonly #sessions = new Map<string, Session>();
   /** The following three fields track the changes of the open transaction, which `flush` writes. */
-  readonly #dropped = new Set<string>();
-  readonly #touched = new Set<string>();
-  readonly #added = new Map<string, Set<number>>();
+  readonly #droppedClients = new Set<string>();
+  readonly #changedClients = new Set<string>();
+  readonly #addedSequences = new Map<string, Set<number>>();
 
   constructor(database: StoreDatabase) {
-    this.#statements = prepare(database);
+    this.#statements = prepareStatements(database);
     this.reload();
   }
 
@@ -61,7 +61,7 @@ export class Sessions {
   /** Discards the unwritten changes, and reads the sessions from the database again. */
   reload(): void {
     this.#sessions.clear();
-    this.#settle();
+    this.#clearPendingChanges();
     for (const { client, lastIndex, acknowledged } of this.#statements.readSessions.all())
       this.#sessions.set(client, { lastIndex: lastIndex as LogIndex, acknowledged, replies: new Map() });
     for (const { client, sequence, outcome } of this.#statements.readReplies.all())
@@ -69,10 +69,10 @@ export class Sessions {
   }
 
   open(client: string, index: LogIndex): { readonly isRepeat: boolean } {
-    const before = this.#sessions.get(client);
-    this.#touched.add(client);
-    if (before !== undefined) {
-      before.lastIndex = index;
+    const existingSession = this.#sessions.get(client);
+    this.#changedClients.add(client);
+    if (existingSession !== undefined) {
+      existingSession.lastIndex = index;
       return { isRepeat: true };
     }
     if (this.#sessions.size >= SESSIONS_MAX) this.#drop(this.#leastRecentlyUsed());
@@ -84,35 +84,41 @@ export class Sessions {
    * Decides whether the command in the log entry `index` is new in its session, is a repetition, or must be
    * refused. Also records the use of the session, and drops the replies that the client has acknowledged.
    */
-  judge(use: ClientSession, index: LogIndex): SessionVerdict {
-    const session = this.#sessions.get(use.client);
+  checkCommand(commandSession: ClientSession, index: LogIndex): SessionVerdict {
+    const session = this.#sessions.get(commandSession.client);
     if (session === undefined) return { kind: "session-unknown" };
     session.lastIndex = index;
-    this.#touched.add(use.client);
-    if (use.sequence <= session.acknowledged) return { kind: "sequence-acknowledged" };
+    this.#changedClients.add(commandSession.client);
+    if (commandSession.sequence <= session.acknowledged) return { kind: "sequence-acknowledged" };
     // A client that asks for a reply does not have that reply, whatever it claims to have acknowledged.
-    this.#acknowledge(session, Math.min(use.acknowledged, use.sequence - 1));
-    const outcomeText = session.replies.get(use.sequence);
+    this.#acknowledge(session, Math.min(commandSession.acknowledged, commandSession.sequence - 1));
+    const outcomeText = session.replies.get(commandSession.sequence);
     if (outcomeText !== undefined) return { kind: "repeat", outcomeText };
-    return { kind: session.replies.size >= OPEN_REPLIES_MAX ? "session-full" : "new" };
+    return { kind: session.replies.size >= UNACKNOWLEDGED_REPLIES_MAX ? "session-full" : "new" };
   }
 
   /** Stores a command's outcome in its session, so that a repetition of the command gets the same outcome. */
-  remember({ client, sequence }: ClientSession, outcomeText: string): void {
+  recordOutcome({ client, sequence }: ClientSession, outcomeText: string): void {
     const session = defined(this.#sessions.get(client), "only an open session has answers");
     session.replies.set(sequence, outcomeText);
-    const added = this.#added.get(client) ?? new Set();
-    this.#added.set(client, added.add(sequence));
+    const added = this.#addedSequences.get(client) ?? new Set();
+    this.#addedSequences.set(client, added.add(sequence));
   }
 
   /** Writes the changed sessions and replies in the caller's transaction. */
   flush(): void {
-    const { dropReplies, dropSession, forget, writeSession, addReply } = this.#statements;
-    for (const client of this.#dropped) {
+    const {
+      dropReplies,
+      dropSession,
+      forget: deleteAcknowledgedReplies,
+      writeSession,
+      addReply,
+    } = this.#statements;
+    for (const client of this.#droppedClients) {
       dropReplies.run(client);
       dropSession.run(client);
     }
-    for (const client of this.#touched) {
+    for (const client of this.#changedClients) {
       const session = this.#sessions.get(client);
       if (session === undefined) continue;
       const { lastIndex, acknowledged } = session;
@@ -122,9 +128,9 @@ export class Sessions {
         acknowledged,
         rowChecksum("sm_session", client, lastIndex, acknowledged),
       );
-      forget.run(client, acknowledged);
+      deleteAcknowledgedReplies.run(client, acknowledged);
     }
-    for (const [client, sequences] of this.#added) {
+    for (const [client, sequences] of this.#addedSequences) {
       for (const sequence of sequences) {
         const outcome = this.#sessions.get(client)?.replies.get(sequence);
         // The reply was acknowledged within the same transaction, or its session was dropped.
@@ -132,13 +138,13 @@ export class Sessions {
         addReply.run(client, sequence, outcome, rowChecksum("sm_session_reply", client, sequence, outcome));
       }
     }
-    this.#settle();
+    this.#clearPendingChanges();
   }
 
-  #settle(): void {
-    this.#dropped.clear();
-    this.#touched.clear();
-    this.#added.clear();
+  #clearPendingChanges(): void {
+    this.#droppedClients.clear();
+    this.#changedClients.clear();
+    this.#addedSequences.clear();
   }
 
   #acknowledge(session: Session, upTo: number): void {
@@ -156,13 +162,13 @@ export class Sessions {
 
   #drop(client: string): void {
     this.#sessions.delete(client);
-    this.#dropped.add(client);
+    this.#droppedClients.add(client);
   }
 }
 
-function prepare(database: StoreDatabase) {
+function prepareStatements(database: StoreDatabase) {
   const { raw, drizzle: db } = database;
-  const place = sql.placeholder;
+  const placeholder = sql.placeholder;
   return {
     readSessions: db.select().from(smSession).prepare(),
     readReplies: db
@@ -170,41 +176,41 @@ function prepare(database: StoreDatabase) {
       .from(smSessionReply)
       .orderBy(asc(smSessionReply.client), asc(smSessionReply.sequence))
       .prepare(),
-    dropSession: hotStatement<[string]>(
+    dropSession: prepareRawStatement<[string]>(
       raw,
-      db.delete(smSession).where(eq(smSession.client, place("client"))),
+      db.delete(smSession).where(eq(smSession.client, placeholder("client"))),
       ["client"],
     ),
-    dropReplies: hotStatement<[string]>(
+    dropReplies: prepareRawStatement<[string]>(
       raw,
-      db.delete(smSessionReply).where(eq(smSessionReply.client, place("client"))),
+      db.delete(smSessionReply).where(eq(smSessionReply.client, placeholder("client"))),
       ["client"],
     ),
-    forget: hotStatement<[string, number]>(
+    forget: prepareRawStatement<[string, number]>(
       raw,
       db
         .delete(smSessionReply)
         .where(
           and(
-            eq(smSessionReply.client, place("client")),
-            lte(smSessionReply.sequence, place("acknowledged")),
+            eq(smSessionReply.client, placeholder("client")),
+            lte(smSessionReply.sequence, placeholder("acknowledged")),
           ),
         ),
       ["client", "acknowledged"],
     ),
-    writeSession: upsert<[string, number, number, number]>(database, smSession, smSession.client, [
+    writeSession: prepareUpsert<[string, number, number, number]>(database, smSession, smSession.client, [
       "client",
       "lastIndex",
       "acknowledged",
       "checksum",
     ]),
-    addReply: hotStatement<[string, number, string, number]>(
+    addReply: prepareRawStatement<[string, number, string, number]>(
       raw,
       db.insert(smSessionReply).values({
-        client: place("client"),
-        sequence: place("sequence"),
-        outcome: place("outcome"),
-        checksum: place("checksum"),
+        client: placeholder("client"),
+        sequence: placeholder("sequence"),
+        outcome: placeholder("outcome"),
+        checksum: placeholder("checksum"),
       }),
       ["client", "sequence", "outcome", "checksum"],
     ),

@@ -11,7 +11,7 @@ import { closeSync, openSync, readSync, statSync } from "node:fs";
 import type { ClusterId, LogIndex, Term } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import type { ClusterConfig, PlacedConfig, SnapshotMeta } from "../raft/engine/message.ts";
+import type { ClusterConfig, IndexedConfig, SnapshotMeta } from "../raft/engine/message.ts";
 import type { SnapshotRecord } from "./snapshot-rows.ts";
 import { StoreError } from "./store-error.ts";
 
@@ -20,7 +20,7 @@ const FORMAT = "guacamole-snapshot";
  * The version of the file format. A reader refuses newer versions, because it must not ignore data that it
  * does not understand.
  */
-const VERSION = 1;
+const FORMAT_VERSION = 1;
 
 const CHUNK_BYTES = 256 * 1024;
 
@@ -38,7 +38,7 @@ export interface SnapshotHeader {
   readonly clusterId: string;
   readonly index: LogIndex;
   readonly term: Term;
-  readonly config: PlacedConfig;
+  readonly config: IndexedConfig;
   /** The chain hash of the log entry at `index`, in hexadecimal. */
   readonly chain: string;
   /**
@@ -60,39 +60,39 @@ export function writeSnapshotFile(
   header: SnapshotHeader,
   records: Iterable<SnapshotRecord>,
 ): SnapshotFile {
-  const rows = new Bun.CryptoHasher("sha256");
-  const whole = new Bun.CryptoHasher("sha256");
+  const contentHasher = new Bun.CryptoHasher("sha256");
+  const fileHasher = new Bun.CryptoHasher("sha256");
   let bytes = 0;
   writeDurably(path, (write) => {
-    let waiting: string[] = [];
-    let waitingLength = 0;
+    let bufferedLines: string[] = [];
+    let bufferedLength = 0;
     const flush = () => {
-      const chunk = Buffer.from(waiting.join(""));
-      waiting = [];
-      waitingLength = 0;
-      rows.update(chunk);
-      whole.update(chunk);
+      const chunk = Buffer.from(bufferedLines.join(""));
+      bufferedLines = [];
+      bufferedLength = 0;
+      contentHasher.update(chunk);
+      fileHasher.update(chunk);
       bytes += chunk.byteLength;
       write(chunk);
     };
     const line = (value: unknown) => {
       const text = `${JSON.stringify(value)}\n`;
-      waiting.push(text);
-      waitingLength += text.length;
-      if (waitingLength >= CHUNK_BYTES) flush();
+      bufferedLines.push(text);
+      bufferedLength += text.length;
+      if (bufferedLength >= CHUNK_BYTES) flush();
     };
-    line({ format: FORMAT, version: VERSION, ...header });
+    line({ format: FORMAT, version: FORMAT_VERSION, ...header });
     let count = 0;
     for (const record of records) {
       line(record);
       count += 1;
     }
     flush();
-    const trailer: Trailer = { records: count, sha256: rows.digest("hex") };
+    const trailer: Trailer = { records: count, sha256: contentHasher.digest("hex") };
     line(trailer);
     flush();
   });
-  return fileOf(path, header, bytes, whole.digest("hex"));
+  return snapshotFileOf(path, header, bytes, fileHasher.digest("hex"));
 }
 
 /**
@@ -103,10 +103,10 @@ export function writeSnapshotFile(
  * by a newer version.
  */
 export function verifySnapshot(path: string, clusterId: ClusterId | null): SnapshotFile {
-  const whole = new Bun.CryptoHasher("sha256");
-  const { header, records } = readSnapshot(path, clusterId, (chunk) => whole.update(chunk));
+  const fileHasher = new Bun.CryptoHasher("sha256");
+  const { header, records } = readSnapshot(path, clusterId, (chunk) => fileHasher.update(chunk));
   while (records.next().done !== true);
-  return fileOf(path, header, statSync(path).size, whole.digest("hex"));
+  return snapshotFileOf(path, header, statSync(path).size, fileHasher.digest("hex"));
 }
 
 /**
@@ -145,54 +145,55 @@ function* recordsOf(
 ): Generator<SnapshotRecord, undefined> {
   let count = 0;
   for (const line of lines) {
-    const value = parse(line);
+    const value = parseLine(line);
     if (Array.isArray(value)) {
       hasher.update(line);
-      if (!isRecord(value)) throw damaged(path, "it holds a row of an unknown form");
+      if (!isSnapshotRecord(value)) throw damagedSnapshotError(path, "it holds a row of an unknown form");
       count += 1;
       yield value;
       continue;
     }
     const { records, sha256 } = (value ?? {}) as Partial<Trailer>;
-    if (sha256 !== hasher.digest("hex")) throw damaged(path, "its contents do not match its checksum");
-    if (records !== count) throw damaged(path, "rows are missing");
-    if (lines.next().done !== true) throw damaged(path, "something follows its end");
+    if (sha256 !== hasher.digest("hex"))
+      throw damagedSnapshotError(path, "its contents do not match its checksum");
+    if (records !== count) throw damagedSnapshotError(path, "rows are missing");
+    if (lines.next().done !== true) throw damagedSnapshotError(path, "something follows its end");
     return;
   }
-  throw damaged(path, "its end is missing");
+  throw damagedSnapshotError(path, "its end is missing");
 }
 
 function headerOf(path: string, line: Uint8Array): SnapshotHeader {
-  const value = parse(line) as (Partial<SnapshotHeader> & { format?: unknown; version?: unknown }) | null;
+  const value = parseLine(line) as (Partial<SnapshotHeader> & { format?: unknown; version?: unknown }) | null;
   if (value === null || value.format !== FORMAT || typeof value.version !== "number")
     throw new StoreError(`${path} is not a snapshot of guacamole`);
-  if (value.version > VERSION) {
+  if (value.version > FORMAT_VERSION) {
     throw new StoreError(
-      `the snapshot ${path} was written by a newer version of guacamole (format ${value.version}, this version reads ${VERSION}): use that version or a later one`,
+      `the snapshot ${path} was written by a newer version of guacamole (format ${value.version}, this version reads ${FORMAT_VERSION}): use that version or a later one`,
     );
   }
   const { clusterId, index, term, config, chain, stateHash } = value;
-  const isWhole =
+  const isValid =
     typeof clusterId === "string" &&
     Number.isSafeInteger(index) &&
     Number.isSafeInteger(term) &&
-    isPlacedConfig(config) &&
+    isIndexedConfig(config) &&
     typeof chain === "string" &&
     /^[0-9a-f]{64}$/.test(chain) &&
     (stateHash === null || (typeof stateHash === "string" && /^[0-9a-f]{64}$/.test(stateHash)));
-  if (!isWhole) throw damaged(path, "its first line is not whole");
+  if (!isValid) throw damagedSnapshotError(path, "its first line is not whole");
   return { clusterId, index: index as LogIndex, term: term as Term, config, chain, stateHash };
 }
 
-function isPlacedConfig(value: unknown): value is PlacedConfig {
+function isIndexedConfig(value: unknown): value is IndexedConfig {
   if (typeof value !== "object" || value === null) return false;
-  const { index, config } = value as Partial<PlacedConfig>;
+  const { index, config } = value as Partial<IndexedConfig>;
   const { voters, outgoing, learners, learnersNext } = (config ?? {}) as Partial<ClusterConfig>;
   return Number.isSafeInteger(index) && [voters, outgoing, learners, learnersNext].every(Array.isArray);
 }
 
 /** The types of the fields of each kind of record. */
-const FORMS: Readonly<Record<SnapshotRecord[0], readonly string[]>> = {
+const RECORD_FIELD_TYPES: Readonly<Record<SnapshotRecord[0], readonly string[]>> = {
   state: ["string"],
   event: ["number", "string"],
   reply: ["number", "string", "string"],
@@ -200,12 +201,16 @@ const FORMS: Readonly<Record<SnapshotRecord[0], readonly string[]>> = {
   "session-reply": ["string", "number", "string"],
 };
 
-function isRecord(value: readonly unknown[]): value is SnapshotRecord {
+function isSnapshotRecord(value: readonly unknown[]): value is SnapshotRecord {
   const [kind, ...fields] = value;
-  const form =
-    typeof kind === "string" && Object.hasOwn(FORMS, kind) ? FORMS[kind as SnapshotRecord[0]] : null;
+  const fieldTypes =
+    typeof kind === "string" && Object.hasOwn(RECORD_FIELD_TYPES, kind)
+      ? RECORD_FIELD_TYPES[kind as SnapshotRecord[0]]
+      : null;
   return (
-    form !== null && form.length === fields.length && form.every((type, at) => typeof fields[at] === type)
+    fieldTypes !== null &&
+    fieldTypes.length === fields.length &&
+    fieldTypes.every((type, at) => typeof fields[at] === type)
   );
 }
 
@@ -216,7 +221,7 @@ function isRecord(value: readonly unknown[]): value is SnapshotRecord {
 function* readLines(path: string, onChunk: (chunk: Uint8Array) => void): Generator<Uint8Array, undefined> {
   const file = openToRead(path);
   try {
-    let rest: Uint8Array[] = [];
+    let partialLine: Uint8Array[] = [];
     for (;;) {
       const chunk = Buffer.alloc(CHUNK_BYTES);
       const length = readSync(file, chunk, 0, CHUNK_BYTES, null);
@@ -226,13 +231,13 @@ function* readLines(path: string, onChunk: (chunk: Uint8Array) => void): Generat
       for (;;) {
         const end = chunk.subarray(0, length).indexOf(0x0a, start);
         if (end < 0) break;
-        yield Buffer.concat([...rest, chunk.subarray(start, end + 1)]);
-        rest = [];
+        yield Buffer.concat([...partialLine, chunk.subarray(start, end + 1)]);
+        partialLine = [];
         start = end + 1;
       }
-      if (start < length) rest.push(chunk.subarray(start, length));
+      if (start < length) partialLine.push(chunk.subarray(start, length));
     }
-    if (rest.length > 0) throw damaged(path, "its end is missing");
+    if (partialLine.length > 0) throw damagedSnapshotError(path, "its end is missing");
   } finally {
     closeSync(file);
   }
@@ -247,7 +252,7 @@ function openToRead(path: string): number {
   }
 }
 
-function parse(line: Uint8Array): unknown {
+function parseLine(line: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(line));
   } catch {
@@ -256,11 +261,11 @@ function parse(line: Uint8Array): unknown {
   }
 }
 
-function damaged(path: string, what: string): StoreError {
+function damagedSnapshotError(path: string, what: string): StoreError {
   return new StoreError(`the snapshot ${path} is damaged: ${what}. Fetch or make it again`);
 }
 
-function fileOf(path: string, header: SnapshotHeader, bytes: number, sha256: string): SnapshotFile {
+function snapshotFileOf(path: string, header: SnapshotHeader, bytes: number, sha256: string): SnapshotFile {
   const { clusterId, index, term, config } = header;
   return { path, meta: { index, term, config }, clusterId: clusterId as ClusterId, bytes, sha256 };
 }

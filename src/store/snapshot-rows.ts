@@ -22,23 +22,23 @@ export type SnapshotRecord =
   | readonly ["session-reply", client: string, sequence: number, outcome: string];
 
 /** The number of events that are read at once, so that memory use does not grow with the number of events. */
-const PORTION = 256;
+const EVENT_BATCH_SIZE = 256;
 
 export function* readRows(database: StoreDatabase): Generator<SnapshotRecord> {
   const { drizzle: db } = database;
   const state = readStateText(database);
   if (state !== null) yield ["state", state];
-  for (let after = 0; ; ) {
+  for (let afterId = 0; ; ) {
     const rows = db
       .select()
       .from(smEvent)
-      .where(gt(smEvent.id, after))
+      .where(gt(smEvent.id, afterId))
       .orderBy(asc(smEvent.id))
-      .limit(PORTION)
+      .limit(EVENT_BATCH_SIZE)
       .all();
     for (const { id, event } of rows) yield ["event", id, event];
-    if (rows.length < PORTION) break;
-    after = rows.at(-1)?.id ?? after;
+    if (rows.length < EVENT_BATCH_SIZE) break;
+    afterId = rows.at(-1)?.id ?? afterId;
   }
   const replies = db.select().from(smReply).orderBy(asc(smReply.sequence)).all();
   for (const { sequence, commandId, outcome } of replies) yield ["reply", sequence, commandId, outcome];
@@ -46,13 +46,13 @@ export function* readRows(database: StoreDatabase): Generator<SnapshotRecord> {
   for (const { client, lastIndex, acknowledged } of sessions)
     yield ["session", client, lastIndex, acknowledged];
   for (const { client } of sessions) {
-    const answers = db
+    const sessionReplies = db
       .select()
       .from(smSessionReply)
       .where(sql`${smSessionReply.client} = ${client}`)
       .orderBy(asc(smSessionReply.sequence))
       .all();
-    for (const { sequence, outcome } of answers) yield ["session-reply", client, sequence, outcome];
+    for (const { sequence, outcome } of sessionReplies) yield ["session-reply", client, sequence, outcome];
   }
 }
 
@@ -61,7 +61,7 @@ export function replaceRows(database: StoreDatabase, records: Iterable<SnapshotR
   const { drizzle: db } = database;
   const tables: readonly SQLiteTable[] = [smState, smPart, smEvent, smReply, smSession, smSessionReply];
   for (const table of tables) db.delete(table).run();
-  const insert = prepare(database);
+  const insert = prepareInserts(database);
   for (const record of records) {
     switch (record[0]) {
       case "state":
@@ -96,24 +96,29 @@ export function replaceRows(database: StoreDatabase, records: Iterable<SnapshotR
   }
 }
 
-function prepare({ drizzle: db }: StoreDatabase) {
-  const place = sql.placeholder;
-  const checksum = place("checksum");
-  const sequence = place("sequence");
-  const outcome = place("outcome");
-  const client = place("client");
+function prepareInserts({ drizzle: db }: StoreDatabase) {
+  const placeholder = sql.placeholder;
+  const checksum = placeholder("checksum");
+  const sequence = placeholder("sequence");
+  const outcome = placeholder("outcome");
+  const client = placeholder("client");
   return {
     event: db
       .insert(smEvent)
-      .values({ id: place("id"), event: place("event"), checksum })
+      .values({ id: placeholder("id"), event: placeholder("event"), checksum })
       .prepare(),
     reply: db
       .insert(smReply)
-      .values({ sequence, commandId: place("commandId"), outcome, checksum })
+      .values({ sequence, commandId: placeholder("commandId"), outcome, checksum })
       .prepare(),
     session: db
       .insert(smSession)
-      .values({ client, lastIndex: place("lastIndex"), acknowledged: place("acknowledged"), checksum })
+      .values({
+        client,
+        lastIndex: placeholder("lastIndex"),
+        acknowledged: placeholder("acknowledged"),
+        checksum,
+      })
       .prepare(),
     sessionReply: db.insert(smSessionReply).values({ client, sequence, outcome, checksum }).prepare(),
   };

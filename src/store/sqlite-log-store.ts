@@ -13,42 +13,42 @@ import type { LogIndex, Term } from "../base/ids.ts";
 import type { Outcome } from "../cluster/command.ts";
 import type { StoredEvent } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { Entry, EntryId, HardState, PlacedConfig } from "../raft/engine/message.ts";
+import type { Entry, EntryId, HardState, IndexedConfig } from "../raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../raft/ports.ts";
 import { chainHash } from "./chain.ts";
-import { checkpointIfDue, refuseOtherKey, rewindWal, type StoreDatabase } from "./database.ts";
+import { checkpointIfDue, checkpointWal, requireMatchingKey, type StoreDatabase } from "./database.ts";
 import { verifyLog } from "./log-check.ts";
 import {
   appendEntry,
   entryOf,
   type LogStatements,
-  prepareLog,
+  prepareLogStatements,
   writeApplied,
   writeFloor,
-  writeHard,
+  writeHardState,
 } from "./log-rows.ts";
 import { configOf } from "./placed-config.ts";
-import { keepReserve } from "./reserve.ts";
+import { refillDiskReserve } from "./reserve.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { readSnapshot, type SnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
 import { readRows, replaceRows } from "./snapshot-rows.ts";
 import type { StateHash } from "./state-hash.ts";
 import { type Rules, StateMachine } from "./state-machine.ts";
-import { DiskFullError, isDiskFull, REJOIN, StoreError } from "./store-error.ts";
+import { DiskFullError, isDiskFull, REJOIN_REMEDY, StoreError } from "./store-error.ts";
 import { UNSYNCED_COMMITS_MAX } from "./wal-check.ts";
 
 /**
  * The store's in-memory summary of the log on disk. A transaction updates the summary as it writes, and the
  * earlier summary is restored if a full disk undoes the transaction.
  */
-interface Position {
+interface LogSummary {
   /** The last entry that was compacted away. The log starts after this entry. */
   floor: EntryId;
-  floorConfig: PlacedConfig | null;
+  floorConfig: IndexedConfig | null;
   /** The chain hash of the floor entry. */
   floorChain: Uint8Array;
   /** The configurations in the log above the floor, in ascending order. */
-  configs: readonly PlacedConfig[];
+  configs: readonly IndexedConfig[];
   last: EntryId;
   /** The chain hash of the log's last entry. */
   lastChain: Uint8Array;
@@ -59,11 +59,11 @@ interface Position {
 export class SqliteLogStore implements LogStore {
   readonly #database: StoreDatabase;
   readonly #statements: LogStatements;
-  readonly #begin: Statement<never, []>;
-  readonly #commit: Statement<never, []>;
-  readonly #machine: StateMachine;
+  readonly #beginStatement: Statement<never, []>;
+  readonly #commitStatement: Statement<never, []>;
+  readonly #stateMachine: StateMachine;
   readonly #promotableFrom: LogIndex;
-  #at: Position;
+  #log: LogSummary;
   #isSyncing = true;
   /** The number of commits since the last synced commit. */
   #unsyncedCount = 0;
@@ -71,47 +71,51 @@ export class SqliteLogStore implements LogStore {
 
   /**
    * Verifies the database and loads its state.
-   * @param expected `beginning` only while a new database's first entries are being written, and otherwise
+   * @param expectedContents `beginning` only while a new database's first entries are being written, and otherwise
    * `history`.
    * @throws {StoreError} if the database has no identity, or is damaged.
    */
-  constructor(database: StoreDatabase, rules: Rules, expected: "history" | "beginning" = "history") {
-    refuseOtherKey(database);
-    if (expected === "history") verifyRows(database.raw, database.path);
+  constructor(database: StoreDatabase, rules: Rules, expectedContents: "history" | "beginning" = "history") {
+    requireMatchingKey(database);
+    if (expectedContents === "history") verifyRows(database.raw, database.path);
     this.#database = database;
-    this.#statements = prepareLog(database);
-    this.#begin = database.raw.prepare("BEGIN IMMEDIATE");
-    this.#commit = database.raw.prepare("COMMIT");
-    const { stored, floorChain, lastChain, stateHash } = verifyLog(database, this.#statements, expected);
+    this.#statements = prepareLogStatements(database);
+    this.#beginStatement = database.raw.prepare("BEGIN IMMEDIATE");
+    this.#commitStatement = database.raw.prepare("COMMIT");
+    const { stored, floorChain, lastChain, stateHash } = verifyLog(
+      database,
+      this.#statements,
+      expectedContents,
+    );
     this.#promotableFrom = stored.promotableFrom;
-    this.#at = { ...stored, floorChain, lastChain };
-    this.#machine = new StateMachine(database, rules, stored.applied, stateHash);
+    this.#log = { ...stored, floorChain, lastChain };
+    this.#stateMachine = new StateMachine(database, rules, stored.applied, stateHash);
   }
 
   /** The applied cluster state. Null before the first command. */
   get state(): ClusterState | null {
-    return this.#machine.state;
+    return this.#stateMachine.state;
   }
 
   get appliedIndex(): LogIndex {
-    return this.#at.applied;
+    return this.#log.applied;
   }
 
   /** The id of the newest event, or 0 if there is no event yet. */
   get lastEventId(): number {
-    return this.#machine.lastEventId;
+    return this.#stateMachine.lastEventId;
   }
 
   /** The number of open client sessions, for diagnostics. */
   get sessionCount(): number {
-    return this.#machine.sessionCount;
+    return this.#stateMachine.sessionCount;
   }
 
   /**
    * Returns the hash of everything that was applied so far, or null if the cluster state does not exist yet.
    */
   stateHash(): StateHash | null {
-    return this.#machine.stateHash();
+    return this.#stateMachine.stateHash();
   }
 
   /**
@@ -119,12 +123,12 @@ export class SqliteLogStore implements LogStore {
    * ones.
    */
   stateHashAt(index: LogIndex): string | null {
-    return this.#machine.stateHashAt(index);
+    return this.#stateMachine.stateHashAt(index);
   }
 
   /** Returns up to `countMax` events after `afterId`, oldest first. */
   readEvents(afterId: number, countMax: number): readonly StoredEvent[] {
-    return this.#machine.readEvents(afterId, countMax);
+    return this.#stateMachine.readEvents(afterId, countMax);
   }
 
   /**
@@ -132,11 +136,11 @@ export class SqliteLogStore implements LogStore {
    * null.
    */
   outcomeOf(commandId: string): Outcome | null {
-    return this.#machine.outcomeOf(commandId);
+    return this.#stateMachine.outcomeOf(commandId);
   }
 
   load(): StoredRaft {
-    const { floor, floorConfig, configs, last, applied, hard } = this.#at;
+    const { floor, floorConfig, configs, last, applied, hard } = this.#log;
     return { floor, floorConfig, configs, last, applied, hard, promotableFrom: this.#promotableFrom };
   }
 
@@ -146,26 +150,26 @@ export class SqliteLogStore implements LogStore {
     // The rows are read in small batches, so that reading the first entries of a large log does not load all
     // of the log into memory.
     while (entries.length < countMax) {
-      const portion = Math.min(countMax - entries.length, 64);
-      const rows = this.#statements.readLog.all(first + entries.length, portion);
+      const batchSize = Math.min(countMax - entries.length, 64);
+      const rows = this.#statements.readLog.all(first + entries.length, batchSize);
       for (const row of rows) {
         const entry = entryOf(this.#database, row);
-        if (entry === null) throw damagedEntry(this.#database, row.idx);
+        if (entry === null) throw damagedEntryError(this.#database, row.idx);
         bytes += entry.data.byteLength;
         if (entries.length > 0 && bytes > bytesMax) return entries;
         entries.push(entry);
       }
-      if (rows.length < portion) break;
+      if (rows.length < batchSize) break;
     }
     return entries;
   }
 
   termAt(index: LogIndex): Term | null {
-    const { floor, last } = this.#at;
+    const { floor, last } = this.#log;
     if (index === floor.index) return floor.term;
     if (index === last.index) return last.term;
     if (index < floor.index || index > last.index) return null;
-    return this.#placeInLog(index).term as Term;
+    return this.#termAndChainAt(index).term as Term;
   }
 
   /**
@@ -176,16 +180,17 @@ export class SqliteLogStore implements LogStore {
    */
   commit(batch: StoreBatch): readonly Applied[] {
     const { snapshot, entries, hard, mustSync } = batch;
-    const isPromise = hard !== null && (hard.term !== this.#at.hard.term || hard.vote !== this.#at.hard.vote);
+    const hasNewTermOrVote =
+      hard !== null && (hard.term !== this.#log.hard.term || hard.vote !== this.#log.hard.vote);
     assert(
-      mustSync || (snapshot === null && entries.length === 0 && !isPromise),
+      mustSync || (snapshot === null && entries.length === 0 && !hasNewTermOrVote),
       "entries, promises and snapshots wait for the disk",
     );
     return this.#transact(mustSync, () => {
-      if (batch.snapshot !== null) this.#install(batch.snapshot);
+      if (batch.snapshot !== null) this.#installSnapshot(batch.snapshot);
       if (batch.entries.length > 0) this.#append(batch.entries);
-      if (batch.hard !== null) this.#promise(batch.hard);
-      assert(this.#at.hard.term >= this.#at.last.term, "no entry is of a term that is not known");
+      if (batch.hard !== null) this.#storeHardState(batch.hard);
+      assert(this.#log.hard.term >= this.#log.last.term, "no entry is of a term that is not known");
       return batch.committed.length > 0 ? this.#apply(batch.committed) : [];
     });
   }
@@ -195,20 +200,20 @@ export class SqliteLogStore implements LogStore {
    * @throws {DiskFullError} and other disk errors, as `commit` does.
    */
   compact(upTo: LogIndex): EntryId {
-    assert(upTo <= this.#at.applied, "only what is applied is compacted away");
-    if (upTo <= this.#at.floor.index) return this.#at.floor;
+    assert(upTo <= this.#log.applied, "only what is applied is compacted away");
+    if (upTo <= this.#log.floor.index) return this.#log.floor;
     // A compaction is not synced, because a power failure may undo it without harm.
     return this.#transact(false, () => {
-      const { configs, floorConfig } = this.#at;
-      const { term, chain } = this.#placeInLog(upTo);
+      const { configs, floorConfig } = this.#log;
+      const { term, chain } = this.#termAndChainAt(upTo);
       const floor: EntryId = { index: upTo, term: term as Term };
       const config = configs.findLast(({ index }) => index <= upTo) ?? floorConfig;
       writeFloor(this.#statements, floor, config, chain);
       this.#statements.forgetLog.run(upTo);
-      this.#at.floor = floor;
-      this.#at.floorConfig = config;
-      this.#at.floorChain = chain;
-      this.#at.configs = configs.filter(({ index }) => index > upTo);
+      this.#log.floor = floor;
+      this.#log.floorConfig = config;
+      this.#log.floorChain = chain;
+      this.#log.configs = configs.filter(({ index }) => index > upTo);
       return floor;
     });
   }
@@ -220,7 +225,7 @@ export class SqliteLogStore implements LogStore {
    * @throws {DiskFullError} if the disk is full. An existing file at `path` is unchanged then.
    */
   writeSnapshot(path: string): SnapshotFile {
-    const { applied, configs, floorConfig } = this.#at;
+    const { applied, configs, floorConfig } = this.#log;
     const config = configs.findLast(({ index }) => index <= applied) ?? floorConfig;
     const identity = defined(this.#statements.readIdentity.get(), "an open store has an identity");
     const header = {
@@ -229,7 +234,7 @@ export class SqliteLogStore implements LogStore {
       term: defined(this.termAt(applied), "the log holds what is applied last, or begins there"),
       config: defined(config, "who votes is known before anything is applied"),
       chain: Buffer.from(this.#chainAt(applied)).toString("hex"),
-      stateHash: this.#machine.stateHash()?.hash ?? null,
+      stateHash: this.#stateMachine.stateHash()?.hash ?? null,
     };
     try {
       return writeSnapshotFile(path, header, readRows(this.#database));
@@ -244,8 +249,8 @@ export class SqliteLogStore implements LogStore {
    */
   reuseSpace(): void {
     assert(!this.#isBroken, "nothing is written after a failed commit");
-    this.#sync(true);
-    rewindWal(this.#database.raw);
+    this.#setSyncMode(true);
+    checkpointWal(this.#database.raw);
   }
 
   /**
@@ -254,11 +259,11 @@ export class SqliteLogStore implements LogStore {
    */
   keepReserve(): boolean {
     assert(!this.#isBroken, "nothing is written after a failed commit");
-    this.#sync(true);
+    this.#setSyncMode(true);
     this.#isBroken = true;
-    const hasRoom = keepReserve(this.#database.raw, this.#database.path);
+    const hasFreeSpace = refillDiskReserve(this.#database.raw, this.#database.path);
     this.#isBroken = false;
-    return hasRoom;
+    return hasFreeSpace;
   }
 
   /** Closes the database. No method may be called afterwards. */
@@ -273,27 +278,27 @@ export class SqliteLogStore implements LogStore {
     const { raw } = this.#database;
     // A caller may have opened a transaction already, as when a new database is created together with its
     // identity. That caller then commits or rolls back.
-    const isPart = raw.inTransaction;
-    const before = { ...this.#at };
+    const isInOuterTransaction = raw.inTransaction;
+    const previousLog = { ...this.#log };
     try {
-      if (!isPart) {
-        this.#sync(mustSync);
-        this.#begin.run();
+      if (!isInOuterTransaction) {
+        this.#setSyncMode(mustSync);
+        this.#beginStatement.run();
       }
       const result = body();
-      this.#machine.flush();
-      if (!isPart) {
-        this.#commit.run();
+      this.#stateMachine.flush();
+      if (!isInOuterTransaction) {
+        this.#commitStatement.run();
         this.#unsyncedCount = this.#isSyncing ? 0 : this.#unsyncedCount + 1;
         checkpointIfDue(raw);
       }
       this.#isBroken = false;
       return result;
     } catch (error) {
-      if (!isPart && raw.inTransaction) raw.run("ROLLBACK");
+      if (!isInOuterTransaction && raw.inTransaction) raw.run("ROLLBACK");
       if (!isDiskFull(error)) throw error;
-      this.#at = before;
-      this.#machine.reload(before.applied, this.#statements.readApplied.get()?.stateHash ?? null);
+      this.#log = previousLog;
+      this.#stateMachine.reload(previousLog.applied, this.#statements.readApplied.get()?.stateHash ?? null);
       this.#isBroken = false;
       throw new DiskFullError(this.#database.path, { cause: error });
     }
@@ -305,8 +310,8 @@ export class SqliteLogStore implements LogStore {
    * At most `UNSYNCED_COMMITS_MAX` commits in a row are unsynced, so that the loss of more commits can be
    * recognised as damage (`wal-check.ts`).
    */
-  #sync(isAsked: boolean): void {
-    const mustSync = isAsked || this.#unsyncedCount >= UNSYNCED_COMMITS_MAX;
+  #setSyncMode(isSyncRequested: boolean): void {
+    const mustSync = isSyncRequested || this.#unsyncedCount >= UNSYNCED_COMMITS_MAX;
     if (mustSync === this.#isSyncing) return;
     // This statement is not prepared once and reused, because SQLite executes the pragma only while it
     // prepares the statement.
@@ -314,7 +319,7 @@ export class SqliteLogStore implements LogStore {
     this.#isSyncing = mustSync;
   }
 
-  #install({ meta, content }: StagedSnapshot): void {
+  #installSnapshot({ meta, content }: StagedSnapshot): void {
     assert(typeof content === "string", "a staged snapshot is a file");
     const identity = defined(this.#statements.readIdentity.get(), "an open store has an identity");
     const { header, records } = readSnapshot(content, identity.clusterId);
@@ -322,7 +327,7 @@ export class SqliteLogStore implements LogStore {
       header.index === meta.index && header.term === meta.term && header.config.index === meta.config.index,
       "the snapshot is the one that was announced",
     );
-    assert(meta.index > this.#at.applied, "a snapshot never takes the state back");
+    assert(meta.index > this.#log.applied, "a snapshot never takes the state back");
     replaceRows(this.#database, records);
     const chain = Buffer.from(header.chain, "hex");
     const stateHash = header.stateHash === null ? null : Buffer.from(header.stateHash, "hex");
@@ -330,7 +335,7 @@ export class SqliteLogStore implements LogStore {
     const floor: EntryId = { index: meta.index, term: meta.term };
     writeFloor(this.#statements, floor, meta.config, chain);
     writeApplied(this.#statements, meta.index, stateHash);
-    this.#at = {
+    this.#log = {
       floor,
       floorConfig: meta.config,
       floorChain: chain,
@@ -338,27 +343,27 @@ export class SqliteLogStore implements LogStore {
       last: floor,
       lastChain: chain,
       applied: meta.index,
-      hard: this.#at.hard,
+      hard: this.#log.hard,
     };
-    this.#machine.reload(meta.index, stateHash);
+    this.#stateMachine.reload(meta.index, stateHash);
   }
 
-  #promise(hard: HardState): void {
-    assert(hard.commit <= this.#at.last.index, "nothing is committed that the log does not hold");
-    writeHard(this.#statements, hard);
-    this.#at.hard = hard;
+  #storeHardState(hard: HardState): void {
+    assert(hard.commit <= this.#log.last.index, "nothing is committed that the log does not hold");
+    writeHardState(this.#statements, hard);
+    this.#log.hard = hard;
   }
 
   #apply(committed: readonly Entry[]): readonly Applied[] {
     const replies: Applied[] = [];
     for (const entry of committed) {
-      assert(entry.index === this.#at.applied + 1, "entries are applied in order, each once");
-      assert(entry.index <= this.#at.last.index, "only what the log holds is applied");
-      const reply = this.#machine.apply(entry);
+      assert(entry.index === this.#log.applied + 1, "entries are applied in order, each once");
+      assert(entry.index <= this.#log.last.index, "only what the log holds is applied");
+      const reply = this.#stateMachine.apply(entry);
       if (reply !== null) replies.push({ index: entry.index, term: entry.term, reply });
-      this.#at.applied = entry.index;
+      this.#log.applied = entry.index;
     }
-    writeApplied(this.#statements, this.#at.applied, this.#machine.hashBytes);
+    writeApplied(this.#statements, this.#log.applied, this.#stateMachine.hashBytes);
     return replies;
   }
 
@@ -367,39 +372,41 @@ export class SqliteLogStore implements LogStore {
    * conflicting index on.
    */
   #append(entries: readonly Entry[]): void {
-    const { floor, last } = this.#at;
+    const { floor, last } = this.#log;
     const first = defined(entries[0], "an append has an entry");
     assert(first.index > floor.index, "what was compacted away is never written again");
     assert(first.index <= last.index + 1, "the log has no gap");
-    const start = entries.findIndex(({ index, term }) => index > last.index || this.termAt(index) !== term);
-    const head = entries[start];
-    if (head === undefined) return;
-    assert(head.index > this.#at.applied, "what was applied is never replaced");
-    let chain = this.#chainAt((head.index - 1) as LogIndex);
-    const configs = this.#at.configs.filter(({ index }) => index < head.index);
-    if (head.index <= last.index) this.#statements.truncateLog.run(head.index);
-    let tail: EntryId = { index: (head.index - 1) as LogIndex, term: head.term };
-    for (const entry of entries.slice(start)) {
+    const firstNewOffset = entries.findIndex(
+      ({ index, term }) => index > last.index || this.termAt(index) !== term,
+    );
+    const firstNewEntry = entries[firstNewOffset];
+    if (firstNewEntry === undefined) return;
+    assert(firstNewEntry.index > this.#log.applied, "what was applied is never replaced");
+    let chain = this.#chainAt((firstNewEntry.index - 1) as LogIndex);
+    const configs = this.#log.configs.filter(({ index }) => index < firstNewEntry.index);
+    if (firstNewEntry.index <= last.index) this.#statements.truncateLog.run(firstNewEntry.index);
+    let lastAppended: EntryId = { index: (firstNewEntry.index - 1) as LogIndex, term: firstNewEntry.term };
+    for (const entry of entries.slice(firstNewOffset)) {
       const { index, term } = entry;
-      assert(index === tail.index + 1, "the log has no gap");
+      assert(index === lastAppended.index + 1, "the log has no gap");
       chain = chainHash(chain, entry);
       appendEntry(this.#database, this.#statements, entry, chain);
       const config = configOf(entry);
       if (config !== null) configs.push(config);
-      tail = { index, term };
+      lastAppended = { index, term };
     }
-    this.#at.last = tail;
-    this.#at.lastChain = chain;
-    this.#at.configs = configs;
+    this.#log.last = lastAppended;
+    this.#log.lastChain = chain;
+    this.#log.configs = configs;
   }
 
   #chainAt(index: LogIndex): Uint8Array {
-    if (index === this.#at.last.index) return this.#at.lastChain;
-    if (index === this.#at.floor.index) return this.#at.floorChain;
-    return this.#placeInLog(index).chain;
+    if (index === this.#log.last.index) return this.#log.lastChain;
+    if (index === this.#log.floor.index) return this.#log.floorChain;
+    return this.#termAndChainAt(index).chain;
   }
 
-  #placeInLog(index: LogIndex): { readonly term: number; readonly chain: Uint8Array } {
+  #termAndChainAt(index: LogIndex): { readonly term: number; readonly chain: Uint8Array } {
     return defined(this.#statements.placeAt.get(index), "the log has no gap");
   }
 }
@@ -407,8 +414,8 @@ export class SqliteLogStore implements LogStore {
 /**
  * Returns the error for an entry that cannot be decrypted, although it was intact when the member started.
  */
-function damagedEntry({ path }: StoreDatabase, index: number): StoreError {
+function damagedEntryError({ path }: StoreDatabase, index: number): StoreError {
   return new StoreError(
-    `entry ${index} of the Raft log in ${path} is not what was written. Do not repair it by hand: ${REJOIN}`,
+    `entry ${index} of the Raft log in ${path} is not what was written. Do not repair it by hand: ${REJOIN_REMEDY}`,
   );
 }

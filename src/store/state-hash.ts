@@ -26,18 +26,20 @@ export interface StateHash {
  * The number of recent hashes that are retained. Members are rarely at exactly the same index, so comparing
  * them needs the hashes of earlier indexes too.
  */
-export const HASHES_MAX = 1024;
+export const RECENT_HASHES_MAX = 1024;
 
 export class StateHashChain {
   #hash: Uint8Array | null;
   #index: LogIndex;
-  readonly #recent: (Uint8Array | undefined)[] = new Array<undefined>(HASHES_MAX).fill(undefined);
+  readonly #recentHashes: (Uint8Array | undefined)[] = new Array<undefined>(RECENT_HASHES_MAX).fill(
+    undefined,
+  );
   readonly #hasher = new Bun.CryptoHasher("sha256");
 
   constructor(index: LogIndex, hash: Uint8Array | null) {
     this.#index = index;
     this.#hash = hash;
-    this.#remember();
+    this.#recordRecentHash();
   }
 
   get isRunning(): boolean {
@@ -58,8 +60,8 @@ export class StateHashChain {
    * or if its hash is too old or dates from before this process loaded the state.
    */
   at(index: LogIndex): string | null {
-    if (this.#hash === null || index > this.#index || index <= this.#index - HASHES_MAX) return null;
-    const hash = this.#recent[index % HASHES_MAX];
+    if (this.#hash === null || index > this.#index || index <= this.#index - RECENT_HASHES_MAX) return null;
+    const hash = this.#recentHashes[index % RECENT_HASHES_MAX];
     return hash === undefined ? null : hexadecimal(hash);
   }
 
@@ -67,11 +69,11 @@ export class StateHashChain {
    * Starts the chain with a hash of `parts`, the whole cluster state after `entry`. While there is no cluster
    * state, only the index advances.
    */
-  begin(entry: Entry, state: ClusterState | null, parts: () => readonly ChangedPart[]): void {
+  start(entry: Entry, state: ClusterState | null, parts: () => readonly ChangedPart[]): void {
     this.#index = entry.index;
     if (state === null) return;
-    this.#hash = this.#hasher.update(lines(["begin", ...named(parts())])).digest();
-    this.#remember();
+    this.#hash = this.#hasher.update(joinLines(["begin", ...formatParts(parts())])).digest();
+    this.#recordRecentHash();
   }
 
   /**
@@ -79,18 +81,20 @@ export class StateHashChain {
    *
    * @param texts the entry's reply and its events, each as JSON.
    */
-  advance(entry: Entry, texts: readonly string[], changed: readonly ChangedPart[]): void {
+  advance(entry: Entry, texts: readonly string[], changedParts: readonly ChangedPart[]): void {
     if (this.#hash === null) return;
     this.#hash = this.#hasher
       .update(this.#hash)
-      .update(lines([`${entry.index} ${entry.term} ${entry.kind}`, ...texts, ...named(changed)]))
+      .update(
+        joinLines([`${entry.index} ${entry.term} ${entry.kind}`, ...texts, ...formatParts(changedParts)]),
+      )
       .digest();
     this.#index = entry.index;
-    this.#remember();
+    this.#recordRecentHash();
   }
 
-  #remember(): void {
-    if (this.#hash !== null) this.#recent[this.#index % HASHES_MAX] = this.#hash;
+  #recordRecentHash(): void {
+    if (this.#hash !== null) this.#recentHashes[this.#index % RECENT_HASHES_MAX] = this.#hash;
   }
 }
 
@@ -98,7 +102,7 @@ export class StateHashChain {
  * Caches the JSON text of each top-level field ("part") of the cluster state, so that unchanged parts are not
  * serialised again.
  */
-export class StateText {
+export class StateJsonCache {
   #state: ClusterState | null = null;
   readonly #parts = new Map<string, string>();
 
@@ -111,22 +115,22 @@ export class StateText {
     if (state === this.#state) return [];
     const before = (this.#state ?? {}) as Readonly<Record<string, unknown>>;
     const after = (state ?? {}) as Readonly<Record<string, unknown>>;
-    const changed: ChangedPart[] = [];
+    const changedParts: ChangedPart[] = [];
     for (const [name, value] of Object.entries(after)) {
       if (value === before[name] && this.#parts.has(name)) continue;
       const json = JSON.stringify(value) as string | undefined;
       if (json === this.#parts.get(name)) continue;
       if (json === undefined) this.#parts.delete(name);
       else this.#parts.set(name, json);
-      changed.push([name, json ?? null]);
+      changedParts.push([name, json ?? null]);
     }
     for (const name of this.#parts.keys()) {
       if (name in after) continue;
       this.#parts.delete(name);
-      changed.push([name, null]);
+      changedParts.push([name, null]);
     }
     this.#state = state;
-    return changed.sort(byName);
+    return changedParts.sort(byName);
   }
 
   /** All parts of the cluster state, sorted by name. */
@@ -136,11 +140,11 @@ export class StateText {
 }
 
 /** Joins the parts into the text of one JSON object, in the given order. */
-export function textOfParts(parts: readonly ChangedPart[]): string {
+export function joinPartsAsJson(parts: readonly ChangedPart[]): string {
   return `{${parts.map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
 }
 
-function named(parts: readonly ChangedPart[]): readonly string[] {
+function formatParts(parts: readonly ChangedPart[]): readonly string[] {
   return parts.map(([name, json]) => `${name} ${json ?? "is gone"}`);
 }
 
@@ -148,7 +152,7 @@ function named(parts: readonly ChangedPart[]): readonly string[] {
  * Joins the texts into the input of a hash, one per line. The texts contain no line breaks, so two different
  * lists never give the same input.
  */
-function lines(texts: readonly string[]): string {
+function joinLines(texts: readonly string[]): string {
   return `${texts.join("\n")}\n`;
 }
 

@@ -21,9 +21,9 @@ import type { StoreDatabase } from "./database.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smEvent, smReply } from "./schema.ts";
 import { Sessions } from "./sessions.ts";
-import { type ChangedPart, type StateHash, StateHashChain, StateText } from "./state-hash.ts";
+import { type ChangedPart, type StateHash, StateHashChain, StateJsonCache } from "./state-hash.ts";
 import { readState, StateRows } from "./state-row.ts";
-import { hotStatement } from "./statement.ts";
+import { prepareRawStatement } from "./statement.ts";
 
 /** The pure function that applies a command to the cluster state. */
 export interface Rules {
@@ -49,7 +49,7 @@ export const EVENTS_MAX = 10_000;
  * The result of applying a command entry. `texts` are the texts that the state hash covers, such as the
  * outcome and the events as JSON.
  */
-interface Effect {
+interface EntryEffect {
   readonly reply: CommandReply;
   readonly texts: readonly string[];
 }
@@ -62,16 +62,16 @@ interface NewRow {
 export class StateMachine {
   readonly #rules: Rules;
   readonly #database: StoreDatabase;
-  readonly #statements: ReturnType<typeof prepare>;
+  readonly #statements: ReturnType<typeof prepareStatements>;
   readonly #sessions: Sessions;
-  readonly #rows: StateRows;
+  readonly #stateRows: StateRows;
   #state: ClusterState | null = null;
   #storedState: ClusterState | null = null;
-  #text = new StateText(null);
-  #hash = new StateHashChain(0 as LogIndex, null);
+  #stateJson = new StateJsonCache(null);
+  #hashChain = new StateHashChain(0 as LogIndex, null);
   /** The outcomes of the latest commands as JSON, by command id, oldest first. */
   readonly #replies = new Map<string, string>();
-  #lastReply = 0;
+  #lastReplySequence = 0;
   #lastEventId = 0;
   #newReplies: (NewRow & { readonly commandId: string })[] = [];
   #newEvents: NewRow[] = [];
@@ -79,9 +79,9 @@ export class StateMachine {
   constructor(database: StoreDatabase, rules: Rules, applied: LogIndex, stateHash: Uint8Array | null) {
     this.#rules = rules;
     this.#database = database;
-    this.#statements = prepare(database);
+    this.#statements = prepareStatements(database);
     this.#sessions = new Sessions(database);
-    this.#rows = new StateRows(database);
+    this.#stateRows = new StateRows(database);
     this.reload(applied, stateHash);
   }
 
@@ -102,15 +102,15 @@ export class StateMachine {
    * state exists.
    */
   get hashBytes(): Uint8Array | null {
-    return this.#hash.bytes;
+    return this.#hashChain.bytes;
   }
 
   stateHash(): StateHash | null {
-    return this.#hash.latest;
+    return this.#hashChain.latest;
   }
 
   stateHashAt(index: LogIndex): string | null {
-    return this.#hash.at(index);
+    return this.#hashChain.at(index);
   }
 
   /**
@@ -120,15 +120,15 @@ export class StateMachine {
   reload(applied: LogIndex, stateHash: Uint8Array | null): void {
     this.#state = readState(this.#database);
     this.#storedState = this.#state;
-    this.#text = new StateText(this.#state);
-    this.#hash = new StateHashChain(applied, stateHash);
+    this.#stateJson = new StateJsonCache(this.#state);
+    this.#hashChain = new StateHashChain(applied, stateHash);
     this.#sessions.reload();
-    this.#rows.reload();
+    this.#stateRows.reload();
     this.#replies.clear();
-    this.#lastReply = 0;
+    this.#lastReplySequence = 0;
     for (const { sequence, commandId, outcome } of this.#statements.readReplies.all()) {
       this.#replies.set(commandId, outcome);
-      this.#lastReply = sequence;
+      this.#lastReplySequence = sequence;
     }
     this.#lastEventId = this.#statements.lastEvent.get()?.id ?? 0;
     this.#newReplies = [];
@@ -140,11 +140,11 @@ export class StateMachine {
    * are not commands.
    */
   apply(entry: Entry): CommandReply | null {
-    const effect = entry.kind === "command" ? this.#carryOut(entry, decodeEntry(entry.data)) : null;
-    if (this.#hash.isRunning) {
-      this.#hash.advance(entry, effect?.texts ?? [], this.#text.replace(this.#state));
+    const effect = entry.kind === "command" ? this.#applyEntryData(entry, decodeEntry(entry.data)) : null;
+    if (this.#hashChain.isRunning) {
+      this.#hashChain.advance(entry, effect?.texts ?? [], this.#stateJson.replace(this.#state));
     } else {
-      this.#hash.begin(entry, this.#state, () => this.#allParts());
+      this.#hashChain.start(entry, this.#state, () => this.#allParts());
     }
     return effect?.reply ?? null;
   }
@@ -160,7 +160,7 @@ export class StateMachine {
       this.#newEvents = [];
     }
     if (this.#newReplies.length > 0) {
-      const upTo = this.#lastReply - REPLIES_MAX;
+      const upTo = this.#lastReplySequence - REPLIES_MAX;
       // Old outcomes must be deleted first, so that a command id that has expired and is used again is not in
       // the table twice.
       if (upTo > 0) forgetReplies.run(upTo);
@@ -170,8 +170,8 @@ export class StateMachine {
     }
     this.#sessions.flush();
     if (this.#state !== this.#storedState && this.#state !== null) {
-      this.#text.replace(this.#state);
-      this.#rows.write(this.#text.parts);
+      this.#stateJson.replace(this.#state);
+      this.#stateRows.write(this.#stateJson.parts);
       this.#storedState = this.#state;
     }
   }
@@ -190,7 +190,7 @@ export class StateMachine {
     return text === undefined ? null : (JSON.parse(text) as Outcome);
   }
 
-  #carryOut(entry: Entry, data: EntryData): Effect {
+  #applyEntryData(entry: Entry, data: EntryData): EntryEffect {
     switch (data.kind) {
       case "open-session": {
         const reply: CommandReply = {
@@ -202,24 +202,24 @@ export class StateMachine {
       }
       case "command":
         return data.session === null
-          ? this.#once(data.command, null)
-          : this.#inSession(entry, data.command, data.session);
+          ? this.#applyOnce(data.command, null)
+          : this.#applyInSession(entry, data.command, data.session);
       default:
         return unreachable(data);
     }
   }
 
-  #inSession(entry: Entry, command: Command, session: ClientSession): Effect {
+  #applyInSession(entry: Entry, command: Command, session: ClientSession): EntryEffect {
     const { client, sequence } = session;
-    const verdict = this.#sessions.judge(session, entry.index);
+    const verdict = this.#sessions.checkCommand(session, entry.index);
     switch (verdict.kind) {
       case "new": {
-        const effect = this.#once(command, session);
-        this.#sessions.remember(session, effect.texts[0] as string);
+        const effect = this.#applyOnce(command, session);
+        this.#sessions.recordOutcome(session, effect.texts[0] as string);
         return effect;
       }
       case "repeat":
-        return repeated(command, verdict.outcomeText, session);
+        return effectOfRepetition(command, verdict.outcomeText, session);
       case "session-unknown":
       case "sequence-acknowledged":
       case "session-full": {
@@ -235,15 +235,15 @@ export class StateMachine {
    * Applies a command with the rules, unless a command with the same id is among the latest commands. A
    * repeated command gets its earlier outcome.
    */
-  #once(command: Command, session: ClientSession | null): Effect {
-    const before = this.#replies.get(command.id);
-    if (before !== undefined) return repeated(command, before, session);
+  #applyOnce(command: Command, session: ClientSession | null): EntryEffect {
+    const earlierOutcomeText = this.#replies.get(command.id);
+    if (earlierOutcomeText !== undefined) return effectOfRepetition(command, earlierOutcomeText, session);
     const { state, outcome, events } = this.#rules.apply(this.#state, command);
     this.#state = state;
     const outcomeText = JSON.stringify(outcome);
     const eventTexts = events.map((event) => JSON.stringify(event));
     for (const text of eventTexts) this.#newEvents.push({ id: ++this.#lastEventId, text });
-    this.#rememberReply(command.id, outcomeText);
+    this.#recordReply(command.id, outcomeText);
     const reply: CommandReply = {
       kind: "applied",
       commandId: command.id,
@@ -254,10 +254,10 @@ export class StateMachine {
     return { reply, texts: [outcomeText, ...eventTexts] };
   }
 
-  #rememberReply(commandId: string, text: string): void {
-    this.#lastReply += 1;
+  #recordReply(commandId: string, text: string): void {
+    this.#lastReplySequence += 1;
     this.#replies.set(commandId, text);
-    this.#newReplies.push({ id: this.#lastReply, commandId, text });
+    this.#newReplies.push({ id: this.#lastReplySequence, commandId, text });
     if (this.#replies.size <= REPLIES_MAX) return;
     for (const oldest of this.#replies.keys()) {
       this.#replies.delete(oldest);
@@ -266,12 +266,16 @@ export class StateMachine {
   }
 
   #allParts(): readonly ChangedPart[] {
-    this.#text.replace(this.#state);
-    return this.#text.parts;
+    this.#stateJson.replace(this.#state);
+    return this.#stateJson.parts;
   }
 }
 
-function repeated(command: Command, outcomeText: string, session: ClientSession | null): Effect {
+function effectOfRepetition(
+  command: Command,
+  outcomeText: string,
+  session: ClientSession | null,
+): EntryEffect {
   const reply: CommandReply = {
     kind: "applied",
     commandId: command.id,
@@ -282,8 +286,8 @@ function repeated(command: Command, outcomeText: string, session: ClientSession 
   return { reply, texts: [outcomeText, "repeated"] };
 }
 
-function prepare({ raw, drizzle: db }: StoreDatabase) {
-  const place = sql.placeholder;
+function prepareStatements({ raw, drizzle: db }: StoreDatabase) {
+  const placeholder = sql.placeholder;
   return {
     lastEvent: db
       .select({ id: smEvent.id })
@@ -291,35 +295,39 @@ function prepare({ raw, drizzle: db }: StoreDatabase) {
       .orderBy(sql`${smEvent.id} desc`)
       .limit(1)
       .prepare(),
-    addEvent: hotStatement<[number, string, number]>(
+    addEvent: prepareRawStatement<[number, string, number]>(
       raw,
-      db.insert(smEvent).values({ id: place("id"), event: place("event"), checksum: place("checksum") }),
+      db
+        .insert(smEvent)
+        .values({ id: placeholder("id"), event: placeholder("event"), checksum: placeholder("checksum") }),
       ["id", "event", "checksum"],
     ),
-    forgetEvents: hotStatement<[number]>(raw, db.delete(smEvent).where(lte(smEvent.id, place("upTo"))), [
-      "upTo",
-    ]),
+    forgetEvents: prepareRawStatement<[number]>(
+      raw,
+      db.delete(smEvent).where(lte(smEvent.id, placeholder("upTo"))),
+      ["upTo"],
+    ),
     readEvents: db
       .select({ id: smEvent.id, event: smEvent.event })
       .from(smEvent)
-      .where(gt(smEvent.id, place("afterId")))
+      .where(gt(smEvent.id, placeholder("afterId")))
       .orderBy(asc(smEvent.id))
-      .limit(place("countMax"))
+      .limit(placeholder("countMax"))
       .prepare(),
     readReplies: db.select().from(smReply).orderBy(asc(smReply.sequence)).prepare(),
-    addReply: hotStatement<[number, string, string, number]>(
+    addReply: prepareRawStatement<[number, string, string, number]>(
       raw,
       db.insert(smReply).values({
-        sequence: place("sequence"),
-        commandId: place("commandId"),
-        outcome: place("outcome"),
-        checksum: place("checksum"),
+        sequence: placeholder("sequence"),
+        commandId: placeholder("commandId"),
+        outcome: placeholder("outcome"),
+        checksum: placeholder("checksum"),
       }),
       ["sequence", "commandId", "outcome", "checksum"],
     ),
-    forgetReplies: hotStatement<[number]>(
+    forgetReplies: prepareRawStatement<[number]>(
       raw,
-      db.delete(smReply).where(lte(smReply.sequence, place("upTo"))),
+      db.delete(smReply).where(lte(smReply.sequence, placeholder("upTo"))),
       ["upTo"],
     ),
   };

@@ -6,29 +6,29 @@
 import { eq, sql } from "drizzle-orm";
 import type { ClusterState } from "../cluster/state.ts";
 import type { StoreDatabase } from "./database.ts";
-import { partPlace, STATE_PLACE } from "./encrypted-places.ts";
+import { partLocation, STATE_LOCATION } from "./encrypted-places.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smPart, smState } from "./schema.ts";
-import { type ChangedPart, StateText, textOfParts } from "./state-hash.ts";
-import { hotStatement } from "./statement.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { type ChangedPart, joinPartsAsJson, StateJsonCache } from "./state-hash.ts";
+import { prepareRawStatement } from "./statement.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 /**
  * The length of JSON from which a part gets a row of its own. A shorter part is cheaper to write within the
  * main row.
  */
-const LONG_FROM = 4_096;
+const LONG_PART_CHARACTERS_MIN = 4_096;
 
 export class StateRows {
   readonly #database: StoreDatabase;
-  readonly #statements: ReturnType<typeof prepare>;
+  readonly #statements: ReturnType<typeof prepareStatements>;
   /** The JSON of the long parts as they are stored in the database, by name. */
-  #long: ReadonlyMap<string, string>;
+  #longParts: ReadonlyMap<string, string>;
 
   constructor(database: StoreDatabase) {
     this.#database = database;
-    this.#statements = prepare(database);
-    this.#long = readLongParts(database);
+    this.#statements = prepareStatements(database);
+    this.#longParts = readLongParts(database);
   }
 
   /**
@@ -36,7 +36,7 @@ export class StateRows {
    * installed.
    */
   reload(): void {
-    this.#long = readLongParts(this.#database);
+    this.#longParts = readLongParts(this.#database);
   }
 
   /**
@@ -45,22 +45,27 @@ export class StateRows {
    */
   write(parts: readonly ChangedPart[]): void {
     const { writeState, writePart, forgetPart } = this.#statements;
-    const long = new Map(
-      parts.flatMap(([name, json]) => (json !== null && json.length >= LONG_FROM ? [[name, json]] : [])),
+    const longParts = new Map(
+      parts.flatMap(([name, json]) =>
+        json !== null && json.length >= LONG_PART_CHARACTERS_MIN ? [[name, json]] : [],
+      ),
     );
-    for (const [name, json] of long) {
-      if (this.#long.get(name) === json) continue;
-      const part = this.#encrypt(partPlace(name), json);
+    for (const [name, json] of longParts) {
+      if (this.#longParts.get(name) === json) continue;
+      const part = this.#encrypt(partLocation(name), json);
       writePart.run(name, part, rowChecksum("sm_part", name, part));
     }
-    for (const name of this.#long.keys()) if (!long.has(name)) forgetPart.run(name);
-    this.#long = long;
-    const state = this.#encrypt(STATE_PLACE, textOfParts(parts.filter(([name]) => !long.has(name))));
+    for (const name of this.#longParts.keys()) if (!longParts.has(name)) forgetPart.run(name);
+    this.#longParts = longParts;
+    const state = this.#encrypt(
+      STATE_LOCATION,
+      joinPartsAsJson(parts.filter(([name]) => !longParts.has(name))),
+    );
     writeState.run(0, state, rowChecksum("sm_state", state));
   }
 
-  #encrypt(place: string, text: string): Uint8Array {
-    return this.#database.cipher.encrypt(place, new TextEncoder().encode(text));
+  #encrypt(location: string, text: string): Uint8Array {
+    return this.#database.cipher.encrypt(location, new TextEncoder().encode(text));
   }
 }
 
@@ -71,9 +76,9 @@ export class StateRows {
 export function readState(database: StoreDatabase): ClusterState | null {
   const row = database.drizzle.select({ state: smState.state }).from(smState).get();
   if (row === undefined) return null;
-  const short = JSON.parse(decrypt(database, STATE_PLACE, row.state)) as ClusterState;
-  const long = [...readLongParts(database)].map(([name, json]) => [name, JSON.parse(json)] as const);
-  return { ...short, ...Object.fromEntries(long) };
+  const shortParts = JSON.parse(decrypt(database, STATE_LOCATION, row.state)) as ClusterState;
+  const longParts = [...readLongParts(database)].map(([name, json]) => [name, JSON.parse(json)] as const);
+  return { ...shortParts, ...Object.fromEntries(longParts) };
 }
 
 /**
@@ -82,55 +87,57 @@ export function readState(database: StoreDatabase): ClusterState | null {
  */
 export function readStateText(database: StoreDatabase): string | null {
   const state = readState(database);
-  return state === null ? null : textOfParts(new StateText(state).parts);
+  return state === null ? null : joinPartsAsJson(new StateJsonCache(state).parts);
 }
 
 /** Replaces the stored cluster state with the state in this JSON text. */
 export function replaceState(database: StoreDatabase, text: string): void {
-  new StateRows(database).write(new StateText(JSON.parse(text) as ClusterState).parts);
+  new StateRows(database).write(new StateJsonCache(JSON.parse(text) as ClusterState).parts);
 }
 
 function readLongParts(database: StoreDatabase): ReadonlyMap<string, string> {
   const rows = database.drizzle.select({ name: smPart.name, part: smPart.part }).from(smPart).all();
-  return new Map(rows.map(({ name, part }) => [name, decrypt(database, partPlace(name), part)]));
+  return new Map(rows.map(({ name, part }) => [name, decrypt(database, partLocation(name), part)]));
 }
 
-function decrypt({ cipher, path }: StoreDatabase, place: string, value: Uint8Array): string {
-  const text = cipher.decrypt(place, value);
+function decrypt({ cipher, path }: StoreDatabase, location: string, value: Uint8Array): string {
+  const text = cipher.decrypt(location, value);
   if (text !== null) return new TextDecoder().decode(text);
-  const [table] = place.split(" ");
+  const [table] = location.split(" ");
   throw new StoreError(
-    `guacamole's database ${path} is damaged: a row of ${table} is not what was written. Do not repair it by hand: ${REJOIN}`,
+    `guacamole's database ${path} is damaged: a row of ${table} is not what was written. Do not repair it by hand: ${REJOIN_REMEDY}`,
   );
 }
 
-function prepare({ raw, drizzle: db }: StoreDatabase) {
-  const place = sql.placeholder;
+function prepareStatements({ raw, drizzle: db }: StoreDatabase) {
+  const placeholder = sql.placeholder;
   return {
-    writeState: hotStatement<[number, Uint8Array, number]>(
+    writeState: prepareRawStatement<[number, Uint8Array, number]>(
       raw,
       db
         .insert(smState)
-        .values({ id: place("id"), state: place("state"), checksum: place("checksum") })
+        .values({ id: placeholder("id"), state: placeholder("state"), checksum: placeholder("checksum") })
         .onConflictDoUpdate({
           target: smState.id,
           set: { state: sql`excluded.state`, checksum: sql`excluded.checksum` },
         }),
       ["id", "state", "checksum"],
     ),
-    writePart: hotStatement<[string, Uint8Array, number]>(
+    writePart: prepareRawStatement<[string, Uint8Array, number]>(
       raw,
       db
         .insert(smPart)
-        .values({ name: place("name"), part: place("part"), checksum: place("checksum") })
+        .values({ name: placeholder("name"), part: placeholder("part"), checksum: placeholder("checksum") })
         .onConflictDoUpdate({
           target: smPart.name,
           set: { part: sql`excluded.part`, checksum: sql`excluded.checksum` },
         }),
       ["name", "part", "checksum"],
     ),
-    forgetPart: hotStatement<[string]>(raw, db.delete(smPart).where(eq(smPart.name, place("name"))), [
-      "name",
-    ]),
+    forgetPart: prepareRawStatement<[string]>(
+      raw,
+      db.delete(smPart).where(eq(smPart.name, placeholder("name"))),
+      ["name"],
+    ),
   };
 }

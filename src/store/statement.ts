@@ -19,14 +19,17 @@ interface Query {
  *
  * @param names the names of the query's placeholders, in the order in which the values are passed.
  */
-export function hotStatement<Values extends SQLQueryBindings[], Row = never>(
+export function prepareRawStatement<Values extends SQLQueryBindings[], Row = never>(
   raw: Database,
   query: Query,
-  names: { readonly [Place in keyof Values]: string },
+  names: { readonly [Position in keyof Values]: string },
 ): Statement<Row, Values> {
   const { sql: text, params } = query.toSQL();
-  const found = params.map((param) => placeName(param));
-  assert(found.join() === names.join(), `the values of a statement are named in its own order (${found})`);
+  const placeholderNames = params.map((param) => placeholderNameOf(param));
+  assert(
+    placeholderNames.join() === names.join(),
+    `the values of a statement are named in its own order (${placeholderNames})`,
+  );
   return raw.prepare<Row, Values>(text) as Statement<Row, Values>;
 }
 
@@ -36,26 +39,26 @@ export function hotStatement<Values extends SQLQueryBindings[], Row = never>(
  *
  * @param key the column that is the primary key.
  */
-export function upsert<Values extends SQLQueryBindings[]>(
+export function prepareUpsert<Values extends SQLQueryBindings[]>(
   { raw, drizzle }: Pick<StoreDatabase, "raw" | "drizzle">,
   table: SQLiteTable,
   key: SQLiteColumn,
-  names: { readonly [Place in keyof Values]: string },
+  names: { readonly [Position in keyof Values]: string },
 ): Statement<never, Values> {
   const columns = getTableColumns(table);
   const values = names.map((name) => [name, sql.placeholder(name)] as const);
-  const replaced = names.flatMap((name) => {
+  const updatedColumns = names.flatMap((name) => {
     const column = defined(columns[name], `the table has a column ${name}`);
     return column === key ? [] : [[name, sql.raw(`excluded."${column.name}"`)] as const];
   });
   const query = drizzle
     .insert(table)
     .values(Object.fromEntries(values))
-    .onConflictDoUpdate({ target: key, set: Object.fromEntries(replaced) });
-  return hotStatement<Values>(raw, query, names);
+    .onConflictDoUpdate({ target: key, set: Object.fromEntries(updatedColumns) });
+  return prepareRawStatement<Values>(raw, query, names);
 }
 
-function placeName(param: unknown): string {
+function placeholderNameOf(param: unknown): string {
   const value = param instanceof Param ? param.value : param;
   assert(value instanceof Placeholder, "a hot statement has placeholders only");
   return value.name as string;

@@ -2,7 +2,7 @@
  * The remedy for a member whose own files are lost or damaged, as the end of an error message. The text
  * stresses which data directory to empty, so that the user does not empty PostgreSQL's.
  */
-export const REJOIN =
+export const REJOIN_REMEDY =
   "run 'guacamole member replace NAME' on another member, empty guacamole's own data-dir on this host (not PostgreSQL's), start guacamole, and run the 'guacamole join' command that was printed";
 
 /**

@@ -7,10 +7,10 @@
 import { randomBytes } from "node:crypto";
 import { chmodSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { LENT_KEY_VARIABLE } from "../base/lent-key.ts";
+import { STORE_KEY_VARIABLE } from "../base/lent-key.ts";
 import { messageOf } from "../base/message-of.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 export const KEY_BYTES = 32;
 
@@ -18,7 +18,7 @@ export const KEY_BYTES = 32;
  * Returns the key in hexadecimal if the key file is a symbolic link, whose target may disappear when the
  * member's service stops. Returns null for an ordinary file, which remains readable, and for a missing key.
  */
-export function keyKeptElsewhere(path: string): string | null {
+export function readSymlinkedKey(path: string): string | null {
   const link = lstatSync(path, { throwIfNoEntry: false });
   if (link?.isSymbolicLink() !== true) return null;
   const key = readStoreKey(path);
@@ -37,16 +37,16 @@ export function storeKeyPathOf(databasePath: string): string {
  * @throws {StoreError} if the key is invalid, or if the file cannot be read or is readable by other users.
  */
 export function readStoreKey(path: string): Uint8Array | null {
-  const lent = process.env[LENT_KEY_VARIABLE];
+  const keyFromEnvironment = process.env[STORE_KEY_VARIABLE];
   // The file is not touched if the key is in the environment, because the directory of a systemd credential
   // may be inaccessible once its unit has stopped.
-  const file = lent === undefined ? readPrivately(path) : null;
-  const text = lent ?? file?.text;
+  const file = keyFromEnvironment === undefined ? readKeyFile(path) : null;
+  const text = keyFromEnvironment ?? file?.text;
   if (text === undefined) return null;
   if (file !== null && !isPrivate(file) && !isOnlyOpenToGroup(path, file))
     throw new StoreError(`${path} can be read by other users of this host: chmod 600 ${path}`);
   if (!/^[0-9a-f]{64}\n?$/.test(text))
-    throw new StoreError(`${path} is not a key of guacamole: restore the right one, or ${REJOIN}`);
+    throw new StoreError(`${path} is not a key of guacamole: restore the right one, or ${REJOIN_REMEDY}`);
   return Buffer.from(text.trim(), "hex");
 }
 
@@ -54,8 +54,8 @@ export function readStoreKey(path: string): Uint8Array | null {
  * Removes the group permissions that a mounted volume has added to the key file.
  * @returns whether any permissions were removed.
  */
-export function closeKeyToGroup(path: string): boolean {
-  const file = process.env[LENT_KEY_VARIABLE] === undefined ? readPrivately(path) : null;
+export function revokeGroupAccessToKey(path: string): boolean {
+  const file = process.env[STORE_KEY_VARIABLE] === undefined ? readKeyFile(path) : null;
   if (file === null || isPrivate(file) || !isOnlyOpenToGroup(path, file)) return false;
   chmodSync(path, file.mode & 0o700);
   return true;
@@ -65,7 +65,7 @@ export function closeKeyToGroup(path: string): boolean {
  * Creates a random key, and stores it durably before anything is encrypted with it.
  * @throws any disk error.
  */
-export function makeStoreKey(path: string): Uint8Array {
+export function createStoreKey(path: string): Uint8Array {
   const key = randomBytes(KEY_BYTES);
   writeDurably(path, `${key.toString("hex")}\n`);
   return key;
@@ -95,16 +95,16 @@ function isPrivate({ mode, uid, gid }: KeyFile): boolean {
  * is also accepted as the member's user.
  */
 function isOnlyOpenToGroup(path: string, { mode, uid }: KeyFile): boolean {
-  const reader = process.getuid?.();
-  const isOwn = uid === reader || (reader === 0 && uid === statSync(dirname(path)).uid);
-  return isOwn && (mode & 0o007) === 0;
+  const readerUid = process.getuid?.();
+  const isOwnedByMember = uid === readerUid || (readerUid === 0 && uid === statSync(dirname(path)).uid);
+  return isOwnedByMember && (mode & 0o007) === 0;
 }
 
 /**
  * Reads the key file with its owner and mode, or returns null if the file does not exist. A file that cannot
  * be accessed throws, so that it is not mistaken for a missing file.
  */
-function readPrivately(path: string): KeyFile | null {
+function readKeyFile(path: string): KeyFile | null {
   try {
     const { mode, uid, gid } = statSync(path);
     return { text: readFileSync(path, "utf8"), mode, uid, gid };

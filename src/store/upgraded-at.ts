@@ -10,9 +10,9 @@ import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import type { Incarnation } from "./incarnation.ts";
 
-const FILE = "upgraded.json";
+const UPGRADE_FILE_NAME = "upgraded.json";
 
-interface Upgraded {
+interface UpgradeRecord {
   readonly featureLevel: number;
   /**
    * When the host was upgraded, in milliseconds since 1970. 0 if this host has never run an older release.
@@ -30,17 +30,17 @@ interface Upgraded {
  * @returns when the host was upgraded, in milliseconds since 1970, or 0 if the host has never run an older
  * release.
  */
-export function noteUpgrade(
+export function recordUpgradeTime(
   dataDirectory: string,
   { number, former, isFirst }: Incarnation,
   wallMs: number,
 ): number {
-  const path = join(dataDirectory, FILE);
-  const { featureLevel, life, atMs: notedAtMs = wallMs } = read(path);
-  const goesOn = featureLevel === FEATURE_LEVEL && life === former;
-  const atMs = goesOn ? notedAtMs : isFirst ? 0 : wallMs;
-  const noted: Upgraded = { featureLevel: FEATURE_LEVEL, atMs, life: number };
-  writeDurably(path, `${JSON.stringify(noted)}\n`);
+  const path = join(dataDirectory, UPGRADE_FILE_NAME);
+  const { featureLevel, life, atMs: recordedAtMs = wallMs } = readUpgradeRecord(path);
+  const isSameLevelAsBefore = featureLevel === FEATURE_LEVEL && life === former;
+  const atMs = isSameLevelAsBefore ? recordedAtMs : isFirst ? 0 : wallMs;
+  const record: UpgradeRecord = { featureLevel: FEATURE_LEVEL, atMs, life: number };
+  writeDurably(path, `${JSON.stringify(record)}\n`);
   return atMs;
 }
 
@@ -48,10 +48,10 @@ export function noteUpgrade(
  * Returns an empty record if the file is missing or unreadable. The upgrade is then dated to this start, so
  * the return to the older release remains possible for longer.
  */
-function read(path: string): Partial<Upgraded> {
+function readUpgradeRecord(path: string): Partial<UpgradeRecord> {
   if (!existsSync(path)) return {};
   try {
-    return parseJson(readFileSync(path, "utf8")) as Partial<Upgraded>;
+    return parseJson(readFileSync(path, "utf8")) as Partial<UpgradeRecord>;
   } catch {
     return {};
   }

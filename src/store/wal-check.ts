@@ -13,7 +13,7 @@
 
 import { readFileSync } from "node:fs";
 import { messageOf } from "../base/message-of.ts";
-import { REJOIN, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 /** The largest number of consecutive commits that the store leaves unsynced. */
 export const UNSYNCED_COMMITS_MAX = 7;
@@ -38,86 +38,91 @@ const PAGE_BYTES = 4096;
  * @throws {StoreError} if more intact commits follow a damaged frame of SQLite's WAL than a power failure can
  * explain.
  */
-export function refuseRottenWal(databasePath: string): void {
-  const wal = read(`${databasePath}-wal`);
+export function requireIntactWal(databasePath: string): void {
+  const wal = readWalFile(`${databasePath}-wal`);
   if (wal === null) return;
-  const frames = new Frames(wal);
-  const end = frames.countWhole();
-  const commits = frames.countCommitsBehind(end);
+  const frames = new WalFrames(wal);
+  const intactCount = frames.countIntact();
+  const commits = frames.countIntactCommitsFrom(intactCount);
   if (commits <= UNORDERED_COMMITS_MAX) return;
   throw new StoreError(
-    `guacamole's SQLite journal ${databasePath}-wal is damaged: frame ${end + 1} is not what was written, and ${commits} commits follow it. Do not repair it by hand: ${REJOIN}`,
+    `guacamole's SQLite journal ${databasePath}-wal is damaged: frame ${intactCount + 1} is not what was written, and ${commits} commits follow it. Do not repair it by hand: ${REJOIN_REMEDY}`,
   );
 }
 
 /** A checksum or a salt. SQLite stores each as two 32-bit words. */
-type Sum = readonly [number, number];
+type WordPair = readonly [number, number];
 
-class Frames {
+class WalFrames {
   readonly #bytes: DataView;
   readonly #words: Uint32Array;
-  readonly #count: number;
-  readonly #isHeaderWhole: boolean;
-  readonly #salt: Sum;
+  readonly #frameCount: number;
+  readonly #isHeaderIntact: boolean;
+  readonly #salt: WordPair;
 
   constructor(wal: Uint8Array) {
     // The bytes are copied, because a `Uint32Array` needs a buffer that is aligned to 32-bit words.
     const { buffer } = new Uint8Array(wal);
     this.#bytes = new DataView(buffer);
     this.#words = new Uint32Array(buffer, 0, buffer.byteLength >> 2);
-    this.#count = Math.max(
+    this.#frameCount = Math.max(
       0,
       Math.floor((buffer.byteLength - HEADER_BYTES) / (FRAME_HEADER_BYTES + PAGE_BYTES)),
     );
-    this.#isHeaderWhole =
+    this.#isHeaderIntact =
       this.#bytes.getUint32(0) === MAGIC &&
-      isSame(this.#sum([0, 0], 0, HEADER_BYTES - 8), this.#pairAt(HEADER_BYTES - 8));
+      isSamePair(this.#checksum([0, 0], 0, HEADER_BYTES - 8), this.#pairAt(HEADER_BYTES - 8));
     // SQLite overwrites the file from its start, and each pass has a new salt. If the header is damaged, the
     // first frame supplies the salt.
     this.#salt =
-      this.#isHeaderWhole || this.#count === 0 ? this.#pairAt(16) : this.#pairAt(this.#start(0) + 8);
+      this.#isHeaderIntact || this.#frameCount === 0 ? this.#pairAt(16) : this.#pairAt(this.#offsetOf(0) + 8);
   }
 
   /** Returns the number of intact frames at the start of the file. SQLite will read only these frames. */
-  countWhole(): number {
-    if (!this.#isHeaderWhole) return 0;
+  countIntact(): number {
+    if (!this.#isHeaderIntact) return 0;
     let count = 0;
-    while (count < this.#count && this.#isWhole(count)) count += 1;
+    while (count < this.#frameCount && this.#isIntact(count)) count += 1;
     return count;
   }
 
-  countCommitsBehind(end: number): number {
+  countIntactCommitsFrom(firstIndex: number): number {
     let count = 0;
-    for (let at = end; at < this.#count; at += 1) if (this.#isCommit(at) && this.#isWhole(at)) count += 1;
+    for (let frameIndex = firstIndex; frameIndex < this.#frameCount; frameIndex += 1)
+      if (this.#isCommit(frameIndex) && this.#isIntact(frameIndex)) count += 1;
     return count;
   }
 
-  #isCommit(at: number): boolean {
-    return this.#bytes.getUint32(this.#start(at) + 4) !== 0;
+  #isCommit(frameIndex: number): boolean {
+    return this.#bytes.getUint32(this.#offsetOf(frameIndex) + 4) !== 0;
   }
 
   /**
    * Checks whether the frame has the salt of the current pass through the file, and whether its checksum
    * continues that of the previous frame.
    */
-  #isWhole(at: number): boolean {
-    const start = this.#start(at);
-    if (!isSame(this.#pairAt(start + 8), this.#salt)) return false;
-    const before = at === 0 ? this.#pairAt(HEADER_BYTES - 8) : this.#pairAt(this.#start(at - 1) + 16);
-    const head = this.#sum(before, start, 8);
-    return isSame(this.#sum(head, start + FRAME_HEADER_BYTES, PAGE_BYTES), this.#pairAt(start + 16));
+  #isIntact(frameIndex: number): boolean {
+    const start = this.#offsetOf(frameIndex);
+    if (!isSamePair(this.#pairAt(start + 8), this.#salt)) return false;
+    const previousChecksum =
+      frameIndex === 0 ? this.#pairAt(HEADER_BYTES - 8) : this.#pairAt(this.#offsetOf(frameIndex - 1) + 16);
+    const headerChecksum = this.#checksum(previousChecksum, start, 8);
+    return isSamePair(
+      this.#checksum(headerChecksum, start + FRAME_HEADER_BYTES, PAGE_BYTES),
+      this.#pairAt(start + 16),
+    );
   }
 
-  #start(at: number): number {
-    return HEADER_BYTES + at * (FRAME_HEADER_BYTES + PAGE_BYTES);
+  #offsetOf(frameIndex: number): number {
+    return HEADER_BYTES + frameIndex * (FRAME_HEADER_BYTES + PAGE_BYTES);
   }
 
-  #pairAt(offset: number): Sum {
+  #pairAt(offset: number): WordPair {
     return [this.#bytes.getUint32(offset), this.#bytes.getUint32(offset + 4)];
   }
 
   /** Computes SQLite's WAL checksum (sqlite.org/fileformat2.html, "Checksum Algorithm"). */
-  #sum([first, second]: Sum, start: number, length: number): Sum {
+  #checksum([first, second]: WordPair, start: number, length: number): WordPair {
     const words = this.#words;
     let [even, odd] = [first, second];
     for (let at = start >> 2; at < (start + length) >> 2; at += 2) {
@@ -128,12 +133,12 @@ class Frames {
   }
 }
 
-function isSame(a: Sum, b: Sum): boolean {
+function isSamePair(a: WordPair, b: WordPair): boolean {
   return a[0] === b[0] && a[1] === b[1];
 }
 
 /** Returns null if the file is missing or has nothing after its header. */
-function read(path: string): Uint8Array | null {
+function readWalFile(path: string): Uint8Array | null {
   try {
     const wal = readFileSync(path);
     return wal.byteLength <= HEADER_BYTES ? null : wal;

@@ -21,26 +21,30 @@ import { basename, join } from "node:path";
 import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { OwnTlsInUse } from "../cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../cluster/identity/own-tls.ts";
 import {
   type ManagedSettings,
   receivesWal,
   type Upstream,
-  withoutSources,
+  withoutWalSources,
 } from "../cluster/managed-settings.ts";
 import type { ConfigDrift } from "../cluster/observation.ts";
 import { isOn } from "../cluster/parameters/check-parameters.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
-import { hiddenIn } from "../cluster/spec/secrets.ts";
-import { FENCE_MARK, READ_ONLY } from "../cluster/status/read-only.ts";
+import { defaultHidingRule } from "../cluster/spec/secrets.ts";
+import { CUT_OFF_PARAMETER, READ_ONLY } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
-import { UNCONFIGURED } from "../postgres/adopt/own-settings.ts";
+import { UNCONFIGURED_SETTINGS } from "../postgres/adopt/own-settings.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
-import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
-import { suitsSyncfs } from "../postgres/file-system-sync.ts";
+import {
+  clearForbiddenModeBits,
+  hasForbiddenModeBits,
+  hasRecoverySignal,
+} from "../postgres/data-directory.ts";
+import { shouldUseSyncfs } from "../postgres/file-system-sync.ts";
 import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
-import { tryMajor } from "../postgres/major-upgrade/try-major.ts";
+import { testMajorVersion } from "../postgres/major-upgrade/try-major.ts";
 import { askLibraries, LIBRARIES_DEADLINE_MS } from "../postgres/parameters/ask-libraries.ts";
 import {
   AutoConfWatch,
@@ -49,14 +53,14 @@ import {
   valueInFile,
 } from "../postgres/parameters/auto-conf.ts";
 import {
-  type ConfigPlaces,
+  type ConfigPaths,
+  forbiddenInAutoConf,
   hashSettings,
   renderCommandLine,
   renderPostgresqlConf,
-  settledSettings,
 } from "../postgres/parameters/render-config.ts";
-import { tryConfiguration, tryUnconfigured } from "../postgres/parameters/try-config.ts";
-import { LIBRARY_PATH, placeDecoy } from "../postgres/replication/hold-workers.ts";
+import { testConfiguration, testOnUnconfiguredHost } from "../postgres/parameters/try-config.ts";
+import { createDecoyLibrary, LIBRARY_PATH } from "../postgres/replication/hold-workers.ts";
 import type { Installation } from "../postgres/versions.ts";
 import {
   type FencingStore,
@@ -65,11 +69,11 @@ import {
   refuseStale,
   withSettings,
 } from "./failover/fencing-state.ts";
-import { GuardKeeper } from "./former-service/guard-keeper.ts";
+import { StartGuardManager } from "./former-service/guard-keeper.ts";
 import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
-import { OwnFiles } from "./own-files.ts";
+import { ManagedFiles } from "./own-files.ts";
 import { BaseFile } from "./parameters/base-file.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
@@ -80,13 +84,13 @@ import type { StatePaths } from "./state-directory.ts";
  * The last settings that `configure` received, and the epoch in which the server may replicate from the
  * upstream that they name.
  */
-interface KeptSettings {
+interface StoredSettings {
   readonly settings: ManagedSettings;
   readonly epoch: Epoch;
 }
 
 /** The result of a successful test of parameters. */
-interface Tried {
+interface ParameterTestResult {
   readonly libraries?: LibraryAnswer;
 }
 
@@ -116,42 +120,42 @@ export interface ConfigurationOptions {
  * pledges.
  */
 export class Configuration {
-  readonly guard: GuardKeeper;
+  readonly guard: StartGuardManager;
   readonly base: BaseFile;
   readonly logins: SourceLogins;
   readonly #options: ConfigurationOptions;
   readonly #paths: StatePaths;
   readonly #fencing: FencingStore;
   readonly #autoConf = new AutoConfWatch();
-  #toldTolerated = "";
-  readonly #takenOut = new Set<string>();
-  readonly #files = new OwnFiles();
+  #reportedToleratedNames = "";
+  readonly #revertedParameters = new Set<string>();
+  readonly #files = new ManagedFiles();
   readonly #tls: TlsFiles;
-  readonly #rewritten = new Set<string>();
-  #kept: KeptSettings | null;
+  readonly #rewrittenFiles = new Set<string>();
+  #stored: StoredSettings | null;
   /** True if the files contain all of the latest settings. A full disk may have prevented that. */
   #isWritten = false;
   /**
    * The parameters of the last successful start, while they replace the desired ones in the files because a
    * start with those has failed.
    */
-  #instead: { readonly parameters: Parameters } | null = null;
+  #fallback: { readonly parameters: Parameters } | null = null;
   #prefersSyncfs = false;
   /** The last test of parameters in the queue. Tests run one at a time. */
-  #trying: Promise<unknown> = Promise.resolve();
+  #testQueue: Promise<unknown> = Promise.resolve();
 
   constructor(options: ConfigurationOptions) {
     this.#options = options;
     this.#paths = options.paths;
     this.#fencing = options.fencing;
-    this.base = new BaseFile({ ...options, onChange: () => this.#changeBase() });
-    this.guard = new GuardKeeper(options.paths, options.log, () => void this.base.check());
+    this.base = new BaseFile({ ...options, onChange: () => this.#onBaseFileChanged() });
+    this.guard = new StartGuardManager(options.paths, options.log, () => void this.base.check());
     this.logins = new SourceLogins(options.paths.stateDirectory);
     this.#tls = new TlsFiles(options.paths, options.log);
-    const taken = "PostgreSQL has to be configured again";
+    const consequence = "PostgreSQL has to be configured again";
     // guacamole writes this file atomically. If another release wrote it, the next `configure` replaces it.
-    const read = readJsonOrWarn<KeptSettings>(options.paths.settingsFile, options.log, taken);
-    this.#kept =
+    const read = readJsonOrWarn<StoredSettings>(options.paths.settingsFile, options.log, consequence);
+    this.#stored =
       read === null ? null : { ...read, settings: this.logins.withPassword(read.settings, read.epoch) };
   }
 
@@ -161,7 +165,7 @@ export class Configuration {
    */
   installCertificates(request: SupervisorRequest<"install-certificates">): boolean {
     const changed = this.#tls.install(request);
-    if (changed === "configuration" && this.effective === null) this.#tls.arrange(false);
+    if (changed === "configuration" && this.effective === null) this.#tls.applyCustomTls(false);
     if (changed === "configuration") this.apply();
     return changed !== "nothing";
   }
@@ -175,7 +179,7 @@ export class Configuration {
   }
 
   /** The user's own certificates that would be in use if the rules asked members for their password. */
-  get offeredTls(): OwnTlsInUse {
+  get offeredTls(): CustomTlsInUse {
     return this.#tls.offered;
   }
 
@@ -191,8 +195,8 @@ export class Configuration {
     const { epoch, settings } = request;
     const state = this.#fencing.current;
     refuseIf(receivesWal(settings) ? refusePledged(state, epoch) : refuseStale(state, epoch));
-    this.#fencing.keep(withSettings(state, request));
-    this.#keep(settings, epoch);
+    this.#fencing.save(withSettings(state, request));
+    this.#storeAndApply(settings, epoch);
   }
 
   /**
@@ -202,21 +206,23 @@ export class Configuration {
   eraseSecrets(fromFiles: readonly string[]): void {
     for (const path of [this.#paths.startedFile, this.#paths.trialDirectory])
       rmSync(path, { recursive: true, force: true });
-    this.#instead = null;
-    if (this.#kept === null) return;
-    const { access: _, parameters = {}, ...settings } = withoutSources(this.#kept.settings);
-    const plain = Object.entries(parameters).filter(([name]) => !hiddenIn({ fromFiles })(name));
-    this.#keep(
-      { ...settings, parameters: { ...Object.fromEntries(plain), archive_mode: "off" } },
-      this.#kept.epoch,
+    this.#fallback = null;
+    if (this.#stored === null) return;
+    const { access: _, parameters = {}, ...settings } = withoutWalSources(this.#stored.settings);
+    const nonSecretParameters = Object.entries(parameters).filter(
+      ([name]) => !defaultHidingRule({ fromFiles })(name),
+    );
+    this.#storeAndApply(
+      { ...settings, parameters: { ...Object.fromEntries(nonSecretParameters), archive_mode: "off" } },
+      this.#stored.epoch,
     );
   }
 
-  #keep(settings: ManagedSettings, epoch: Epoch): void {
+  #storeAndApply(settings: ManagedSettings, epoch: Epoch): void {
     this.#isWritten = false;
-    const isSyncedLater = maySyncLater(this.#fencing.current, this.#kept?.epoch, epoch);
-    this.#kept = { settings, epoch };
-    const stored: KeptSettings = { settings: withoutPassword(settings), epoch };
+    const isSyncedLater = maySyncLater(this.#fencing.current, this.#stored?.epoch, epoch);
+    this.#stored = { settings, epoch };
+    const stored: StoredSettings = { settings: withoutPassword(settings), epoch };
     const [file, text] = [this.#paths.settingsFile, `${JSON.stringify(stored)}\n`];
     if (!isSyncedLater) writeDurably(file, text);
     else
@@ -231,22 +237,22 @@ export class Configuration {
    * epoch. Null if there are no settings yet.
    */
   get effective(): ManagedSettings | null {
-    if (this.#kept === null) return null;
-    const { settings, epoch } = this.#kept;
-    return epoch > this.#fencing.current.pledgedEpoch ? settings : withoutSources(settings);
+    if (this.#stored === null) return null;
+    const { settings, epoch } = this.#stored;
+    return epoch > this.#fencing.current.pledgedEpoch ? settings : withoutWalSources(settings);
   }
 
   /**
    * Removes the keys with which the server could receive WAL of a pledged epoch. This needs no free disk
    * space.
    */
-  closeUpstreams(): void {
+  removePledgedUpstreamKeys(): void {
     const settings = this.effective;
-    if (settings !== null) this.#arrangeUpstreamKeys(settings);
+    if (settings !== null) this.#updateUpstreamKeys(settings);
   }
 
   /** The desired parameters as JSON text, for comparisons. */
-  get wantedParameters(): string {
+  get desiredParametersJson(): string {
     return JSON.stringify(this.effective?.parameters ?? {});
   }
 
@@ -254,11 +260,11 @@ export class Configuration {
    * Records that PostgreSQL has started with the desired parameters, so that a later start can fall back to
    * them.
    */
-  noteStarted(): void {
+  recordSuccessfulStart(): void {
     const { startedFile } = this.#paths;
-    const started = this.wantedParameters;
-    if (!existsSync(startedFile) || readFileSync(startedFile, "utf8") !== started)
-      writeDurably(startedFile, started);
+    const parametersText = this.desiredParametersJson;
+    if (!existsSync(startedFile) || readFileSync(startedFile, "utf8") !== parametersText)
+      writeDurably(startedFile, parametersText);
   }
 
   /**
@@ -266,12 +272,12 @@ export class Configuration {
    * start, or if its parameters are the desired ones.
    */
   fallBack(): boolean {
-    const parameters = this.#readStarted();
-    if (parameters === null || JSON.stringify(parameters) === this.wantedParameters) return false;
+    const parameters = this.#readLastStartedParameters();
+    if (parameters === null || JSON.stringify(parameters) === this.desiredParametersJson) return false;
     // If archiving is to be off, it stays off. No start fails because archiving is off, and a disaster
     // recovery drill must not get back the archiving with which this host ran before.
-    const isOff = this.effective?.parameters?.["archive_mode"] === "off";
-    this.#instead = { parameters: isOff ? { ...parameters, archive_mode: "off" } : parameters };
+    const isArchivingOff = this.effective?.parameters?.["archive_mode"] === "off";
+    this.#fallback = { parameters: isArchivingOff ? { ...parameters, archive_mode: "off" } : parameters };
     this.apply();
     return true;
   }
@@ -280,13 +286,13 @@ export class Configuration {
    * Returns the parameters of the last successful start. Returns null if PostgreSQL has never started, or if
    * the file was lost, which is treated the same.
    */
-  #readStarted(): Parameters | null {
-    const kept = readJson(this.#paths.startedFile);
-    return kept.ok ? (kept.value as Parameters | null) : null;
+  #readLastStartedParameters(): Parameters | null {
+    const read = readJson(this.#paths.startedFile);
+    return read.ok ? (read.value as Parameters | null) : null;
   }
 
   endFallBack(): void {
-    this.#instead = null;
+    this.#fallback = null;
     this.apply();
   }
 
@@ -296,7 +302,7 @@ export class Configuration {
    */
   get written(): ManagedSettings | null {
     const settings = this.effective;
-    return settings === null ? null : { ...settings, ...this.#instead };
+    return settings === null ? null : { ...settings, ...this.#fallback };
   }
 
   /**
@@ -305,7 +311,7 @@ export class Configuration {
    * @returns true for `syncfs`.
    */
   async chooseSyncMethod(): Promise<boolean> {
-    this.#prefersSyncfs = await suitsSyncfs(this.#paths.dataDirectory).catch((error: unknown) => {
+    this.#prefersSyncfs = await shouldUseSyncfs(this.#paths.dataDirectory).catch((error: unknown) => {
       this.#options.log.info("supervisor.sync.by-file", { why: messageOf(error) });
       return false;
     });
@@ -318,52 +324,52 @@ export class Configuration {
     if (settings === null) return;
     this.#isWritten = false;
     // PostgreSQL refuses a key file that others may read, and volumes are mounted with such modes.
-    for (const file of this.#tls.secrets) closeToOthers(file, 0o077);
-    this.#arrangeUpstreamKeys(settings);
+    for (const file of this.#tls.secretFiles) clearForbiddenModeBits(file, 0o077);
+    this.#updateUpstreamKeys(settings);
     const { superuserSystemUsers, access } = this.#options;
     // The user's own CAs may be trusted only while no rule admits a member by its certificate alone. So that
     // trust is removed before the rules are written, and added only after. With passwords `pg_ident.conf`
     // lists no members, so the old rule admits nobody if PostgreSQL fails to load the new rules.
     const asksPassword = settings.asksPassword === true;
     const memberIds = asksPassword ? [] : settings.memberIds;
-    if (!asksPassword) this.#tls.arrange(false);
-    this.#write(this.#paths.hbaFile, this.#hba());
+    if (!asksPassword) this.#tls.applyCustomTls(false);
+    this.#write(this.#paths.hbaFile, this.#renderHba());
     this.#write(this.#paths.identFile, renderIdent(superuserSystemUsers, memberIds, access.inForce));
-    if (asksPassword) this.#tls.arrange(true);
-    const places = this.#places();
+    if (asksPassword) this.#tls.applyCustomTls(true);
+    const configPaths = this.#configPaths();
     // The configuration includes these files, and every PostgreSQL process would log a missing one at each
     // reload.
     for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile])
       if (!existsSync(file)) writeFileSync(file, "", { mode: 0o600 });
-    if (settings.holdsWorkers === true) placeDecoy(places.configFile);
-    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, places));
+    if (settings.holdsWorkers === true) createDecoyLibrary(configPaths.configFile);
+    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, configPaths));
     this.#isWritten = true;
     // `postgresql.auto.conf` is not cleaned in a restored backup that is yet to be recovered, because it
     // contains the recovery target.
-    if (!existsSync(this.#paths.dataDirectory) || isToRecover(this.#paths.dataDirectory)) return;
-    this.guard.keep();
-    const found = cleanAutoConf(this.#paths.dataDirectory, this.#settled(settings));
-    for (const name of found) this.#takenOut.add(name);
-    if (found.length === 0) return;
-    this.#options.log.warn("supervisor.alter-system.undone", { names: found.join(", ") });
-    this.#options.onDrift({ place: "alter-system", names: found, isLeft: false });
+    if (!existsSync(this.#paths.dataDirectory) || hasRecoverySignal(this.#paths.dataDirectory)) return;
+    this.guard.ensure();
+    const overriddenNames = cleanAutoConf(this.#paths.dataDirectory, this.#enforcedParameters(settings));
+    for (const name of overriddenNames) this.#revertedParameters.add(name);
+    if (overriddenNames.length === 0) return;
+    this.#options.log.warn("supervisor.alter-system.undone", { names: overriddenNames.join(", ") });
+    this.#options.onDrift({ place: "alter-system", names: overriddenNames, isLeft: false });
   }
 
   /**
    * Rewrites guacamole's `postgresql.conf` and reloads it, after the base file has changed. It does not touch
    * the data directory, which a job may be replacing.
    */
-  #changeBase(): void {
+  #onBaseFileChanged(): void {
     const settings = this.written;
     if (settings === null) return;
-    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, this.#places()));
+    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, this.#configPaths()));
     this.#options.reload();
   }
 
   #write(file: string, text: string): void {
     if (!this.#files.write(file, text)) return;
     const name = basename(file);
-    this.#rewritten.add(name);
+    this.#rewrittenFiles.add(name);
     this.#options.log.warn("supervisor.file.rewritten", { file, why: "it had been changed manually" });
     this.#options.onDrift({ place: "file", names: [name], isLeft: false });
   }
@@ -372,17 +378,17 @@ export class Configuration {
    * Reports the managed parameters that ALTER SYSTEM overrides, if the settings tolerate that. It reports
    * again whenever the list changes.
    */
-  tellTolerated(): void {
+  reportToleratedOverrides(): void {
     const settings = this.effective;
     const names = new Set(
       settings?.toleratesAlterSystem === true ? Object.keys(settings.parameters ?? {}) : [],
     );
-    const found = names.size === 0 ? [] : this.#autoConf.find(this.#paths.dataDirectory, names);
-    if (found.join() === this.#toldTolerated) return;
-    this.#toldTolerated = found.join();
-    if (found.length === 0) return;
-    this.#options.log.warn("supervisor.alter-system.left", { names: found.join(", ") });
-    this.#options.onDrift({ place: "alter-system", names: found, isLeft: true });
+    const overriddenNames = names.size === 0 ? [] : this.#autoConf.find(this.#paths.dataDirectory, names);
+    if (overriddenNames.join() === this.#reportedToleratedNames) return;
+    this.#reportedToleratedNames = overriddenNames.join();
+    if (overriddenNames.length === 0) return;
+    this.#options.log.warn("supervisor.alter-system.left", { names: overriddenNames.join(", ") });
+    this.#options.onDrift({ place: "alter-system", names: overriddenNames, isLeft: true });
   }
 
   /**
@@ -395,16 +401,16 @@ export class Configuration {
     let written: string | null = null;
     // The loop repeats if the rules have changed during the write, because this write may then have replaced
     // a newer one.
-    while (written !== this.#hba()) {
-      written = this.#hba();
-      this.#files.expect(hbaFile, written);
+    while (written !== this.#renderHba()) {
+      written = this.#renderHba();
+      this.#files.expectWrite(hbaFile, written);
       await writeFile(`${hbaFile}.rules`, written, { mode: 0o600 });
       await rename(`${hbaFile}.rules`, hbaFile);
-      this.#files.noteWritten(hbaFile, written);
+      this.#files.recordWritten(hbaFile, written);
     }
   }
 
-  #hba(): string {
+  #renderHba(): string {
     return renderHba(
       this.#options.access.inForce,
       this.#options.breakGlassRules(),
@@ -415,7 +421,7 @@ export class Configuration {
   }
 
   /** The fields of `SupervisorReport` that describe what was changed outside guacamole. */
-  get byHand(): Pick<
+  get manualChanges(): Pick<
     SupervisorReport,
     "takenOut" | "rewritten" | "configProblem" | "debiansReach" | "altered"
   > {
@@ -423,7 +429,7 @@ export class Configuration {
     const { problem } = this.base;
     const { debiansReach } = this.guard;
     return {
-      altered: this.#autoConf.told,
+      altered: this.#autoConf.values,
       ...(debiansReach === undefined ? {} : { debiansReach }),
       ...(problem === null ? {} : { configProblem: problem }),
       ...(takenOut.length === 0 ? {} : { takenOut }),
@@ -436,7 +442,7 @@ export class Configuration {
    * process started.
    */
   get takenOut(): readonly string[] {
-    return [...this.#takenOut].sort();
+    return [...this.#revertedParameters].sort();
   }
 
   /**
@@ -444,7 +450,7 @@ export class Configuration {
    * started.
    */
   get rewritten(): readonly string[] {
-    return [...this.#rewritten].sort();
+    return [...this.#rewrittenFiles].sort();
   }
 
   /**
@@ -453,13 +459,14 @@ export class Configuration {
    */
   get hash(): string | null {
     const settings = this.effective;
-    const isAsWanted = this.#isWritten && !this.#options.access.isOwed && !this.#files.areEdited;
-    if (settings === null || !isAsWanted) return null;
+    const isUpToDate = this.#isWritten && !this.#options.access.needsResend && !this.#files.areEdited;
+    if (settings === null || !isUpToDate) return null;
     // The modes of the keys also matter while the server runs, because its WAL receiver reads the key at each
     // connection.
-    if (this.#tls.secrets.some((file) => isOpenToOthers(file, 0o077))) return null;
-    const isClean = this.#autoConf.find(this.#paths.dataDirectory, this.#settled(settings)).length === 0;
-    return isClean ? hashSettings(settings) : null;
+    if (this.#tls.secretFiles.some((file) => hasForbiddenModeBits(file, 0o077))) return null;
+    const hasNoOverrides =
+      this.#autoConf.find(this.#paths.dataDirectory, this.#enforcedParameters(settings)).length === 0;
+    return hasNoOverrides ? hashSettings(settings) : null;
   }
 
   /**
@@ -467,11 +474,11 @@ export class Configuration {
    * read-only, a user's `default_transaction_read_only = on` from ALTER SYSTEM is exempt, because the user's
    * read-only period must outlast the isolation.
    */
-  #settled(settings: ManagedSettings): ReadonlySet<string> {
-    const settled = settledSettings(settings, this.#places());
-    if (settings.parameters?.[FENCE_MARK] === undefined) return settled;
-    const isUsers = isOn(valueInAutoConf(this.#paths.dataDirectory, READ_ONLY) ?? "off");
-    return isUsers ? settled.difference(new Set([READ_ONLY])) : settled;
+  #enforcedParameters(settings: ManagedSettings): ReadonlySet<string> {
+    const enforced = forbiddenInAutoConf(settings, this.#configPaths());
+    if (settings.parameters?.[CUT_OFF_PARAMETER] === undefined) return enforced;
+    const isReadOnlyByUser = isOn(valueInAutoConf(this.#paths.dataDirectory, READ_ONLY) ?? "off");
+    return isReadOnlyByUser ? enforced.difference(new Set([READ_ONLY])) : enforced;
   }
 
   /**
@@ -487,19 +494,24 @@ export class Configuration {
   commandLine(): readonly string[] {
     const settings = this.effective;
     if (settings === null) throw unavailable("PostgreSQL is not configured yet: send `configure` first");
-    return renderCommandLine(settings, this.#places());
+    return renderCommandLine(settings, this.#configPaths());
   }
 
   /**
    * Renders a configuration file for a server that `pg_upgrade` starts on other data, or with another major
    * version. That server has no upstream and no synchronous standbys.
    */
-  renderAlone(major: number, dataDirectory: string): string {
+  renderStandalone(major: number, dataDirectory: string): string {
     const settings = this.effective;
     if (settings === null) throw unavailable("PostgreSQL is not configured yet");
     const { logical: _logical, late: _late, holdsWorkers: _holdsWorkers, ...rest } = settings;
-    const alone = { ...rest, upstream: null, synchronousStandbyNames: null };
-    return renderPostgresqlConf(alone, { ...this.#places(), major, dataDirectory, baseStandIn: null });
+    const standalone = { ...rest, upstream: null, synchronousStandbyNames: null };
+    return renderPostgresqlConf(standalone, {
+      ...this.#configPaths(),
+      major,
+      dataDirectory,
+      baseStandIn: null,
+    });
   }
 
   /**
@@ -508,53 +520,57 @@ export class Configuration {
    *
    * @throws {RequestRefused} with PostgreSQL's message if it would not start.
    */
-  try(programs: Installation, parameters: Parameters, names: readonly string[]): Promise<Tried> {
+  testParameters(
+    programs: Installation,
+    parameters: Parameters,
+    names: readonly string[],
+  ): Promise<ParameterTestResult> {
     const signal = AbortSignal.timeout(LIBRARIES_DEADLINE_MS);
-    const tried = this.#trying.then(() => this.#try(programs, parameters, names, signal));
-    this.#trying = tried.catch(() => undefined);
-    return tried;
+    const result = this.#testQueue.then(() => this.#testParameters(programs, parameters, names, signal));
+    this.#testQueue = result.catch(() => undefined);
+    return result;
   }
 
   /** Tests parameters like `try`, but for a major version of which this host has no data. */
-  tryMajor({ binDirectory, major }: Installation, parameters: Parameters, signal: AbortSignal) {
-    const tried = this.#trying.then(() => {
-      const settings = { ...(this.effective ?? UNCONFIGURED), parameters };
+  testParametersOnMajor({ binDirectory, major }: Installation, parameters: Parameters, signal: AbortSignal) {
+    const result = this.#testQueue.then(() => {
+      const settings = { ...(this.effective ?? UNCONFIGURED_SETTINGS), parameters };
       const { trialDirectory } = this.#paths;
-      return tryMajor(
-        { binDirectory, places: { ...this.#places(), major }, trialDirectory, settings },
+      return testMajorVersion(
+        { binDirectory, places: { ...this.#configPaths(), major }, trialDirectory, settings },
         signal,
       );
     });
-    this.#trying = tried.catch(() => undefined);
-    return tried;
+    this.#testQueue = result.catch(() => undefined);
+    return result;
   }
 
-  async #try(
+  async #testParameters(
     { binDirectory, major }: Installation,
     parameters: Parameters,
     names: readonly string[],
     signal: AbortSignal,
-  ): Promise<Tried> {
+  ): Promise<ParameterTestResult> {
     const settings = this.effective;
     if (settings !== null && !existsSync(this.#paths.dataDirectory))
       throw unavailable("this host has no PostgreSQL data directory to test it with");
     this.requireCertificates();
     const { trialDirectory } = this.#paths;
-    const places = { ...this.#places(), major };
-    const started = this.#readStarted();
-    const trial = {
+    const configPaths = { ...this.#configPaths(), major };
+    const started = this.#readLastStartedParameters();
+    const test = {
       binDirectory,
-      places,
+      places: configPaths,
       trialDirectory,
       started,
-      settings: { ...(settings ?? UNCONFIGURED), parameters },
+      settings: { ...(settings ?? UNCONFIGURED_SETTINGS), parameters },
     };
-    const tried = await (settings === null ? tryUnconfigured(trial) : tryConfiguration(trial));
-    if (!tried.ok) throw new RequestRefused("program-failed", tried.error);
+    const result = await (settings === null ? testOnUnconfiguredHost(test) : testConfiguration(test));
+    if (!result.ok) throw new RequestRefused("program-failed", result.error);
     if (names.length === 0) return {};
-    const asked = await askLibraries(trial, names, signal);
-    if (!asked.ok) this.#options.log.warn("supervisor.libraries.unasked", { why: asked.error });
-    return asked.ok ? { libraries: asked.value } : {};
+    const answer = await askLibraries(test, names, signal);
+    if (!answer.ok) this.#options.log.warn("supervisor.libraries.unasked", { why: answer.error });
+    return answer.ok ? { libraries: answer.value } : {};
   }
 
   /**
@@ -562,7 +578,8 @@ export class Configuration {
    * within `logins.during`.
    */
   connection(source: Upstream, applicationName: string, database: string | null): ReplicationConnection {
-    const files = source.outside === undefined ? this.#tls.ofMember : this.logins.ofProgram(source.outside);
+    const files =
+      source.outside === undefined ? this.#tls.memberFiles : this.logins.programFiles(source.outside);
     return { ...source, ...files, applicationName, database };
   }
 
@@ -571,37 +588,37 @@ export class Configuration {
    * link's name contains the epoch, and a pledge removes the link. So a WAL receiver that PostgreSQL starts a
    * moment after the pledge, with the old connection string, cannot log in.
    */
-  #arrangeUpstreamKeys(settings: ManagedSettings): void {
+  #updateUpstreamKeys(settings: ManagedSettings): void {
     const outside = settings.upstream?.outside;
-    const wanted = settings.upstream === null || outside !== undefined ? null : this.#upstreamKeyFile();
+    const wantedLink = settings.upstream === null || outside !== undefined ? null : this.#upstreamKeyFile();
     for (const name of readdirSync(this.#paths.stateDirectory)) {
       const file = join(this.#paths.stateDirectory, name);
-      if (/^upstream-\d+\.key$/.test(name) && file !== wanted) rmSync(file, { force: true });
+      if (/^upstream-\d+\.key$/.test(name) && file !== wantedLink) rmSync(file, { force: true });
     }
-    this.logins.arrangeReceiver(outside, this.#kept?.epoch ?? EPOCH_ZERO);
-    const key = basename(this.#tls.ofMember.keyFile);
-    if (wanted === null || targetOf(wanted) === key) return;
-    rmSync(wanted, { force: true });
-    symlinkSync(key, wanted);
+    this.logins.updateReceiverFiles(outside, this.#stored?.epoch ?? EPOCH_ZERO);
+    const key = basename(this.#tls.memberFiles.keyFile);
+    if (wantedLink === null || linkTargetOf(wantedLink) === key) return;
+    rmSync(wantedLink, { force: true });
+    symlinkSync(key, wantedLink);
   }
 
   #upstreamKeyFile(): string {
-    return join(this.#paths.stateDirectory, `upstream-${this.#kept?.epoch ?? 0}.key`);
+    return join(this.#paths.stateDirectory, `upstream-${this.#stored?.epoch ?? 0}.key`);
   }
 
-  #places(): ConfigPlaces {
+  #configPaths(): ConfigPaths {
     return {
       ...this.#paths,
-      baseStandIn: this.base.standIn,
+      baseStandIn: this.base.fallbackFile,
       baseLibraryPath:
-        this.#kept?.settings.holdsWorkers === true
+        this.#stored?.settings.holdsWorkers === true
           ? valueInFile(this.#paths.acceptedBaseFile, LIBRARY_PATH)
           : null,
       revocationsFile: this.#tls.refusesRevoked ? this.#paths.revocationsFile : null,
       upstreamFiles:
-        this.#kept?.settings.upstream?.outside === undefined
-          ? { ...this.#tls.ofMember, keyFile: this.#upstreamKeyFile() }
-          : this.logins.ofReceiver(this.#kept.epoch),
+        this.#stored?.settings.upstream?.outside === undefined
+          ? { ...this.#tls.memberFiles, keyFile: this.#upstreamKeyFile() }
+          : this.logins.receiverFiles(this.#stored.epoch),
       major: this.#options.major(),
       keepsOldWal: this.#options.keepsOldWal(),
       prefersSyncfs: this.#prefersSyncfs,
@@ -611,6 +628,6 @@ export class Configuration {
 }
 
 /** Returns the target of a symbolic link, or null if the path is not a symbolic link. */
-function targetOf(path: string): string | null {
+function linkTargetOf(path: string): string | null {
   return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true ? readlinkSync(path) : null;
 }

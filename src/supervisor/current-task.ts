@@ -6,7 +6,7 @@ import type { WorkProgress } from "../cluster/observation.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
 import { processStat } from "../system/own-processes.ts";
 import type { JobProgram, ProgramFailure } from "../system/program.ts";
-import { Stillness } from "../system/stillness.ts";
+import { InactivityTimer } from "../system/stillness.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
@@ -21,7 +21,7 @@ export interface CurrentTaskOptions {
 }
 
 const PROGRESS_INTERVAL_MS = 250;
-const LOOK_MS = 1_000;
+const ACTIVITY_CHECK_INTERVAL_MS = 1_000;
 
 /**
  * The queue of the tasks that work on the data directory itself, and the progress of the running one. A stop
@@ -29,36 +29,36 @@ const LOOK_MS = 1_000;
  */
 export class CurrentTask {
   readonly #options: CurrentTaskOptions;
-  #work: WorkProgress | null = null;
+  #progress: WorkProgress | null = null;
   #progressSentAtMs = Number.NEGATIVE_INFINITY;
   #phaseSinceMs = 0;
   #queue: Promise<void> = Promise.resolve();
-  readonly #preparation: HostJob<never>;
+  readonly #preparationJob: HostJob<never>;
   #running: { readonly job: HostJob<unknown>; readonly epoch: Epoch | null } | null = null;
   /** Measures for how long the task's program has made no progress. */
-  #stillness: Stillness | null = null;
-  #isPastReturn = false;
+  #stallDetector: InactivityTimer | null = null;
+  #isPastPointOfNoReturn = false;
   #stopCount = 0;
 
   constructor(options: CurrentTaskOptions) {
     this.#options = options;
-    this.#preparation = options.jobs.add("preparation");
+    this.#preparationJob = options.jobs.add("preparation");
   }
 
   get work(): WorkProgress | null {
-    const work = this.#work;
-    const stillness = this.#stillness;
-    if (work === null || stillness === null) return work;
-    const state = processStat(stillness.pid)?.[0];
+    const work = this.#progress;
+    const stallDetector = this.#stallDetector;
+    if (work === null || stallDetector === null) return work;
+    const state = processStat(stallDetector.pid)?.[0];
     if (state === undefined) return work;
     const nowMs = this.#options.clock.nowMs();
     // In state `D` the program is waiting for this host's disk, as in the sync of a large file. That is
     // treated as progress, because terminating the program would not end the wait.
-    if (state === "D") stillness.noteProgress(nowMs);
+    if (state === "D") stallDetector.recordProgress(nowMs);
     // While a clone copies files, child processes are ignored, because a child of `pg_basebackup` continues
     // to receive WAL when the copy has stalled.
     const children = work.kind === "clone" && work.phase === "copying" ? "ignored" : "count";
-    return { ...work, stillMs: stillness.stillMs(nowMs, children) };
+    return { ...work, stillMs: stallDetector.stillMs(nowMs, children) };
   }
 
   /** Whether a clone or a rewind is running, or is about to. */
@@ -83,13 +83,13 @@ export class CurrentTask {
   }
 
   /** Resolves when all queued tasks are finished. */
-  idle(): Promise<void> {
+  untilIdle(): Promise<void> {
     return this.#queue;
   }
 
   begin(kind: WorkProgress["kind"], phase: string): void {
     this.#progressSentAtMs = Number.NEGATIVE_INFINITY;
-    this.progressed(kind, phase, null);
+    this.reportProgress(kind, phase, null);
   }
 
   /**
@@ -99,7 +99,7 @@ export class CurrentTask {
   run(
     epoch: Epoch | null,
     work: (program: JobProgram) => Promise<void>,
-    job: HostJob<unknown> = this.#preparation,
+    job: HostJob<unknown> = this.#preparationJob,
   ): Promise<void> {
     this.#running = { job, epoch };
     return job.run(undefined, async ({ signal }) => {
@@ -111,10 +111,10 @@ export class CurrentTask {
         };
         await work({ ...program, onStarted });
       } finally {
-        this.#stillness = null;
-        this.#isPastReturn = false;
+        this.#stallDetector = null;
+        this.#isPastPointOfNoReturn = false;
         this.#running = null;
-        this.#work = null;
+        this.#progress = null;
         rmSync(this.#options.programFile, { force: true });
         this.#options.onFinished();
       }
@@ -123,19 +123,19 @@ export class CurrentTask {
 
   /** Measures the task's progress by the activity of this process from now on. */
   follow(pid: number): void {
-    this.#stillness = new Stillness(pid, this.#options.clock.nowMs(), LOOK_MS);
+    this.#stallDetector = new InactivityTimer(pid, this.#options.clock.nowMs(), ACTIVITY_CHECK_INTERVAL_MS);
   }
 
   /**
-   * Declares that an interruption would leave data that must be cloned. From then on only `endCopy` aborts
+   * Declares that an interruption would leave data that must be cloned. From then on only `abortCopy` aborts
    * the task.
    */
   passPointOfNoReturn(): void {
-    this.#isPastReturn = true;
+    this.#isPastPointOfNoReturn = true;
   }
 
   /** Aborts the running clone or rewind. */
-  endCopy(): void {
+  abortCopy(): void {
     if (this.isReplacingData) this.#running?.job.abort(CANCELLED);
   }
 
@@ -152,19 +152,20 @@ export class CurrentTask {
    * Aborts the running task if it receives WAL of `epoch` or of an older epoch, unless it is past its point
    * of no return.
    */
-  endUpTo(epoch: Epoch): void {
+  abortUpToEpoch(epoch: Epoch): void {
     if (this.#running?.epoch != null && this.#running.epoch <= epoch) this.#interrupt();
   }
 
   #interrupt(): void {
-    if (!this.#isPastReturn) this.#running?.job.abort(CANCELLED);
+    if (!this.#isPastPointOfNoReturn) this.#running?.job.abort(CANCELLED);
   }
 
-  progressed(kind: WorkProgress["kind"], phase: string, progress: CopyProgress | null): void {
-    const isNewPhase = this.#work?.phase !== phase;
+  reportProgress(kind: WorkProgress["kind"], phase: string, progress: CopyProgress | null): void {
+    const isNewPhase = this.#progress?.phase !== phase;
     const nowMs = this.#options.clock.nowMs();
     if (isNewPhase) this.#phaseSinceMs = nowMs;
-    if (isNewPhase || progress?.doneBytes !== this.#work?.doneBytes) this.#stillness?.noteProgress(nowMs);
+    if (isNewPhase || progress?.doneBytes !== this.#progress?.doneBytes)
+      this.#stallDetector?.recordProgress(nowMs);
     const work: WorkProgress = {
       kind,
       phase,
@@ -172,7 +173,7 @@ export class CurrentTask {
       totalBytes: progress?.totalBytes ?? null,
       ...(progress === null ? {} : { copyingMs: Math.round(nowMs - this.#phaseSinceMs) }),
     };
-    this.#work = work;
+    this.#progress = work;
     if (!isNewPhase && nowMs - this.#progressSentAtMs < PROGRESS_INTERVAL_MS) return;
     this.#progressSentAtMs = nowMs;
     this.#options.onProgress(work);

@@ -15,12 +15,12 @@ import type { DiskStatus } from "../cluster/observation.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { ownUser } from "../system/system-user.ts";
-import { lookAtExisting } from "./adopt/other-manager.ts";
+import { inspectExistingData } from "./adopt/other-manager.ts";
 import { Watchdog } from "./failover/watchdog.ts";
 import { openWatchdogDevice } from "./failover/watchdog-device.ts";
 import type {
-  Answered,
-  Asked,
+  AnswerOf,
+  ArgumentOf,
   CallName,
   DiskFacts,
   FromDiskThread,
@@ -28,16 +28,16 @@ import type {
   ToDiskThread,
 } from "./main-thread/thread-protocol.ts";
 import { findServer } from "./postmaster.ts";
-import { HandOver } from "./process/hand-over.ts";
+import { SupervisorHandover } from "./process/hand-over.ts";
 import { hostTime } from "./process/host-time.ts";
 import type { LockHolder } from "./process/lock-holder.ts";
 import { MemberGuard } from "./process/member-guard.ts";
-import { linkOwnProgram, pathWithOwnProgram } from "./process/own-program.ts";
+import { linkGuacamoleExecutable, pathWithGuacamole } from "./process/own-program.ts";
 import { startMember } from "./process/start-member.ts";
-import { end, takePlace } from "./process/successor.ts";
+import { killOldSupervisor, takeOverFromOldSupervisor } from "./process/successor.ts";
 import { Programs } from "./programs.ts";
-import { MemberLines } from "./socket/member-lines.ts";
-import { isOfFront, type SupervisorResponse } from "./socket/protocol.ts";
+import { MemberConnections } from "./socket/member-lines.ts";
+import { isForMainThread, type SupervisorResponse } from "./socket/protocol.ts";
 import { createStateDirectory, StateLock, type StatePaths, statePaths } from "./state-directory.ts";
 import { Supervisor } from "./supervisor.ts";
 
@@ -47,17 +47,17 @@ declare const self: Worker;
  * The mode of the supervisor's socket on a host. It is restrictive, because any client of the socket can make
  * PostgreSQL load code.
  */
-const OWNER_MODE = 0o600;
+const HOST_SOCKET_MODE = 0o600;
 /**
  * The mode of the supervisor's socket in a container. The member runs in another container, and connects as a
  * user of the same group.
  */
-const CONTAINER_MODE = 0o660;
+const CONTAINER_SOCKET_MODE = 0o660;
 /** The size of the path in `sockaddr_un`, without the terminating zero. */
 const MAX_SOCKET_PATH_BYTES = 107;
 
 type Handlers = {
-  readonly [Name in CallName]: (asked: Asked<Name>) => Answered<Name> | Promise<Answered<Name>>;
+  readonly [Name in CallName]: (asked: ArgumentOf<Name>) => AnswerOf<Name> | Promise<AnswerOf<Name>>;
 };
 
 /** The supervisor's log. */
@@ -78,19 +78,19 @@ export function serveDiskThread(
   clock: Clock,
   openLog: (settings: SupervisorSettings) => SupervisorLog,
 ): void {
-  let begun: DiskWork | null = null;
-  const work = (): DiskWork => defined(begun, "the front asks nothing before the beginning");
-  const early: Asked<"log">[] = [];
+  let diskWork: DiskWork | null = null;
+  const work = (): DiskWork => defined(diskWork, "the front asks nothing before the beginning");
+  const earlyLogLines: ArgumentOf<"log">[] = [];
   const handlers: Handlers = {
     begin: async (settings) => {
       const log = openLog(settings);
-      begun = new DiskWork(await takeDirectory(settings, clock, log));
-      for (const line of early.splice(0)) begun.write(line);
-      return begun.places;
+      diskWork = new DiskWork(await lockStateDirectory(settings, clock, log));
+      for (const line of earlyLogLines.splice(0)) diskWork.writeLog(line);
+      return diskWork.places;
     },
     log: (line) => {
-      if (begun === null) early.push(line);
-      else begun.write(line);
+      if (diskWork === null) earlyLogLines.push(line);
+      else diskWork.writeLog(line);
       return null;
     },
     listening: () => work().listening(),
@@ -103,19 +103,19 @@ export function serveDiskThread(
   self.onmessage = async ({ data }: MessageEvent<string>) => {
     const { id, name, asked } = parseJson(data) as ToDiskThread;
     try {
-      tell({ kind: "answer", id, answer: await handlers[name](asked as never) });
+      sendToMainThread({ kind: "answer", id, answer: await handlers[name](asked as never) });
     } catch (error) {
-      tell({ kind: "failure", id, message: messageOf(error) });
+      sendToMainThread({ kind: "failure", id, message: messageOf(error) });
     }
   };
 }
 
-function tell(message: FromDiskThread): void {
+function sendToMainThread(message: FromDiskThread): void {
   self.postMessage(JSON.stringify(message));
 }
 
 /** What the supervisor has once it holds the lock of the state directory. */
-interface Taken {
+interface SupervisorContext {
   readonly settings: SupervisorSettings;
   readonly clock: Clock;
   readonly log: SupervisorLog;
@@ -136,7 +136,11 @@ interface Taken {
  * Finds PostgreSQL's programs, and locks the state directory. If this supervisor is a replacement, it gets
  * the lock from the running one.
  */
-async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: SupervisorLog): Promise<Taken> {
+async function lockStateDirectory(
+  settings: SupervisorSettings,
+  clock: Clock,
+  log: SupervisorLog,
+): Promise<SupervisorContext> {
   const { uid, username } = ownUser();
   if (uid === 0) {
     throw new Error(
@@ -155,25 +159,34 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Su
   }
   createStateDirectory(paths, username);
   const lock = new StateLock(paths);
-  const isFree = lock.take();
-  if (!isFree && !settings.isReplacement) {
+  const hasLock = lock.take();
+  if (!hasLock && !settings.isReplacement) {
     throw new Error(
       `another supervisor controls ${paths.dataDirectory} already (it holds ${paths.lockFile})`,
     );
   }
   // With programs of another major version, this supervisor would treat the running server's data as foreign.
-  if (!isFree && found.value.major !== major && findServer(paths.dataDirectory) !== null)
+  if (!hasLock && found.value.major !== major && findServer(paths.dataDirectory) !== null)
     throw new Error(
       `${found.value.binDirectory} has PostgreSQL ${found.value.major}, but the running server is ${major}: set postgres.bin-dir to that server's binaries`,
     );
   const { release, startedWith } = settings;
-  const before = isFree
+  const predecessor = hasLock
     ? null
-    : await takePlace({ paths, socketPath, lock, release, startedWith, hostTime: hostTime(), clock, log });
+    : await takeOverFromOldSupervisor({
+        paths,
+        socketPath,
+        lock,
+        release,
+        startedWith,
+        hostTime: hostTime(),
+        clock,
+        log,
+      });
   // `PATH` is set in this thread, because it starts all programs and has its own copy of the environment.
-  process.env["PATH"] = pathWithOwnProgram(process.env["PATH"], settings.dataDirectory);
+  process.env["PATH"] = pathWithGuacamole(process.env["PATH"], settings.dataDirectory);
   try {
-    if (Bun.isStandaloneExecutable) linkOwnProgram(settings.dataDirectory, process.execPath);
+    if (Bun.isStandaloneExecutable) linkGuacamoleExecutable(settings.dataDirectory, process.execPath);
   } catch (error) {
     // This error is not fatal, because PostgreSQL needs its supervisor all the more on a full disk. The
     // earlier link, or the rest of `PATH`, may be sufficient.
@@ -181,28 +194,39 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Su
   }
   const installation = new Programs(found.value);
   const forwarding = settings.isContainer ? ((await log.forwardLogs?.(paths)) ?? null) : null;
-  return { settings, clock, log, forwarding, paths, socketPath, installation, username, lock, before };
+  return {
+    settings,
+    clock,
+    log,
+    forwarding,
+    paths,
+    socketPath,
+    installation,
+    username,
+    lock,
+    before: predecessor,
+  };
 }
 
 /** Carries out the main thread's calls, once the state directory is locked. */
 class DiskWork {
-  readonly #taken: Taken;
+  readonly #context: SupervisorContext;
   readonly #supervisor: Supervisor;
   readonly #memberGuard: MemberGuard | null;
-  readonly #handOver: HandOver;
+  readonly #handOver: SupervisorHandover;
   readonly #watchdog: Watchdog;
   /** True if the supervisor that has asked to replace this one would not feed this one's watchdog device. */
   #dropsWatchdog = false;
-  readonly #lines = new MemberLines();
+  readonly #memberConnections = new MemberConnections();
   #disks: readonly DiskStatus[] = [];
   #hasListened = false;
   /** True once a volume was found to be mounted over the state directory. */
-  #isCovered = false;
+  #isMountedOver = false;
 
-  constructor(taken: Taken) {
-    const { settings, paths, installation, clock, log } = taken;
+  constructor(context: SupervisorContext) {
+    const { settings, paths, installation, clock, log } = context;
     const { startedWith, release, rehearsalCommand } = settings;
-    this.#taken = taken;
+    this.#context = context;
     this.#memberGuard = settings.isContainer ? null : new MemberGuard({ clock, log, start: startMember });
     this.#watchdog = new Watchdog({
       mode: startedWith.watchdog?.mode ?? "off",
@@ -217,83 +241,87 @@ class DiskWork {
       release,
       startedWith,
       rehearsalCommand,
-      superuserSystemUsers: ["root", taken.username],
+      superuserSystemUsers: ["root", context.username],
       clock,
       log,
-      onEvent: (event) => tell({ kind: "event", event }),
+      onEvent: (event) => sendToMainThread({ kind: "event", event }),
       front: {
         disks: () => this.#disks,
-        onServer: (server) => tell({ kind: "server", server }),
-        onStopAdvances: () => tell({ kind: "stop-advances" }),
-        onLease: (lease) => tell({ kind: "lease", lease }),
+        onServer: (server) => sendToMainThread({ kind: "server", server }),
+        onStopAdvances: () => sendToMainThread({ kind: "stop-advances" }),
+        onLease: (lease) => sendToMainThread({ kind: "lease", lease }),
       },
       hostTime: hostTime(),
       watchdog: this.#watchdog,
       memberGuard: this.#memberGuard,
     });
-    this.#handOver = new HandOver(taken.lock, clock);
-    this.#tellOfGrant();
+    this.#handOver = new SupervisorHandover(context.lock, clock);
+    this.#reportHandOverWhenGranted();
     // The socket file of a killed supervisor would prevent binding a new socket. Holding the lock proves that
     // nobody listens on the old one.
     this.removeSocket();
   }
 
-  get places(): Answered<"begin"> {
-    return { paths: this.#taken.paths, socketPath: this.#taken.socketPath };
+  get places(): AnswerOf<"begin"> {
+    return { paths: this.#context.paths, socketPath: this.#context.socketPath };
   }
 
-  write({ level, event, fields }: Asked<"log">): void {
-    this.#taken.log[level](event, fields);
+  writeLog({ level, event, fields }: ArgumentOf<"log">): void {
+    this.#context.log[level](event, fields);
   }
 
   listening(): null {
-    const { settings, socketPath, before, installation, log } = this.#taken;
+    const { settings, socketPath, before: predecessor, installation, log } = this.#context;
     // Until this call only the socket's owner could connect. The mode is not set by a umask, because that
     // would apply to the files of both threads.
-    chmodSync(socketPath, settings.isContainer ? CONTAINER_MODE : OWNER_MODE);
+    chmodSync(socketPath, settings.isContainer ? CONTAINER_SOCKET_MODE : HOST_SOCKET_MODE);
     if (this.#hasListened) {
-      this.#supervisor.pooler.goOn();
+      this.#supervisor.pooler.resumeLoop();
       return null;
     }
     this.#hasListened = true;
     // The old supervisor may still be running, and would not know of new pledges. So it is terminated before
     // this one answers any request.
-    if (before !== null) end(before);
+    if (predecessor !== null) killOldSupervisor(predecessor);
     const { release } = settings;
     log.info("supervisor.listening", { socketPath, release, postgresVersion: installation.version });
     return null;
   }
 
-  async request({ request, line, disks }: Asked<"request">): Promise<SupervisorResponse | null> {
+  async request({
+    request,
+    connectionId: line,
+    disks,
+  }: ArgumentOf<"request">): Promise<SupervisorResponse | null> {
     const supervisor = this.#supervisor;
     this.#disks = disks;
-    if (line !== null && this.#endsIfCovered()) return null;
-    if (request.kind === "install-certificates" && line !== null) this.#lines.claim(line);
+    if (line !== null && this.#exitIfMountedOver()) return null;
+    if (request.kind === "install-certificates" && line !== null) this.#memberConnections.claim(line);
     if (request.kind === "hand-over") this.#dropsWatchdog = request.dropsWatchdog === true;
     const carryOut = async (): Promise<SupervisorResponse> => {
-      if (isOfFront(request)) return supervisor.handle({ kind: "look" });
-      const handled = await supervisor.handle(
+      if (isForMainThread(request)) return supervisor.handle({ kind: "look" });
+      const response = await supervisor.handle(
         request,
-        () => line === null || this.#lines.isCurrentMember(line),
+        () => line === null || this.#memberConnections.isCurrentMember(line),
       );
-      return request.kind === "hand-over" ? this.#handOver.answer(handled) : handled;
+      return request.kind === "hand-over" ? this.#handOver.answer(response) : response;
     };
-    const response = await this.#handOver.during(request, carryOut);
+    const response = await this.#handOver.runRequest(request, carryOut);
     // This runs in a later iteration of the event loop, so that the answer is sent first.
-    if (request.kind === "hand-over") setImmediate(() => this.#handOver.answered());
+    if (request.kind === "hand-over") setImmediate(() => this.#handOver.onAnswerSent());
     return response;
   }
 
   facts(wantsExisting: boolean): DiskFacts {
-    const { dataDirectory } = this.#taken.paths;
+    const { dataDirectory } = this.#context.paths;
     return {
       ...this.#supervisor.facts,
-      ...(wantsExisting ? { existingServes: lookAtExisting(dataDirectory, "").serves } : {}),
+      ...(wantsExisting ? { existingServes: inspectExistingData(dataDirectory, "").serves } : {}),
     };
   }
 
   removeSocket(): null {
-    rmSync(this.#taken.socketPath, { force: true });
+    rmSync(this.#context.socketPath, { force: true });
     return null;
   }
 
@@ -302,25 +330,27 @@ class DiskWork {
    * one has to continue.
    */
   async standBy(): Promise<null> {
-    void this.#supervisor.pooler.rest();
+    void this.#supervisor.pooler.suspendLoop();
     // PostgreSQL's lease is still enforced during the wait. The member cannot reach this process meanwhile,
     // so the member guard must not conclude that the member hangs.
-    const wait = () => this.#handOver.untilNeeded(() => this.#memberGuard?.heard());
-    await (this.#dropsWatchdog ? this.#watchdog.offDuring(wait) : wait());
-    this.#taken.log.warn("supervisor.goes-on", { why: "the one that was to take its place did not come up" });
-    this.#tellOfGrant();
+    const wait = () => this.#handOver.standByUntilNeeded(() => this.#memberGuard?.recordContact());
+    await (this.#dropsWatchdog ? this.#watchdog.disarmDuring(wait) : wait());
+    this.#context.log.warn("supervisor.goes-on", {
+      why: "the one that was to take its place did not come up",
+    });
+    this.#reportHandOverWhenGranted();
     return this.removeSocket();
   }
 
   async end(): Promise<null> {
-    const { lock, log, forwarding } = this.#taken;
+    const { lock, log, forwarding } = this.#context;
     const { pooler } = this.#supervisor;
     // If a volume was mounted over PgBouncer's directory, the next supervisor cannot find that PgBouncer, but
     // needs its port. So it is stopped in that case.
-    await (this.#isCovered ? pooler.stop() : pooler.rest());
+    await (this.#isMountedOver ? pooler.stop() : pooler.suspendLoop());
     await this.#supervisor.enforceDeadlines(lock);
     // The main thread stops enforcing the lease, because the next supervisor may extend it.
-    tell({ kind: "lease", lease: null });
+    sendToMainThread({ kind: "lease", lease: null });
     await this.#supervisor.close();
     await forwarding?.end();
     lock.release();
@@ -329,8 +359,8 @@ class DiskWork {
     return null;
   }
 
-  #tellOfGrant(): void {
-    void this.#handOver.granted.then(() => tell({ kind: "granted" }));
+  #reportHandOverWhenGranted(): void {
+    void this.#handOver.granted.then(() => sendToMainThread({ kind: "granted" }));
   }
 
   /**
@@ -338,13 +368,13 @@ class DiskWork {
    * if so makes the supervisor exit. Its fencing state is then not that of the data, and must not be written
    * beside the data. The next supervisor reads the real state.
    */
-  #endsIfCovered(): boolean {
-    const { lock, paths, log } = this.#taken;
-    if (!this.#isCovered && !this.#supervisor.hasServer && lock.isCovered()) {
+  #exitIfMountedOver(): boolean {
+    const { lock, paths, log } = this.#context;
+    if (!this.#isMountedOver && !this.#supervisor.hasServer && lock.isMountedOver()) {
       log.warn("supervisor.directory-covered", { directory: paths.stateDirectory });
-      this.#isCovered = true;
-      tell({ kind: "covered" });
+      this.#isMountedOver = true;
+      sendToMainThread({ kind: "covered" });
     }
-    return this.#isCovered;
+    return this.#isMountedOver;
   }
 }

@@ -14,7 +14,7 @@ import { removeDurably, writeDurably } from "../disk/durable-file.ts";
 import type { JobProgram } from "../system/program.ts";
 import { type HostClaim, JOBS, type JobKind, type JobRules } from "./job-kinds.ts";
 import { readJson } from "./json-file.ts";
-import { endLeftProgram, jobProgram } from "./process/left-program.ts";
+import { jobProgram, killLeftoverProgram } from "./process/left-program.ts";
 import { unavailable } from "./socket/refused.ts";
 
 /** The abort reason of a job whose operation was cancelled. */
@@ -27,9 +27,9 @@ export const INTERRUPTED = new Error(
  * How long to wait for a preempted job to clean up. It must be shorter than the deadline of a request for a
  * restore.
  */
-const GIVES_WAY_MS_MAX = 40_000;
+const PREEMPTION_MS_MAX = 40_000;
 /** How long an exiting supervisor waits for a job whose `atExit` rule is `abort`. */
-const EXIT_MS_MAX = 2_000;
+const ABORT_AT_EXIT_MS_MAX = 2_000;
 
 interface Host {
   readonly stateDirectory: string;
@@ -50,7 +50,7 @@ export class HostJobs {
    * The ids of cancelled operations. They are remembered because the request for an operation may arrive
    * after its cancellation.
    */
-  readonly cancelled = new Set<string | undefined>();
+  readonly cancelledOperationIds = new Set<string | undefined>();
   /** Aborted when `close` has finished. From then on the record files may belong to the next supervisor. */
   readonly exit = new AbortController();
   readonly #jobs = new Map<JobKind, { readonly job: HostJob<unknown>; readonly recover: () => void }>();
@@ -79,12 +79,12 @@ export class HostJobs {
    * searching for a running server.
    */
   recover(): void {
-    for (const job of this.#all) job.endLeftProgram();
+    for (const job of this.#all) job.terminateLeftoverProgram();
     for (const kind of Object.keys(JOBS) as JobKind[]) this.#jobs.get(kind)?.recover();
   }
 
   cancel(operationId: string): void {
-    this.cancelled.add(operationId);
+    this.cancelledOperationIds.add(operationId);
     for (const job of this.#all) if (job.operationId === operationId) job.abort(CANCELLED);
   }
 
@@ -101,18 +101,18 @@ export class HostJobs {
    * Aborts the jobs that have borrowed any of the claims that this kind of job holds. Resolves when they have
    * cleaned up, or after a timeout if their disk hangs.
    */
-  async makeRoomFor(kind: JobKind): Promise<void> {
+  async preemptFor(kind: JobKind): Promise<void> {
     const { claims = [], doing }: JobRules = JOBS[kind];
     const borrowers = this.#all.filter(({ rules }) => claims.some((claim) => claim === rules.borrows));
     for (const job of borrowers) job.abort(new Error(`it was aborted in favour of other work: ${doing}`));
-    await Promise.all(borrowers.map((job) => job.ended(GIVES_WAY_MS_MAX)));
+    await Promise.all(borrowers.map((job) => job.ended(PREEMPTION_MS_MAX)));
   }
 
   /**
    * A clause that describes the work that would be lost if the supervisor were replaced now. Null if there is
    * no such work.
    */
-  get busy(): string | null {
+  get busyWith(): string | null {
     const job = this.#all.find((each) => each.isWorthWaitingFor);
     if (job === undefined) return null;
     const { rules, operationId } = job;
@@ -125,9 +125,11 @@ export class HostJobs {
    * awaited too.
    */
   async close(queued: Promise<void>): Promise<void> {
-    const ending = this.#all.filter(({ rules }) => rules.atExit !== "leave");
-    for (const job of ending) if (job.rules.atExit !== "wait") job.abort(INTERRUPTED);
-    await Promise.all(ending.map((job) => job.ended(job.rules.atExit === "abort" ? EXIT_MS_MAX : null)));
+    const jobsToClose = this.#all.filter(({ rules }) => rules.atExit !== "leave");
+    for (const job of jobsToClose) if (job.rules.atExit !== "wait") job.abort(INTERRUPTED);
+    await Promise.all(
+      jobsToClose.map((job) => job.ended(job.rules.atExit === "abort" ? ABORT_AT_EXIT_MS_MAX : null)),
+    );
     await queued;
     this.exit.abort(INTERRUPTED);
   }
@@ -206,9 +208,9 @@ export class HostJob<Stored> {
    */
   admit(operationId: string | undefined, isRecorded: boolean): boolean {
     const { doing, borrows, isQueued } = this.rules;
-    const isAtWork = !isQueued && this.operationId === operationId;
-    if (operationId !== undefined && (isRecorded || isAtWork)) return false;
-    if (this.#jobs.cancelled.has(operationId)) throw unavailable(CANCELLED.message);
+    const isAlreadyRunning = !isQueued && this.operationId === operationId;
+    if (operationId !== undefined && (isRecorded || isAlreadyRunning)) return false;
+    if (this.#jobs.cancelledOperationIds.has(operationId)) throw unavailable(CANCELLED.message);
     if (this.isRunning && !isQueued) throw unavailable(`${doing} already`);
     const holder = borrows === undefined ? undefined : this.#jobs.holderOf(borrows);
     if (holder !== undefined) throw unavailable(holder.rules.doing);
@@ -220,13 +222,13 @@ export class HostJob<Stored> {
    * includes its cleanup.
    */
   async run<T>(operationId: string | undefined, work: (stop: AbortController) => Promise<T>): Promise<T> {
-    const [before, ended] = [this.#run, Promise.withResolvers<void>()];
+    const [previousRun, ended] = [this.#run, Promise.withResolvers<void>()];
     const run = { operationId, stop: new AbortController(), ended: ended.promise };
     this.#run = run;
     this.isWaiting = false;
-    void this.#jobs.makeRoomFor(this.kind);
+    void this.#jobs.preemptFor(this.kind);
     try {
-      if (before !== null) await before.ended;
+      if (previousRun !== null) await previousRun.ended;
       return await work(run.stop);
     } finally {
       if (this.#run === run) this.#run = null;
@@ -276,8 +278,8 @@ export class HostJob<Stored> {
   }
 
   /** Terminates this job's program, if an earlier supervisor has left it running. */
-  endLeftProgram(): void {
-    endLeftProgram(this.#programFile, this.#jobs.host.log);
+  terminateLeftoverProgram(): void {
+    killLeftoverProgram(this.#programFile, this.#jobs.host.log);
   }
 
   #warn(event: string, error: unknown): void {

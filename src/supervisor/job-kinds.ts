@@ -50,11 +50,11 @@ export interface JobRules {
 }
 
 /** The rules that all jobs of `CurrentTask` share. */
-const OF_TASK = { isQueued: true, programFile: "program.json", atExit: "abort-and-wait" } as const;
+const QUEUED_TASK_RULES = { isQueued: true, programFile: "program.json", atExit: "abort-and-wait" } as const;
 
 export const JOBS = {
   /** This job covers initdb, an adoption, fetching WAL, and a start of PostgreSQL. */
-  preparation: { ...OF_TASK, doing: "PostgreSQL is being prepared or started" },
+  preparation: { ...QUEUED_TASK_RULES, doing: "PostgreSQL is being prepared or started" },
   upgrade: {
     doing: "a step of the major upgrade runs",
     isQueued: true,
@@ -80,13 +80,13 @@ export const JOBS = {
     atExit: "abort",
   },
   clone: {
-    ...OF_TASK,
+    ...QUEUED_TASK_RULES,
     doing: "this member is being cloned",
     claims: ["spare-room", "backups"],
     record: { file: "clone-complete.json", taken: "the member must be cloned again" },
   },
   // A rewind is awaited at exit, because an interrupted rewind leaves data that must be cloned.
-  rewind: { ...OF_TASK, doing: "this member is being rewound", atExit: "wait" },
+  rewind: { ...QUEUED_TASK_RULES, doing: "this member is being rewound", atExit: "wait" },
   restore: {
     doing: "a restore is under way on this host",
     claims: ["spare-room", "backups"],

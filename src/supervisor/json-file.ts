@@ -23,9 +23,9 @@ export function readJson(file: string): Result<unknown, string> {
  * Like `readJson`, but logs a damaged file and treats it as missing.
  * @param taken what is assumed if the file is damaged, for the log.
  */
-export function readJsonOrWarn<Contents>(file: string, log: Log, taken: string): Contents | null {
+export function readJsonOrWarn<Contents>(file: string, log: Log, assumption: string): Contents | null {
   const read = readJson(file);
   if (read.ok) return read.value as Contents | null;
-  log.warn("supervisor.file.damaged", { message: read.error, taken });
+  log.warn("supervisor.file.damaged", { message: read.error, taken: assumption });
   return null;
 }

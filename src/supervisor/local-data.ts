@@ -14,25 +14,25 @@ import type { Log } from "../base/log.ts";
 import { comparePositions, formatLsn, type Lsn, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
-import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
 import { historyFileName } from "../cluster/backup/archive.ts";
-import type { FoundData, NotedData, OtherData } from "../cluster/failover/noted-data.ts";
-import type { ForkCare } from "../cluster/machine-request.ts";
-import { removeDurably, writeDurably, writeWhole } from "../disk/durable-file.ts";
+import type { DataMismatch, FoundData, RecordedData } from "../cluster/failover/noted-data.ts";
+import type { DivergedWalProtection } from "../cluster/machine-request.ts";
+import { removeDurably, writeAtomically, writeDurably } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
-import { completeBegunSegments } from "../postgres/backup/begun-segments.ts";
-import { type ControlData, formOf } from "../postgres/control-data.ts";
-import { readOwnControl } from "../postgres/control-file.ts";
+import { completeTimelineStartSegments } from "../postgres/backup/begun-segments.ts";
+import { type ControlData, walSizesOf } from "../postgres/control-data.ts";
+import { readControlDataCached } from "../postgres/control-file.ts";
 import {
   type DirectoryContents,
   inspectDataDirectory,
   markDataDirectory,
 } from "../postgres/data-directory.ts";
-import { archiveFork } from "../postgres/replication/rewind.ts";
+import { archiveDivergedWal } from "../postgres/replication/rewind.ts";
 import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
-import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
+import { readTimelineFingerprint } from "../postgres/wal/timeline-mark.ts";
 import { oldestWal } from "../postgres/wal/wal-held.ts";
-import { lookAtExisting } from "./adopt/other-manager.ts";
+import { inspectExistingData } from "./adopt/other-manager.ts";
 import { withPatroni } from "./adopt/patroni-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
@@ -42,24 +42,24 @@ import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 /** The contents of the marker file of a data directory that only a clone can repair. */
-interface DistrustMark {
+interface DistrustMarker {
   readonly reason: string;
   readonly directory: DataDirectory;
 }
 
 /** Data of this cluster that is not the data that the member had, as after a restore by hand. */
-export interface Other extends OtherData {
+export interface UnexpectedData extends DataMismatch {
   readonly found: FoundData;
   readonly clusterId: ClusterId;
 }
 
 /** How many saved copies of diverged WAL are retained. */
-const FORKS_KEPT = 3;
+const DIVERGED_WAL_COPIES_MAX = 3;
 /**
  * How often `pg_wal` is listed again. Only a listing finds a history file whose timeline is not the next
  * number, as after a recovery that skipped the numbers that are taken in the archive.
  */
-const LIST_EVERY_MS = 1_000;
+const WAL_LISTING_INTERVAL_MS = 1_000;
 
 export interface LocalDataOptions {
   readonly paths: StatePaths;
@@ -78,42 +78,42 @@ export class LocalData {
    * The cached read of the control file. It is cached as a promise, so that concurrent callers share one run
    * of `pg_controldata`.
    */
-  #control: { readonly key: string; readonly read: Promise<Result<ControlData, string>> } | null = null;
-  #isControlInDoubt = false;
-  #mark: { readonly key: string; readonly mark: string } | null = null;
+  #cachedControl: { readonly key: string; readonly read: Promise<Result<ControlData, string>> } | null = null;
+  #mayControlHaveChanged = false;
+  #cachedTimelineFingerprint: { readonly key: string; readonly mark: string } | null = null;
   /**
    * The newest timeline with a history file when `pg_wal` was last listed, and the postmaster that was
    * running then.
    */
-  #listed: {
+  #lastListing: {
     readonly pid: number;
     readonly atMs: number;
     readonly newest: TimelineId | null;
   } | null = null;
-  #noted: NotedData | null;
-  #confirmed: Position | null;
+  #dataRecord: RecordedData | null;
+  #confirmedWal: Position | null;
   /**
    * The latest verdict of `data-watch.ts` that the data is not what the member had. It is not stored on disk.
    * Null if the data is the member's, or there is no data.
    */
-  other: Other | null = null;
+  other: UnexpectedData | null = null;
 
   constructor(options: LocalDataOptions) {
     this.#options = options;
     this.#paths = options.paths;
-    const noted = readJson(options.paths.notedDataFile);
+    const dataRecord = readJson(options.paths.notedDataFile);
     // This file is not synced, so it may be damaged. Without it, other data that somebody has put into the
     // directory is taken for this member's.
-    this.#noted = noted.ok ? (noted.value as NotedData | null) : null;
-    this.#confirmed = readJsonOrWarn<Position>(
+    this.#dataRecord = dataRecord.ok ? (dataRecord.value as RecordedData | null) : null;
+    this.#confirmedWal = readJsonOrWarn<Position>(
       options.paths.confirmedWalFile,
       options.log,
       "no WAL is known to be damaged",
     );
-    const mark = this.#readMark();
-    this.#needsClone = mark.ok ? (mark.value?.reason ?? null) : whyDistrusted(mark.error);
-    if (!mark.ok)
-      options.log.warn("supervisor.file.damaged", { message: mark.error, taken: this.#needsClone });
+    const marker = this.#readDistrustMarker();
+    this.#needsClone = marker.ok ? (marker.value?.reason ?? null) : whyDistrusted(marker.error);
+    if (!marker.ok)
+      options.log.warn("supervisor.file.damaged", { message: marker.error, taken: this.#needsClone });
   }
 
   /** Why only a clone can repair the data directory. Null if no clone is needed. */
@@ -137,16 +137,16 @@ export class LocalData {
    * known even if this process dies.
    */
   distrust(reason: string, directory: DataDirectory): void {
-    const mark: DistrustMark = { reason, directory };
-    writeDurably(this.#paths.rewindMarkFile, `${JSON.stringify(mark)}\n`);
-    this.#keepControlFile();
+    const marker: DistrustMarker = { reason, directory };
+    writeDurably(this.#paths.rewindMarkFile, `${JSON.stringify(marker)}\n`);
+    this.#linkControlFile();
   }
 
   /**
    * Retains the control file of the distrusted data, so that `isDistrusted` can recognize that data. It is a
    * hard link and not a copy, because a rewind overwrites the control file in place.
    */
-  #keepControlFile(): void {
+  #linkControlFile(): void {
     const { distrustedFile } = this.#paths;
     // Without a control file, the distrusted data is already being removed.
     if (!existsSync(this.#controlFile)) return;
@@ -164,7 +164,7 @@ export class LocalData {
    * Like `distrust`, but this supervisor also reports the need for a clone at once. After `distrust`, only
    * the next supervisor would.
    */
-  giveUpOn(reason: string, directory: DataDirectory): void {
+  distrustNow(reason: string, directory: DataDirectory): void {
     this.#needsClone = reason;
     this.other = null;
     // The write comes last, because it fails on a disk that a rewind has filled. The marker file from before
@@ -178,12 +178,12 @@ export class LocalData {
    */
   trust(): void {
     // The new data can have a different timeline with the same number and the same switch point.
-    this.#mark = null;
+    this.#cachedTimelineFingerprint = null;
     this.#needsClone = null;
     this.other = null;
-    this.forgetNoted();
-    if (this.#confirmed !== null) removeDurably(this.#paths.confirmedWalFile);
-    this.#confirmed = null;
+    this.removeDataRecord();
+    if (this.#confirmedWal !== null) removeDurably(this.#paths.confirmedWalFile);
+    this.#confirmedWal = null;
     rmSync(this.#paths.tablespacesEmptiedFile, { force: true });
     removeDurably(this.#paths.rewindMarkFile);
     rmSync(this.#paths.distrustedFile, { force: true });
@@ -193,15 +193,15 @@ export class LocalData {
    * What `data-watch.ts` recorded about the data at its last check. Null if there is no record that applies
    * to the current data.
    */
-  get noted(): NotedData | null {
-    return this.#noted;
+  get noted(): RecordedData | null {
+    return this.#dataRecord;
   }
 
-  note(noted: NotedData): void {
-    const text = JSON.stringify(noted);
-    if (text === JSON.stringify(this.#noted)) return;
-    writeWhole(this.#paths.notedDataFile, `${text}\n`, 0o600);
-    this.#noted = noted;
+  recordData(dataRecord: RecordedData): void {
+    const text = JSON.stringify(dataRecord);
+    if (text === JSON.stringify(this.#dataRecord)) return;
+    writeAtomically(this.#paths.notedDataFile, `${text}\n`, 0o600);
+    this.#dataRecord = dataRecord;
   }
 
   /**
@@ -209,16 +209,16 @@ export class LocalData {
    * reported as `confirmedWal`.
    */
   get confirmed(): Position | null {
-    return this.other === null ? this.#confirmed : null;
+    return this.other === null ? this.#confirmedWal : null;
   }
 
   /**
    * Records how far a standby with damaged WAL has confirmed WAL to the primary. After a restart PostgreSQL
    * has forgotten that position, and takes the damage for the end of the WAL.
    */
-  noteConfirmed(position: Position): void {
-    if (this.#confirmed !== null && comparePositions(position, this.#confirmed) <= 0) return;
-    this.#confirmed = position;
+  recordConfirmedWal(position: Position): void {
+    if (this.#confirmedWal !== null && comparePositions(position, this.#confirmedWal) <= 0) return;
+    this.#confirmedWal = position;
     try {
       writeDurably(this.#paths.confirmedWalFile, `${JSON.stringify(position)}\n`);
     } catch (error) {
@@ -231,24 +231,24 @@ export class LocalData {
    * Records that the member's earlier data is no longer intact. Call it before a recovery writes into the
    * tablespaces of data that was moved out of the data directory.
    */
-  noteOverwritten(): void {
-    if (this.#noted === null) return;
-    this.#noted = { ...this.#noted, isOverwritten: true };
-    writeDurably(this.#paths.notedDataFile, `${JSON.stringify(this.#noted)}\n`);
+  recordOverwritten(): void {
+    if (this.#dataRecord === null) return;
+    this.#dataRecord = { ...this.#dataRecord, isOverwritten: true };
+    writeDurably(this.#paths.notedDataFile, `${JSON.stringify(this.#dataRecord)}\n`);
   }
 
   /**
    * Removes the record of the data. The removal is durable, because a record that reappeared after a crash
    * would not match the current data.
    */
-  forgetNoted(): void {
-    this.#noted = null;
+  removeDataRecord(): void {
+    this.#dataRecord = null;
     removeDurably(this.#paths.notedDataFile);
   }
 
   /** Makes the next `readControl` check the control file again. Call it when the file may have changed. */
-  forgetControl(): void {
-    this.#isControlInDoubt = true;
+  invalidateControl(): void {
+    this.#mayControlHaveChanged = true;
   }
 
   contents(): DirectoryContents {
@@ -261,8 +261,8 @@ export class LocalData {
     const contents = first.kind === "foreign" && installation.follow(dataDirectory) ? inspect() : first;
     // A backup from before the cluster was adopted has no marker file, so it is recognized by its system
     // identifier.
-    const isUnmarked = contents.kind === "foreign" && contents.systemIdentifier !== undefined;
-    return isUnmarked && contents.systemIdentifier === this.other?.found.systemIdentifier
+    const lacksMarkerFile = contents.kind === "foreign" && contents.systemIdentifier !== undefined;
+    return lacksMarkerFile && contents.systemIdentifier === this.other?.found.systemIdentifier
       ? { kind: "ours", clusterId: this.other.clusterId }
       : contents;
   }
@@ -272,7 +272,7 @@ export class LocalData {
    * evidence. So the reason moves and disappears together with the data. Call it before such data is started
    * or moved aside.
    */
-  markOther(): void {
+  recordUnexpectedInMarker(): void {
     const { other } = this;
     if (other?.isFading === true)
       markDataDirectory(this.#paths.dataDirectory, other.clusterId, { foundBy: other.why });
@@ -283,7 +283,7 @@ export class LocalData {
    * @param what the start of the refusal's message.
    * @throws {RequestRefused}
    */
-  refuseOther(what: string): void {
+  refuseUnexpectedData(what: string): void {
     if (this.other !== null) throw unavailable(`${what}: ${this.other.why}`);
   }
 
@@ -300,10 +300,10 @@ export class LocalData {
    */
   requireRenamable(): void {
     const { dataDirectory } = this.#paths;
-    const [mounted] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
-    if (mounted === undefined) return;
+    const [mountPoint] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
+    if (mountPoint === undefined) return;
     throw unavailable(
-      `not replaced: ${mounted} is a mount point, which cannot be renamed; mount that disk elsewhere, and replace the mount point with a symbolic link to a directory on it`,
+      `not replaced: ${mountPoint} is a mount point, which cannot be renamed; mount that disk elsewhere, and replace the mount point with a symbolic link to a directory on it`,
     );
   }
 
@@ -329,8 +329,8 @@ export class LocalData {
    * and no pledge is given for it.
    * @throws {RequestRefused}
    */
-  refuseStranger(): void {
-    const pid = this.#options.postmaster.strangerPid;
+  refuseForeignServer(): void {
+    const pid = this.#options.postmaster.foreignServerPid;
     if (pid === null) return;
     throw new RequestRefused(
       "foreign",
@@ -340,22 +340,22 @@ export class LocalData {
 
   refuseNotEmpty(detail: string | null): RequestRefused {
     const what = detail ?? `${this.#paths.dataDirectory} holds data of this cluster`;
-    return new RequestRefused("not-empty", `${what}; nothing was touched. ${MAKE_ROOM}`);
+    return new RequestRefused("not-empty", `${what}; nothing was touched. ${OCCUPIED_DIRECTORY_REMEDY}`);
   }
 
   async inspect(): Promise<DataDirectory> {
-    const read = this.needsClone === null ? null : this.#readMark();
-    const mark = read?.ok === true ? read.value : null;
+    const read = this.needsClone === null ? null : this.#readDistrustMarker();
+    const marker = read?.ok === true ? read.value : null;
     const contents = this.contents();
     if (contents.kind === "absent") return contents;
     const control = contents.kind === "ours" ? await this.readControl() : null;
     // A half-rewound directory can look like anything, so the state from before the rewind is reported
     // together with `needsClone`.
-    if (control === null && mark !== null) return mark.directory;
+    if (control === null && marker !== null) return marker.directory;
     if (contents.kind === "foreign") {
       const { detail, systemIdentifier } = contents;
       if (systemIdentifier === undefined) return { kind: "foreign", detail };
-      const existing = lookAtExisting(this.#paths.dataDirectory, systemIdentifier);
+      const existing = inspectExistingData(this.#paths.dataDirectory, systemIdentifier);
       return { kind: "foreign", detail, existing: withPatroni(existing, this.#paths) };
     }
     if (control === null) {
@@ -381,15 +381,15 @@ export class LocalData {
    * Saves the diverged WAL that follows the position, before a rewind or a clone removes it.
    * @returns the directory with the saved WAL.
    */
-  async keepFork({ timeline, lsn }: Position, care?: ForkCare): Promise<string> {
+  async saveDivergedWal({ timeline, lsn }: Position, care?: DivergedWalProtection): Promise<string> {
     const { dataDirectory, forkedDirectory } = this.#paths;
-    const form = formOf(await this.requireControl());
+    const form = walSizesOf(await this.requireControl());
     const fromLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0);
     // This server may have left that timeline at an earlier LSN than the server from which it diverges.
-    const own = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
+    const localHistory = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
     const forkLsn = Math.min(
       fromLsn,
-      own.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
+      localHistory.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
     ) as Lsn;
     // The restartpoint of a shutdown may have removed the start of the diverged WAL since the member checked
     // for it.
@@ -397,8 +397,8 @@ export class LocalData {
       throw unavailable(
         `its diverged WAL from ${formatLsn(forkLsn)} on was already removed, and cannot be saved. 'guacamole site set --anew' discards the data of all members, and clones the source again`,
       );
-    const keeping = { keep: FORKS_KEPT, isLasting: care !== undefined };
-    return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, ...form, ...keeping });
+    const retention = { keep: DIVERGED_WAL_COPIES_MAX, isLasting: care !== undefined };
+    return archiveDivergedWal({ dataDirectory, forkedDirectory, timeline, forkLsn, ...form, ...retention });
   }
 
   /**
@@ -421,12 +421,17 @@ export class LocalData {
     const { dataDirectory } = this.#paths;
     const { running } = postmaster;
     if (running === null) return null;
-    const known = this.#listed;
-    const next = join(dataDirectory, "pg_wal", historyFileName(((known?.newest ?? 1) + 1) as TimelineId));
-    const isCurrent = known?.pid === running.pid && clock.nowMs() - known.atMs < LIST_EVERY_MS;
-    if (isCurrent && !existsSync(next)) return known.newest;
-    this.#listed = { pid: running.pid, atMs: clock.nowMs(), newest: newestHistory(dataDirectory) };
-    return this.#listed.newest;
+    const lastListing = this.#lastListing;
+    const nextHistoryFile = join(
+      dataDirectory,
+      "pg_wal",
+      historyFileName(((lastListing?.newest ?? 1) + 1) as TimelineId),
+    );
+    const isCurrent =
+      lastListing?.pid === running.pid && clock.nowMs() - lastListing.atMs < WAL_LISTING_INTERVAL_MS;
+    if (isCurrent && !existsSync(nextHistoryFile)) return lastListing.newest;
+    this.#lastListing = { pid: running.pid, atMs: clock.nowMs(), newest: newestHistory(dataDirectory) };
+    return this.#lastListing.newest;
   }
 
   /**
@@ -438,20 +443,20 @@ export class LocalData {
     ancestors,
     ancestorsOf,
   }: Pick<SupervisorReport, "ancestors" | "ancestorsOf">): Promise<string | null> {
-    const beganAt = ancestors.at(-1)?.endLsn;
-    if (ancestorsOf === null || beganAt === undefined) return null;
-    const key = `${ancestorsOf}:${beganAt}`;
-    if (this.#mark?.key === key) return this.#mark.mark;
+    const switchLsn = ancestors.at(-1)?.endLsn;
+    if (ancestorsOf === null || switchLsn === undefined) return null;
+    const key = `${ancestorsOf}:${switchLsn}`;
+    if (this.#cachedTimelineFingerprint?.key === key) return this.#cachedTimelineFingerprint.mark;
     const control = await this.readControl();
     if (control === null) return null;
-    const mark = readTimelineMark(
+    const fingerprint = readTimelineFingerprint(
       join(this.#paths.dataDirectory, "pg_wal"),
       ancestorsOf,
-      beganAt,
-      formOf(control),
+      switchLsn,
+      walSizesOf(control),
     );
-    this.#mark = mark === null ? null : { key, mark };
-    return mark;
+    this.#cachedTimelineFingerprint = fingerprint === null ? null : { key, mark: fingerprint };
+    return fingerprint;
   }
 
   /**
@@ -465,12 +470,13 @@ export class LocalData {
     const control = await this.readControl();
     if (control === null) return;
     const isStopped = this.#options.postmaster.running === null;
-    const completed = await completeBegunSegments(
+    const completedSegments = await completeTimelineStartSegments(
       join(this.#paths.dataDirectory, "pg_wal"),
-      formOf(control),
+      walSizesOf(control),
       isStopped,
     );
-    if (completed.length > 0) this.#options.log.warn("supervisor.wal.completed", { segments: completed });
+    if (completedSegments.length > 0)
+      this.#options.log.warn("supervisor.wal.completed", { segments: completedSegments });
   }
 
   /**
@@ -479,22 +485,22 @@ export class LocalData {
    */
   async readControl(): Promise<ControlData | null> {
     const { postmaster, installation, log } = this.#options;
-    const kept = this.#control;
-    const isTrusted = kept !== null && postmaster.running !== null && !this.#isControlInDoubt;
-    const key = isTrusted ? kept.key : this.#controlKey();
-    const isCurrent = kept?.key === key;
-    this.#isControlInDoubt = false;
+    const cached = this.#cachedControl;
+    const isCacheTrusted = cached !== null && postmaster.running !== null && !this.#mayControlHaveChanged;
+    const key = isCacheTrusted ? cached.key : this.#controlKey();
+    const isCurrent = cached?.key === key;
+    this.#mayControlHaveChanged = false;
     const control = isCurrent
-      ? kept
-      : { key, read: readOwnControl(installation.binDirectory, this.#paths.dataDirectory) };
-    this.#control = control;
+      ? cached
+      : { key, read: readControlDataCached(installation.binDirectory, this.#paths.dataDirectory) };
+    this.#cachedControl = control;
     const read = await control.read.catch((error: unknown) => {
-      if (this.#control === control) this.#control = null;
+      if (this.#cachedControl === control) this.#cachedControl = null;
       throw error;
     });
     // If the file has changed during the read, the result is not cached.
     const isOutdated = !read.ok || (!isCurrent && this.#controlKey() !== key);
-    if (isOutdated && this.#control === control) this.#control = null;
+    if (isOutdated && this.#cachedControl === control) this.#cachedControl = null;
     if (!read.ok) log.warn("supervisor.control-data.unreadable", { message: read.error });
     return read.ok ? read.value : null;
   }
@@ -525,8 +531,8 @@ export class LocalData {
     }
   }
 
-  #readMark(): Result<DistrustMark | null, string> {
-    return readJson(this.#paths.rewindMarkFile) as Result<DistrustMark | null, string>;
+  #readDistrustMarker(): Result<DistrustMarker | null, string> {
+    return readJson(this.#paths.rewindMarkFile) as Result<DistrustMarker | null, string>;
   }
 }
 

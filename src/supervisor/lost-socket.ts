@@ -4,14 +4,14 @@
  */
 import { accessSync, constants, existsSync } from "node:fs";
 import { join } from "node:path";
-import type { ServerPlace } from "../cluster/managed-settings.ts";
+import type { ListenSettings } from "../cluster/managed-settings.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 
 /** Returns the refusal that describes the missing socket, or null if the server's socket exists. */
 export function lostSocket({
   socketDirectory: directory,
   port,
-}: Pick<ServerPlace, "socketDirectory" | "port">): Refusal | null {
+}: Pick<ListenSettings, "socketDirectory" | "port">): Refusal | null {
   const path = join(directory, `.s.PGSQL.${port}`);
   // A socket in the abstract namespace has no file.
   if (directory.startsWith("@") || existsSync(path)) return null;

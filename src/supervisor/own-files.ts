@@ -1,18 +1,18 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
-import { writeWhole } from "../disk/durable-file.ts";
+import { writeAtomically } from "../disk/durable-file.ts";
 
 /**
  * Writes the files that only guacamole may change, and detects whether somebody else has edited them. To
  * detect edits, a file is read only if its `stat` has changed.
  */
-export class OwnFiles {
+export class ManagedFiles {
   /**
    * The texts that each file may legitimately have, with the newest first. Earlier texts are retained only
    * until the newest is written.
    */
-  readonly #texts = new Map<string, readonly string[]>();
+  readonly #expectedTexts = new Map<string, readonly string[]>();
   /** The inode, times and size that each file had when its text was last found to be unedited. */
-  readonly #seen = new Map<string, string>();
+  readonly #verifiedStats = new Map<string, string>();
 
   /**
    * Writes the file, unless it already has this text.
@@ -20,37 +20,37 @@ export class OwnFiles {
    */
   write(file: string, text: string): boolean {
     const wasEdited = this.#isEdited(file);
-    if (!existsSync(file) || readFileSync(file, "utf8") !== text) writeWhole(file, text, 0o600);
-    this.noteWritten(file, text);
+    if (!existsSync(file) || readFileSync(file, "utf8") !== text) writeAtomically(file, text, 0o600);
+    this.recordWritten(file, text);
     return wasEdited;
   }
 
   /**
-   * Announces an asynchronous write of the file. Until `noteWritten` is called, neither the previous text nor
+   * Announces an asynchronous write of the file. Until `recordWritten` is called, neither the previous text nor
    * the new one is taken for an edit.
    */
-  expect(file: string, text: string): void {
-    this.#texts.set(file, [text, ...(this.#texts.get(file) ?? [])]);
+  expectWrite(file: string, text: string): void {
+    this.#expectedTexts.set(file, [text, ...(this.#expectedTexts.get(file) ?? [])]);
   }
 
-  noteWritten(file: string, text: string): void {
-    this.#texts.set(file, [text]);
+  recordWritten(file: string, text: string): void {
+    this.#expectedTexts.set(file, [text]);
   }
 
   /** Whether somebody has edited any of the files. */
   get areEdited(): boolean {
-    return [...this.#texts.keys()].some((file) => this.#isEdited(file));
+    return [...this.#expectedTexts.keys()].some((file) => this.#isEdited(file));
   }
 
   #isEdited(file: string): boolean {
-    const texts = this.#texts.get(file);
+    const texts = this.#expectedTexts.get(file);
     if (texts === undefined) return false;
     const stat = statSync(file, { throwIfNoEntry: false });
     if (stat === undefined) return true;
     const key = `${stat.ino} ${stat.mtimeMs} ${stat.ctimeMs} ${stat.size}`;
-    if (this.#seen.get(file) === key) return false;
+    if (this.#verifiedStats.get(file) === key) return false;
     if (!texts.includes(readFileSync(file, "utf8"))) return true;
-    this.#seen.set(file, key);
+    this.#verifiedStats.set(file, key);
     return false;
   }
 }

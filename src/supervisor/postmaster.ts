@@ -15,41 +15,41 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { withinOr } from "../base/within.ts";
-import type { ServerPlace } from "../cluster/managed-settings.ts";
+import type { ListenSettings } from "../cluster/managed-settings.ts";
 import { type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
+import type { ProgressReport, WatchedWork } from "../cluster/status/headway.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
-  closeToOthers,
+  clearForbiddenModeBits,
   ensureStandbySignal,
-  ownDirectory,
+  managedDirectoryId,
   removeStandbySignal,
 } from "../postgres/data-directory.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
 import { collectedMessages } from "../postgres/log-ends.ts";
-import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
-import { saidOf } from "../postgres/parameters/try-config.ts";
+import { hasReachedData, resetReachedData } from "../postgres/parameters/dry-start.ts";
+import { failureMessagesOf } from "../postgres/parameters/try-config.ts";
 import {
   allPostgresIn,
   childIdsOf,
-  childOf,
   type DirectoryId,
   directoryId,
   type OwnProcess,
   postgresIn,
   type StartedProcess,
   signalOwn,
+  startedProcessOf,
   workingDirectoryOf,
 } from "../system/own-processes.ts";
 import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../system/program.ts";
 import { closeConnectionsOf } from "./process/client-socket.ts";
 import { FastStop, type StopLimit } from "./process/fast-stop.ts";
-import { HeadwayWatch } from "./process/headway-watch.ts";
-import { onProcessEnd } from "./process/process-end.ts";
+import { ProgressWatch } from "./process/headway-watch.ts";
+import { onProcessExit } from "./process/process-end.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
-import { endStalledLogins } from "./process/stalled-logins.ts";
+import { terminateStalledLogins } from "./process/stalled-logins.ts";
 import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
 
 export interface RunningPostmaster {
@@ -99,7 +99,7 @@ export interface PostmasterOptions {
   readonly onStopAdvances?: (() => void) | undefined;
   /**
    * Called when the shutdown checkpoint is written, and the WAL senders of all members have exited
-   * (`hasSentAll` in `Headway`).
+   * (`hasSentAll` in `ProgressReport`).
    */
   readonly onSentAll?: () => void;
   readonly onStarted: (postmaster: RunningPostmaster) => void;
@@ -112,10 +112,10 @@ export interface PostmasterOptions {
 }
 
 /** How often to check whether a foreign server has exited after it was asked to shut down. */
-const STRANGER_END_MS = 20;
+const FOREIGN_SHUTDOWN_POLL_MS = 20;
 const POLL_MS = 3;
-const STRANGER_LOOK_MS = 250;
-const STOP_LOOK_MS = 150;
+const FOREIGN_EXIT_POLL_MS = 250;
+const STOP_PROGRESS_CHECK_MS = 150;
 /** The time allowed from the spawn until the sockets are bound. PostgreSQL usually needs about 20 ms. */
 const START_DEADLINE_MS = 10_000;
 const KILL_DEADLINE_MS = 10_000;
@@ -124,40 +124,40 @@ const LOG_TAIL_BYTES = 32_768;
  * How long the logging collector gets to write the last messages of a server that has exited. Reading its
  * file has the same time limit, because its disk may hang.
  */
-const COLLECTOR_MS = 250;
+const COLLECTOR_TIMEOUT_MS = 250;
 /**
  * The mode bits of a data directory with which PostgreSQL does not start: the group must not write, and
  * others must have no access.
  */
-const MODE_REFUSED = 0o027;
-const NOTHING_SAID = "no reason was found in its log file; check log_destination for where it logs";
+const FORBIDDEN_MODE_BITS = 0o027;
+const NO_REASON_LOGGED = "no reason was found in its log file; check log_destination for where it logs";
 
 /** The running postmaster, with the state that is needed to signal and watch it. */
-interface Held extends RunningPostmaster {
+interface WatchedPostmaster extends RunningPostmaster {
   /**
    * The handle through which the process is signalled. Null if the process exited before it could be
    * identified.
    */
   readonly own: OwnProcess | null;
-  readonly ended: PromiseWithResolvers<void>;
-  readonly headway: HeadwayWatch | null;
+  readonly exited: PromiseWithResolvers<void>;
+  readonly headway: ProgressWatch | null;
 }
 
 /** The postmaster of one data directory, whether this supervisor or an earlier one has started it. */
 export class Postmaster {
   /** True while `pg_upgrade` starts and stops its own server on this data. `adopt` ignores that server. */
-  isLent = false;
+  isUsedByPgUpgrade = false;
   readonly #options: PostmasterOptions;
-  #running: Held | null = null;
+  #running: WatchedPostmaster | null = null;
   /** Stops watching for the exit of a postmaster that is not a child of this process. */
   #unwatch: (() => void) | null = null;
   #isStopping = false;
   /** The fast shutdown in progress, if its deadline is extended for as long as it makes progress. */
-  #patientStop: FastStop | null = null;
-  #isReloadOwed = false;
+  #extendableStop: FastStop | null = null;
+  #isReloadPending = false;
   /** The offset in the log file from which on the messages are taken to be the current server's. */
-  #logStart = 0;
-  #place: { readonly of: Held; readonly at: ServerPlace | null } | null = null;
+  #logStartOffset = 0;
+  #cachedAddress: { readonly of: WatchedPostmaster; readonly at: ListenSettings | null } | null = null;
 
   constructor(options: PostmasterOptions) {
     this.#options = options;
@@ -173,20 +173,21 @@ export class Postmaster {
    * Where the running server listens according to `postmaster.pid`, which may differ from the current
    * settings. Null if no server runs, or it has not created a Unix socket.
    */
-  get place(): ServerPlace | null {
+  get place(): ListenSettings | null {
     const running = this.#running;
     if (running === null) return null;
-    if (this.#place?.of !== running) {
+    if (this.#cachedAddress?.of !== running) {
       const file = readPidFile(this.#options.dataDirectory);
-      this.#place = file?.pid === running.pid && file.hasSockets ? { of: running, at: file.place } : null;
+      this.#cachedAddress =
+        file?.pid === running.pid && file.hasSockets ? { of: running, at: file.place } : null;
     }
-    return this.#place?.at ?? null;
+    return this.#cachedAddress?.at ?? null;
   }
 
   /** Returns all processes of the running server, including the postmaster. */
   processes(): readonly OwnProcess[] {
-    const own = this.#running?.own ?? null;
-    return own === null ? [] : allPostgresIn(own.directory);
+    const serverProcess = this.#running?.own ?? null;
+    return serverProcess === null ? [] : allPostgresIn(serverProcess.directory);
   }
 
   /**
@@ -194,14 +195,14 @@ export class Postmaster {
    * @param work the work to check. If it is null, only a shutdown in progress is reported.
    * @returns null if nothing is being watched.
    */
-  headway(work: WatchedWork | null): Headway | null {
-    const [watch, stop] = [this.#running?.headway ?? null, this.#patientStop];
+  headway(work: WatchedWork | null): ProgressReport | null {
+    const [watch, stop] = [this.#running?.headway ?? null, this.#extendableStop];
     if (watch === null || (work === null && stop === null)) return null;
     const nowMs = this.#options.clock.nowMs();
-    if (work !== null && stop === null) watch.look(work, nowMs);
+    if (work !== null && stop === null) watch.sampleWorker(work, nowMs);
     return {
       ...(watch.advancedAtMs === null ? {} : { advancedAgoMs: Math.round(nowMs - watch.advancedAtMs) }),
-      ...(stop?.isWritten === false ? { isShuttingDown: true } : {}),
+      ...(stop?.isCheckpointWritten === false ? { isShuttingDown: true } : {}),
       ...(stop === null ? {} : { hasSentAll: stop.hasSentAll }),
     };
   }
@@ -210,27 +211,27 @@ export class Postmaster {
    * True once, during the shutdown of the host, every process that could commit has exited (see `FastStop`).
    */
   get commitsNoMore(): boolean {
-    return this.#patientStop?.commitsNoMore === true;
+    return this.#extendableStop?.commitsNoMore === true;
   }
 
   /** Finds a postmaster that an earlier supervisor started, and watches it. */
   adopt(): void {
-    if (this.#running !== null || this.isLent) return;
-    const directory = ownDirectory(this.#options.dataDirectory);
+    if (this.#running !== null || this.isUsedByPgUpgrade) return;
+    const directory = managedDirectoryId(this.#options.dataDirectory);
     const file = readPidFile(this.#options.dataDirectory);
     if (file === null || directory === null) return;
     // The pid file may have been written in another PID namespace. Only the working directory proves that the
     // process with this id belongs to this server.
-    const own = postgresIn(directory, file.pid);
-    if (own === null) return;
+    const serverProcess = postgresIn(directory, file.pid);
+    if (serverProcess === null) return;
     // The id may have been reused for a backend, after its postmaster exited. The process is the postmaster
     // only if its parent is not a process of this server.
     const parent = parentOf(file.pid);
     if (parent !== null && postgresIn(directory, parent) !== null) return;
-    const { startTicks } = own;
-    this.#begin({ pid: file.pid, startedAtMs: file.startedAtMs, startTicks, own });
-    this.#logStart = Math.max(0, fileSize(this.#options.logFile) - LOG_TAIL_BYTES);
-    this.#unwatch = onProcessEnd(own, () => this.#end(null, null));
+    const { startTicks } = serverProcess;
+    this.#onStarted({ pid: file.pid, startedAtMs: file.startedAtMs, startTicks, own: serverProcess });
+    this.#logStartOffset = Math.max(0, fileSize(this.#options.logFile) - LOG_TAIL_BYTES);
+    this.#unwatch = onProcessExit(serverProcess, () => this.#onExited(null, null));
     this.#options.log.info("supervisor.postmaster.adopted", { pid: file.pid });
   }
 
@@ -249,19 +250,19 @@ export class Postmaster {
     this.adopt();
     if (this.#running !== null) return ok(undefined);
     const { dataDirectory, logFile, clock } = this.#options;
-    const directory = ownDirectory(dataDirectory);
+    const directory = managedDirectoryId(dataDirectory);
     if (directory === null)
       return err({ message: `${dataDirectory} lacks guacamole's marker file`, isBeforeData: false });
-    if (!(await this.#clear([directory]))) {
+    if (!(await this.#killLeftoverProcesses([directory]))) {
       const message = `processes of an earlier PostgreSQL in ${dataDirectory} do not exit`;
       return err({ message, isBeforeData: false });
     }
     if (!isWanted()) return err("unwanted");
     if (this.#running !== null) return ok(undefined);
-    if (closeToOthers(dataDirectory, MODE_REFUSED))
+    if (clearForbiddenModeBits(dataDirectory, FORBIDDEN_MODE_BITS))
       this.#options.log.warn("supervisor.data-directory.closed", { to: "others" });
     removeStalePidFile(dataDirectory);
-    forgetReachedData(dataDirectory);
+    resetReachedData(dataDirectory);
     // PostgreSQL also removes `current_logfiles`, the list of its logging collector's files, but a start may
     // fail before that.
     for (const name of ["promote", "recovery.signal", "current_logfiles"])
@@ -269,26 +270,35 @@ export class Postmaster {
     if (role === "primary") removeStandbySignal(dataDirectory);
     else ensureStandbySignal(dataDirectory);
     const output = openSync(logFile, "a", 0o600);
-    this.#logStart = fileSize(logFile);
-    const spawned = spawnDetached(command, dataDirectory, output, (code, signal) => this.#end(code, signal));
+    this.#logStartOffset = fileSize(logFile);
+    const spawned = spawnDetached(command, dataDirectory, output, (code, signal) =>
+      this.#onExited(code, signal),
+    );
     closeSync(output);
     if (!spawned.ok) return err({ message: spawned.error, isBeforeData: false });
     const pid = spawned.value;
-    const child = childOf(pid);
-    const own = child === null ? null : { ...child, directory };
-    this.#begin({ pid, startedAtMs: clock.wallMs(), startTicks: child?.startTicks ?? null, own });
+    const child = startedProcessOf(pid);
+    const serverProcess = child === null ? null : { ...child, directory };
+    this.#onStarted({
+      pid,
+      startedAtMs: clock.wallMs(),
+      startTicks: child?.startTicks ?? null,
+      own: serverProcess,
+    });
     const deadlineMs = clock.nowMs() + START_DEADLINE_MS;
     while (clock.nowMs() < deadlineMs) {
       if (this.running?.pid !== spawned.value) {
         const isBeforeData = !hasReachedData(dataDirectory);
-        const lines = (await this.#messages(true)).map(({ severity, text }) => `${severity}:  ${text}`);
-        const said = saidOf(lines.join("\n") || this.#logTail()) || NOTHING_SAID;
+        const lines = (await this.#readLastMessages(true)).map(
+          ({ severity, text }) => `${severity}:  ${text}`,
+        );
+        const reason = failureMessagesOf(lines.join("\n") || this.#logTail()) || NO_REASON_LOGGED;
         const when = isBeforeData ? "before it opened its data directory" : "while it started";
-        return err({ message: `PostgreSQL ended ${when}: ${said}`, isBeforeData });
+        return err({ message: `PostgreSQL ended ${when}: ${reason}`, isBeforeData });
       }
       const file = readPidFile(dataDirectory);
-      if (file?.pid === spawned.value && this.#isReloadOwed) {
-        this.#isReloadOwed = false;
+      if (file?.pid === spawned.value && this.#isReloadPending) {
+        this.#isReloadPending = false;
         this.reload();
       }
       if (file?.pid === spawned.value && file.hasSockets) {
@@ -301,7 +311,7 @@ export class Postmaster {
     // listens, and after a crash there may be very many.
     if (hasReachedData(dataDirectory)) return ok(undefined);
     return err({
-      message: `PostgreSQL did not start listening within ${START_DEADLINE_MS / 1_000} s: ${saidOf(this.#logTail())}`,
+      message: `PostgreSQL did not start listening within ${START_DEADLINE_MS / 1_000} s: ${failureMessagesOf(this.#logTail())}`,
       isBeforeData: false,
     });
   }
@@ -326,41 +336,43 @@ export class Postmaster {
     const running = this.#running;
     // The data directory may have been moved while its server was running. So processes are killed both in
     // the server's directory and in the one that is at the path now.
-    const directories = new Set([running?.own?.directory, ownDirectory(this.#options.dataDirectory)]);
+    const directories = new Set([running?.own?.directory, managedDirectoryId(this.#options.dataDirectory)]);
     if (running !== null) {
       this.#isStopping = true;
       // A postmaster that is suspended by a signal reacts only to SIGKILL. Its children exit with it.
       const isFrozen = processState(running.pid) === "stopped";
       if (isFrozen) this.#options.log.warn("supervisor.stop.escalated", { to: "kill", why: "frozen" });
       if (isFrozen || mode === "immediate") this.#signal(isFrozen ? "SIGKILL" : "SIGQUIT");
-      const hasEnded =
+      const hasExited =
         mode === "fast"
-          ? await this.#endsFast(running, stopLimit)
-          : await this.#endsWithin(running.ended.promise, deadlineMs);
-      if (!hasEnded && mode === "fast") {
+          ? await this.#stopFast(running, stopLimit)
+          : await this.#exitsWithin(running.exited.promise, deadlineMs);
+      if (!hasExited && mode === "fast") {
         this.#signal("SIGQUIT");
         const why = whileAdvancing ? "stood still" : "took too long";
         this.#options.log.warn("supervisor.stop.escalated", { to: "immediate", why, deadlineMs });
-        await this.#endsWithin(running.ended.promise, immediateMs);
+        await this.#exitsWithin(running.exited.promise, immediateMs);
       }
       if (this.#running === running) {
         this.#signal("SIGKILL");
         this.#options.log.warn("supervisor.stop.escalated", { to: "kill" });
-        await this.#endsWithin(running.ended.promise, KILL_DEADLINE_MS);
+        await this.#exitsWithin(running.exited.promise, KILL_DEADLINE_MS);
       }
     }
-    const isClear = await this.#clear([...directories].filter((directory) => directory != null));
-    return isClear && (await this.#strangerEnds());
+    const areAllGone = await this.#killLeftoverProcesses(
+      [...directories].filter((directory) => directory != null),
+    );
+    return areAllGone && (await this.#waitForForeignExit());
   }
 
   /**
    * The process id of a foreign PostgreSQL, which runs at the data directory's path on data without
    * guacamole's marker file. Such a server is left alone. Null if there is none.
    */
-  get strangerPid(): number | null {
+  get foreignServerPid(): number | null {
     const { dataDirectory } = this.#options;
     const directory = directoryId(dataDirectory);
-    if (directory === null || ownDirectory(dataDirectory) !== null) return null;
+    if (directory === null || managedDirectoryId(dataDirectory) !== null) return null;
     return allPostgresIn(directory)[0]?.pid ?? null;
   }
 
@@ -370,16 +382,16 @@ export class Postmaster {
    *
    * @returns false if the server still runs after the deadline.
    */
-  async endStranger(deadlineMs: number): Promise<boolean> {
+  async stopForeignServer(deadlineMs: number): Promise<boolean> {
     const { dataDirectory, clock } = this.#options;
-    const directory = ownDirectory(dataDirectory) === null ? directoryId(dataDirectory) : null;
+    const directory = managedDirectoryId(dataDirectory) === null ? directoryId(dataDirectory) : null;
     const file = readPidFile(dataDirectory);
-    const stranger = directory === null || file === null ? null : postgresIn(directory, file.pid);
-    if (stranger !== null) signalOwn(stranger, "SIGINT");
+    const foreignPostmaster = directory === null || file === null ? null : postgresIn(directory, file.pid);
+    if (foreignPostmaster !== null) signalOwn(foreignPostmaster, "SIGINT");
     const untilMs = clock.nowMs() + deadlineMs;
-    while (this.strangerPid !== null) {
+    while (this.foreignServerPid !== null) {
       if (clock.nowMs() >= untilMs) return false;
-      await clock.sleep(STRANGER_END_MS);
+      await clock.sleep(FOREIGN_SHUTDOWN_POLL_MS);
     }
     return true;
   }
@@ -390,8 +402,8 @@ export class Postmaster {
     // SIGHUP *terminates* a postmaster that has not installed its signal handlers yet. Its pid file shows
     // that it has. Until then the reload is deferred, and not dropped, because the postmaster may have read
     // its settings already.
-    if (this.#hasHandlers()) this.#signal("SIGHUP");
-    else this.#isReloadOwed = true;
+    if (this.#hasSignalHandlers()) this.#signal("SIGHUP");
+    else this.#isReloadPending = true;
     return true;
   }
 
@@ -399,18 +411,18 @@ export class Postmaster {
    * Signals a standby to check for the file `promote`. Returns false if the server is not running, or has not
    * installed its signal handlers yet.
    */
-  tellToPromote(): boolean {
-    if (this.#running === null || !this.#hasHandlers()) return false;
+  signalPromotion(): boolean {
+    if (this.#running === null || !this.#hasSignalHandlers()) return false;
     this.#signal("SIGUSR1");
     return true;
   }
 
   #signal(signal: NodeJS.Signals): void {
-    const own = this.#running?.own ?? null;
-    if (own !== null) signalOwn(own, signal);
+    const serverProcess = this.#running?.own ?? null;
+    if (serverProcess !== null) signalOwn(serverProcess, signal);
   }
 
-  #hasHandlers(): boolean {
+  #hasSignalHandlers(): boolean {
     return readPidFile(this.#options.dataDirectory)?.pid === this.#running?.pid;
   }
 
@@ -419,14 +431,17 @@ export class Postmaster {
    * recovery conflict may keep it busy for as long as `max_standby_streaming_delay`, while the WAL receiver
    * continues to acknowledge WAL.
    */
-  endWalReceiver(clusterName: string): void {
+  terminateWalReceiver(clusterName: string): void {
     const postmaster = this.#running?.own ?? null;
     if (postmaster === null) return;
     const title = `postgres: ${clusterName}: walreceiver`;
     // The process title is checked first, because a standby may have thousands of sessions.
-    for (const pid of childIdsOf(postmaster.pid) ?? this.processes().map((own) => own.pid)) {
-      const own = processTitle(pid)?.startsWith(title) ? postgresIn(postmaster.directory, pid) : null;
-      if (own !== null) signalOwn(own, "SIGTERM");
+    for (const pid of childIdsOf(postmaster.pid) ??
+      this.processes().map((serverProcess) => serverProcess.pid)) {
+      const serverProcess = processTitle(pid)?.startsWith(title)
+        ? postgresIn(postmaster.directory, pid)
+        : null;
+      if (serverProcess !== null) signalOwn(serverProcess, "SIGTERM");
     }
   }
 
@@ -438,15 +453,15 @@ export class Postmaster {
     const postmaster = this.#running?.own ?? null;
     if (postmaster === null) return;
     for (const pid of pids) {
-      const own = pid === postmaster.pid ? null : postgresIn(postmaster.directory, pid);
-      if (own !== null && !closeConnectionsOf(pid)) signalOwn(own, "SIGTERM");
+      const serverProcess = pid === postmaster.pid ? null : postgresIn(postmaster.directory, pid);
+      if (serverProcess !== null && !closeConnectionsOf(pid)) signalOwn(serverProcess, "SIGTERM");
     }
   }
 
   /** Terminates the backends whose login has stalled. @returns how many there were. */
-  endStalledLogins(): number {
+  terminateStalledLogins(): number {
     const postmaster = this.#running?.own ?? null;
-    return postmaster === null ? 0 : endStalledLogins(postmaster);
+    return postmaster === null ? 0 : terminateStalledLogins(postmaster);
   }
 
   /**
@@ -454,8 +469,8 @@ export class Postmaster {
    */
   walReceiverStatus(): string | null {
     for (const { pid } of this.processes()) {
-      const [, doing] = /^postgres: (?:.*: )?walreceiver(.*)$/.exec(processTitle(pid) ?? "") ?? [];
-      if (doing !== undefined) return doing.trim().startsWith("streaming") ? "streaming" : "starting";
+      const [, activity] = /^postgres: (?:.*: )?walreceiver(.*)$/.exec(processTitle(pid) ?? "") ?? [];
+      if (activity !== undefined) return activity.trim().startsWith("streaming") ? "streaming" : "starting";
     }
     return null;
   }
@@ -466,17 +481,17 @@ export class Postmaster {
     this.#unwatch = null;
   }
 
-  #begin(postmaster: Omit<Held, "ended" | "headway">): void {
+  #onStarted(postmaster: Omit<WatchedPostmaster, "exited" | "headway">): void {
     const { disks = () => [] } = this.#options;
-    const headway = postmaster.own === null ? null : new HeadwayWatch(postmaster.own, disks);
-    this.#running = { ...postmaster, headway, ended: Promise.withResolvers<void>() };
+    const progressWatch = postmaster.own === null ? null : new ProgressWatch(postmaster.own, disks);
+    this.#running = { ...postmaster, headway: progressWatch, exited: Promise.withResolvers<void>() };
     this.#isStopping = false;
-    this.#isReloadOwed = false;
+    this.#isReloadPending = false;
     this.#options.onServer?.(postmaster.own);
     this.#options.onStarted(postmaster);
   }
 
-  #end(code: number | null, signal: string | null): void {
+  #onExited(code: number | null, signal: string | null): void {
     const running = this.#running;
     if (running === null) return;
     this.release();
@@ -485,37 +500,45 @@ export class Postmaster {
     // The log is read only after a failure. A server that was shut down or killed did not exit because of an
     // error, and a failover must not wait for its log.
     const hasFailed = !this.#isStopping && code !== 0 && signal !== "SIGKILL";
-    const log = hasFailed ? this.#messages(code !== null) : Promise.resolve([]);
+    const log = hasFailed ? this.#readLastMessages(code !== null) : Promise.resolve([]);
     const cause = log.then((messages) => fatalIn(messages, running.pid));
     this.#options.onServer?.(null);
     this.#options.onExited({ code, signal, cause, wasStopped: this.#isStopping, isBeforeData });
-    running.ended.resolve();
+    running.exited.resolve();
   }
 
-  async #endsFast({ ended, headway, own }: Held, limit: StopLimit): Promise<boolean> {
+  async #stopFast(
+    { exited, headway: progressWatch, own: serverProcess }: WatchedPostmaster,
+    limit: StopLimit,
+  ): Promise<boolean> {
     const { clock, dataDirectory, onStopAdvances, onSentAll } = this.#options;
-    const parts = { headway, postmaster: own, hasShutDown: () => hasShutDown(dataDirectory), onSentAll };
+    const parts = {
+      headway: progressWatch,
+      postmaster: serverProcess,
+      hasShutDown: () => hasShutDown(dataDirectory),
+      onSentAll,
+    };
     const stop = new FastStop({ ...limit, ...parts }, clock.nowMs());
-    if (limit.whileAdvancing) this.#patientStop = stop;
+    if (limit.whileAdvancing) this.#extendableStop = stop;
     this.#signal("SIGINT");
     try {
-      for (let nowMs = clock.nowMs(), lookedAtMs = nowMs; nowMs < stop.untilMs; ) {
-        if (await this.#endsWithin(ended.promise, POLL_MS)) return true;
+      for (let nowMs = clock.nowMs(), checkedAtMs = nowMs; nowMs < stop.untilMs; ) {
+        if (await this.#exitsWithin(exited.promise, POLL_MS)) return true;
         nowMs = clock.nowMs();
-        stop.glance(nowMs);
-        if (nowMs < Math.min(stop.untilMs, lookedAtMs + STOP_LOOK_MS)) continue;
-        lookedAtMs = nowMs;
-        if (stop.look(nowMs)) onStopAdvances?.();
+        stop.pollCheckpoint(nowMs);
+        if (nowMs < Math.min(stop.untilMs, checkedAtMs + STOP_PROGRESS_CHECK_MS)) continue;
+        checkedAtMs = nowMs;
+        if (stop.checkProgress(nowMs)) onStopAdvances?.();
       }
       return false;
     } finally {
-      if (this.#patientStop === stop) this.#patientStop = null;
+      if (this.#extendableStop === stop) this.#extendableStop = null;
     }
   }
 
-  #endsWithin(ended: Promise<void>, durationMs: number): Promise<boolean> {
-    const hasEnded = ended.then(() => true);
-    return withinOr(hasEnded, durationMs, this.#options.clock, () => false);
+  #exitsWithin(exited: Promise<void>, durationMs: number): Promise<boolean> {
+    const hasExited = exited.then(() => true);
+    return withinOr(hasExited, durationMs, this.#options.clock, () => false);
   }
 
   /**
@@ -524,14 +547,14 @@ export class Postmaster {
    * them.
    * @returns false if some remain at the deadline.
    */
-  async #clear(directories: readonly DirectoryId[]): Promise<boolean> {
+  async #killLeftoverProcesses(directories: readonly DirectoryId[]): Promise<boolean> {
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + KILL_DEADLINE_MS;
     while (clock.nowMs() < deadlineMs) {
       if (this.#running !== null) return true;
-      const left = directories.flatMap(allPostgresIn);
-      if (left.length === 0) return true;
-      for (const own of left) signalOwn(own, "SIGKILL");
+      const leftovers = directories.flatMap(allPostgresIn);
+      if (leftovers.length === 0) return true;
+      for (const serverProcess of leftovers) signalOwn(serverProcess, "SIGKILL");
       await clock.sleep(POLL_MS);
     }
     return false;
@@ -542,12 +565,12 @@ export class Postmaster {
    * must not be reported as unused.
    * @returns false if it still runs at the deadline.
    */
-  async #strangerEnds(): Promise<boolean> {
+  async #waitForForeignExit(): Promise<boolean> {
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + KILL_DEADLINE_MS;
-    while (this.strangerPid !== null) {
+    while (this.foreignServerPid !== null) {
       if (clock.nowMs() >= deadlineMs) return false;
-      await clock.sleep(STRANGER_LOOK_MS);
+      await clock.sleep(FOREIGN_EXIT_POLL_MS);
     }
     return true;
   }
@@ -556,28 +579,31 @@ export class Postmaster {
    * Returns the server's last messages from the logging collector's files, or else from the server's standard
    * error.
    *
-   * @param awaitsCollector whether to wait briefly for the collector to exit. It exits soon if the postmaster
+   * @param shouldAwaitCollector whether to wait briefly for the collector to exit. It exits soon if the postmaster
    * has terminated its other children.
    */
-  async #messages(awaitsCollector: boolean): Promise<readonly Message[]> {
+  async #readLastMessages(shouldAwaitCollector: boolean): Promise<readonly Message[]> {
     const { dataDirectory, clock, log } = this.#options;
-    const [own, directory] = [messagesIn(this.#logTail(), "stderr"), ownDirectory(dataDirectory)];
-    const untilMs = clock.nowMs() + (awaitsCollector ? COLLECTOR_MS : 0);
+    const [stderrMessages, directory] = [
+      messagesIn(this.#logTail(), "stderr"),
+      managedDirectoryId(dataDirectory),
+    ];
+    const untilMs = clock.nowMs() + (shouldAwaitCollector ? COLLECTOR_TIMEOUT_MS : 0);
     while (clock.nowMs() < untilMs && directory !== null && allPostgresIn(directory).length > 0)
       await clock.sleep(POLL_MS);
     const reading = collectedMessages(dataDirectory, LOG_TAIL_BYTES).catch((error: unknown) => {
       log.warn("supervisor.logs.not-read", { why: messageOf(error) });
       return [];
     });
-    const collected = await withinOr(reading, COLLECTOR_MS, clock, () => []);
-    return collected.length > 0 ? collected : own;
+    const collected = await withinOr(reading, COLLECTOR_TIMEOUT_MS, clock, () => []);
+    return collected.length > 0 ? collected : stderrMessages;
   }
 
   #logTail(): string {
     const { logFile } = this.#options;
     const size = fileSize(logFile);
     // If the log file is shorter than it was at the server's start, it has been truncated meanwhile.
-    const start = this.#logStart > size ? 0 : this.#logStart;
+    const start = this.#logStartOffset > size ? 0 : this.#logStartOffset;
     const from = Math.max(start, size - LOG_TAIL_BYTES);
     if (size <= from) return "";
     const file = openSync(logFile, "r");
@@ -594,7 +620,7 @@ export class Postmaster {
  * The locale variables that keep the server's log readable. With the character type C, translated messages
  * lose every letter that is not ASCII. On a host without C.UTF-8, PostgreSQL falls back to C.
  */
-const READABLE_LOG = { LC_ALL: "", LC_CTYPE: "C.UTF-8", LC_COLLATE: "C", LC_MESSAGES: "C" };
+const READABLE_LOG_LOCALE = { LC_ALL: "", LC_CTYPE: "C.UTF-8", LC_COLLATE: "C", LC_MESSAGES: "C" };
 
 function spawnDetached(
   command: readonly string[],
@@ -608,7 +634,7 @@ function spawnDetached(
     const child = startDaemon(command, {
       output,
       directory,
-      environment: { ...serverEnvironment(process.env, directory), ...READABLE_LOG },
+      environment: { ...serverEnvironment(process.env, directory), ...READABLE_LOG_LOCALE },
     });
     void child.exited.then(() => onExit(child.exitCode, child.signalCode?.toString() ?? null));
     giveOrdinaryPriority(child.pid);
@@ -626,7 +652,7 @@ interface PidFile {
   /** The directory and the port of the server's Unix socket. Null if the server has none. */
   readonly socket: { readonly directory: string; readonly port: number } | null;
   /** Like `socket`, together with the first TCP address on which the server listens. */
-  readonly place: ServerPlace | null;
+  readonly place: ListenSettings | null;
 }
 
 /**
@@ -650,7 +676,7 @@ export function parsePidFile(text: string): PidFile | null {
 
 /** Reads a data directory's `postmaster.pid`. Returns null if the file is missing or damaged. */
 export function readPidFile(dataDirectory: string): PidFile | null {
-  return readLock(join(dataDirectory, "postmaster.pid"));
+  return readLockFile(join(dataDirectory, "postmaster.pid"));
 }
 
 /**
@@ -659,9 +685,9 @@ export function readPidFile(dataDirectory: string): PidFile | null {
  */
 export function findServer(
   dataDirectory: string,
-): { readonly pid: number; readonly place: ServerPlace } | null {
+): { readonly pid: number; readonly place: ListenSettings } | null {
   try {
-    const [file, directory] = [readPidFile(dataDirectory), ownDirectory(dataDirectory)];
+    const [file, directory] = [readPidFile(dataDirectory), managedDirectoryId(dataDirectory)];
     if (file?.place == null || directory === null || postgresIn(directory, file.pid) === null) return null;
     return { pid: file.pid, place: file.place };
   } catch (error) {
@@ -670,7 +696,7 @@ export function findServer(
   }
 }
 
-function readLock(file: string): PidFile | null {
+function readLockFile(file: string): PidFile | null {
   if (!existsSync(file)) return null;
   return unlessMissingSync(() => parsePidFile(readFileSync(file, "utf8")));
 }
@@ -690,7 +716,7 @@ function removeStalePidFile(dataDirectory: string): void {
   const { pid, startedAtMs, socket } = file;
   const socketLockFile = socket === null ? null : join(socket.directory, `.s.PGSQL.${socket.port}.lock`);
   if (processState(pid) !== null && workingDirectoryOf(pid) === null) return;
-  const lock = socketLockFile === null ? null : readLock(socketLockFile);
+  const lock = socketLockFile === null ? null : readLockFile(socketLockFile);
   // The process that has this id now may be another PostgreSQL on the same socket. Its lock file would have a
   // different start time.
   if (socketLockFile !== null && lock?.pid === pid && lock.startedAtMs === startedAtMs)

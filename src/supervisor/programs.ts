@@ -1,6 +1,6 @@
 import { err, ok, type Result } from "../base/result.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
-import { wayOutInImage } from "../postgres/stock-image.ts";
+import { remedyInImage } from "../postgres/stock-image.ts";
 import { type Installation, installationOf } from "../postgres/versions.ts";
 
 /**
@@ -13,7 +13,7 @@ export class Programs implements Installation {
    * The major version that the last search did not find. A search runs programs, so it is not repeated at
    * every check of the data.
    */
-  #missing: number | null = null;
+  #missingMajor: number | null = null;
 
   constructor(chosen: Installation) {
     this.#chosen = chosen;
@@ -38,11 +38,11 @@ export class Programs implements Installation {
   ofMajor(major: number): Result<Installation, string> {
     const found = installationOf(this.binDirectory, process.env["PATH"] ?? "", major);
     const isFound = found.ok && found.value.major === major;
-    this.#missing = isFound ? null : major;
+    this.#missingMajor = isFound ? null : major;
     if (isFound) return ok(found.value);
     return err(
       `the cluster runs PostgreSQL ${major}, but this host uses the binaries of ${this.major} (${this.binDirectory}): ` +
-        (wayOutInImage(major) ?? `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`),
+        (remedyInImage(major) ?? `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`),
     );
   }
 
@@ -57,8 +57,8 @@ export class Programs implements Installation {
     const major = majorOfData(directory) ?? this.major;
     const found = major === this.major ? ok(this.#chosen) : this.ofMajor(major);
     if (found.ok) return found.value;
-    const inImage = wayOutInImage(major);
-    if (inImage !== null) throw new Error(`it was made with PostgreSQL ${major}: ${inImage}`);
+    const imageRemedy = remedyInImage(major);
+    if (imageRemedy !== null) throw new Error(`it was made with PostgreSQL ${major}: ${imageRemedy}`);
     throw new Error(
       `it was made with PostgreSQL ${major}, but this host has ${this.major}. Install PostgreSQL ${major} as well. If it is in a non-standard place, set [postgres] bin-dir, and restart guacamole`,
     );
@@ -69,7 +69,7 @@ export class Programs implements Installation {
    * current one otherwise. A host without data may have chosen another major version than that of a server
    * that is to be adopted.
    */
-  toTry(major: number | null = null): Installation {
+  forParameterTest(major: number | null = null): Installation {
     const found = major === null ? null : this.ofMajor(major);
     return found?.ok === true ? found.value : this;
   }
@@ -80,7 +80,7 @@ export class Programs implements Installation {
    */
   follow(dataDirectory: string): boolean {
     const major = majorOfData(dataDirectory);
-    if (major === null || major === this.major || major === this.#missing) return false;
+    if (major === null || major === this.major || major === this.#missingMajor) return false;
     const found = this.ofMajor(major);
     if (found.ok) this.#chosen = found.value;
     return found.ok;

@@ -3,11 +3,11 @@ import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
 import { isStandby } from "../postgres/data-directory.ts";
-import { waitsFromItsStart } from "../postgres/failover/synchronous-from-start.ts";
+import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-start.ts";
 import { hasUnlogged } from "../postgres/failover/unlogged-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
-import type { LeaseKeeper } from "./failover/lease-keeper.ts";
+import type { LeaseManager } from "./failover/lease-keeper.ts";
 import type { Parts } from "./parts.ts";
 import type { SupervisorReport } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
@@ -18,7 +18,7 @@ type RestartRequest = Extract<MachineRequest, { kind: "restart-in-place" }>;
 
 export interface RestartingParts extends Parts {
   readonly starting: Starting;
-  readonly leases: LeaseKeeper;
+  readonly leases: LeaseManager;
   /** Rejects unless the data is fit to be started. */
   readonly beforeStart: () => Promise<void>;
 }
@@ -36,7 +36,7 @@ export interface RestartingParts extends Parts {
 export class Restarting {
   readonly #parts: RestartingParts;
   #isUnderWay = false;
-  #last: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
+  #lastRestart: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
 
   constructor(parts: RestartingParts) {
     this.#parts = parts;
@@ -54,8 +54,10 @@ export class Restarting {
    * the same epoch, because in a later epoch the WAL can be different, and shorter.
    */
   get report(): Pick<SupervisorReport, "restartedAtLsn"> {
-    const last = this.#last;
-    return last?.epoch === this.#parts.fencing.current.walEpoch ? { restartedAtLsn: last.lsn } : {};
+    const lastRestart = this.#lastRestart;
+    return lastRestart?.epoch === this.#parts.fencing.current.walEpoch
+      ? { restartedAtLsn: lastRestart.lsn }
+      : {};
   }
 
   /**
@@ -68,30 +70,30 @@ export class Restarting {
     recheckAccess: () => Promise<void>,
   ): Promise<void> {
     const { task, configuration } = this.#parts;
-    this.#requireReigning(request);
+    this.#requireCurrentPrimary(request);
     const settings = this.#requireSettings();
-    if (request.fromLsn !== undefined) await this.#requireEnded(request.fromLsn);
+    if (request.fromLsn !== undefined) await this.#requireCleanShutdown(request.fromLsn);
     await Promise.all([recheckAccess(), configuration.base.check()]);
     task.begin("start", "restarting in place");
     this.#isUnderWay = true;
     const restart = async () => {
-      const isSame = () =>
+      const isUnchanged = () =>
         JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
-      if (!isSame()) throw unavailable("its configuration is being changed right now");
+      if (!isUnchanged()) throw unavailable("its configuration is being changed right now");
       configuration.apply();
       // The limits that the data would need as a standby are not applied. A primary may start with lower
       // values, and that is how a limit gets lowered.
       const commandOf = () => startCommand(this.#parts, neededLimits());
       const command = await commandOf();
-      this.#last = { epoch: request.epoch, lsn: request.fromLsn ?? (await this.#end(request)) };
-      await this.#begin(request, { command, commandOf }, isSame);
+      this.#lastRestart = { epoch: request.epoch, lsn: request.fromLsn ?? (await this.#shutDown(request)) };
+      await this.#startAsPrimary(request, { command, commandOf }, isUnchanged);
     };
     await task.run(null, restart).finally(() => {
       this.#isUnderWay = false;
     });
   }
 
-  #requireReigning({ epoch, fromLsn }: RestartRequest): void {
+  #requireCurrentPrimary({ epoch, fromLsn }: RestartRequest): void {
     const { fencing, postmaster, paths } = this.#parts;
     const { current } = fencing;
     refuseIf(refusePledged(current, epoch));
@@ -101,12 +103,12 @@ export class Restarting {
     if (isStandby(paths.dataDirectory)) throw unavailable("it is not a primary");
   }
 
-  async #requireEnded(fromLsn: Lsn): Promise<void> {
+  async #requireCleanShutdown(fromLsn: Lsn): Promise<void> {
     const { data, beforeStart } = this.#parts;
     data.requireStopped();
     await beforeStart();
-    data.refuseOther("it does not start as primary");
-    data.forgetControl();
+    data.refuseUnexpectedData("it does not start as primary");
+    data.invalidateControl();
     const control = await data.readControl();
     if (control?.state !== "shut down" || control.checkpointLsn !== fromLsn)
       throw unavailable(`its data does not end with a shutdown checkpoint at ${formatLsn(fromLsn)}`);
@@ -117,7 +119,7 @@ export class Restarting {
     const settings = configuration.effective;
     if (settings === null || settings.upstream !== null)
       throw unavailable("it is not configured as a primary");
-    if (settings.synchronousStandbyNames !== null && !waitsFromItsStart(installation.version)) {
+    if (settings.synchronousStandbyNames !== null && !isSynchronousFromStart(installation.version)) {
       throw unavailable(
         `PostgreSQL ${installation.version} may briefly acknowledge commits without its synchronous standbys after a start: install the latest minor version, or use 'guacamole switchover'`,
       );
@@ -126,7 +128,7 @@ export class Restarting {
   }
 
   /** Shuts the primary down cleanly. @returns the LSN at which its shutdown checkpoint starts. */
-  async #end({ withinMs, whileAdvancing }: RestartRequest): Promise<Lsn> {
+  async #shutDown({ withinMs, whileAdvancing }: RestartRequest): Promise<Lsn> {
     const { postmaster, data, paths, log } = this.#parts;
     // The shutdown does not wait for this search. Until the search has finished, the data is assumed to have
     // unlogged tables.
@@ -138,14 +140,14 @@ export class Restarting {
       (error: unknown) => log.warn("supervisor.unlogged.unknown", { problem: messageOf(error) }),
     );
     // A forced shutdown would cause a failover, and lose the rows of unlogged tables.
-    const isGone = await postmaster.stop("fast", {
+    const hasExited = await postmaster.stop("fast", {
       deadlineMs: withinMs,
       whileAdvancing,
       awaitsSessions: true,
       hasRowsAtStake: () => mayHaveUnlogged,
     });
-    if (!isGone) throw unavailable("PostgreSQL's processes do not exit, even after SIGKILL");
-    data.forgetControl();
+    if (!hasExited) throw unavailable("PostgreSQL's processes do not exit, even after SIGKILL");
+    data.invalidateControl();
     const control = await data.readControl();
     if (control?.state === "shut down") return control.checkpointLsn;
     const why = whileAdvancing
@@ -154,19 +156,19 @@ export class Restarting {
     throw unavailable(`${why}, so it accepts no writes until it is chosen as primary again`);
   }
 
-  async #begin(
+  async #startAsPrimary(
     { epoch, needsLease }: RestartRequest,
     { command, commandOf }: StartCommands,
-    isSame: () => boolean,
+    isUnchanged: () => boolean,
   ): Promise<void> {
     const { starting, fencing, leases, log } = this.#parts;
-    if (needsLease) await leases.beginReign(epoch);
-    else leases.reignIsOver();
+    if (needsLease) await leases.beginAsPrimary(epoch);
+    else leases.endAsPrimary();
     const isWanted = () => {
       const { current } = fencing;
-      const isItsReign = refusePledged(current, epoch) === null && refuseStale(current, epoch) === null;
-      const mayReign = !needsLease || leases.held?.epoch === epoch;
-      return isItsReign && mayReign && isSame();
+      const isEpochCurrent = refusePledged(current, epoch) === null && refuseStale(current, epoch) === null;
+      const isLeaseSatisfied = !needsLease || leases.validLease?.epoch === epoch;
+      return isEpochCurrent && isLeaseSatisfied && isUnchanged();
     };
     const started = await starting.start({ command, commandOf }, isWanted, "primary");
     if (started.ok) {

@@ -11,17 +11,23 @@ import type { Parts } from "./parts.ts";
  */
 export async function startCommand(
   { installation: { binDirectory, major }, paths: { dataDirectory }, configuration, log }: Parts,
-  needed: StandbyLimits,
+  minimumLimits: StandbyLimits,
 ): Promise<readonly string[]> {
   const commandLine = configuration.commandLine();
   const program = join(binDirectory, "postgres");
   const settings = configuration.written;
   if (settings === null) return [program, ...commandLine];
-  const raised = [
+  const raisingOptions = [
     // If both lists raise a parameter, the last option wins, and that one never has the smaller value.
     ...(await renderRequiredCapacity({ binDirectory, dataDirectory, commandLine, major })),
-    ...(await renderRaisedLimits({ binDirectory, dataDirectory, commandLine, settings, needed })),
+    ...(await renderRaisedLimits({
+      binDirectory,
+      dataDirectory,
+      commandLine,
+      settings,
+      needed: minimumLimits,
+    })),
   ];
-  if (raised.length > 0) log.warn("supervisor.limits.raised", { to: raised.join(" ") });
-  return [program, ...commandLine, ...raised];
+  if (raisingOptions.length > 0) log.warn("supervisor.limits.raised", { to: raisingOptions.join(" ") });
+  return [program, ...commandLine, ...raisingOptions];
 }

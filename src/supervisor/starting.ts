@@ -1,5 +1,5 @@
 import type { Result } from "../base/result.ts";
-import { RUNS_AS_BEFORE } from "../cluster/status/start-failure.ts";
+import { OLD_PARAMETERS_SUFFIX } from "../cluster/status/start-failure.ts";
 import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
 import { runScratch } from "../postgres/scratch-server.ts";
 import type { JobProgram } from "../system/program.ts";
@@ -25,7 +25,7 @@ export interface StartCommands {
  */
 export class Starting {
   readonly #parts: Parts;
-  #problem: { readonly why: string; readonly wanted: string } | null = null;
+  #problem: { readonly why: string; readonly desiredParameters: string } | null = null;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -36,13 +36,15 @@ export class Starting {
    * have changed since.
    */
   get problem(): string | null {
-    return this.#problem?.wanted === this.#parts.configuration.wantedParameters ? this.#problem.why : null;
+    return this.#problem?.desiredParameters === this.#parts.configuration.desiredParametersJson
+      ? this.#problem.why
+      : null;
   }
 
   /**
    * Forgets the problem. Call it when a server has exited, because its start says nothing about the next one.
    */
-  forget(): void {
+  forgetProblem(): void {
     this.#problem = null;
   }
 
@@ -53,7 +55,7 @@ export class Starting {
    *
    * @throws {RequestRefused} if the single-user server fails.
    */
-  async openAfterReset(program: JobProgram): Promise<void> {
+  async repairAfterResetwal(program: JobProgram): Promise<void> {
     const { data, configuration, installation, paths } = this.#parts;
     const control = await data.readControl();
     if (control?.isMinimal !== true || control.state !== "shut down" || data.isRunning) return;
@@ -63,7 +65,7 @@ export class Starting {
     removeStandbySignal(dataDirectory);
     const run = await runScratch({ ...scratch, ...program }, "SELECT");
     ensureStandbySignal(dataDirectory);
-    data.forgetControl();
+    data.invalidateControl();
     if (!run.ok) throw new RequestRefused("program-failed", run.error.message);
   }
 
@@ -75,24 +77,25 @@ export class Starting {
     const { configuration, postmaster, log } = this.#parts;
     if (postmaster.running !== null) return postmaster.start(command, isWanted, role);
     await sizeWalBuffers(this.#parts, command);
-    const wanted = configuration.wantedParameters;
-    const first = await postmaster.start(command, isWanted, role);
-    if (first.ok) {
+    const desiredParameters = configuration.desiredParametersJson;
+    const firstAttempt = await postmaster.start(command, isWanted, role);
+    if (firstAttempt.ok) {
       // Whatever prevented an earlier start may have gone away by itself, such as another program on the
       // server's port.
       this.#problem = null;
-      this.#noteStarted();
+      this.#recordSuccessfulStart();
     }
-    if (first.ok || first.error === "unwanted" || !first.error.isBeforeData) return first;
-    const why = first.error.message;
-    this.#problem = { why, wanted };
-    if (!configuration.fallBack()) return first;
+    if (firstAttempt.ok || firstAttempt.error === "unwanted" || !firstAttempt.error.isBeforeData)
+      return firstAttempt;
+    const why = firstAttempt.error.message;
+    this.#problem = { why, desiredParameters };
+    if (!configuration.fallBack()) return firstAttempt;
     try {
       log.error("supervisor.start.falls-back", { why });
-      const second = await postmaster.start(await commandOf(), isWanted, role);
-      if (!second.ok && second.error !== "unwanted") return first;
-      this.#problem = { why: `${why}; ${RUNS_AS_BEFORE}`, wanted };
-      return second;
+      const fallbackAttempt = await postmaster.start(await commandOf(), isWanted, role);
+      if (!fallbackAttempt.ok && fallbackAttempt.error !== "unwanted") return firstAttempt;
+      this.#problem = { why: `${why}; ${OLD_PARAMETERS_SUFFIX}`, desiredParameters };
+      return fallbackAttempt;
     } finally {
       configuration.endFallBack();
       // After the reload, the desired values that need no restart take effect, and the others are shown as
@@ -105,9 +108,9 @@ export class Starting {
    * Records the parameters of a successful start. An error is only logged, because a full disk must not turn
    * a successful start into a failed one.
    */
-  #noteStarted(): void {
+  #recordSuccessfulStart(): void {
     try {
-      this.#parts.configuration.noteStarted();
+      this.#parts.configuration.recordSuccessfulStart();
     } catch (error) {
       this.#parts.log.warn("supervisor.start.not-noted", { error: String(error) });
     }

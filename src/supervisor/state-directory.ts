@@ -157,12 +157,12 @@ export interface StatePaths {
 /**
  * Returns the paths for a data directory, and creates nothing.
  *
- * @param namedDirectory the data directory as it is configured. If it is a symbolic link, guacamole's files
+ * @param configuredDirectory the data directory as it is configured. If it is a symbolic link, guacamole's files
  * are beside the link, and copies of the data are beside the link's target.
  */
-export function statePaths(namedDirectory: string): StatePaths {
-  const dataDirectory = withoutLink(namedDirectory);
-  const stateDirectory = `${namedDirectory}.guacamole`;
+export function statePaths(configuredDirectory: string): StatePaths {
+  const dataDirectory = resolveLink(configuredDirectory);
+  const stateDirectory = `${configuredDirectory}.guacamole`;
   const inside = (name: string): string => join(stateDirectory, name);
   return {
     dataDirectory,
@@ -203,11 +203,13 @@ export function statePaths(namedDirectory: string): StatePaths {
     forkedDirectory: inside("forked"),
     // The next three paths hold hard links to files of the data, so they must be on the data's file system.
     commonWalDirectory:
-      dataDirectory === namedDirectory ? inside("common-wal") : `${dataDirectory}.common-wal`,
+      dataDirectory === configuredDirectory ? inside("common-wal") : `${dataDirectory}.common-wal`,
     unarchivedDirectory:
-      dataDirectory === namedDirectory ? inside("unarchived") : `${dataDirectory}.unarchived`,
+      dataDirectory === configuredDirectory ? inside("unarchived") : `${dataDirectory}.unarchived`,
     distrustedFile:
-      dataDirectory === namedDirectory ? inside("distrusted-control") : `${dataDirectory}.distrusted-control`,
+      dataDirectory === configuredDirectory
+        ? inside("distrusted-control")
+        : `${dataDirectory}.distrusted-control`,
     poolerDirectory: inside("pooler"),
     poolerLogFile: inside("pooler.log"),
     trialDirectory: inside("trial"),
@@ -256,10 +258,10 @@ export function pathsForCopy(paths: StatePaths, directory: string, workDirectory
  * Returns the target of a symbolic link, even if the target does not exist yet. Any other path is returned
  * unchanged.
  */
-function withoutLink(path: string): string {
+function resolveLink(path: string): string {
   const stat = lstatSync(path, { throwIfNoEntry: false });
   if (stat?.isSymbolicLink() !== true) return path;
-  return existsSync(path) ? realpathSync(path) : withoutLink(resolve(dirname(path), readlinkSync(path)));
+  return existsSync(path) ? realpathSync(path) : resolveLink(resolve(dirname(path), readlinkSync(path)));
 }
 
 /**
@@ -288,7 +290,7 @@ export function createStateDirectory(paths: StatePaths, user: string): void {
  */
 export class StateLock {
   readonly #path: string;
-  #file: number | null = null;
+  #descriptor: number | null = null;
 
   constructor({ lockFile }: StatePaths) {
     this.#path = lockFile;
@@ -298,27 +300,27 @@ export class StateLock {
    * Tries to take the lock. Returns true if this process holds it now, and false if another supervisor does.
    */
   take(): boolean {
-    if (this.#file !== null) return true;
+    if (this.#descriptor !== null) return true;
     const file = openSync(this.#path, "a", 0o600);
-    if (tryLock(file)) this.#file = file;
+    if (tryLock(file)) this.#descriptor = file;
     else closeSync(file);
-    return this.#file !== null;
+    return this.#descriptor !== null;
   }
 
   /**
    * Checks whether a volume was mounted over the state directory, so that the lock file at the path is no
    * longer the one that this process has locked.
    */
-  isCovered(): boolean {
-    const there = statSync(this.#path, { throwIfNoEntry: false });
-    if (this.#file === null || there === undefined) return false;
-    const held = fstatSync(this.#file);
-    return there.dev !== held.dev || there.ino !== held.ino;
+  isMountedOver(): boolean {
+    const statAtPath = statSync(this.#path, { throwIfNoEntry: false });
+    if (this.#descriptor === null || statAtPath === undefined) return false;
+    const lockedStat = fstatSync(this.#descriptor);
+    return statAtPath.dev !== lockedStat.dev || statAtPath.ino !== lockedStat.ino;
   }
 
   release(): void {
-    if (this.#file !== null) closeSync(this.#file);
-    this.#file = null;
+    if (this.#descriptor !== null) closeSync(this.#descriptor);
+    this.#descriptor = null;
   }
 }
 

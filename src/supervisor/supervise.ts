@@ -8,7 +8,7 @@
 import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { Front } from "./main-thread/front.ts";
+import { MainThread } from "./main-thread/front.ts";
 import type { SupervisorSettings } from "./main-thread/thread-protocol.ts";
 import { LineFraming } from "./socket/line-framing.ts";
 import { parseEnvelope, parseNotice } from "./socket/parse-request.ts";
@@ -49,79 +49,83 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
    * Aborted when this supervisor must exit because the data's volume was mounted over its state directory, or
    * is about to be unmounted.
    */
-  const needless = new AbortController();
-  let granted = Promise.withResolvers<"granted">();
-  const front = new Front({
+  const mustExit = new AbortController();
+  let handOverGranted = Promise.withResolvers<"granted">();
+  const mainThread = new MainThread({
     diskThread,
     clock,
     onEvent: (event) => broadcast(connections, event),
-    onTurn: (why) => (why === "granted" ? granted.resolve(why) : needless.abort()),
+    onReplaced: (why) => (why === "granted" ? handOverGranted.resolve(why) : mustExit.abort()),
   });
-  const { link } = front;
+  const { link } = mainThread;
   const run = async (): Promise<void> => {
-    const socketPath = await front.begin(settings);
-    const ending = aborted(AbortSignal.any([shutdown, needless.signal]));
+    const socketPath = await mainThread.start(settings);
+    const exitRequested = aborted(AbortSignal.any([shutdown, mustExit.signal]));
     for (;;) {
-      const listener = listen(socketPath, connections, front, () => {
-        if (front.isHostStopping && connections.size === 0) needless.abort();
+      const listener = listen(socketPath, connections, mainThread, () => {
+        if (mainThread.isHostStopping && connections.size === 0) mustExit.abort();
       });
       await link.call("listening", null);
-      const isGranted = (await Promise.race([ending, granted.promise])) === "granted";
-      if (!isGranted && settings.isContainer) await endContainer(front, stopMs);
-      if (!isGranted) front.refuseWork();
+      const isHandOverGranted = (await Promise.race([exitRequested, handOverGranted.promise])) === "granted";
+      if (!isHandOverGranted && settings.isContainer) await shutDownContainer(mainThread, stopMs);
+      if (!isHandOverGranted) mainThread.refuseWork();
       // The disk thread removes the socket file first. Otherwise the runtime would remove the file when the
       // listener stops, and would block the main thread if the disk hangs.
       await link.call("removeSocket", null);
       listener.stop(true);
-      if (!isGranted) {
-        front.health.close();
-        return front.end();
+      if (!isHandOverGranted) {
+        mainThread.health.close();
+        return mainThread.close();
       }
-      granted = Promise.withResolvers();
+      handOverGranted = Promise.withResolvers();
       await link.call("standBy", null);
     }
   };
-  await Promise.race([run(), link.broken]);
-  front.orphans.stop();
+  await Promise.race([run(), link.crashed]);
+  mainThread.orphanCheck.stop();
 }
 
 /**
  * Stops the container's services in the same order as `guacamole shutdown` does, for a container that only
  * receives a signal. If that command has already run, nothing remains to be done.
  */
-async function endContainer(front: Front, withinMs: number): Promise<void> {
+async function shutDownContainer(mainThread: MainThread, withinMs: number): Promise<void> {
   // If somebody cancels the shutdown, it is started again: a cancellation must not keep the container
   // running.
-  while (!front.isOver) await front.beginEnd({ withinMs, isFinal: true }).done;
+  while (!mainThread.isOver) await mainThread.beginShutdown({ withinMs, isFinal: true }).done;
 }
 
 function listen(
   socketPath: string,
   connections: Set<Bun.Socket<Connection>>,
-  front: Front,
+  mainThread: MainThread,
   onClosed: () => void,
 ): Bun.UnixSocketListener<Connection> {
-  const { lines, health } = front;
-  const { log } = front.link;
+  const { memberConnections, health } = mainThread;
+  const { log } = mainThread.link;
   try {
     return Bun.listen<Connection>({
       unix: socketPath,
       socket: {
         open: (socket) => {
-          socket.data = { line: lines.open(), framing: new LineFraming(), writer: new SocketWriter() };
+          socket.data = {
+            line: memberConnections.open(),
+            framing: new LineFraming(),
+            writer: new SocketWriter(),
+          };
           connections.add(socket);
         },
         close: (socket) => {
           connections.delete(socket);
-          lines.close(socket.data.line);
-          health.left(socket.data.line);
+          memberConnections.close(socket.data.line);
+          health.onConnectionClosed(socket.data.line);
           onClosed();
         },
         error: (_socket, error) => log.warn("supervisor.connection.failed", { message: error.message }),
         drain: (socket) => socket.data.writer.flush(socket),
         data: (socket, chunk) => {
           try {
-            for (const line of socket.data.framing.push(chunk)) answer(socket, line, front);
+            for (const line of socket.data.framing.push(chunk)) handleMessage(socket, line, mainThread);
           } catch (error) {
             log.warn("supervisor.connection.dropped", { message: String(error) });
             socket.end();
@@ -137,23 +141,23 @@ function listen(
   }
 }
 
-function answer(socket: Bun.Socket<Connection>, text: string, front: Front): void {
+function handleMessage(socket: Bun.Socket<Connection>, text: string, mainThread: MainThread): void {
   const notice = parseNotice(text);
   if (notice !== null) {
-    front.health.hear(() => notice().health, socket.data.line);
+    mainThread.health.receiveNotice(() => notice().health, socket.data.line);
     return;
   }
   const envelope = parseEnvelope(text);
   if (!envelope.ok) {
     const { id, message } = envelope.error;
-    front.link.log.warn("supervisor.request.malformed", { message });
+    mainThread.link.log.warn("supervisor.request.malformed", { message });
     // A request without an id cannot be answered, so the connection is closed.
     if (id === null) socket.end();
     else socket.data.writer.send(socket, { id, response: { ok: false, code: "unavailable", message } });
     return;
   }
   const { id, request } = envelope.value;
-  void front.handle(request, socket.data.line).then((response) => {
+  void mainThread.handle(request, socket.data.line).then((response) => {
     if (response !== null) socket.data.writer.send(socket, { id, response });
   });
 }

@@ -27,7 +27,7 @@ export interface SupervisorOptions {
   readonly onEvent: (event: SupervisorEvent) => void;
   /**
    * Access to the supervisor's main thread, which never blocks on a disk. The main thread probes the disks,
-   * and stops PostgreSQL if the disk thread is blocked. The callbacks keep it informed (`DiskNews`).
+   * and stops PostgreSQL if the disk thread is blocked. The callbacks keep it informed (`DiskThreadUpdate`).
    */
   readonly front: {
     readonly disks: () => readonly DiskStatus[];

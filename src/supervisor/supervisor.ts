@@ -13,16 +13,16 @@ import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
-import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
+import { isStandby, managedDirectoryId } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { removeLogicalSlots } from "../postgres/replication/remove-logical-slots.ts";
-import { ExistingData } from "./adopt/existing-data.ts";
+import { ExistingDataAdopter } from "./adopt/existing-data.ts";
 import { Backups } from "./backup/backups.ts";
 import { Expiring } from "./backup/expiring.ts";
 import { Fetching } from "./backup/fetching.ts";
 import { InheritedWal } from "./backup/inherited-wal.ts";
-import { Rehearsing } from "./backup/rehearsing.ts";
+import { RestoreTestManager } from "./backup/rehearsing.ts";
 import { Restoring } from "./backup/restoring.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
@@ -31,21 +31,21 @@ import {
   FencingStore,
   refusePledged,
   refuseStale,
-  withNewest,
+  withNewestEpoch,
   withPledge,
-  withWal,
+  withWalEpoch,
 } from "./failover/fencing-state.ts";
-import { LeaseKeeper } from "./failover/lease-keeper.ts";
-import { PromotionMark } from "./failover/promotion-mark.ts";
+import { LeaseManager } from "./failover/lease-keeper.ts";
+import { PromotionRecord } from "./failover/promotion-mark.ts";
 import { SpareWal } from "./failover/spare-wal.ts";
 import { VanishedWalWatch } from "./failover/vanished-wal.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { HostJobs } from "./host-jobs.ts";
 import { LocalData } from "./local-data.ts";
 import type { DiskFacts } from "./main-thread/thread-protocol.ts";
-import { Upgrading } from "./major-upgrade/upgrading.ts";
+import { HostUpgrade } from "./major-upgrade/upgrading.ts";
 import type { Parts } from "./parts.ts";
-import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
+import { PoolerManager } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
 import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
@@ -54,41 +54,41 @@ import { Cloning } from "./replication/cloning.ts";
 import { ReplayStops } from "./replication/replay-stop.ts";
 import { Rewinding } from "./replication/rewinding.ts";
 import { StandbyFiles } from "./replication/standby-files.ts";
-import { type Look, WalReach } from "./replication/wal-reach.ts";
+import { type ObservationRequest, WalExtent } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
-import { type AnsweringParts, type DiskKind, HANDLERS, type Handlers } from "./socket/handlers.ts";
+import { type DiskThreadKind, HANDLERS, type HandlerParts, type Handlers } from "./socket/handlers.ts";
 import { MESSAGES } from "./socket/messages.ts";
 import type { Answered, SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
-import { KeptReport } from "./status/kept-report.ts";
-import { lookSince, QUIET_KINDS } from "./status/look-since.ts";
+import { ReportCache } from "./status/kept-report.ts";
+import { CACHE_PRESERVING_KINDS, reportSince } from "./status/look-since.ts";
 import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 
 /** The interval at which `enforceDeadlines` checks the lease and the break-glass grants. */
-const GUARD_TICK_MS = 20;
+const DEADLINE_CHECK_INTERVAL_MS = 20;
 /**
  * The minimum interval between checks of the guard against `pg_ctl start`. During a failover the member
  * requests a report every few milliseconds, and each check of the guard makes several calls to the disk.
  */
-const GUARD_LOOK_MS = 250;
+const START_GUARD_INTERVAL_MS = 250;
 /**
  * The interval between checks of the guard against `pg_ctl start` while the host is idle. It can be long,
  * because an edit of `postgresql.conf` invalidates the cached report and so ends the idle state.
  */
-const GUARD_CALM_MS = 30_000;
+const START_GUARD_IDLE_INTERVAL_MS = 30_000;
 /** How long an immediate stop may take before PostgreSQL is killed, when a pledge waits for the stop. */
-const PLEDGE_STOP_MS = 2_000;
+const PLEDGE_STOP_TIMEOUT_MS = 2_000;
 /**
  * How long the fast stop of a standby whose data is replaced may take before it becomes an immediate stop.
  */
-const STANDBY_STOP_MS = 10_000;
-const NO_END = "PostgreSQL's processes do not exit, even after SIGKILL: check its disk";
+const STANDBY_STOP_TIMEOUT_MS = 10_000;
+const STOP_FAILED_MESSAGE = "PostgreSQL's processes do not exit, even after SIGKILL: check its disk";
 
 /**
  * Carries out requests on one data directory, and makes no decisions of its own.
@@ -98,7 +98,7 @@ const NO_END = "PostgreSQL's processes do not exit, even after SIGKILL: check it
  * wait behind long work.
  */
 export class Supervisor {
-  readonly pooler: PoolerKeeper;
+  readonly pooler: PoolerManager;
   readonly #paths: StatePaths;
   readonly #installation: Programs;
   readonly #options: SupervisorOptions;
@@ -107,33 +107,33 @@ export class Supervisor {
   readonly #access: AccessRules;
   readonly #postmaster: Postmaster;
   readonly #data: LocalData;
-  readonly #watch: DataWatch;
+  readonly #dataWatch: DataWatch;
   readonly #jobs: HostJobs;
   readonly #task: CurrentTask;
-  readonly #answering: AnsweringParts;
-  readonly #existing: ExistingData;
-  readonly #inherited: InheritedWal;
+  readonly #handlerParts: HandlerParts;
+  readonly #existingData: ExistingDataAdopter;
+  readonly #inheritedWal: InheritedWal;
   readonly #restoring: Restoring;
   readonly #backups: Backups;
-  readonly #upgrading: Upgrading;
-  readonly #walReach: WalReach;
-  readonly #standby: StandbyFiles;
-  readonly #spare: SpareWal;
-  readonly #vanished: VanishedWalWatch;
-  #guardLookedAtMs = Number.NEGATIVE_INFINITY;
-  readonly #kept = new KeptReport();
-  readonly #logs: LogRotation;
-  readonly #leases: LeaseKeeper;
+  readonly #upgrading: HostUpgrade;
+  readonly #walReach: WalExtent;
+  readonly #standbyFiles: StandbyFiles;
+  readonly #spareWal: SpareWal;
+  readonly #vanishedWal: VanishedWalWatch;
+  #startGuardCheckedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #reportCache = new ReportCache();
+  readonly #logRotation: LogRotation;
+  readonly #leases: LeaseManager;
   readonly #breakGlass: BreakGlassAccess;
   readonly #restarting: Restarting;
-  readonly #promotion: PromotionMark;
+  readonly #promotionRecord: PromotionRecord;
   readonly #starting: Starting;
   readonly #replayStops: ReplayStops;
-  #configuring: Promise<unknown> = Promise.resolve();
+  #configureQueue: Promise<unknown> = Promise.resolve();
   #lastExit: Promise<SupervisorReport["lastExit"]> | null = null;
   readonly #handlers: Handlers = {
     ...HANDLERS,
-    configure: (_, request, { isCurrentMember }) => this.#configureInTurn(request, isCurrentMember),
+    configure: (_, request, { isCurrentMember }) => this.#enqueueConfigure(request, isCurrentMember),
     reload: () => this.#reload(),
     start: (_, request, { stopCount }) => this.#start(request, stopCount),
     stop: (_, request) => this.#stop(request.mode, request),
@@ -175,7 +175,7 @@ export class Supervisor {
       major: () => installation.major,
       binDirectory: () => installation.binDirectory,
       reload: () => this.#postmaster.reload(),
-      keepsOldWal: () => this.#inherited.unarchived.isKept,
+      keepsOldWal: () => this.#inheritedWal.unarchived.isKept,
       superuserSystemUsers,
       onDrift: (drift) => options.onEvent({ kind: "changed-by-hand", ...drift }),
       log,
@@ -200,7 +200,7 @@ export class Supervisor {
       programFile: paths.programFile,
       clock,
       onProgress: (work) => options.onEvent({ kind: "progress", work }),
-      onFinished: () => this.#data.forgetControl(),
+      onFinished: () => this.#data.invalidateControl(),
     });
     const parts: Parts = {
       paths,
@@ -211,59 +211,59 @@ export class Supervisor {
       jobs: this.#jobs,
       task: this.#task,
       postmaster: this.#postmaster,
-      endStandby: () => this.#endStandby(),
+      endStandby: () => this.#stopStandby(),
       clock,
       log,
     };
     this.#starting = new Starting(parts);
     this.#replayStops = new ReplayStops(parts);
-    this.#existing = new ExistingData(parts);
-    const cloning = new Cloning(parts, () => this.#restoring.noteReplaced());
-    this.#spare = new SpareWal({ ...parts, isCutOff: () => this.#isCutOff });
-    const rewinding = new Rewinding(parts, this.#spare);
-    this.#inherited = new InheritedWal(parts);
+    this.#existingData = new ExistingDataAdopter(parts);
+    const cloning = new Cloning(parts, () => this.#restoring.onReplacedByClone());
+    this.#spareWal = new SpareWal({ ...parts, isCutOff: () => this.#isDisconnectedStandby });
+    const rewinding = new Rewinding(parts, this.#spareWal);
+    this.#inheritedWal = new InheritedWal(parts);
     this.#backups = new Backups(parts);
     this.#restoring = new Restoring({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
     const expiring = new Expiring(parts);
-    const apart = { ...parts, rehearsalCommand: options.rehearsalCommand };
-    const rehearsing: AnsweringParts["rehearsing"] = new Rehearsing(apart, "rehearsal");
-    const lookingBack = new Rehearsing(apart, "copy");
-    this.#upgrading = new Upgrading({
+    const restoreTestParts = { ...parts, rehearsalCommand: options.rehearsalCommand };
+    const restoreTests: HandlerParts["rehearsing"] = new RestoreTestManager(restoreTestParts, "rehearsal");
+    const temporaryCopies = new RestoreTestManager(restoreTestParts, "copy");
+    this.#upgrading = new HostUpgrade({
       ...parts,
-      inherited: this.#inherited,
-      onNews: () => options.onEvent({ kind: "upgrade-stepped" }),
+      inherited: this.#inheritedWal,
+      onStepFinished: () => options.onEvent({ kind: "upgrade-stepped" }),
     });
-    this.#watch = new DataWatch({
+    this.#dataWatch = new DataWatch({
       ...parts,
       isChanging: () => this.#task.work !== null || this.#upgrading.lent !== null,
       isFollowing: () => this.#isFollowing,
-      isAlone: () => this.#configuration.effective?.memberIds?.length === 1,
-      hasStranger: () => this.#postmaster.strangerPid !== null,
+      isOnlyDataMember: () => this.#configuration.effective?.memberIds?.length === 1,
+      hasUnmanagedServer: () => this.#postmaster.foreignServerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
       remainsStandby: () => {
         const { running } = this.#postmaster;
-        return running !== null && !this.#promotion.isOn(running);
+        return running !== null && !this.#promotionRecord.isOn(running);
       },
     });
-    this.pooler = new PoolerKeeper(parts);
+    this.pooler = new PoolerManager(parts);
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
-    this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
+    this.#logRotation = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
-    this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
-    this.#standby = new StandbyFiles(parts);
-    this.#vanished = new VanishedWalWatch(parts);
+    this.#walReach = new WalExtent({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
+    this.#standbyFiles = new StandbyFiles(parts);
+    this.#vanishedWal = new VanishedWalWatch(parts);
     // This recovers only the jobs that are registered by now, so every part that has a job must be
     // constructed above.
     this.#jobs.recover();
     this.#postmaster.adopt();
-    this.#promotion = new PromotionMark(paths.promotionFile, this.#postmaster.running, log);
+    this.#promotionRecord = new PromotionRecord(paths.promotionFile, this.#postmaster.running, log);
     if (this.#configuration.effective !== null) {
       this.#configuration.apply();
       this.#postmaster.reload();
     }
     // Leases are set up after the running PostgreSQL was found, because an expired lease must stop that
     // server.
-    this.#leases = new LeaseKeeper({
+    this.#leases = new LeaseManager({
       leaseFile: paths.leaseFile,
       hostTime: options.hostTime,
       postmaster: this.#postmaster,
@@ -274,9 +274,9 @@ export class Supervisor {
         !this.#postmaster.commitsNoMore &&
         !isStandby(paths.dataDirectory),
       isPledged: (epoch) => epoch <= fencing.current.pledgedEpoch,
-      onReigning: ({ durationMs }, restedMs) => options.memberGuard?.consider(durationMs, restedMs),
+      onPrimaryTick: ({ durationMs }, restedMs) => options.memberGuard?.check(durationMs, restedMs),
       onLease: options.front.onLease,
-      onEnded: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
+      onExpired: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
     this.#breakGlass.start();
     this.#restarting = new Restarting({
@@ -285,18 +285,18 @@ export class Supervisor {
       leases: this.#leases,
       beforeStart: () => this.#beforeStart(),
     });
-    this.#answering = {
+    this.#handlerParts = {
       ...parts,
       pooler: this.pooler,
-      watch: this.#watch,
+      watch: this.#dataWatch,
       access: this.#access,
-      existing: this.#existing,
-      inherited: this.#inherited,
+      existing: this.#existingData,
+      inherited: this.#inheritedWal,
       backups: this.#backups,
       expiring,
       restoring: this.#restoring,
-      rehearsing,
-      lookingBack,
+      rehearsing: restoreTests,
+      lookingBack: temporaryCopies,
       upgrading: this.#upgrading,
       leases: this.#leases,
       breakGlass: this.#breakGlass,
@@ -306,8 +306,8 @@ export class Supervisor {
       fetching: new Fetching(parts),
       restarting: this.#restarting,
     };
-    this.#logs.start(clock);
-    this.#spare.removeAside();
+    this.#logRotation.start(clock);
+    this.#spareWal.removeAside();
   }
 
   get hasServer(): boolean {
@@ -330,9 +330,13 @@ export class Supervisor {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
-    this.#replayStops.end();
-    await Promise.all([this.#jobs.close(this.#task.idle()), this.pooler.close(), this.#spare.close()]);
-    await this.#logs.stop();
+    this.#replayStops.cancel();
+    await Promise.all([
+      this.#jobs.close(this.#task.untilIdle()),
+      this.pooler.close(),
+      this.#spareWal.close(),
+    ]);
+    await this.#logRotation.stop();
     this.#postmaster.release();
   }
 
@@ -344,11 +348,11 @@ export class Supervisor {
   async enforceDeadlines(lock: StateLock): Promise<void> {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
-    while ((this.#leases.isHolding || this.#breakGlass.isHolding) && lock.take()) {
-      const isEnding = this.#leases.tick();
+    while ((this.#leases.isEnforcing || this.#breakGlass.hasOpenGrant) && lock.take()) {
+      const isStoppingServer = this.#leases.tick();
       this.#breakGlass.tick();
-      if (!isEnding) lock.release();
-      await this.#options.clock.sleep(GUARD_TICK_MS);
+      if (!isStoppingServer) lock.release();
+      await this.#options.clock.sleep(DEADLINE_CHECK_INTERVAL_MS);
     }
   }
 
@@ -360,23 +364,27 @@ export class Supervisor {
    * request. From then on no work is started for the old process, and none of its settings are written.
    */
   async handle(
-    request: SupervisorRequest<DiskKind>,
+    request: SupervisorRequest<DiskThreadKind>,
     isCurrentMember = () => true,
   ): Promise<SupervisorResponse> {
-    this.#options.memberGuard?.heard();
+    this.#options.memberGuard?.recordContact();
     try {
       const { lane, isOpenToOldMember } = MESSAGES[request.kind];
       if (isOpenToOldMember !== true) refuseSuperseded(isCurrentMember);
       const arrival = { isCurrentMember, stopCount: this.#task.stopCount };
       // The cast is needed because the compiler cannot see that the request and the handler belong to the
       // same message kind.
-      const carryOut = async () => this.#handlers[request.kind](this.#answering, request as never, arrival);
-      const inTurn = () => (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
-      const isQuiet = QUIET_KINDS.has(request.kind);
-      const answer = await (isQuiet || request.kind === "look" ? inTurn() : this.#kept.during(inTurn));
-      if (request.kind === "look" && request.since !== undefined) return await this.#lookSince(request.since);
-      if (isQuiet) return { ok: true, ...answer, look: (await this.#lookSince(0)).look };
-      return { ok: true, ...answer, look: await this.#look(request.kind === "look" ? request : {}) };
+      const carryOut = async () =>
+        this.#handlers[request.kind](this.#handlerParts, request as never, arrival);
+      const runInLane = () => (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
+      const keepsCachedReport = CACHE_PRESERVING_KINDS.has(request.kind);
+      const answer = await (keepsCachedReport || request.kind === "look"
+        ? runInLane()
+        : this.#reportCache.bypassDuring(runInLane));
+      if (request.kind === "look" && request.since !== undefined)
+        return await this.#reportSince(request.since);
+      if (keepsCachedReport) return { ok: true, ...answer, look: (await this.#reportSince(0)).look };
+      return { ok: true, ...answer, look: await this.#buildReport(request.kind === "look" ? request : {}) };
     } catch (error) {
       if (error instanceof RequestRefused) return { ok: false, code: error.code, message: error.message };
       const message = messageOf(error);
@@ -394,7 +402,7 @@ export class Supervisor {
     // After its upstream is removed, PostgreSQL does not stop the WAL receiver while replay waits at a
     // commit, or while the receiver waits at the end of a timeline. So the supervisor terminates the
     // receiver.
-    if (settings?.upstream === null) this.#postmaster.endWalReceiver(settings.memberName);
+    if (settings?.upstream === null) this.#postmaster.terminateWalReceiver(settings.memberName);
   }
 
   /**
@@ -402,9 +410,9 @@ export class Supervisor {
    * such WAL.
    */
   async #pledge(epoch: Epoch): Promise<void> {
-    this.#fencing.keep(withPledge(this.#fencing.current, epoch));
-    this.#task.endUpTo(epoch);
-    this.#configuration.closeUpstreams();
+    this.#fencing.save(withPledge(this.#fencing.current, epoch));
+    this.#task.abortUpToEpoch(epoch);
+    this.#configuration.removePledgedUpstreamKeys();
     try {
       this.#configuration.apply();
     } catch (error) {
@@ -414,38 +422,38 @@ export class Supervisor {
     }
     this.#postmaster.adopt();
     const { running } = this.#postmaster;
-    if (running === null) this.#data.refuseStranger();
+    if (running === null) this.#data.refuseForeignServer();
     // A server that is the primary, or was signalled to promote, must be stopped. A promotion cannot be
     // cancelled, so as soon as recovery finished the server would accept writes in the epoch that was just
     // fenced.
-    if (running !== null && this.#mayReign(running)) {
+    if (running !== null && this.#mayBePrimary(running)) {
       this.#options.log.warn("supervisor.pledge.ends-promotion", { epoch });
-      await this.#stop("immediate", PLEDGE_STOP_MS);
+      await this.#stop("immediate", PLEDGE_STOP_TIMEOUT_MS);
       return;
     }
     const settings = this.#configuration.effective;
     // Without stored settings the server's upstream is unknown, so only stopping the server keeps WAL out.
     if (running !== null && settings === null) {
-      await this.#stop("immediate", PLEDGE_STOP_MS);
+      await this.#stop("immediate", PLEDGE_STOP_TIMEOUT_MS);
       return;
     }
     // The reload is not postponed, because PostgreSQL may run with WAL sources that need no key and that no
     // settings name any more, as after `ALTER SYSTEM`.
     if (!this.#postmaster.reload() || settings === null) return;
     if (settings.upstream !== null) return;
-    this.#postmaster.endWalReceiver(settings.memberName);
+    this.#postmaster.terminateWalReceiver(settings.memberName);
     // This standby changes its timeline next, whether it is promoted or follows. So its spare WAL segments
     // are moved aside now, while the leader chooses the successor.
-    void this.#spare.putAside();
+    void this.#spareWal.putAside();
   }
 
   /**
    * Whether PostgreSQL runs as a standby without any source of WAL, and no task or upgrade works on its data.
    */
-  get #isCutOff(): boolean {
+  get #isDisconnectedStandby(): boolean {
     const { running } = this.#postmaster;
     const isIdle = this.#task.work === null && this.#upgrading.lent === null;
-    return isIdle && running !== null && !this.#mayReign(running) && !this.#isFollowing;
+    return isIdle && running !== null && !this.#mayBePrimary(running) && !this.#isFollowing;
   }
 
   get #isFollowing(): boolean {
@@ -453,8 +461,8 @@ export class Supervisor {
     return effective !== null && receivesWal(effective);
   }
 
-  #mayReign(running: RunningPostmaster): boolean {
-    return this.#promotion.isOn(running) || !isStandby(this.#paths.dataDirectory);
+  #mayBePrimary(running: RunningPostmaster): boolean {
+    return this.#promotionRecord.isOn(running) || !isStandby(this.#paths.dataDirectory);
   }
 
   /**
@@ -464,9 +472,9 @@ export class Supervisor {
    * A promotion that is part of the request runs before the next request, too. Until the promotion has
    * recorded its epoch, settings of an older epoch would not be refused.
    */
-  #configureInTurn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
+  #enqueueConfigure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
     const { epoch, timelines, reloads, promotes } = request;
-    const configured = this.#configuring.then(async () => {
+    const configured = this.#configureQueue.then(async () => {
       await this.#configure(request, isCurrentMember);
       if (reloads !== true) return {};
       try {
@@ -475,11 +483,11 @@ export class Supervisor {
       } finally {
         // This writes to disk only if the reload or the promotion has failed. Otherwise the epoch is recorded
         // already.
-        this.#fencing.keep(withNewest(this.#fencing.current, epoch));
+        this.#fencing.save(withNewestEpoch(this.#fencing.current, epoch));
       }
       return { wentOn: true } as const;
     });
-    this.#configuring = configured.catch(() => undefined);
+    this.#configureQueue = configured.catch(() => undefined);
     return configured;
   }
 
@@ -487,24 +495,25 @@ export class Supervisor {
     // Replaying WAL of a new epoch changes the timeline, so the spare WAL segments are moved aside first. A
     // pledge usually does that, but a former primary did not pledge while it ran as a standby.
     if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch) {
-      await this.#spare.putAside();
-      if (request.fork !== undefined && this.#isCutOff) await this.#standby.endTornRecord(request.fork);
+      await this.#spareWal.putAside();
+      if (request.fork !== undefined && this.#isDisconnectedStandby)
+        await this.#standbyFiles.endTornRecord(request.fork);
     }
     if (this.#restarting.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
     const { running } = this.#postmaster;
     // A server that is or becomes the primary must not get an upstream: the WAL that it writes would be
     // attributed to the epoch that it was asked to follow (F2).
-    if (request.settings.upstream !== null && running !== null && this.#mayReign(running))
+    if (request.settings.upstream !== null && running !== null && this.#mayBePrimary(running))
       throw new RequestRefused(
         "running",
         "PostgreSQL is the primary or is being promoted, and must be stopped before it can become a standby",
       );
     // The epoch may have ended long ago without this host knowing. Only a valid lease proves that it has not
     // (F6).
-    if (request.needsLease === true) await this.#leases.beginReign(request.epoch);
+    if (request.needsLease === true) await this.#leases.beginAsPrimary(request.epoch);
     // Access rules that PostgreSQL rejects are not installed, but all other settings are, so that a bad rule
     // cannot hold up a promotion.
-    await this.#access.settle(request.settings.access ?? null);
+    await this.#access.applyIfAccepted(request.settings.access ?? null);
     // The steps above took time, and a new member process may have replaced the requesting one. The new
     // process relies on the `synchronous_standby_names` that it has seen, so the old process must not change
     // that setting (F1).
@@ -512,7 +521,7 @@ export class Supervisor {
     // Configuring records which epoch's history the data belongs to. While a clone or a rewind replaces the
     // data, only that task may record this (F1).
     if (this.#task.isReplacingData) throw unavailable("the data directory is being cloned or rewound");
-    if (receivesWal(request.settings)) this.#data.refuseOther("it cannot replicate");
+    if (receivesWal(request.settings)) this.#data.refuseUnexpectedData("it cannot replicate");
     this.#configuration.configure(request);
   }
 
@@ -520,66 +529,70 @@ export class Supervisor {
     const { epoch } = request;
     refuseIf(refusePledged(this.#fencing.current, epoch));
     if (request.needsLease) {
-      await this.#leases.beginReign(epoch);
+      await this.#leases.beginAsPrimary(epoch);
       // A pledge may have arrived while the lease was being written.
       refuseIf(refusePledged(this.#fencing.current, epoch));
     }
     await this.#data.completeWal();
-    await this.#spare.putAside();
-    if (isStandby(this.#paths.dataDirectory)) await this.#inherited.unmark(this.#restoring.isRecovered);
+    await this.#spareWal.putAside();
+    if (isStandby(this.#paths.dataDirectory))
+      await this.#inheritedWal.clearDoneStatuses(this.#restoring.isRecovered);
     // A pledge may have arrived during the steps above, too. No `await` follows, so this check and the
     // promotion are one step.
     refuseIf(refusePledged(this.#fencing.current, epoch));
     this.#postmaster.adopt();
     const { running } = this.#postmaster;
     if (running === null) throw notRunning();
-    this.#promotion.set(running);
-    this.#restoring.noteAdopted(request.takenTimeline);
-    this.#fencing.keep(withWal(this.#fencing.current, request));
+    this.#promotionRecord.set(running);
+    this.#restoring.beforePromotion(request.takenTimeline);
+    this.#fencing.save(withWalEpoch(this.#fencing.current, request));
     if (!isStandby(this.#paths.dataDirectory)) return;
     // The server crashed during its first promotion in this epoch, and its data has been recorded as a
     // standby's since. With that record, the data would not be recognized once it is a primary's.
-    if (this.#data.noted?.walEpoch === epoch) this.#data.forgetNoted();
+    if (this.#data.noted?.walEpoch === epoch) this.#data.removeDataRecord();
     touchDataFile(join(this.#paths.dataDirectory, "promote"));
-    this.#postmaster.tellToPromote();
-    this.#backups.notePromotion();
+    this.#postmaster.signalPromotion();
+    this.#backups.onPromotion();
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
 
   async #beforeStart(): Promise<void> {
-    await this.#existing.beforeStart();
-    await this.#watch.lookAnew();
-    this.#upgrading.requireFree();
+    await this.#existingData.beforeStart();
+    await this.#dataWatch.checkFully();
+    this.#upgrading.requireDataUnlocked();
     this.#data.requireOurs("start");
     this.#data.requireTrusted("PostgreSQL is not started");
     this.#configuration.requireCertificates();
   }
 
-  async #start(request: SupervisorRequest<"start">, stopCountWhenAsked: number) {
+  async #start(request: SupervisorRequest<"start">, stopCountAtRequest: number) {
     const { epoch, dropsLogicalSlots = false } = request;
     await this.#beforeStart();
     refuseIf(refuseStale(this.#fencing.current, epoch));
-    this.#restoring.recoverOther();
-    if (this.#isFollowing) this.#data.refuseOther("it cannot replicate");
-    this.#data.markOther();
-    this.#fencing.keep(withNewest(this.#fencing.current, epoch));
+    this.#restoring.recoverFoundData();
+    if (this.#isFollowing) this.#data.refuseUnexpectedData("it cannot replicate");
+    this.#data.recordUnexpectedInMarker();
+    this.#fencing.save(withNewestEpoch(this.#fencing.current, epoch));
     await this.#access.recheck();
-    if (!this.#data.isRunning) await this.#inherited.beforeStart();
+    if (!this.#data.isRunning) await this.#inheritedWal.beforeStart();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
-    const stop = await this.#replayStops.startArguments();
+    const replayStopArguments = await this.#replayStops.startArguments();
     await this.#configuration.chooseSyncMethod();
     this.#configuration.apply();
-    const needed = neededLimits((await this.#data.readControl())?.limits);
+    const requiredLimits = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
-    if (!this.#data.isRunning) await this.#standby.endTornRecord();
-    const commandOf = async () => [...(await startCommand(this.#answering, needed)), ...stop];
+    if (!this.#data.isRunning) await this.#standbyFiles.endTornRecord();
+    const commandOf = async () => [
+      ...(await startCommand(this.#handlerParts, requiredLimits)),
+      ...replayStopArguments,
+    ];
     this.#task.begin("start", "starting");
     await this.#task.run(null, async (program) => {
-      const isWanted = () => this.#task.stopCount === stopCountWhenAsked;
+      const isWanted = () => this.#task.stopCount === stopCountAtRequest;
       // After `pg_resetwal`, data can start as a standby only once it was opened in single-user mode. That is
       // done only for restored data that is not adopted yet: reset data that took part in a failover would
       // seem to have the most WAL.
-      if (this.#restoring.isUnadopted) await this.#starting.openAfterReset(program);
+      if (this.#restoring.isUnadopted) await this.#starting.repairAfterResetwal(program);
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
       const started = await this.#starting.start(
@@ -588,8 +601,8 @@ export class Supervisor {
         "standby",
       );
       if (started.ok) {
-        if (!wasRunning) this.#leases.reignIsOver();
-        this.#spare.removeAside();
+        if (!wasRunning) this.#leases.endAsPrimary();
+        this.#spareWal.removeAside();
         return;
       }
       if (started.error === "unwanted") throw unavailable("the start was cancelled by a later stop request");
@@ -599,70 +612,79 @@ export class Supervisor {
 
   async #stop(mode: "fast" | "immediate", limit: number | StopLimit): Promise<void> {
     this.#task.stopAll();
-    this.#data.refuseStranger();
+    this.#data.refuseForeignServer();
     if (!(await this.#postmaster.stop(mode, limit))) {
-      throw unavailable(NO_END);
+      throw unavailable(STOP_FAILED_MESSAGE);
     }
-    this.#leases.reignIsOver();
+    this.#leases.endAsPrimary();
   }
 
-  async #endStandby(): Promise<void> {
+  async #stopStandby(): Promise<void> {
     const { running } = this.#postmaster;
     if (running === null) return;
-    if (this.#mayReign(running))
+    if (this.#mayBePrimary(running))
       throw new RequestRefused("running", "PostgreSQL is or becomes the primary: its data is kept");
-    if (await this.#postmaster.stop("fast", STANDBY_STOP_MS)) return;
-    throw unavailable(NO_END);
+    if (await this.#postmaster.stop("fast", STANDBY_STOP_TIMEOUT_MS)) return;
+    throw unavailable(STOP_FAILED_MESSAGE);
   }
 
   #postmasterExited(exit: PostmasterExit): void {
-    this.#kept.doubt();
-    this.#data.forgetControl();
+    this.#reportCache.invalidate();
+    this.#data.invalidateControl();
     const { code, signal, cause, wasStopped, isBeforeData } = exit;
     if (isBeforeData) void this.#configuration.base.check();
-    else this.#starting.forget();
+    else this.#starting.forgetProblem();
     this.#lastExit = wasStopped ? null : cause.then((fatal) => ({ code, signal, logTail: "", ...fatal }));
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
     // A failover waits for the member's next status report, which needs the control file and the check of the
     // data. So both are started now.
-    void Promise.allSettled([this.#data.readControl(), this.#watch.lookAfterEnd()]);
+    void Promise.allSettled([this.#data.readControl(), this.#dataWatch.checkAfterExit()]);
   }
 
-  #lookSince(since: number): Promise<Answered<"look">> {
+  #reportSince(since: number): Promise<Answered<"look">> {
     const { hostTime, front } = this.#options;
-    this.#logs.offer();
-    const look = (isCalm: boolean) => this.#look({}, isCalm);
-    return lookSince(this.#answering, { hostTime, front, kept: this.#kept, look }, since);
+    this.#logRotation.runIfDue();
+    const buildReport = (isIdle: boolean) => this.#buildReport({}, isIdle);
+    return reportSince(
+      this.#handlerParts,
+      { hostTime, front, cache: this.#reportCache, createReport: buildReport },
+      since,
+    );
   }
 
-  async #look(asked: Look = {}, isCalm = false): Promise<SupervisorReport> {
-    await this.#watch.look();
+  async #buildReport(request: ObservationRequest = {}, isIdle = false): Promise<SupervisorReport> {
+    await this.#dataWatch.look();
     // The timestamp is taken before the facts are read, so that everything in the report is at least as new
     // as the timestamp.
     const stampMs = this.#options.hostTime.nowMs();
     const { lent, report: upgrade } = this.#upgrading;
     const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walReach, lent };
     const isRunning = () => this.#postmaster.running !== null;
-    const data = await reportData({ ...parts, isRunning, disks: this.#options.front.disks() }, asked);
+    const data = await reportData({ ...parts, isRunning, disks: this.#options.front.disks() }, request);
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
-    const ofRole = isRecovering ? await this.#standby.look(asked) : await this.#vanished.look();
-    this.#configuration.tellTolerated();
-    if (stampMs - this.#guardLookedAtMs >= (isCalm ? GUARD_CALM_MS : GUARD_LOOK_MS)) {
-      this.#guardLookedAtMs = stampMs;
-      void this.#configuration.guard.look(() => this.#task.work === null, isCalm);
-      if (this.#configuration.base.needsLook) void this.#configuration.base.check();
+    const roleReport = isRecovering
+      ? await this.#standbyFiles.observe(request)
+      : await this.#vanishedWal.check();
+    this.#configuration.reportToleratedOverrides();
+    if (
+      stampMs - this.#startGuardCheckedAtMs >=
+      (isIdle ? START_GUARD_IDLE_INTERVAL_MS : START_GUARD_INTERVAL_MS)
+    ) {
+      this.#startGuardCheckedAtMs = stampMs;
+      void this.#configuration.guard.check(() => this.#task.work === null, isIdle);
+      if (this.#configuration.base.needsCheck) void this.#configuration.base.check();
     }
     const lastExit = await this.#lastExit;
     const { problem } = this.#starting;
-    const { found } = this.#restoring;
-    const presence = this.#watch.presence.current;
-    const headway = this.#postmaster.headway(asked.watches ?? null);
+    const { found: foundRestore } = this.#restoring;
+    const presence = this.#dataWatch.presence.current;
+    const headway = this.#postmaster.headway(request.watches ?? null);
     const [{ release, startedWith }, { binDirectory }] = [this.#options, this.#installation];
     return {
       ...data,
-      ...ofRole,
+      ...roleReport,
       ...this.#restarting.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },
@@ -672,26 +694,31 @@ export class Supervisor {
       ...(headway === null ? {} : { headway }),
       ...(this.#configuration.effective?.synchronousStandbyNames == null ? {} : { hasRule: true }),
       postgresVersion: this.#installation.version,
-      postmaster: reportPostmaster(this.#postmaster, this.#promotion, this.#configuration.effective, asked),
+      postmaster: reportPostmaster(
+        this.#postmaster,
+        this.#promotionRecord,
+        this.#configuration.effective,
+        request,
+      ),
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       stampMs,
-      lease: this.#leases.held,
+      lease: this.#leases.validLease,
       disks: this.#options.front.disks(),
       promises: this.#fencing.current,
       work: this.#task.work,
-      busy: this.#jobs.busy,
+      busy: this.#jobs.busyWith,
       settingsHash: this.#configuration.hash,
       dialled: this.#configuration.dialled,
-      ...this.#configuration.byHand,
+      ...this.#configuration.manualChanges,
       ...(problem === null ? {} : { startProblem: problem }),
       needsClone: this.#data.needsClone,
       ...this.#configuration.tls,
       access: this.#access.status,
       breakGlass: this.#breakGlass.statuses,
       lastExit,
-      hasAside: ownDirectory(this.#paths.asideDirectory) !== null,
+      hasAside: managedDirectoryId(this.#paths.asideDirectory) !== null,
       ...(this.#restoring.isUnadopted ? { isRestored: true } : {}),
-      ...(found === null ? {} : { foundRestore: found }),
+      ...(foundRestore === null ? {} : { foundRestore }),
       ...(upgrade === null ? {} : { upgrade }),
       ...(presence === null ? {} : { presence }),
     };

@@ -12,7 +12,7 @@ import { extname, join } from "node:path";
 import { renameDurably, syncDirectory } from "../disk/durable-file.ts";
 import { hasWalLink } from "./replication/separate-wal.ts";
 
-export interface Swap {
+export interface DataSwap {
   readonly dataDirectory: string;
   readonly incoming: string;
   readonly keepOldAt: string;
@@ -22,7 +22,7 @@ export interface Swap {
    * Called just before the old data directory is renamed, if there is data to replace. After a crash it may
    * be called again.
    */
-  readonly beforeOldLeaves: () => void;
+  readonly beforeOldDataMoves: () => void;
 }
 
 /**
@@ -33,23 +33,23 @@ export interface Swap {
  * @throws errors of the file system. If `incoming` still exists then, the old data is still in the data
  * directory.
  */
-export function swapData(swap: Swap): void {
+export function swapData(swap: DataSwap): void {
   const { dataDirectory, incoming, keepOldAt, walDirectory } = swap;
   if (existsSync(incoming)) {
-    const hasOld = existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0;
-    if (hasOld) swap.beforeOldLeaves();
+    const hasOldData = existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0;
+    if (hasOldData) swap.beforeOldDataMoves();
     try {
-      if (hasOld) renameDurably(dataDirectory, keepOldAt);
+      if (hasOldData) renameDurably(dataDirectory, keepOldAt);
       renameDurably(incoming, dataDirectory);
     } catch (error) {
-      if (hasOld && !existsSync(dataDirectory)) renameDurably(keepOldAt, dataDirectory);
+      if (hasOldData && !existsSync(dataDirectory)) renameDurably(keepOldAt, dataDirectory);
       throw error;
     }
   }
   if (walDirectory !== null && hasWalLink(dataDirectory)) swapWal(swap, walDirectory);
 }
 
-function swapWal({ dataDirectory, incoming, keepOldAt }: Swap, walDirectory: string): void {
+function swapWal({ dataDirectory, incoming, keepOldAt }: DataSwap, walDirectory: string): void {
   const [incomingWal, oldWal] = [walDirectory + extname(incoming), walDirectory + extname(keepOldAt)];
   if (existsSync(incomingWal)) {
     if (existsSync(walDirectory)) {

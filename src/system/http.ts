@@ -67,18 +67,18 @@ export interface HttpFailure {
   readonly why: string;
 }
 
-const BYTES_MAX = 1024 * 1024;
-const UNTRUSTED = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
-const UNREACHED =
+const DEFAULT_BODY_BYTES_MAX = 1024 * 1024;
+const TLS_ERROR_CODES = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
+const CONNECT_ERROR_CODES =
   /^(ConnectionRefused|ECONNREFUSED|ENOENT|EACCES|FailedToOpenSocket|ENOTFOUND|EHOSTUNREACH|ENETUNREACH)$/;
 
 /** Sends a request. The promise never rejects, because a failure is returned as a result. */
 export async function http(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
-  const { route, body, tls, reads = BYTES_MAX } = request;
+  const { route, body, tls, reads = DEFAULT_BODY_BYTES_MAX } = request;
   const deadline = new AbortController();
   const timer = setTimeout(() => deadline.abort(), request.deadlineMs);
   const fail = (kind: HttpFailure["kind"], cause: string) =>
-    err({ kind, cause, why: cause + proxyNote(request) });
+    err({ kind, cause, why: cause + proxyHint(request) });
   try {
     const response = await fetch(request.url, {
       method: request.method ?? "GET",
@@ -91,25 +91,28 @@ export async function http(request: HttpRequest): Promise<Result<HttpAnswer, Htt
       ...(typeof route === "object" ? { unix: route.unixSocket } : {}),
       ...(route === "environment" ? {} : { proxy: false }),
     });
-    const head = { status: response.status, isOk: response.ok, headers: response.headers };
-    if (reads === "first-chunk") return ok({ ...head, text: await firstChunk(response) });
+    const statusAndHeaders = { status: response.status, isOk: response.ok, headers: response.headers };
+    if (reads === "first-chunk") return ok({ ...statusAndHeaders, text: await firstChunk(response) });
     if (reads === "stream" && response.ok)
-      return ok({ ...head, text: "", stream: response.body ?? new Blob().stream() });
-    const text = await wholeText(response, reads === "stream" ? BYTES_MAX : reads);
+      return ok({ ...statusAndHeaders, text: "", stream: response.body ?? new Blob().stream() });
+    const text = await readLimitedText(response, reads === "stream" ? DEFAULT_BODY_BYTES_MAX : reads);
     if (text === null) return fail("too-large", "its answer is too large");
-    return ok({ ...head, text });
+    return ok({ ...statusAndHeaders, text });
   } catch (error) {
     if (request.signal?.aborted) return fail("cancelled", "it was cancelled");
     if (deadline.signal.aborted) return fail("timeout", `no answer within ${request.deadlineMs / 1_000} s`);
     const code = codeOf(error);
-    return fail(UNTRUSTED.test(code) ? "untrusted" : UNREACHED.test(code) ? "unreached" : "broken", code);
+    return fail(
+      TLS_ERROR_CODES.test(code) ? "untrusted" : CONNECT_ERROR_CODES.test(code) ? "unreached" : "broken",
+      code,
+    );
   } finally {
     clearTimeout(timer);
   }
 }
 
 /** Reads the whole body as text. Returns null if the body is longer than `bytesMax`. */
-async function wholeText({ body }: Response, bytesMax: number): Promise<string | null> {
+async function readLimitedText({ body }: Response, bytesMax: number): Promise<string | null> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of body ?? []) {
@@ -142,7 +145,7 @@ function codeOf(error: unknown): string {
  * Returns a hint that the request may have used a proxy, because a proxy's failure looks like a failure of
  * the server.
  */
-function proxyNote({ url, route }: HttpRequest): string {
+function proxyHint({ url, route }: HttpRequest): string {
   const name = url.startsWith("https:") ? "https_proxy" : "http_proxy";
   const variable = [name, name.toUpperCase()].find((each) => process.env[each]);
   if (route !== "environment" || variable === undefined) return "";

@@ -60,14 +60,14 @@ export function processIn(directory: DirectoryId, pid: number): OwnProcess | nul
 export function postgresIn(directory: DirectoryId, pid: number): OwnProcess | null {
   // The name is checked first, because the working directory of an unrelated process may be on a disk that
   // hangs.
-  return processName(pid) === "postgres" && !isInRehearsalDir(pid) ? processIn(directory, pid) : null;
+  return processName(pid) === "postgres" && !isInRestoreTestDirectory(pid) ? processIn(directory, pid) : null;
 }
 
 /**
  * Returns the name of a member's directory inside a `rehearsal-dir`. The restored copy is in its subdirectory
  * `data`.
  */
-export function rehearsalDirectoryName(systemIdentifier: string, member: string): string {
+export function restoreTestDirectoryName(systemIdentifier: string, member: string): string {
   return `guacamole-rehearsal-${systemIdentifier}-${encodeURIComponent(member)}`;
 }
 
@@ -75,7 +75,7 @@ export function rehearsalDirectoryName(systemIdentifier: string, member: string)
  * Checks whether a process works in a copy inside a `rehearsal-dir`, whose disk may hang. Reading the link
  * `/proc/<pid>/cwd` does not access that disk, but following the link would.
  */
-function isInRehearsalDir(pid: number): boolean {
+function isInRestoreTestDirectory(pid: number): boolean {
   try {
     return /\/guacamole-rehearsal-\d*-[^/]+\/data(?: \(deleted\))?$/.test(readlinkSync(`/proc/${pid}/cwd`));
   } catch (error) {
@@ -88,7 +88,7 @@ function isInRehearsalDir(pid: number): boolean {
  * Does the same as `allPostgresIn`, but also finds the processes of a restore test's copy in a
  * `rehearsal-dir`. It can block on that disk, so the supervisor never calls it.
  */
-export function rehearsedPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
+export function restoreTestPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
   return allProcesses().flatMap((pid) =>
     processName(pid) === "postgres" ? (processIn(directory, pid) ?? []) : [],
   );
@@ -130,7 +130,7 @@ export function childIdsOf(pid: number): readonly number[] | null {
  * the process has exited.
  */
 export function childrenOf({ pid, startTicks }: StartedProcess): readonly StartedProcess[] {
-  if (childOf(pid)?.startTicks !== startTicks) return [];
+  if (startedProcessOf(pid)?.startTicks !== startTicks) return [];
   return allProcesses().flatMap((each) => {
     const stat = processStat(each);
     return stat !== null && Number(stat[1]) === pid ? [{ pid: each, startTicks: startTicksIn(stat) }] : [];
@@ -167,7 +167,7 @@ export function activityOfGroup(group: number): string {
  * Returns the identity of a process, typically one that this process has just started. Returns null if the
  * process has already exited.
  */
-export function childOf(pid: number): StartedProcess | null {
+export function startedProcessOf(pid: number): StartedProcess | null {
   const stat = processStat(pid);
   return stat === null ? null : { pid, startTicks: startTicksIn(stat) };
 }
@@ -176,18 +176,18 @@ export function childOf(pid: number): StartedProcess | null {
  * Sends a signal to one of guacamole's own processes. If the process has exited, nothing happens, even if its
  * pid has been reused.
  */
-export function signalOwn(own: OwnProcess, signal: NodeJS.Signals): void {
-  const stat = processStat(own.pid);
-  if (stat === null || startTicksIn(stat) !== own.startTicks) return;
+export function signalOwn(target: OwnProcess, signal: NodeJS.Signals): void {
+  const stat = processStat(target.pid);
+  if (stat === null || startTicksIn(stat) !== target.startTicks) return;
   const isChild = Number(stat[1]) === process.pid;
-  const place = workingDirectoryOf(own.pid);
+  const workingDirectory = workingDirectoryOf(target.pid);
   assert(
     // A child may not have changed to its directory yet, and an exiting process no longer has a working
     // directory.
-    isChild || place === null || place === own.directory,
+    isChild || workingDirectory === null || workingDirectory === target.directory,
     "only a process that works in our very data directory gets a signal",
   );
-  signalProcess(own, signal);
+  signalProcess(target, signal);
 }
 
 /**
@@ -196,7 +196,7 @@ export function signalOwn(own: OwnProcess, signal: NodeJS.Signals): void {
  */
 export function signalProcess({ pid, startTicks }: StartedProcess, signal: NodeJS.Signals): void {
   const stat = processStat(pid);
-  if (stat !== null && startTicksIn(stat) === startTicks) send(pid, signal);
+  if (stat !== null && startTicksIn(stat) === startTicks) sendSignal(pid, signal);
 }
 
 /**
@@ -206,7 +206,7 @@ export function killGroup({ pid, startTicks }: StartedProcess): void {
   const stat = processStat(pid);
   // A group's id is not reused as a pid while the group has a member. So if a different process has that pid,
   // the group no longer exists.
-  if (stat === null || startTicksIn(stat) === startTicks) send(-pid, "SIGKILL");
+  if (stat === null || startTicksIn(stat) === startTicks) sendSignal(-pid, "SIGKILL");
 }
 
 /**
@@ -215,9 +215,9 @@ export function killGroup({ pid, startTicks }: StartedProcess): void {
  */
 export function processStat(
   pid: number,
-  of: "process" | "main-thread" = "process",
+  scope: "process" | "main-thread" = "process",
 ): readonly string[] | null {
-  const text = readProcess(pid, of === "process" ? "stat" : `task/${pid}/stat`);
+  const text = readProcess(pid, scope === "process" ? "stat" : `task/${pid}/stat`);
   return text === null ? null : text.slice(text.lastIndexOf(")") + 2).split(" ");
 }
 
@@ -253,7 +253,7 @@ function processName(pid: number): string | null {
   return readProcess(pid, "comm")?.trim() ?? null;
 }
 
-function send(pid: number, signal: NodeJS.Signals): void {
+function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {

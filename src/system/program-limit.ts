@@ -1,7 +1,7 @@
 /**
  * Enforces the limits of a running program: cancellation, a deadline, and a maximum time without progress.
  */
-import { Stillness } from "./stillness.ts";
+import { InactivityTimer } from "./stillness.ts";
 
 interface Limits {
   readonly signal?: AbortSignal | undefined;
@@ -25,19 +25,19 @@ export interface ReachedLimit {
   /** Whether the program was cancelled through its `signal`, as opposed to reaching a time limit. */
   readonly isSignal: boolean;
   /** The text that follows the program's name in the error message, such as "was cancelled". */
-  readonly words: string;
+  readonly description: string;
 }
 
 /**
  * How long to wait for a killed program. It normally exits sooner, unless it hangs on a disk, or a child that
  * has left the process group holds its pipes open.
  */
-const KILLED_MS_MAX = 1_000;
+const KILL_WAIT_MS_MAX = 1_000;
 /** How many times the program's activity is checked within `stillMs`. */
-const LOOKS = 4;
+const ACTIVITY_CHECK_COUNT = 4;
 
-export function overdue(deadlineMs: number): ReachedLimit {
-  return { isSignal: false, words: `took longer than ${deadlineMs / 1_000} s and was stopped` };
+export function exceededDeadline(deadlineMs: number): ReachedLimit {
+  return { isSignal: false, description: `took longer than ${deadlineMs / 1_000} s and was stopped` };
 }
 
 /**
@@ -55,27 +55,31 @@ export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number
       for (const timer of timers) clearTimeout(timer);
     },
   };
-  const reach = (limit: ReachedLimit): void => {
-    if (!limit.isSignal) timers.push(setTimeout(giveUp, KILLED_MS_MAX));
+  const onLimitReached = (limit: ReachedLimit): void => {
+    if (!limit.isSignal) timers.push(setTimeout(giveUp, KILL_WAIT_MS_MAX));
     if (watch.reached !== undefined) return;
     watch.reached = limit;
     kill();
   };
-  const cancel = () => reach({ isSignal: true, words: "was cancelled" });
+  const cancel = () => onLimitReached({ isSignal: true, description: "was cancelled" });
   signal?.addEventListener("abort", cancel);
-  if (deadlineMs !== undefined) timers.push(setTimeout(() => reach(overdue(deadlineMs)), deadlineMs));
+  if (deadlineMs !== undefined)
+    timers.push(setTimeout(() => onLimitReached(exceededDeadline(deadlineMs)), deadlineMs));
   if (stillMs !== undefined) {
     // Time is measured by counting checks instead of reading a clock, because this process cannot observe the
     // program while it is itself suspended.
-    const lookMs = Math.ceil(stillMs / LOOKS);
+    const checkIntervalMs = Math.ceil(stillMs / ACTIVITY_CHECK_COUNT);
     let watchedMs = 0;
-    const stillness = new Stillness(group, watchedMs, lookMs);
-    const look = (): void => {
-      watchedMs += lookMs;
-      if (stillness.stillMs(watchedMs, "count") >= stillMs)
-        reach({ isSignal: false, words: `stood still for ${stillMs / 1_000} s and was stopped` });
+    const inactivity = new InactivityTimer(group, watchedMs, checkIntervalMs);
+    const checkActivity = (): void => {
+      watchedMs += checkIntervalMs;
+      if (inactivity.stillMs(watchedMs, "count") >= stillMs)
+        onLimitReached({
+          isSignal: false,
+          description: `stood still for ${stillMs / 1_000} s and was stopped`,
+        });
     };
-    timers.push(setInterval(look, lookMs));
+    timers.push(setInterval(checkActivity, checkIntervalMs));
   }
   return watch;
 }

@@ -6,8 +6,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { childOf, isGoneOrHidden, killGroup } from "./own-processes.ts";
-import { type Limit, overdue, type ReachedLimit, watchLimit } from "./program-limit.ts";
+import { isGoneOrHidden, killGroup, startedProcessOf } from "./own-processes.ts";
+import { exceededDeadline, type Limit, type ReachedLimit, watchLimit } from "./program-limit.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -31,7 +31,7 @@ export interface ProgramOptions {
   readonly keepsAllOutput?: true;
   /** Called once the program is running, with its pid, which is also the id of its process group. */
   readonly onStarted?: (pid: number) => void;
-  /** Whether the program runs with a lower priority than PostgreSQL. See `inBackground`. */
+  /** Whether the program runs with a lower priority than PostgreSQL. See `withLowPriority`. */
   readonly isBackground?: boolean;
 }
 
@@ -71,11 +71,11 @@ export type ProgramResult = Result<ProgramOutput, ProgramFailure>;
  * The deadline for a program that only reads a few small files. Such a program takes this long only if a disk
  * or a name service hangs.
  */
-export const BRIEF_MS_MAX = 60_000;
+export const SHORT_PROGRAM_MS_MAX = 60_000;
 
 /** How many characters at the end of a program's output are retained. */
-const KEPT_CHARACTERS = 64 * 1024;
-const TOLD_CHARACTERS = 2000;
+const OUTPUT_CHARACTERS_MAX = 64 * 1024;
+const MESSAGE_OUTPUT_CHARACTERS_MAX = 2000;
 /**
  * This nice value gives a tenth of an ordinary process's CPU share, so the program still finishes on a busy
  * host.
@@ -101,9 +101,10 @@ function resultOf(
   { stdout, stderr }: ProgramOutput,
 ): ProgramResult {
   if (exitCode === 0) return ok({ stdout, stderr });
-  const said = (stderr.trim() || stdout.trim()).slice(-TOLD_CHARACTERS);
-  if (exitCode === null) return err(failure(`${file} ended with signal ${signalCode}: ${said}`, stderr));
-  return err({ ...failure(`${file} ended with exit code ${exitCode}: ${said}`, stderr), exitCode });
+  const outputTail = (stderr.trim() || stdout.trim()).slice(-MESSAGE_OUTPUT_CHARACTERS_MAX);
+  if (exitCode === null)
+    return err(failure(`${file} ended with signal ${signalCode}: ${outputTail}`, stderr));
+  return err({ ...failure(`${file} ended with exit code ${exitCode}: ${outputTail}`, stderr), exitCode });
 }
 
 /**
@@ -119,7 +120,7 @@ export async function runProgram(run: ProgramRun): Promise<ProgramResult> {
   if (run.signal?.aborted) return err({ ...failure(`${file} was cancelled`), wasCancelled: true });
   let child: Bun.Subprocess;
   try {
-    child = Bun.spawn([...(run.isBackground === true ? inBackground(run.command) : run.command)], {
+    child = Bun.spawn([...(run.isBackground === true ? withLowPriority(run.command) : run.command)], {
       stdin: run.input === undefined ? "ignore" : Buffer.from(run.input),
       stdout: run.output ?? "pipe",
       stderr: run.output ?? "pipe",
@@ -130,23 +131,23 @@ export async function runProgram(run: ProgramRun): Promise<ProgramResult> {
   } catch (error) {
     return err(failure(`${file} could not be started: ${messageOf(error)}`));
   }
-  const started = childOf(child.pid);
+  const started = startedProcessOf(child.pid);
   const kill = (): void => {
     if (started !== null) killGroup(started);
   };
   using limit = watchLimit(run, child.pid, kill);
-  const keptMax = run.keepsAllOutput === true ? Number.POSITIVE_INFINITY : KEPT_CHARACTERS;
-  const stdout = collect(child.stdout, run.onOutputLine, keptMax);
-  const stderr = collect(child.stderr, run.onErrorLine, KEPT_CHARACTERS);
+  const charactersMax = run.keepsAllOutput === true ? Number.POSITIVE_INFINITY : OUTPUT_CHARACTERS_MAX;
+  const stdout = collect(child.stdout, run.onOutputLine, charactersMax);
+  const stderr = collect(child.stderr, run.onErrorLine, OUTPUT_CHARACTERS_MAX);
   try {
     if (run.isBackground !== true) {
       giveOrdinaryPriority(child.pid);
-      loseProtection(child.pid);
+      dropOomProtection(child.pid);
     }
     run.onStarted?.(child.pid);
     await Promise.race([Promise.all([stdout.read(), stderr.read(), child.exited]), limit.givenUp]);
     if (limit.reached !== undefined)
-      return err(failure(`${file} ${limit.reached.words}`, stderr.text, limit.reached));
+      return err(failure(`${file} ${limit.reached.description}`, stderr.text, limit.reached));
     return resultOf(file, child, { stdout: stdout.text, stderr: stderr.text });
   } catch (error) {
     // The program is killed, because nobody reads its output any more.
@@ -168,9 +169,9 @@ export async function askProgram(
   command: readonly string[],
   environment: Environment = {},
 ): Promise<ProgramResult> {
-  const asked = await runProgram({ command, environment, deadlineMs: BRIEF_MS_MAX });
-  if (!asked.ok && asked.error.hasTimedOut) throw new Error(asked.error.message);
-  return asked;
+  const result = await runProgram({ command, environment, deadlineMs: SHORT_PROGRAM_MS_MAX });
+  if (!result.ok && result.error.hasTimedOut) throw new Error(result.error.message);
+  return result;
 }
 
 /**
@@ -183,11 +184,13 @@ export function runBlocking(
   options: { readonly deadlineMs: number } & Partial<Pick<Daemon, "environment" | "directory" | "user">>,
 ): ProgramResult {
   const { deadlineMs: timeout, environment: env = process.env, directory: cwd = ".", user } = options;
-  const ran = Bun.spawnSync([...command], { ...user, cwd, env, timeout, killSignal: "SIGKILL" });
-  const [file, stderr] = [nameOf(command), ran.stderr.toString()];
-  if (ran.exitedDueToTimeout === true)
-    return err(failure(`${file} ${overdue(timeout).words}`, stderr, overdue(timeout)));
-  return resultOf(file, ran, { stdout: ran.stdout.toString(), stderr });
+  const result = Bun.spawnSync([...command], { ...user, cwd, env, timeout, killSignal: "SIGKILL" });
+  const [file, stderr] = [nameOf(command), result.stderr.toString()];
+  if (result.exitedDueToTimeout === true)
+    return err(
+      failure(`${file} ${exceededDeadline(timeout).description}`, stderr, exceededDeadline(timeout)),
+    );
+  return resultOf(file, result, { stdout: result.stdout.toString(), stderr });
 }
 
 /**
@@ -227,12 +230,14 @@ export function startDaemon<Input extends "ignore" | "pipe" = "ignore">(
   return child;
 }
 
-/** Returns the environment variables that are set and whose names `isKept` accepts. */
+/** Returns the environment variables that are set and whose names `shouldInclude` accepts. */
 export function variablesOf(
   environment: Environment,
-  isKept: (name: string) => boolean,
+  shouldInclude: (name: string) => boolean,
 ): Record<string, string> {
-  const entries = Object.entries(environment).filter(([name, value]) => value !== undefined && isKept(name));
+  const entries = Object.entries(environment).filter(
+    ([name, value]) => value !== undefined && shouldInclude(name),
+  );
   return Object.fromEntries(entries) as Record<string, string>;
 }
 
@@ -261,9 +266,12 @@ export function isLibpqVariable(name: string): boolean {
  * variables of libpq, guacamole and its runtime are removed.
  */
 export function serverEnvironment(environment: Environment, dataDirectory: string): Record<string, string> {
-  const kept = variablesOf(environment, (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name));
+  const inherited = variablesOf(
+    environment,
+    (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name),
+  );
   // `PGDATA` is set as `pg_ctl` sets it.
-  return { ...kept, LC_ALL: "C", PGDATA: dataDirectory };
+  return { ...inherited, LC_ALL: "C", PGDATA: dataDirectory };
 }
 
 /**
@@ -288,7 +296,7 @@ export function giveOrdinaryPriority(pid: number): void {
  * priority follows from the CPU priority (ioprio_set(2)). When memory runs out, the kernel kills the command
  * first.
  */
-function inBackground(command: readonly string[]): readonly string[] {
+function withLowPriority(command: readonly string[]): readonly string[] {
   const script = `echo 1000 > /proc/self/oom_score_adj; exec nice -n ${Math.max(0, BACKGROUND_NICE - getPriority())} "$@"`;
   return ["/bin/sh", "-c", script, "sh", ...command];
 }
@@ -298,7 +306,7 @@ function inBackground(command: readonly string[]): readonly string[] {
  * the server (`OOMScoreAdjust=-900`), but the loss of a short-lived program matters much less. Every user may
  * give up this protection.
  */
-function loseProtection(pid: number): void {
+function dropOomProtection(pid: number): void {
   if (Number(readFileSync("/proc/self/oom_score_adj", "utf8")) >= 0) return;
   try {
     writeFileSync(`/proc/${pid}/oom_score_adj`, "0");
@@ -308,7 +316,7 @@ function loseProtection(pid: number): void {
 }
 
 /** Collects the output of a stream. `text` holds the output so far, even if the stream never ends. */
-function collect(stream: unknown, onLine: ((line: string) => void) | undefined, keptMax: number) {
+function collect(stream: unknown, onLine: ((line: string) => void) | undefined, charactersMax: number) {
   const reader = stream instanceof ReadableStream ? stream.getReader() : null;
   return {
     text: "",
@@ -319,7 +327,7 @@ function collect(stream: unknown, onLine: ((line: string) => void) | undefined, 
       for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
         const text = decoder.decode(chunk.value, { stream: true });
         this.text += text;
-        if (this.text.length > keptMax) this.text = this.text.slice(-keptMax);
+        if (this.text.length > charactersMax) this.text = this.text.slice(-charactersMax);
         if (onLine === undefined) continue;
         const lines = (pending + text).split(/[\r\n]/);
         pending = lines.pop() ?? "";

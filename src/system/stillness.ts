@@ -4,29 +4,29 @@
  */
 import { activityOf, activityOfGroup } from "./own-processes.ts";
 
-export class Stillness {
+export class InactivityTimer {
   /** The program's pid, which is also the id of its process group. */
   readonly pid: number;
-  readonly #lookMs: number;
+  readonly #checkIntervalMs: number;
   #activity: string | null = null;
-  #movedAtMs: number;
-  #lookedAtMs: number;
+  #activeAtMs: number;
+  #checkedAtMs: number;
 
   /**
    * Starts measuring at `nowMs`.
-   * @param lookMs the process table is read only after the program has reported no progress for this long,
+   * @param checkIntervalMs the process table is read only after the program has reported no progress for this long,
    * and at most once in this interval.
    */
-  constructor(pid: number, nowMs: number, lookMs: number) {
+  constructor(pid: number, nowMs: number, checkIntervalMs: number) {
     this.pid = pid;
-    this.#lookMs = lookMs;
-    this.#movedAtMs = nowMs;
-    this.#lookedAtMs = nowMs;
+    this.#checkIntervalMs = checkIntervalMs;
+    this.#activeAtMs = nowMs;
+    this.#checkedAtMs = nowMs;
   }
 
-  noteProgress(nowMs: number): void {
-    this.#movedAtMs = nowMs;
-    this.#lookedAtMs = nowMs;
+  recordProgress(nowMs: number): void {
+    this.#activeAtMs = nowMs;
+    this.#checkedAtMs = nowMs;
   }
 
   /**
@@ -34,12 +34,12 @@ export class Stillness {
    * @param children whether the activity of the program's child processes is included.
    */
   stillMs(nowMs: number, children: "count" | "ignored"): number {
-    if (nowMs - this.#lookedAtMs >= this.#lookMs) {
+    if (nowMs - this.#checkedAtMs >= this.#checkIntervalMs) {
       const activity = children === "count" ? activityOfGroup(this.pid) : activityOf(this.pid);
-      if (activity !== this.#activity) this.#movedAtMs = nowMs;
+      if (activity !== this.#activity) this.#activeAtMs = nowMs;
       this.#activity = activity;
-      this.#lookedAtMs = nowMs;
+      this.#checkedAtMs = nowMs;
     }
-    return Math.round(this.#lookedAtMs - this.#movedAtMs);
+    return Math.round(this.#checkedAtMs - this.#activeAtMs);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { BRIEF_MS_MAX, type ProgramRun, runBlocking, runProgram } from "./program.ts";
+import { type ProgramRun, runBlocking, runProgram, SHORT_PROGRAM_MS_MAX } from "./program.ts";
 
 export interface SystemUser {
   readonly name: string;
@@ -16,10 +16,10 @@ export interface SystemUser {
  * Runs `id`, and returns its output, or null if there is no such user.
  * @throws {Error} if the user database does not respond.
  */
-function askId(...args: readonly string[]): string | null {
-  const ran = runBlocking(["id", ...args], { deadlineMs: BRIEF_MS_MAX });
-  if (!ran.ok && ran.error.hasTimedOut) throw new Error(ran.error.message);
-  return ran.ok ? ran.value.stdout.trim() : null;
+function runId(...args: readonly string[]): string | null {
+  const result = runBlocking(["id", ...args], { deadlineMs: SHORT_PROGRAM_MS_MAX });
+  if (!result.ok && result.error.hasTimedOut) throw new Error(result.error.message);
+  return result.ok ? result.value.stdout.trim() : null;
 }
 
 /**
@@ -27,9 +27,9 @@ function askId(...args: readonly string[]): string | null {
  * @param name the user's name, by default that of this process's user.
  * @returns null if there is no such user.
  */
-export function findUser(name = askId("-un")): SystemUser | null {
+export function findUser(name = runId("-un")): SystemUser | null {
   if (name === null) return null;
-  const [uid, gid] = [askId("-u", "--", name), askId("-g", "--", name)];
+  const [uid, gid] = [runId("-u", "--", name), runId("-g", "--", name)];
   return uid === null || gid === null ? null : { name, uid: Number(uid), gid: Number(gid) };
 }
 
@@ -38,7 +38,7 @@ export function findUser(name = askId("-un")): SystemUser | null {
  * @throws {Error} if the system does not know the user, in which case PostgreSQL would not run either.
  */
 export function ownUser(): { readonly uid: number; readonly username: string } {
-  const [uid, username] = [process.getuid?.() ?? 0, askId("-un")];
+  const [uid, username] = [process.getuid?.() ?? 0, runId("-un")];
   if (username !== null) return { uid, username };
   throw new Error(
     `this system knows no user with the id ${uid}, as which this process runs; PostgreSQL needs one with a name (an entry in /etc/passwd)`,
@@ -68,7 +68,7 @@ export function asSystemUser(user: string, command: readonly string[]): Result<r
   if (setpriv === null)
     return err("root's rights are given up with 'setpriv' (util-linux), which is not here");
   try {
-    return ok(withRights(setpriv, systemUser(user), command));
+    return ok(withSetpriv(setpriv, systemUser(user), command));
   } catch (error) {
     return err(messageOf(error));
   }
@@ -81,15 +81,15 @@ export function asSystemUser(user: string, command: readonly string[]): Result<r
 export async function runAsUser(user: string, run: ProgramRun): Promise<Result<string, string>> {
   const command = asSystemUser(user, run.command);
   if (!command.ok) return err(`${run.command[0]} was not run: ${command.error}`);
-  const ran = await runProgram({ ...run, command: command.value });
-  return ran.ok ? ok(ran.value.stdout.trim()) : err(ran.error.message);
+  const result = await runProgram({ ...run, command: command.value });
+  return result.ok ? ok(result.value.stdout.trim()) : err(result.error.message);
 }
 
 /**
  * Wraps a command in `setpriv`. That keeps the user's supplementary groups (such as Debian's `ssl-cert`),
  * which setting only a uid and a gid would drop.
  */
-export function withRights(
+export function withSetpriv(
   setpriv: string,
   { uid, gid }: SystemUser,
   command: readonly string[],

@@ -12,9 +12,9 @@ export function whyNotWritable(path: string | null, user: string): string | null
   const command = asSystemUser(user, path === null ? [] : ["test", "-w", path]);
   if (!command.ok) return command.error;
   if (path === null) return null;
-  const ran = runBlocking(command.value, { deadlineMs: STORAGE_MS_MAX });
-  if (ran.ok) return null;
-  if (ran.error.hasTimedOut) return `${path} does not answer`;
+  const result = runBlocking(command.value, { deadlineMs: STORAGE_MS_MAX });
+  if (result.ok) return null;
+  if (result.error.hasTimedOut) return `${path} does not answer`;
   const who = process.getuid?.() === 0 ? `the system user ${user}` : "this user";
   return `${path} is not writable by ${who}`;
 }

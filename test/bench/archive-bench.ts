@@ -4,7 +4,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { DEFAULT_WAL_SEGMENT_MB } from "../../src/api/status/cluster-documents.ts";
 import { syncDirectory, writeDurably } from "../../src/disk/durable-file.ts";
-import { markArchive } from "../../src/postgres/backup/directory-archive.ts";
+import { createArchiveMarker } from "../../src/postgres/backup/directory-archive.ts";
 import { median } from "./measured.ts";
 import { table } from "./publish.ts";
 
@@ -40,7 +40,7 @@ function measureSize(
   const [file, archive] = [join(directory, NAME), join(directory, `archive-${segmentMb}`)];
   writeDurably(file, (write) => write(randomBytes(segmentMb * 1024 * 1024)));
   mkdirSync(archive);
-  markArchive(archive);
+  createArchiveMarker(archive);
   const runs = Array.from({ length: rounds }, () => Object.entries(COMMANDS))
     .flat()
     .map(([name, command]) => {

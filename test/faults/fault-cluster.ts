@@ -79,7 +79,7 @@ export class FaultCluster {
       binDirectory: options.binDirectory ?? newestPostgres().binDirectory,
       environment: bareEnvironment(),
       clock: realClock,
-      integer: nextPort,
+      randomInteger: nextPort,
       prefix: `${DIRECTORY_BEGIN}${process.pid}-`,
     });
     remember(this);

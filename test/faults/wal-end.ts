@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../src/base/lsn.ts";
 import {
   hasPageAt,
-  openIfThere,
+  openIfExists,
   parseWalSegment,
-  type WalForm,
   type WalSegment,
+  type WalSizes,
 } from "../../src/postgres/wal/wal-segments.ts";
 import { runProgram } from "../../src/system/program.ts";
 
@@ -50,7 +50,7 @@ export async function readWalEnd(dataDirectory: string, binDirectory: string): P
 /** Those of the newest timeline that have been written to, in order: files are named for WAL to come, and used again for it. */
 function newestSegments(walDirectory: string): {
   readonly segments: readonly WalSegment[];
-  readonly form: WalForm;
+  readonly form: WalSizes;
 } {
   const names = readdirSync(walDirectory).filter((name) => SEGMENT_NAME.test(name));
   const segmentBytes = Math.max(...names.map((name) => statSync(join(walDirectory, name)).size));
@@ -68,7 +68,7 @@ function newestSegments(walDirectory: string): {
 }
 
 function isWritten(path: string, startLsn: Lsn): boolean {
-  const file = openIfThere(path);
+  const file = openIfExists(path);
   if (file === null) return false;
   try {
     return hasPageAt(file, 0, startLsn);
@@ -81,7 +81,7 @@ function isWritten(path: string, startLsn: Lsn): boolean {
  * Where the next record would begin, by a line of `pg_waldump`; null for any other line. The record's length leaves out the headers of
  * the pages that it runs across.
  */
-export function endOfRecord(line: string, { segmentBytes, pageBytes }: WalForm): Lsn | null {
+export function endOfRecord(line: string, { segmentBytes, pageBytes }: WalSizes): Lsn | null {
   const found =
     /^rmgr: .* len \(rec\/tot\): +\d+\/ *(\d+), .* lsn: ([0-9A-F]+\/[0-9A-F]+), .* desc: (\w*)/.exec(line);
   const begin = parseLsn(found?.[2] ?? "");

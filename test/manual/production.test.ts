@@ -358,7 +358,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     });
     await story.untilWritesGoOn();
     await story.ledger.stop();
-    await expect(story.ledger.missing()).resolves.toEqual([]);
+    await expect(story.ledger.findMissingRows()).resolves.toEqual([]);
     const moment = await story.sql(primary, "SELECT clock_timestamp() AT TIME ZONE 'UTC'");
     await write(story, "too late");
     await page.run("restore", primary, { fill: { "2027-01-31 14:03": moment } });

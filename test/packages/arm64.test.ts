@@ -63,7 +63,7 @@ function make(): LocalCluster {
       binDirectory: newestPostgres().binDirectory,
       environment: bareEnvironment(),
       clock: realClock,
-      integer: nextPort,
+      randomInteger: nextPort,
       prefix: "guacamole-e2e-",
     }),
   );

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { contentsOf } from "../../src/packaging/contents.ts";
-import { makeRpm } from "../../src/packaging/make-rpm.ts";
+import { buildRpmPackage } from "../../src/packaging/make-rpm.ts";
 import { run } from "../../src/packaging/package-tree.ts";
 import { makeTestedPackage } from "../support/hosts/debian-packages.ts";
 import { testedBinary } from "../support/tested-binary.ts";
@@ -18,7 +18,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
   let release = "";
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "guacamole-rpm-test-"));
-    ({ file, release } = await makeTestedPackage(directory, makeRpm));
+    ({ file, release } = await makeTestedPackage(directory, buildRpmPackage));
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -35,7 +35,13 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
   function small(version: string, architecture = "amd64"): string {
     const executable = join(directory, "small");
     writeFileSync(executable, "#!/bin/sh\n");
-    return makeRpm({ version, architecture, executable, contents: contentsOf(() => ""), output: directory });
+    return buildRpmPackage({
+      version,
+      architecture,
+      executable,
+      contents: contentsOf(() => ""),
+      output: directory,
+    });
   }
 
   /** Whether rpm would install it on a host whose packages provide this, and the base system. */

@@ -5,7 +5,7 @@
 import { expect } from "bun:test";
 import { cpSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { makeRpm } from "../../src/packaging/make-rpm.ts";
+import { buildRpmPackage } from "../../src/packaging/make-rpm.ts";
 import { describeStory } from "../support/cluster-story.ts";
 import { CONFIGURATION, DebianCluster } from "../support/hosts/debian-cluster.ts";
 import { type DebianHost, DebianHosts } from "../support/hosts/debian-hosts.ts";
@@ -47,7 +47,7 @@ describeStory(
     part(
       "form a cluster: it starts guacamole where the file is, and asks for it elsewhere",
       async (story) => {
-        packages = await makePackages(story.directory, makeRpm);
+        packages = await makePackages(story.directory, buildRpmPackage);
         const setUp = async (host: DebianHost) => {
           await host.boot();
           await host.install("rpm");

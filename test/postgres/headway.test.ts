@@ -196,7 +196,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
           m1.sql(`ALTER SYSTEM SET ${name} = '${value}'`);
         await m1.ask({ kind: "restart-in-place", epoch: epoch(1), withinMs: WAIT_MS_MAX, needsLease: false });
         await until("it serves", async () =>
-          (await m1.probe.look(WAIT_MS_MAX)).kind === "primary" ? true : null,
+          (await m1.probe.readStatus(WAIT_MS_MAX)).kind === "primary" ? true : null,
         );
         m1.sql("SELECT pg_create_logical_replication_slot('s', 'test_decoding')");
         const { socketDirectory, port } = m1.settings();

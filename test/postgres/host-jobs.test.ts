@@ -5,7 +5,7 @@
 
 import { beforeAll, describe, expect, test } from "bun:test";
 import { JOBS, type JobKind, type JobRules } from "../../src/supervisor/job-kinds.ts";
-import { untoldJob } from "../../src/supervisor/process/successor.ts";
+import { unreportedJobOf } from "../../src/supervisor/process/successor.ts";
 import { JOB_CASES, untilIdle } from "../support/postgres/job-cases.ts";
 import { stderrLog } from "../support/postgres/postgres-clock.ts";
 import type { TestServer } from "../support/postgres/postgres-farm.ts";
@@ -46,7 +46,7 @@ describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
     const named = hasOperation ? `${rules.doing} (operation ${scene.operationId})` : rules.doing;
     expect((await host.look()).busy).toBe(rules.isExpendable ? null : named);
     if (kind === "backup" || kind === "restore")
-      expect(untoldJob({ paths: host.paths, log: stderrLog })).toBe(rules.doing);
+      expect(unreportedJobOf({ paths: host.paths, log: stderrLog })).toBe(rules.doing);
     expect(programs.states).toEqual(["hangs"]);
     await cancel(job, scene);
     await answered;

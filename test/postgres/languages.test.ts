@@ -5,9 +5,9 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Upstream } from "../../src/cluster/managed-settings.ts";
 import type { Parameters } from "../../src/cluster/parameters/parameters.ts";
-import { withLook } from "../../src/cluster/site/sightings.ts";
+import { withProbeResult } from "../../src/cluster/site/sightings.ts";
 import { showsDamage } from "../../src/cluster/status/start-failure.ts";
-import { errorIn } from "../../src/decision/replication/subscription-progress.ts";
+import { findWorkerError } from "../../src/decision/replication/subscription-progress.ts";
 import { openSession } from "../../src/postgres/own-session.ts";
 import { Catalog } from "../../src/postgres/roles/catalog.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
@@ -52,7 +52,7 @@ describe.skipIf(TRANSLATED === undefined)("a PostgreSQL with translations, as De
   const isSeenRunning = async (password?: string) => {
     const { hosts } = await look(password);
     expect(hosts).toMatchObject([{ state: "failed" }]);
-    return withLook({}, hosts, { timeline: timeline(2), lsn: lsn(1) }).ranAfter !== undefined;
+    return withProbeResult({}, hosts, { timeline: timeline(2), lsn: lsn(1) }).ranAfter !== undefined;
   };
 
   beforeAll(async () => {
@@ -115,7 +115,7 @@ describe.skipIf(TRANSLATED === undefined)("a PostgreSQL with translations, as De
       home,
     });
     const error = await until("it has an error", async () =>
-      errorIn(await catalog.logTail(), { id: 0, name }),
+      findWorkerError(await catalog.logTail(), { id: 0, name }),
     );
     expect(error).toMatch(new RegExp(`^не удалось .*/nowhere/${name}`));
     server.sql(`ALTER SUBSCRIPTION ${name} DISABLE`);

@@ -21,7 +21,7 @@ describePrimary((primary) => {
       await writer.prepare();
       writer.start();
       await untilTrue("rows are acknowledged", () => writer.acknowledged.length >= 20);
-      expect(await writer.missing()).toEqual([]);
+      expect(await writer.findMissingRows()).toEqual([]);
     } finally {
       await writer.stop();
       await writer.close();

@@ -13,7 +13,7 @@ import { until } from "../support/until.ts";
 async function lookAnew({ socketDirectory, port }: TestServer) {
   const probe = new Probe({ socketDirectory, port, clock: realClock });
   try {
-    const look = await probe.look(WAIT_MS_MAX);
+    const look = await probe.readStatus(WAIT_MS_MAX);
     if (look.kind !== "closed" || look.outside === null) throw new Error(`it is ${JSON.stringify(look)}`);
     return look.outside;
   } finally {

@@ -119,7 +119,7 @@ describePrimary((primary) => {
     "a member leaves the database postgres to a DROP DATABASE (at rest: %p)",
     async (isAtRest) => {
       const { socketDirectory, port, probe } = primary.server;
-      const look = () => probe.look(WAIT_MS_MAX, undefined, isAtRest);
+      const look = () => probe.readStatus(WAIT_MS_MAX, undefined, isAtRest);
       await probe.check({ isPrimary: true, withParameters: true }, WAIT_MS_MAX);
       await probe.provision(WAIT_MS_MAX);
       for (let turn = 0; turn < 3; turn++) await look();
@@ -153,23 +153,23 @@ describePrimary((primary) => {
       const isTrigger = done.some((statement) => statement.includes("EVENT TRIGGER"));
       const place = isTrigger ? "postgres" : "rescue";
       const standing = primary.server.probe;
-      await standing.look(WAIT_MS_MAX);
+      await standing.readStatus(WAIT_MS_MAX);
       asRescuer(done, place);
       const { socketDirectory, port } = primary.server;
       // As a member does that was started just now, and one that was in before.
       const fresh = new Probe({ socketDirectory, port, clock: realClock });
       try {
-        const seen = await fresh.look(WAIT_MS_MAX);
+        const seen = await fresh.readStatus(WAIT_MS_MAX);
         // Functions are granted in each database.
         if (seen.kind === "primary" && !seen.isProvisioned && why === null)
           await fresh.provision(WAIT_MS_MAX);
-        expect(await fresh.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary", isProvisioned: true });
+        expect(await fresh.readStatus(WAIT_MS_MAX)).toMatchObject({ kind: "primary", isProvisioned: true });
         const question = { isPrimary: true, withParameters: true };
         const checked = await fresh.check(question, WAIT_MS_MAX);
         expect(checked).toMatchObject({ connection: "works", write: "works" });
         expect(checked.entry?.why ?? null).toEqual(why === null ? null : expect.stringMatching(why));
         await fresh.checkpoint(WAIT_MS_MAX);
-        expect(await standing.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
+        expect(await standing.readStatus(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
         if (why === null)
           expect((await fresh.settings(null, WAIT_MS_MAX)).settings.length).toBeGreaterThan(0);
       } finally {

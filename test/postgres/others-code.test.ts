@@ -1,13 +1,13 @@
 /** The superuser's sessions on a live server evaluate nothing of a database's owner with their own rights. */
 import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { changedDeclaration, insideQuestions } from "../../src/cluster/roles/declared.ts";
+import { changedDeclaration, contentsRequestsOf } from "../../src/cluster/roles/declared.ts";
 import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
 import { readUnloggedTables } from "../../src/postgres/failover/read-price-facts.ts";
 import { readCodeAuthors } from "../../src/postgres/major-upgrade/code-authors.ts";
 import {
   analyzePartitioned,
-  superuserAt,
+  superuserEnvironmentOf,
   surveyServer,
 } from "../../src/postgres/major-upgrade/survey-server.ts";
 import { runProgram } from "../../src/system/program.ts";
@@ -54,7 +54,7 @@ describePrimary(
       const filledAfter = async (statements: string) => {
         run("copy", statements);
         wires.take();
-        const { databases } = await primary.catalog.read(insideQuestions(spec));
+        const { databases } = await primary.catalog.read(contentsRequestsOf(spec));
         expect(wires.take()).toEqual([]);
         const publisher = databases.get("copy")?.inside?.logical?.publishers.get("every");
         return publisher?.ok === true ? publisher.value.filled.toSorted() : publisher;
@@ -90,7 +90,8 @@ describePrimary(
       await analyzePartitioned(server);
       const command = [join(server.binDirectory, "vacuumdb"), "--all", "--analyze-in-stages"];
       expect(
-        (await runProgram({ command, environment: superuserAt(server), signal: server.signal })).ok,
+        (await runProgram({ command, environment: superuserEnvironmentOf(server), signal: server.signal }))
+          .ok,
       ).toBe(true);
       expect(wires.take()).toEqual([]);
       expect(primary.sqlIn("shop", "SELECT count(*) FROM pg_stats WHERE tablename = 'parted'")).toBe("1");

@@ -289,7 +289,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect(report.postmaster).toBeNull();
       expect(report.lastExit?.signal).toBe("SIGKILL");
       expect(report.dataDirectory).toMatchObject({ state: "in production", timeline: 2 });
-      expect((await m1.probe.look(WAIT_MS_MAX)).kind).toBe("starting");
+      expect((await m1.probe.readStatus(WAIT_MS_MAX)).kind).toBe("starting");
     });
 
     test("only an appointment for a new epoch promotes", async () => {
@@ -482,7 +482,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       await m2.endSupervisor("SIGTERM");
       await m2.supervise();
       expect((await m2.look()).postmaster?.pid).toBe(before?.pid);
-      expect((await m2.probe.look(WAIT_MS_MAX)).kind).toBe("primary");
+      expect((await m2.probe.readStatus(WAIT_MS_MAX)).kind).toBe("primary");
 
       expect(before).toMatchObject({ state: "running" });
       expect(before?.startTicks).toBeGreaterThan(0);

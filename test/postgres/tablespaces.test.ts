@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
-import { placesForCopies } from "../../src/postgres/tablespaces.ts";
+import { chooseTablespaceCopyPaths } from "../../src/postgres/tablespaces.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
@@ -107,7 +107,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const data = join(dirname(dataDirectory), "other");
       m2.runAsOwner(["mkdir", "-p", join(data, "pg_tblspc")]);
       m2.runAsOwner(["ln", "-s", join(missing, "guacamole-1"), join(data, "pg_tblspc", "1")]);
-      expect(placesForCopies([missing], [data])).toEqual([[missing, join(missing, "guacamole-2")]]);
+      expect(chooseTablespaceCopyPaths([missing], [data])).toEqual([[missing, join(missing, "guacamole-2")]]);
     });
 
     test("data that an operator has put aside keeps its tablespace when the member is cloned", async () => {

@@ -7,7 +7,7 @@ import type { OperationDocument } from "../../src/api/http/operation-document.ts
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import type { ApiClient } from "../../src/cli/client/client.ts";
 import { EXIT } from "../../src/cli/client/exit-code.ts";
-import { SCHEDULE } from "../../src/cluster/backup/job-records.ts";
+import { SCHEDULE_AUTHOR } from "../../src/cluster/backup/job-records.ts";
 import { logsOf } from "../../src/demo/failure-logs.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../src/demo/local-cluster.ts";
 import { createLedgerDatabase, type LedgerServer } from "../../src/postgres/ledger-writer.ts";
@@ -49,7 +49,7 @@ export function makeCluster(
     binDirectory: installation.binDirectory,
     environment: bareEnvironment(),
     clock: realClock,
-    integer: nextPort,
+    randomInteger: nextPort,
     prefix: "guacamole-e2e-",
   });
 }
@@ -173,7 +173,7 @@ export class ClusterLife extends ClusterStory {
     const automatic = async () =>
       (await api.get<OperationDocument[]>("/v1/operations?consistency=linearizable", WAIT_MS_MAX)).filter(
         ({ kind, by, finishedAt }) =>
-          kind === "rehearsal" && by === SCHEDULE && (finishedAt ?? askedAt) >= askedAt,
+          kind === "rehearsal" && by === SCHEDULE_AUTHOR && (finishedAt ?? askedAt) >= askedAt,
       );
     if ((await automatic()).length === 0) return false;
     await this.until("the automatic restore test has ended", async () =>

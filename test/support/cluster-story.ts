@@ -118,7 +118,7 @@ export abstract class ClusterStory {
   /** Each row that was ever acknowledged is on the primary. */
   async expectNothingLost(): Promise<void> {
     expect(this.ledger.acknowledged.length).toBeGreaterThan(0);
-    expect(await this.ledger.missing()).toEqual([]);
+    expect(await this.ledger.findMissingRows()).toEqual([]);
   }
 
   /** Runs one part of the story. */

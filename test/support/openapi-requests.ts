@@ -1,6 +1,6 @@
 /** Requests as an OpenAPI document describes them, and requests that are nearly so: for tests that ask a server anything. */
 import fc from "fast-check";
-import type { Need } from "../../src/api/http/access.ts";
+import type { AccessRequirement } from "../../src/api/http/access.ts";
 
 export interface Schema {
   readonly $ref?: string;
@@ -35,7 +35,7 @@ type Content = Named<{ readonly schema: Schema; readonly examples?: Named<{ read
 
 export interface Operation {
   readonly tags: readonly string[];
-  readonly "x-guacamole-scope": Need;
+  readonly "x-guacamole-scope": AccessRequirement;
   readonly parameters: readonly Parameter[];
   readonly requestBody?: { readonly required: boolean; readonly content: Content };
   readonly responses: Named<{ readonly headers?: Named<unknown>; readonly content: Content }>;

@@ -5,7 +5,7 @@ import { apply } from "../../src/cluster/apply.ts";
 import type { Change, Outcome } from "../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import type { HostOperationKind, OperationKind } from "../../src/cluster/history/operation-kind.ts";
-import { NO_STANDING } from "../../src/cluster/site/link.ts";
+import { NO_SITE_DECISIONS } from "../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../src/cluster/state.ts";
 import { appointed, epoch, fenced, id, position, promoted } from "./first-release/life.ts";
 import {
@@ -102,7 +102,7 @@ export const COURSES: Readonly<Record<Exclude<OperationKind, "initialize" | "rec
         {
           kind: "hear-site",
           linkId: "link",
-          report: { ...NO_STANDING, servedAt: 0, tookAt: 2, wasOffered: true },
+          report: { ...NO_SITE_DECISIONS, servedAt: 0, tookAt: 2, wasOffered: true },
         },
       ],
     },

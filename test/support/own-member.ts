@@ -1,11 +1,11 @@
-import type { OwnMember } from "../../src/agent/own-member.ts";
+import type { ThisMember } from "../../src/agent/own-member.ts";
 import type { Consensus } from "../../src/cluster/consensus.ts";
 import { id } from "./situation.ts";
 
 const ignore = () => {};
 
 /** The member m1 before its first look. Its consensus needs only the parts that the test uses. */
-export function ownMember(consensus: Partial<Consensus>): OwnMember {
+export function ownMember(consensus: Partial<Consensus>): ThisMember {
   return {
     selfId: id("m1"),
     consensus: consensus as Consensus,

@@ -2,9 +2,9 @@
 import type { Consensus } from "../../src/cluster/consensus.ts";
 import { REPLICATION_ROLE } from "../../src/cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../src/cluster/observation.ts";
-import type { Signs } from "../../src/cluster/probed-server.ts";
+import type { ChangeIndicators } from "../../src/cluster/probed-server.ts";
 import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
-import type { OwnPostgres } from "../../src/host/local-postgres.ts";
+import type { MemberPostgres } from "../../src/host/local-postgres.ts";
 import type { SupervisorLink } from "../../src/host/supervisor-link.ts";
 import type { SupervisorReport } from "../../src/supervisor/socket/protocol.ts";
 import type { CountingClock } from "./counting-clock.ts";
@@ -36,7 +36,7 @@ const { observations: OBSERVED } = clusterView(STATE, {
   m3: { postgres: STANDBY_SEEN },
 });
 
-const SIGNS: Signs = {
+const SIGNS: ChangeIndicators = {
   wal: "",
   files: "",
   settings: "",
@@ -91,7 +91,7 @@ export function consensusOf(name: string, clock: CountingClock): Consensus {
   return consensus as unknown as Consensus;
 }
 
-export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
+export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
   const { synchronous, ancestors, ...seen } = PRIMARY_SEEN;
   const look: SupervisorReport = {
     postgresVersion: "18.0",
@@ -135,7 +135,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
   return {
     supervisor: supervisor as unknown as SupervisorLink,
     probe: counted(clock, "SQL", {
-      look: name === "m1" ? asPrimary : STANDBY_SEEN,
+      readStatus: name === "m1" ? asPrimary : STANDBY_SEEN,
       check: { connection: "works", write: "works", detail: null, limits: {} },
       archiver: null,
       keepSettings: { ownBytes: 2 ** 29, raisedBytes: null, isRaisedInFiles: false, maxWalBytes: 2 ** 30 },
@@ -152,7 +152,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
       logicalSlots: { version: "18.0", slots: [], members: [] },
     }),
     newCatalog: () => counted(clock, "SQL", { keepPaused: [], sampleSubscriptions: [] }),
-    breakGlassRoles: counted(clock, "SQL", { look: [] }),
+    breakGlassRoles: counted(clock, "SQL", { list: [] }),
     poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
     linkRole: counted(clock, "SQL", { drop: false }),
     serverUsers: () => Promise.reject(new Error("nobody asks at rest")),

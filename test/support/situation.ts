@@ -13,7 +13,12 @@ import type {
   StandbyStatus,
 } from "../../src/cluster/observation.ts";
 import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
-import { type ClusterState, type Cohort, newestCohort, type Reign } from "../../src/cluster/state.ts";
+import {
+  type ClusterState,
+  type EpochState,
+  newestSyncStandbysId,
+  type SyncStandbys,
+} from "../../src/cluster/state.ts";
 import type { ClusterView } from "../../src/decision/cluster-view.ts";
 import type { MemberView } from "../../src/decision/member-view.ts";
 
@@ -41,11 +46,11 @@ export function member(name: string, extra: Partial<Member> = {}): Member {
   };
 }
 
-export function cohort(k: number, ...names: readonly string[]): Cohort {
+export function cohort(k: number, ...names: readonly string[]): SyncStandbys {
   return { k, standbyIds: names.map(id) };
 }
 
-export function reign(extra: Partial<Reign> = {}): Reign {
+export function reign(extra: Partial<EpochState> = {}): EpochState {
   return {
     epoch: epoch(1),
     primaryId: id("m1"),
@@ -198,7 +203,8 @@ export function clusterView(
       Object.entries(seen).map(([name, each]) => {
         const isReigning = state.reign?.primaryId === id(name);
         // It knew of the present cohort when it looked, unless the test says otherwise.
-        const known = isReigning && state.reign !== null ? { cohortKnown: newestCohort(state.reign) } : {};
+        const known =
+          isReigning && state.reign !== null ? { cohortKnown: newestSyncStandbysId(state.reign) } : {};
         return [id(name), observation(name, { ...each, more: { ...known, ...each.more } })];
       }),
     ),

@@ -5,7 +5,7 @@ import { crc32c } from "../../src/base/crc32c.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
 import { afterPageHeader, aligned, RECORD_HEADER_BYTES } from "../../src/postgres/wal/wal-records.ts";
-import { segmentName, type WalForm } from "../../src/postgres/wal/wal-segments.ts";
+import { segmentName, type WalSizes } from "../../src/postgres/wal/wal-segments.ts";
 
 const CHECKSUM_AT = 20;
 const LOGICAL_MESSAGE_MANAGER = 21;
@@ -14,12 +14,12 @@ const STALE = 0xee;
 
 /** It begins at position 0, so a position is also an offset in the stream. */
 export class WalStream {
-  readonly #form: WalForm;
+  readonly #form: WalSizes;
   readonly #bytes: Buffer;
   #end = 0;
   #previous = 0;
 
-  constructor(form: WalForm, segments: number) {
+  constructor(form: WalSizes, segments: number) {
     this.#form = form;
     this.#bytes = Buffer.alloc(segments * form.segmentBytes);
   }

@@ -29,7 +29,7 @@ test("each problem code is given somewhere", () => {
 });
 
 test("the page has each route", () => {
-  const endpoints: readonly Endpoint[] = endpointsOf({ watch: {} } as Services);
+  const endpoints: readonly Endpoint[] = endpointsOf({ auditor: {} } as Services);
   const sections = Object.entries(GROUPS).flatMap(([name, about]) => [
     `### ${name}`,
     `${about}.`,

@@ -1,11 +1,11 @@
 /** The tables of docs/monitoring.md and docs/troubleshooting.md are the code's. */
 import { expect, test } from "bun:test";
 import { METRICS } from "../../src/api/monitoring/metrics.ts";
-import { alertRules, DEFAULT_CHOICES } from "../../src/cli/monitoring/alert-rules.ts";
-import { TROUBLES } from "../../src/cluster/monitoring/warning-codes.ts";
+import { alertRules, DEFAULT_RULE_OPTIONS } from "../../src/cli/monitoring/alert-rules.ts";
+import { PROBLEM_DEFINITIONS } from "../../src/cluster/monitoring/warning-codes.ts";
 import * as protocol from "../../src/consensus/worker-protocol.ts";
 import { REASONS, type Reason } from "../../src/decision/reasons.ts";
-import { WAYS_OUT } from "../../src/decision/ways-out.ts";
+import { HOLD_REMEDIES } from "../../src/decision/ways-out.ts";
 import { documentAt } from "../support/documents.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 
@@ -21,7 +21,7 @@ test("every metric is listed", () => {
 });
 
 test("every alert is listed, with the link to its remedy", () => {
-  const rows = alertRules(DEFAULT_CHOICES).flatMap(
+  const rows = alertRules(DEFAULT_RULE_OPTIONS).flatMap(
     ({ alert, for: lasts, labels: { code, severity = "" } }) =>
       code === undefined ? [] : [[`[${alert}](troubleshooting.md#${code})`, severity, lasts]],
   );
@@ -32,14 +32,14 @@ test("every alert is listed, with the link to its remedy", () => {
 const rank = ([, severity = ""]: readonly string[]) => ["critical", "warning", "info"].indexOf(severity);
 
 test("every code has a remedy", () => {
-  const sections = Object.entries(TROUBLES)
+  const sections = Object.entries(PROBLEM_DEFINITIONS)
     .toSorted(([one], [other]) => one.localeCompare(other))
     .map(([code, { meaning, remedy }]) => `### ${code}\n\n${meaning}\n${remedy}`);
   expectGenerated(TROUBLESHOOTING, "remedies", sections.join("\n\n"));
 });
 
 test("every hold has a way out", () => {
-  const rows = Object.entries(WAYS_OUT).map(([reason, wayOut]) => [
+  const rows = Object.entries(HOLD_REMEDIES).map(([reason, wayOut]) => [
     `\`${reason}\``,
     withCode(REASONS[reason as Reason]),
     withCode(wayOut),

@@ -17,38 +17,38 @@ import { type BackupTool, type HostTool, toolFields } from "../../cluster/backup
 import {
   type CheckedWal,
   type CheckStatus,
-  commandMarkOf,
   type NeededFile,
   type RestoreVerdict,
+  restoreCommandHashOf,
 } from "../../cluster/backup/checked-wal.ts";
-import { standingsOf } from "../../cluster/backup/faults.ts";
-import { givenUpTimeline, laterThan } from "../../cluster/backup/histories.ts";
+import { assessBackups } from "../../cluster/backup/faults.ts";
+import { backupsAfterTimeline, givenUpTimeline } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { memberName } from "../../cluster/state.ts";
 import {
-  type Ageing,
   afterCheck,
-  aged,
+  ageSegments,
   type CheckStep,
   type CheckView,
-  carriedOver,
+  carryOverRecord,
   chooseChecker,
   decideCheck,
-  type Looks,
+  type LastFetches,
   lackingFiles,
   oldestRestorable,
-  place,
+  positionOnHistory,
   progressOf,
+  type SegmentAgeing,
   timelineOfSegment,
-  withMarks,
+  withGoalAdvanced,
 } from "../../decision/backup/check-archive.ts";
 import { holdersOf, probesFor } from "../../decision/backup/decide-offer.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
-import { type Askable, ask } from "../../supervisor/socket/ask.ts";
+import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import { OfferAgain, type OfferAgainOptions } from "./offer-again.ts";
+import { WalRearchiver, type WalRearchiverOptions } from "./offer-again.ts";
 
 /** Stores the `CheckedWal` record, so that it survives a restart of all members. */
 export interface CheckedWalStore {
@@ -58,8 +58,8 @@ export interface CheckedWalStore {
 }
 
 /** What the archive check needs from its member. */
-export interface ArchiveCheckOptions extends OfferAgainOptions {
-  readonly supervisor: Askable;
+export interface ArchiveCheckOptions extends WalRearchiverOptions {
+  readonly supervisor: SupervisorRequester;
   /** Returns the size of a WAL segment, or null if the cluster does not archive. */
   readonly segmentBytes: () => number | null;
   /** Returns a fingerprint of the tablespaces, which changes when one is created or dropped. */
@@ -69,7 +69,7 @@ export interface ArchiveCheckOptions extends OfferAgainOptions {
   readonly checkedStore: CheckedWalStore;
 }
 
-const TURN_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** After each fetch, the check pauses for as long as the fetch took, but within these limits. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
@@ -79,13 +79,13 @@ const PAUSE_MS_MAX = 10_000;
  * that may charge for each. Backups are also listed immediately when a backup operation ends, when the
  * tablespaces change, and when a WAL file is newly missing.
  */
-const LIST_MS = {
+const LIST_INTERVAL_MS = {
   pg_basebackup: { some: 15_000, none: 5_000 },
   pgbackrest: { some: 600_000, none: 60_000 },
 } as const;
 /** How long this member leaves the check to others after its supervisor has failed a request. */
-const UNABLE_MS = 60_000;
-const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
+const BACKOFF_AFTER_FAILURE_MS = 60_000;
+const NO_FETCHES: LastFetches = { first: null, other: null, failedAtMs: null };
 
 /**
  * The side loop of the archive check, which runs on every member with data. No iteration waits for the
@@ -94,14 +94,14 @@ const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
 export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideLoop {
   readonly name = "archive-check";
   #checked = this.options.checkedStore.read();
-  #stored = this.#checked;
-  #looks = NO_LOOKS;
+  #storedRecord = this.#checked;
+  #lastFetches = NO_FETCHES;
   /**
    * Tracks how long ago the newest segments were fetched. Null until this process has started to work on the
    * record as the checker.
    */
-  #ageing: Ageing | null = null;
-  readonly #offers = new OfferAgain(this.options);
+  #ageing: SegmentAgeing | null = null;
+  readonly #offers = new WalRearchiver(this.options);
   /** The listed backups, oldest first. Null if they are not known. */
   #backups: readonly Backup[] | null = null;
   /**
@@ -110,14 +110,14 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
    */
   #listAtMs = Number.NEGATIVE_INFINITY;
   #fetchAtMs = Number.NEGATIVE_INFINITY;
-  #ableAtMs = Number.NEGATIVE_INFINITY;
+  #backoffUntilMs = Number.NEGATIVE_INFINITY;
   /** The id of the last backup operation that succeeded. */
-  #madeId: string | undefined;
-  #isListOld = false;
+  #lastBackupOperationId: string | undefined;
+  #isListStale = false;
   /** The id of the last expiry that had ended when the listing was requested. */
-  #listedAfter: string | undefined;
+  #listedAfterExpiryId: string | undefined;
   /** The fingerprint of the tablespaces with which the last listing compared the backups. */
-  #listedMark = "";
+  #listedTablespaces = "";
   #listedTool: BackupTool | null = null;
   #status: CheckStatus | null = null;
 
@@ -127,39 +127,41 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   }
 
   turn(): Pause {
-    const delayMs = this.look();
+    const delayMs = this.runIteration();
     const hasArchive = () => this.options.segmentBytes() !== null;
     return hasArchive() ? delayMs : { until: hasArchive };
   }
 
   /** Runs one iteration. @returns the milliseconds until the next iteration. */
-  look(): number {
+  runIteration(): number {
     const { consensus, clock } = this.options;
     const segmentBytes = this.options.segmentBytes();
-    const own = this.options.status();
+    const ownStatus = this.options.status();
     if (segmentBytes === null) this.#status = null;
     // During a promotion the timeline history is unknown, so the previous status remains valid.
     const history = consensus.state.reign?.lineage ?? null;
-    if (segmentBytes === null || own === null || history === null) return TURN_MS;
+    if (segmentBytes === null || ownStatus === null || history === null) return CHECK_INTERVAL_MS;
     const nowMs = clock.nowMs();
     const backupTool = toolInUse(this.options.backupTool, consensus.state.spec);
     if (backupTool === null) this.#backups = [];
     // The spec may have been changed to name another stanza.
-    this.#isListOld ||= backupTool !== null && !isSameJson(backupTool, this.#listedTool);
-    const made = consensus.state.operations.findLast(
+    this.#isListStale ||= backupTool !== null && !isSameJson(backupTool, this.#listedTool);
+    const lastBackupOperation = consensus.state.operations.findLast(
       ({ kind, status }) => kind === "backup" && status === "succeeded",
     );
     // While an expiry runs, `isBackupOf` leaves out the backups that it removes. After it has ended, an older
     // listing may still contain backups that are gone together with their WAL.
     const { expiry } = consensus.state;
-    const isOutdated = this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfter;
-    if (made?.id !== this.#madeId || isOutdated) this.#isListOld = true;
-    this.#madeId = made?.id;
-    const isOld = this.#isListOld || this.options.tablespaceMark() !== this.#listedMark;
-    const isListDue = nowMs >= this.#listAtMs || (isOld && Number.isFinite(this.#listAtMs));
+    const isListedBeforeExpiry =
+      this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfterExpiryId;
+    if (lastBackupOperation?.id !== this.#lastBackupOperationId || isListedBeforeExpiry)
+      this.#isListStale = true;
+    this.#lastBackupOperationId = lastBackupOperation?.id;
+    const isStale = this.#isListStale || this.options.tablespaceMark() !== this.#listedTablespaces;
+    const isListDue = nowMs >= this.#listAtMs || (isStale && Number.isFinite(this.#listAtMs));
     if (backupTool !== null && isListDue) void this.driver.guard(this.#list(backupTool));
     const others = [...consensus.observations.values()].filter(
-      ({ status }) => status.memberId !== own.memberId,
+      ({ status }) => status.memberId !== ownStatus.memberId,
     );
     for (const { status } of others) {
       const checked = status.archive?.check?.checked ?? null;
@@ -167,29 +169,32 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       this.#checked = checked;
       this.#ageing = null;
     }
-    const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
-    const sound = standingsOf(consensus.state, ours).flatMap((each) =>
+    const clusterBackups = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
+    const restorableBackups = assessBackups(consensus.state, clusterBackups).flatMap((each) =>
       each.isRestorable ? [each.backup] : [],
     );
-    const backups = laterThan(givenUpTimeline(consensus.state), sound).flatMap((each) =>
-      place(each, history, segmentBytes),
+    const backups = backupsAfterTimeline(givenUpTimeline(consensus.state), restorableBackups).flatMap(
+      (each) => positionOnHistory(each, history, segmentBytes),
     );
-    const present = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
-    const statuses = [own, ...present.map(({ status }) => status)];
-    const isUnable = nowMs < this.#ableAtMs;
+    const connectedOthers = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
+    const statuses = [ownStatus, ...connectedOthers.map(({ status }) => status)];
+    const isUnable = nowMs < this.#backoffUntilMs;
     const checkerId = chooseChecker(statuses);
-    const isChecker = checkerId === own.memberId && !isUnable && backups.length > 0;
-    if (isChecker && isOutdated) return TURN_MS;
-    if (!isChecker) [this.#looks, this.#ageing] = [NO_LOOKS, null];
-    const verdict = isChecker ? this.#check(own, statuses, { history, segmentBytes, backups }, nowMs) : null;
-    const { stateKeys } = ours.find(({ endedAtMs }) => endedAtMs === backups.at(-1)?.endedAtMs) ?? {};
-    const newest = ours.at(-1);
+    const isChecker = checkerId === ownStatus.memberId && !isUnable && backups.length > 0;
+    if (isChecker && isListedBeforeExpiry) return CHECK_INTERVAL_MS;
+    if (!isChecker) [this.#lastFetches, this.#ageing] = [NO_FETCHES, null];
+    const verdict = isChecker
+      ? this.#check(ownStatus, statuses, { history, segmentBytes, backups }, nowMs)
+      : null;
+    const { stateKeys } =
+      clusterBackups.find(({ endedAtMs }) => endedAtMs === backups.at(-1)?.endedAtMs) ?? {};
+    const newest = clusterBackups.at(-1);
     this.#status = {
       backupCount: this.#backups?.length ?? null,
       newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
       ...(stateKeys === undefined ? {} : { stateKeys }),
       ...(newest?.lacksTablespace === true
-        ? { lacksTablespace: true, tablespaceMark: this.#listedMark }
+        ? { lacksTablespace: true, tablespaceMark: this.#listedTablespaces }
         : {}),
       ...(newest?.hasDamagedPages === true ? { withDamagedPages: newest.name } : {}),
       isUnable,
@@ -197,7 +202,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       verdict,
     };
     this.#store();
-    return this.#fetchAtMs > nowMs ? Math.min(TURN_MS, this.#fetchAtMs - nowMs) : TURN_MS;
+    return this.#fetchAtMs > nowMs ? Math.min(CHECK_INTERVAL_MS, this.#fetchAtMs - nowMs) : CHECK_INTERVAL_MS;
   }
 
   /**
@@ -206,35 +211,40 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
    * had a response from the archive yet.
    */
   #check(
-    own: MemberStatus,
+    ownStatus: MemberStatus,
     statuses: readonly MemberStatus[],
-    known: Omit<CheckView, "checked" | "end">,
+    baseView: Omit<CheckView, "checked" | "end">,
     nowMs: number,
   ): RestoreVerdict | null {
     const { state, observations } = this.options.consensus;
-    const primaryId = state.reign?.primaryId ?? own.memberId;
-    const archive = (primaryId === own.memberId ? own : observations.get(primaryId)?.status)?.archive;
-    const { end, latest } = endOfArchive(archive, known);
-    const commandMark = commandMarkOf(state);
-    const { checked: carried, ageing } = aged(
-      carriedOver(this.#checked, commandMark, known),
+    const primaryId = state.reign?.primaryId ?? ownStatus.memberId;
+    const archive = (primaryId === ownStatus.memberId ? ownStatus : observations.get(primaryId)?.status)
+      ?.archive;
+    const { end, latest } = endOfArchive(archive, baseView);
+    const commandMark = restoreCommandHashOf(state);
+    const { checked: carriedRecord, ageing } = ageSegments(
+      carryOverRecord(this.#checked, commandMark, baseView),
       this.#ageing,
       nowMs,
     );
     this.#ageing = ageing;
-    const view = { ...known, end, checked: withMarks({ ...known, end, checked: carried }, latest) };
-    this.#note(view.checked);
+    const view = {
+      ...baseView,
+      end,
+      checked: withGoalAdvanced({ ...baseView, end, checked: carriedRecord }, latest),
+    };
+    this.#updateRecord(view.checked);
     const restoreCommand = restoreCommandOf(state.spec);
     if (restoreCommand === "") return null;
-    const step = decideCheck(view, this.#looks, nowMs);
+    const step = decideCheck(view, this.#lastFetches, nowMs);
     if (step !== null && nowMs >= this.#fetchAtMs)
-      void this.driver.guard(this.#fetch(step, view, restoreCommand, memberName(state, own.memberId)));
-    if (step?.why === "first" && this.#looks === NO_LOOKS) return null;
+      void this.driver.guard(this.#fetch(step, view, restoreCommand, memberName(state, ownStatus.memberId)));
+    if (step?.why === "first" && this.#lastFetches === NO_FETCHES) return null;
     const verdict = verdictOf(view, archive?.fromWal ?? null);
     if (verdict.missing === null) return verdict;
     // The file is not offered while a new listing is due or pending, because it may have expired together
     // with its backup.
-    if (!this.#isListOld && Number.isFinite(this.#listAtMs))
+    if (!this.#isListStale && Number.isFinite(this.#listAtMs))
       void this.driver.guard(this.#offer(view, statuses));
     return { ...verdict, missing: { ...verdict.missing, ...this.#offers.refusalOf(verdict.missing.wal) } };
   }
@@ -252,14 +262,14 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       !(await this.#offers.offer({ wal: nameOf(file, view), why }, holdersOf(file, view, statuses), request))
     )
       return;
-    this.#looks = { ...this.#looks, failedAtMs: null };
+    this.#lastFetches = { ...this.#lastFetches, failedAtMs: null };
     this.driver.wake();
   }
 
   async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
     const { supervisor, clock, log } = this.options;
     const wal = nameOf(file, view);
-    const beganAtMs = clock.nowMs();
+    const startedAtMs = clock.nowMs();
     this.#fetchAtMs = Number.POSITIVE_INFINITY;
     try {
       const { ancestors } = view.history;
@@ -273,22 +283,22 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       if (problem !== null && !isSameJson(file, checked.missing?.file)) {
         log.warn("archive.not-returned", { wal, why: walProblem });
         // The file may have expired together with its backup, so the backups are listed again.
-        this.#isListOld = true;
+        this.#isListStale = true;
       }
-      this.#note(afterCheck({ ...view, checked }, file, problem));
+      this.#updateRecord(afterCheck({ ...view, checked }, file, problem));
       const atMs = clock.nowMs();
-      this.#looks = {
-        first: why === "first" && "lsn" in file ? { lsn: file.lsn, atMs } : this.#looks.first,
-        other: why === "other" ? { file, atMs } : this.#looks.other,
-        failedAtMs: problem === null ? this.#looks.failedAtMs : atMs,
+      this.#lastFetches = {
+        first: why === "first" && "lsn" in file ? { lsn: file.lsn, atMs } : this.#lastFetches.first,
+        other: why === "other" ? { file, atMs } : this.#lastFetches.other,
+        failedAtMs: problem === null ? this.#lastFetches.failedAtMs : atMs,
       };
     } catch (error) {
       // A failed request to the supervisor is no evidence about the archive. A supervisor of release 0.3.0
       // does not know this request.
       log.info("archive.check-failed", { wal, error: messageOf(error) });
-      this.#ableAtMs = clock.nowMs() + UNABLE_MS;
+      this.#backoffUntilMs = clock.nowMs() + BACKOFF_AFTER_FAILURE_MS;
     } finally {
-      const tookMs = clock.nowMs() - beganAtMs;
+      const tookMs = clock.nowMs() - startedAtMs;
       this.#fetchAtMs = clock.nowMs() + Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, tookMs));
       this.driver.wake();
     }
@@ -297,30 +307,30 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   async #list(tool: BackupTool): Promise<void> {
     const { supervisor, clock, log } = this.options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
-    this.#isListOld = false;
+    this.#isListStale = false;
     this.#listedTool = tool;
     const { expiry } = this.options.consensus.state;
-    const mark = this.options.tablespaceMark();
+    const tablespaceFingerprint = this.options.tablespaceMark();
     try {
       this.#backups = (await ask(supervisor, { kind: "list-backups", ...toolFields(tool) })).backups.backups;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });
     }
-    this.#listedMark = mark;
-    if (expiry?.backups === null) this.#listedAfter = expiry.id;
-    this.#listAtMs = clock.nowMs() + LIST_MS[tool.kind][this.#backups?.length ? "some" : "none"];
+    this.#listedTablespaces = tablespaceFingerprint;
+    if (expiry?.backups === null) this.#listedAfterExpiryId = expiry.id;
+    this.#listAtMs = clock.nowMs() + LIST_INTERVAL_MS[tool.kind][this.#backups?.length ? "some" : "none"];
     if (this.#checked?.missing != null) this.driver.wake();
   }
 
-  #note(checked: CheckedWal): void {
+  #updateRecord(checked: CheckedWal): void {
     if (!isSameJson(checked, this.#checked)) this.#checked = { ...checked, count: checked.count + 1 };
   }
 
   #store(): void {
     const checked = this.#checked;
-    if (checked === null || checked === this.#stored) return;
-    this.#stored = checked;
+    if (checked === null || checked === this.#storedRecord) return;
+    this.#storedRecord = checked;
     try {
       this.options.checkedStore.write(checked);
     } catch (error) {
@@ -331,9 +341,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   }
 }
 
-type Along = Pick<CheckView, "history" | "segmentBytes">;
+type WalLayout = Pick<CheckView, "history" | "segmentBytes">;
 
-function nameOf(file: NeededFile, { history, segmentBytes }: Along): string {
+function nameOf(file: NeededFile, { history, segmentBytes }: WalLayout): string {
   if ("history" in file) return historyFileName(file.history);
   return segmentName(timelineOfSegment(history, file.lsn, segmentBytes), file.lsn as Lsn, segmentBytes);
 }
@@ -343,15 +353,15 @@ function nameOf(file: NeededFile, { history, segmentBytes }: Along): string {
  * known. Until a new primary has archived a file, its status may name a file of an abandoned timeline, which
  * is ignored.
  */
-function endOfArchive(archive: ArchiveStatus | undefined, along: Along) {
-  const at = (wal: string | null | undefined, bytes: number): Position | null => {
-    const segment = parseWalSegment(wal ?? "", along.segmentBytes);
-    if (segment === null || nameOf({ lsn: segment.startLsn }, along) !== wal) return null;
+function endOfArchive(archive: ArchiveStatus | undefined, layout: WalLayout) {
+  const positionIn = (wal: string | null | undefined, bytes: number): Position | null => {
+    const segment = parseWalSegment(wal ?? "", layout.segmentBytes);
+    if (segment === null || nameOf({ lsn: segment.startLsn }, layout) !== wal) return null;
     return { timeline: segment.timeline, lsn: (segment.startLsn + bytes) as Lsn };
   };
-  const last = at(archive?.lastWal, along.segmentBytes);
+  const last = positionIn(archive?.lastWal, layout.segmentBytes);
   // After a failover, the primary may know of a gap that follows the last archived file.
-  const afterGap = at(archive?.fromWal, 0);
+  const afterGap = positionIn(archive?.fromWal, 0);
   const completeAt = archive?.completeAt ?? null;
   return {
     end: (afterGap?.lsn ?? 0) > (last?.lsn ?? 0) ? afterGap : last,
@@ -366,9 +376,9 @@ function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
     oldest === null || reached === null
       ? null
       : { backup: oldest.name, fromMs: oldest.endedAtMs, untilMs: Math.max(reached.atMs, oldest.endedAtMs) };
-  const told = { commandMark, restorable, ...progressOf(view) };
+  const verdictFields = { commandMark, restorable, ...progressOf(view) };
   if (missing === null || !lackingFiles(view).some((each) => isSameJson(each, missing.file)))
-    return { ...told, missing: null };
+    return { ...verdictFields, missing: null };
   const { file, member, why } = missing;
   const [wal, startLsn] = [nameOf(file, view), view.backups.at(-1)?.start.lsn ?? Infinity];
   // If even the newest backup's first WAL file is not returned, the command may be broken, and that is not
@@ -376,5 +386,5 @@ function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
   // archived.
   const isFirstLost = (reached?.lsn ?? 0) > startLsn || wal < (fromWal ?? "");
   const isGap = "lsn" in file && (file.lsn > startLsn || (file.lsn === startLsn && isFirstLost));
-  return { ...told, missing: { wal, member, why, ...(isGap ? { isGap } : {}) } };
+  return { ...verdictFields, missing: { wal, member, why, ...(isGap ? { isGap } : {}) } };
 }

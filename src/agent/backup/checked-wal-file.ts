@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import type { CheckedWal } from "../../cluster/backup/checked-wal.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically } from "../../disk/durable-file.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 import type { CheckedWalStore } from "./archive-check.ts";
 
@@ -17,6 +17,6 @@ export function checkedWalFile(dataDirectory: string, log: Log): CheckedWalStore
       if (!read.ok) log.warn("archive.check-not-kept", { error: read.error });
       return read.ok ? (read.value as CheckedWal | null) : null;
     },
-    write: (checked) => writeWhole(file, `${JSON.stringify(checked)}\n`, 0o600),
+    write: (checked) => writeAtomically(file, `${JSON.stringify(checked)}\n`, 0o600),
   };
 }

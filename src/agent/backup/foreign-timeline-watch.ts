@@ -8,21 +8,21 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ArchiveAnswer, type ArchiverReport, timelineOfWal } from "../../cluster/backup/archive.ts";
-import { type AskedFile, fileToAsk } from "../../decision/backup/foreign-timeline.ts";
+import { type FetchedFile, fileToFetch } from "../../decision/backup/foreign-timeline.ts";
 
 export interface ForeignTimelineOptions {
   /** Fetches a WAL file from the archive, and compares it with the local file. */
   readonly ask: (wal: string, restoreCommand: string) => Promise<ArchiveAnswer>;
   /** Creates the `.done` file of a WAL file, so that PostgreSQL's archiver skips it. */
-  readonly countAsArchived: (wal: string) => Promise<unknown>;
+  readonly markAsArchived: (wal: string) => Promise<unknown>;
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: Log;
 }
 
 export class ForeignTimelineWatch {
   readonly #options: ForeignTimelineOptions;
-  #asked: AskedFile | null = null;
-  #isAsking = false;
+  #lastLookup: FetchedFile | null = null;
+  #isLookupRunning = false;
 
   constructor(options: ForeignTimelineOptions) {
     this.#options = options;
@@ -33,38 +33,40 @@ export class ForeignTimelineWatch {
    * @returns the `foreignFrom` of `ArchiveStatus`, according to the last answer. Null if no file of another
    * server is known.
    */
-  look(
+  check(
     timeline: TimelineId,
     archiver: Pick<ArchiverReport, "failedWal" | "waiting">,
     restoreCommand: string | null,
   ): string | null {
     if (restoreCommand === null) return null;
-    const asked = this.#asked;
-    const wal = this.#isAsking ? null : fileToAsk(timeline, archiver, asked, this.#options.clock.nowMs());
-    if (wal !== null) void this.#ask(wal, timeline, restoreCommand);
-    if (asked?.answer !== "other") return null;
+    const lastLookup = this.#lastLookup;
+    const wal = this.#isLookupRunning
+      ? null
+      : fileToFetch(timeline, archiver, lastLookup, this.#options.clock.nowMs());
+    if (wal !== null) void this.#lookUpInArchive(wal, timeline, restoreCommand);
+    if (lastLookup?.answer !== "other") return null;
     // Once the archive has accepted the primary's own file of that name, no warning may advise removing the
     // file.
-    const isStillSo = timelineOfWal(asked.wal) > timeline || asked.wal === archiver.failedWal;
-    return isStillSo ? asked.wal : null;
+    const isStillForeign = timelineOfWal(lastLookup.wal) > timeline || lastLookup.wal === archiver.failedWal;
+    return isStillForeign ? lastLookup.wal : null;
   }
 
-  async #ask(wal: string, timeline: TimelineId, restoreCommand: string): Promise<void> {
-    const { ask, countAsArchived, clock, log } = this.#options;
-    this.#isAsking = true;
+  async #lookUpInArchive(wal: string, timeline: TimelineId, restoreCommand: string): Promise<void> {
+    const { ask, markAsArchived, clock, log } = this.#options;
+    this.#isLookupRunning = true;
     try {
       const answer = await ask(wal, restoreCommand);
       // Two servers that were promoted at the same LSN write identical history files, and many archive
       // commands still refuse the second copy.
-      if (answer === "same" && timelineOfWal(wal) === timeline) await countAsArchived(wal);
-      const isNews = this.#asked?.wal !== wal || this.#asked.answer !== answer;
-      if (answer === "other" && isNews) log.warn("archive.foreign", { wal });
-      this.#asked = { wal, answer, atMs: clock.nowMs() };
+      if (answer === "same" && timelineOfWal(wal) === timeline) await markAsArchived(wal);
+      const hasAnswerChanged = this.#lastLookup?.wal !== wal || this.#lastLookup.answer !== answer;
+      if (answer === "other" && hasAnswerChanged) log.warn("archive.foreign", { wal });
+      this.#lastLookup = { wal, answer, atMs: clock.nowMs() };
     } catch (error) {
       log.info("archive.look-failed", { error: messageOf(error) });
-      this.#asked = { wal, answer: "absent", atMs: clock.nowMs() };
+      this.#lastLookup = { wal, answer: "absent", atMs: clock.nowMs() };
     } finally {
-      this.#isAsking = false;
+      this.#isLookupRunning = false;
     }
   }
 }

@@ -10,18 +10,18 @@ import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Operation } from "../../cluster/state.ts";
 import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
-import { type OwnMember, propose } from "../own-member.ts";
+import { propose, type ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 
-export interface HostOperationsLoopOptions extends OwnMember {
+export interface HostOperationsLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
 }
 
-const TURN_MS = 500;
-const IDLE_MS = 3_600_000;
+const POLL_INTERVAL_MS = 500;
+const IDLE_SLEEP_MS = 3_600_000;
 const DEADLINE_MS = 5_000;
 
 export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> implements SideLoop {
@@ -32,21 +32,21 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
    * For each running operation, by id: when this member first saw the operation, and when it last proposed
    * progress for it.
    */
-  readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
+  readonly #timesByOperation = new Map<string, { readonly seenAtMs: number; reportedAtMs: number }>();
   /**
    * The ids of cancelled operations that have finished, and whose work the supervisor has been asked to stop.
    */
-  readonly #stopped = new Set<string>();
+  readonly #stoppedOperationIds = new Set<string>();
 
   wakesOn(): string {
-    return `${this.#running().at(-1)?.id} ${this.#cancelled().at(-1)?.id}`;
+    return `${this.#runningOperations().at(-1)?.id} ${this.#cancelledOperations().at(-1)?.id}`;
   }
 
   #tool(): BackupTool | null {
     return toolInUse(this.options.backupTool, this.options.consensus.state.spec);
   }
 
-  #running(): readonly Operation[] {
+  #runningOperations(): readonly Operation[] {
     const { consensus, selfId } = this.options;
     return consensus.state.operations.filter(
       ({ kind, status, memberId }) => status === "running" && memberId === selfId && isHostOperation(kind),
@@ -57,11 +57,11 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
    * Returns this member's cancelled operations whose work may still run. That includes operations that the
    * leader finished while this member was unreachable, because the supervisor may still be working on them.
    */
-  #cancelled(): readonly Operation[] {
+  #cancelledOperations(): readonly Operation[] {
     const { consensus, selfId } = this.options;
     return consensus.state.operations.filter(
       ({ id, memberId, cancelledBy }) =>
-        cancelledBy !== undefined && memberId === selfId && !this.#stopped.has(id),
+        cancelledBy !== undefined && memberId === selfId && !this.#stoppedOperationIds.has(id),
     );
   }
 
@@ -71,57 +71,58 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
    */
   async #cancel({ id, status }: Operation): Promise<void> {
     const answer = await this.options.supervisor.request({ kind: "cancel-work", operationId: id });
-    if (status !== "running") this.#stopped.add(id);
+    if (status !== "running") this.#stoppedOperationIds.add(id);
     if (!answer.ok) throw new Error(answer.message);
   }
 
   async turn(): Promise<number> {
-    for (const operation of this.#cancelled()) await this.driver.guard(this.#cancel(operation));
-    const running = this.#running();
-    for (const id of this.#times.keys()) if (!running.some((each) => each.id === id)) this.#times.delete(id);
-    for (const operation of running) await this.driver.guard(this.#follow(operation));
-    return running.length + this.#cancelled().length === 0 ? IDLE_MS : TURN_MS;
+    for (const operation of this.#cancelledOperations()) await this.driver.guard(this.#cancel(operation));
+    const running = this.#runningOperations();
+    for (const id of this.#timesByOperation.keys())
+      if (!running.some((each) => each.id === id)) this.#timesByOperation.delete(id);
+    for (const operation of running) await this.driver.guard(this.#recordProgress(operation));
+    return running.length + this.#cancelledOperations().length === 0 ? IDLE_SLEEP_MS : POLL_INTERVAL_MS;
   }
 
-  async #follow(operation: Operation): Promise<void> {
+  async #recordProgress(operation: Operation): Promise<void> {
     const { consensus, clock } = this.options;
     const nowMs = clock.nowMs();
-    const times = this.#times.get(operation.id) ?? { seenAtMs: nowMs, toldAtMs: nowMs };
-    this.#times.set(operation.id, times);
+    const times = this.#timesByOperation.get(operation.id) ?? { seenAtMs: nowMs, reportedAtMs: nowMs };
+    this.#timesByOperation.set(operation.id, times);
     const change = followHostOperation({
-      ...(await this.#reportsOf(operation)),
+      ...(await this.#supervisorReportsOf(operation)),
       operation,
       reign: consensus.state.reign,
       featureLevel: consensus.state.featureLevel,
       seenForMs: nowMs - times.seenAtMs,
-      silentForMs: nowMs - times.toldAtMs,
+      silentForMs: nowMs - times.reportedAtMs,
     });
     if (change === null) return;
-    times.toldAtMs = nowMs;
+    times.reportedAtMs = nowMs;
     const result = await propose(this.options, change, DEADLINE_MS);
     if (result.kind !== "applied") throw new Error(result.reason);
   }
 
-  async #reportsOf({
+  async #supervisorReportsOf({
     kind,
   }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal" | "lookBack">> {
     const [{ supervisor }, tool] = [this.options, this.#tool()];
-    const none = { backups: null, restore: null, rehearsal: null };
+    const noReports = { backups: null, restore: null, rehearsal: null };
     assert(isHostOperation(kind), "only work on a host is followed here");
     if (kind === "backup") {
-      if (tool === null) return none;
+      if (tool === null) return noReports;
       const { backups } = await ask(supervisor, {
         kind: "list-backups",
         ...toolFields(tool),
         onlyProgress: true,
       });
-      return { ...none, backups };
+      return { ...noReports, backups };
     }
     if (kind === "rehearsal")
-      return { ...none, rehearsal: (await ask(supervisor, { kind: "describe-rehearsal" })).rehearsal };
+      return { ...noReports, rehearsal: (await ask(supervisor, { kind: "describe-rehearsal" })).rehearsal };
     if (kind === "restore-find" || kind === "restore-open")
-      return { ...none, lookBack: (await ask(supervisor, { kind: "describe-look-back" })).report };
+      return { ...noReports, lookBack: (await ask(supervisor, { kind: "describe-look-back" })).report };
     kind satisfies "restore" | "restore-adopt" | "restore-forget";
-    return { ...none, restore: (await ask(supervisor, { kind: "describe-restore" })).restore };
+    return { ...noReports, restore: (await ask(supervisor, { kind: "describe-restore" })).restore };
   }
 }

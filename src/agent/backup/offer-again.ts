@@ -6,21 +6,26 @@
 import type { MemberId } from "../../base/ids.ts";
 import { OFFER_WAL } from "../../cluster/backup/calls.ts";
 import type { RestoreVerdict } from "../../cluster/backup/checked-wal.ts";
-import type { Ask, RequestOf } from "../../cluster/host-calls.ts";
+import type { CallHost, RequestOf } from "../../cluster/host-calls.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type MissedFile, type OfferRound, saysMore, whyOffer } from "../../decision/backup/decide-offer.ts";
-import type { OwnMember } from "../own-member.ts";
+import {
+  isMoreInformative,
+  type MissingFile,
+  type OfferRound,
+  whyOffer,
+} from "../../decision/backup/decide-offer.ts";
+import type { ThisMember } from "../own-member.ts";
 
-export interface OfferAgainOptions extends OwnMember {
-  readonly ask: Ask;
+export interface WalRearchiverOptions extends ThisMember {
+  readonly ask: CallHost;
 }
 
-export class OfferAgain {
-  readonly #options: OfferAgainOptions;
-  #last: OfferRound | null = null;
+export class WalRearchiver {
+  readonly #options: WalRearchiverOptions;
+  #lastRound: OfferRound | null = null;
   #isOffering = false;
 
-  constructor(options: OfferAgainOptions) {
+  constructor(options: WalRearchiverOptions) {
     this.#options = options;
   }
 
@@ -29,8 +34,8 @@ export class OfferAgain {
    * accept in the last round, and why. Returns an empty object if there was no such refusal.
    */
   refusalOf(wal: string): Pick<NonNullable<RestoreVerdict["missing"]>, "refused"> {
-    if (this.#last?.wal !== wal || this.#last.memberId === null) return {};
-    const { result, memberId } = this.#last;
+    if (this.#lastRound?.wal !== wal || this.#lastRound.memberId === null) return {};
+    const { result, memberId } = this.#lastRound;
     if (result !== "refused" && result !== "cut-short" && result !== "other") return {};
     return { refused: { member: memberName(this.#options.consensus.state, memberId), result } };
   }
@@ -41,28 +46,29 @@ export class OfferAgain {
    * @returns whether the archive has the file afterwards.
    */
   async offer(
-    { wal, why }: MissedFile,
+    { wal, why }: MissingFile,
     holders: readonly MemberId[],
     request: Omit<RequestOf<"offer-wal">, "wal">,
   ): Promise<boolean> {
     const { ask, clock, log } = this.#options;
-    const reason = this.#isOffering ? null : whyOffer({ wal, why }, this.#last, clock.nowMs());
+    const reason = this.#isOffering ? null : whyOffer({ wal, why }, this.#lastRound, clock.nowMs());
     if (reason === null || holders.length === 0) return false;
     this.#isOffering = true;
-    let best: Pick<OfferRound, "result" | "memberId"> = { result: "not-here", memberId: null };
+    let mostInformative: Pick<OfferRound, "result" | "memberId"> = { result: "not-here", memberId: null };
     try {
       for (const memberId of holders) {
         const answer = await ask(memberId, OFFER_WAL, { ...request, wal });
         // A member or a supervisor of a release before 0.5.0 does not support the call.
         if (!answer.ok) log.info("archive.offer-failed", { wal, memberId, error: answer.error });
-        else if (saysMore(answer.value, best.result)) best = { result: answer.value, memberId };
-        if (best.result === "same" || best.result === "other") break;
+        else if (isMoreInformative(answer.value, mostInformative.result))
+          mostInformative = { result: answer.value, memberId };
+        if (mostInformative.result === "same" || mostInformative.result === "other") break;
       }
     } finally {
-      this.#last = { wal, why, ...best, atMs: clock.nowMs() };
+      this.#lastRound = { wal, why, ...mostInformative, atMs: clock.nowMs() };
       this.#isOffering = false;
     }
-    log.info("archive.offered-again", { wal, why: reason, ...best });
-    return best.result === "same";
+    log.info("archive.offered-again", { wal, why: reason, ...mostInformative });
+    return mostInformative.result === "same";
   }
 }

@@ -5,29 +5,32 @@
  */
 
 import { positionInName } from "../../base/wal-names.ts";
-import { REMOVE_OLD } from "../../cluster/backup/calls.ts";
-import type { Hindrance, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
+import { REMOVE_EXPIRED } from "../../cluster/backup/calls.ts";
+import type { RemovalStep, RetentionProblem, StepResult } from "../../cluster/backup/expiry.ts";
 import type { Change } from "../../cluster/command.ts";
 import { propose } from "../own-member.ts";
-import { type Store, type Survey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
+import { type MemberStore, type StorageSurvey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
 
-const PROPOSE_MS = 10_000;
+const PROPOSE_TIMEOUT_MS = 10_000;
 
-export function namesThatGo({ backups }: Survey): readonly string[] {
+export function expiredBackupNames({ backups }: StorageSurvey): readonly string[] {
   return backups.flatMap(({ name, stays }) => (stays === null ? [name] : []));
 }
 
 /** Checks whether the survey found something to delete, and no obstacle to deleting it. */
-export function hasWork(survey: Survey): boolean {
-  const { obstacle, withOldWal, stores } = survey;
+export function hasRemovalWork(survey: StorageSurvey): boolean {
+  const { obstacle, storesWithOldWal, stores } = survey;
   const hasLeftovers = stores.some((each) => each.hasLeftovers);
-  return obstacle === null && (namesThatGo(survey).length > 0 || withOldWal.length > 0 || hasLeftovers);
+  return (
+    obstacle === null &&
+    (expiredBackupNames(survey).length > 0 || storesWithOldWal.length > 0 || hasLeftovers)
+  );
 }
 
 export class Removal {
-  readonly failures: Hindrance[] = [];
+  readonly failures: RetentionProblem[] = [];
   readonly #options: SurveyOptions;
-  #isPutOff = false;
+  #isPostponed = false;
 
   constructor(options: SurveyOptions) {
     this.#options = options;
@@ -38,7 +41,7 @@ export class Removal {
    * requested.
    * @throws {Error} if the change is not committed.
    */
-  async endGrace(): Promise<void> {
+  async endGracePeriod(): Promise<void> {
     if (this.#options.consensus.state.retentionShortenedAtMs === undefined) return;
     if (!(await this.#commit({ kind: "end-retention-grace" }))) throw new Error("the Raft commit failed");
   }
@@ -47,74 +50,82 @@ export class Removal {
    * Runs the removal that the survey calls for. The removal may remain open in the cluster state, for a later
    * iteration to finish.
    */
-  async run(planned: Survey): Promise<void> {
+  async run(planned: StorageSurvey): Promise<void> {
     const { generation, reign } = planned.state;
-    const [expiryId, names] = [this.#options.newId(), namesThatGo(planned)];
+    const [expiryId, names] = [this.#options.newId(), expiredBackupNames(planned)];
     if (reign === null) return;
-    const what = {
+    const targets = {
       backups: names,
-      walBefore: planned.withOldWal.length > 0 ? (planned.cut?.before ?? null) : null,
+      walBefore: planned.storesWithOldWal.length > 0 ? (planned.cut?.before ?? null) : null,
     };
-    if (!(await this.#commit({ kind: "begin-expiry", expiryId, ...what, generation, epoch: reign.epoch })))
+    if (!(await this.#commit({ kind: "begin-expiry", expiryId, ...targets, generation, epoch: reign.epoch })))
       return;
     // From this commit on, no restore or clone picks these backups. A restore or clone that started before
     // the commit shows in this second survey.
     let survey = await surveyStorage(this.#options);
-    const going = namesThatGo(survey).filter((name) => names.includes(name));
-    const isListed = ({ backups }: Store) => backups.some(({ name }) => going.includes(name));
+    const namesToRemove = expiredBackupNames(survey).filter((name) => names.includes(name));
+    const listsBackupToRemove = ({ backups }: MemberStore) =>
+      backups.some(({ name }) => namesToRemove.includes(name));
     const stores =
-      survey.obstacle === null ? survey.stores.filter((each) => isListed(each) || each.hasLeftovers) : [];
-    for (const store of stores) await this.#take(store, { kind: "remove-backups", names: going }, expiryId);
+      survey.obstacle === null
+        ? survey.stores.filter((each) => listsBackupToRemove(each) || each.hasLeftovers)
+        : [];
+    for (const store of stores)
+      await this.#runStep(store, { kind: "remove-backups", names: namesToRemove }, expiryId);
     if (stores.length > 0) survey = await surveyStorage(this.#options);
-    const left = survey.stores.find(isListed);
-    if (left !== undefined) this.#failQuietly(left, "a backup is still listed after its removal");
+    const storeWithRemainder = survey.stores.find(listsBackupToRemove);
+    if (storeWithRemainder !== undefined)
+      this.#failIfUnexplained(storeWithRemainder, "a backup is still listed after its removal");
     const { cut } = survey;
     let walBefore: string | null = null;
-    if (cut !== null && namesThatGo(survey).length === 0)
-      for (const store of survey.withOldWal) {
-        const result = await this.#take(store, { kind: "remove-wal", cut }, expiryId);
+    if (cut !== null && expiredBackupNames(survey).length === 0)
+      for (const store of survey.storesWithOldWal) {
+        const result = await this.#runStep(store, { kind: "remove-wal", cut }, expiryId);
         if (result?.hasOldWal === false) walBefore = cut.before;
-        else this.#failQuietly(store, `WAL older than ${cut.before} still exists after its removal`);
+        else this.#failIfUnexplained(store, `WAL older than ${cut.before} still exists after its removal`);
       }
     // If a step was postponed or is still running, a later iteration records the end of the removal.
-    if (!this.#isPutOff) await this.end(survey, walBefore);
+    if (!this.#isPostponed) await this.finish(survey, walBefore);
   }
 
   /**
    * Finishes the removal that is open in the cluster state, whichever leader started it. Nothing happens
    * until all hosts have listed what remains, and none is still deleting.
-   * @param seenGone the file before which this process has seen the WAL removed.
+   * @param removedWalBefore the file before which this process has seen the WAL removed.
    */
-  async end(
-    { isStill, backups, cut, withOldWal, doubts }: Survey,
-    seenGone: string | null = null,
+  async finish(
+    { areAllHostsIdle, backups, cut, storesWithOldWal, archiveLookupProblems }: StorageSurvey,
+    removedWalBefore: string | null = null,
   ): Promise<void> {
     const { expiry } = this.#options.consensus.state;
-    if (expiry?.backups == null || !isStill) return;
+    if (expiry?.backups == null || !areAllHostsIdle) return;
     const removed = expiry.backups.filter((name) => !backups.some((each) => each.name === name));
-    const isClean = cut !== null && withOldWal.length + doubts.length === 0;
-    const planned = expiry.walBefore ?? null;
-    const isGone = isClean && planned !== null && positionInName(planned) <= positionInName(cut.before);
-    const walBefore = seenGone ?? (isGone ? planned : null);
+    const hasNoOldWal = cut !== null && storesWithOldWal.length + archiveLookupProblems.length === 0;
+    const plannedWalBefore = expiry.walBefore ?? null;
+    const isPlannedWalGone =
+      hasNoOldWal &&
+      plannedWalBefore !== null &&
+      positionInName(plannedWalBefore) <= positionInName(cut.before);
+    const walBefore = removedWalBefore ?? (isPlannedWalGone ? plannedWalBefore : null);
     await this.#commit({ kind: "end-expiry", expiryId: expiry.id, removed, walBefore });
   }
 
-  async #take(store: Store, step: RemovalStep, expiryId: string): Promise<StepResult | null> {
-    const taken = await this.#options.ask(store.id, REMOVE_OLD, { step, expiryId });
-    if (!taken.ok) this.#fail(store, taken.error);
-    this.#isPutOff ||= taken.ok && taken.value.isPutOff === true;
-    return taken.ok ? taken.value : null;
+  async #runStep(store: MemberStore, step: RemovalStep, expiryId: string): Promise<StepResult | null> {
+    const answer = await this.#options.ask(store.id, REMOVE_EXPIRED, { step, expiryId });
+    if (!answer.ok) this.#fail(store, answer.error);
+    this.#isPostponed ||= answer.ok && answer.value.isPutOff === true;
+    return answer.ok ? answer.value : null;
   }
 
   /**
    * Records a failure for a step that had no effect, unless an earlier failure or a postponed step already
    * explains that.
    */
-  #failQuietly(store: Store, why: string): void {
-    if (this.failures.length === 0 && !this.#isPutOff) this.#fail(store, why);
+  #failIfUnexplained(store: MemberStore, why: string): void {
+    if (this.failures.length === 0 && !this.#isPostponed) this.#fail(store, why);
   }
 
-  #fail({ member }: Store, why: string): void {
+  #fail({ member }: MemberStore, why: string): void {
     this.failures.push({
       why: `the removal failed on ${member} (${why})`,
       remedy: `On ${member}, let PostgreSQL's system user delete files in the backup storage. Then run 'guacamole backup expire'.`,
@@ -127,7 +138,7 @@ export class Removal {
    * next iteration then surveys the storage again.
    */
   async #commit(change: Change): Promise<boolean> {
-    const result = await propose(this.#options, change, PROPOSE_MS, "leader");
+    const result = await propose(this.#options, change, PROPOSE_TIMEOUT_MS, "leader");
     return result.kind === "applied" && result.outcome.ok;
   }
 }

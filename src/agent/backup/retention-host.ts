@@ -7,16 +7,16 @@ import { toolInUse } from "../../cluster/backup/archive-setting.ts";
 import type { BackupTool, HostTool } from "../../cluster/backup/backup-tool.ts";
 import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
 import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
-import { type Askable, ask } from "../../supervisor/socket/ask.ts";
-import type { OwnMember } from "../own-member.ts";
+import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
+import type { ThisMember } from "../own-member.ts";
 
-export interface RetentionHostOptions extends OwnMember {
-  readonly supervisor: Askable;
+export interface RetentionHostOptions extends ThisMember {
+  readonly supervisor: SupervisorRequester;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
 }
 
-const BARRIER_MS = 5_000;
+const BARRIER_TIMEOUT_MS = 5_000;
 
 /**
  * Answers the leader's calls about this host's backup storage. A method that cannot answer throws an error
@@ -28,24 +28,28 @@ export class RetentionHost {
   /**
    * The wall clock without its forward jumps. A jump is accepted only after one recovery window has passed.
    */
-  #steady: SteadyClock;
+  #steadyClock: SteadyClock;
 
   constructor(options: RetentionHostOptions) {
     this.#options = options;
     this.#startedAtMs = options.clock.nowMs();
-    this.#steady = { offsetMs: options.clock.wallMs() - options.clock.nowMs(), ahead: null };
+    this.#steadyClock = { offsetMs: options.clock.wallMs() - options.clock.nowMs(), ahead: null };
   }
 
   async describe(): Promise<HostStorage> {
     const { consensus, supervisor, clock } = this.#options;
     const tool = this.#tool();
-    const { storage } = await ask(supervisor, { kind: "describe-storage", tool, ...this.#system() });
+    const { storage } = await ask(supervisor, {
+      kind: "describe-storage",
+      tool,
+      ...this.#requireSystemIdentifier(),
+    });
     // Without a recovery window, a forward jump of the clock is never accepted. The retention does not need
     // the time in that case.
     const { windowMs = Number.POSITIVE_INFINITY } = consensus.state.spec.backups?.retention ?? {};
     const nowMs = clock.nowMs();
-    this.#steady = afterReading(this.#steady, nowMs, clock.wallMs(), windowMs);
-    return { ...storage, steadyMs: nowMs + this.#steady.offsetMs, watchedMs: nowMs - this.#startedAtMs };
+    this.#steadyClock = afterReading(this.#steadyClock, nowMs, clock.wallMs(), windowMs);
+    return { ...storage, steadyMs: nowMs + this.#steadyClock.offsetMs, watchedMs: nowMs - this.#startedAtMs };
   }
 
   /**
@@ -53,16 +57,17 @@ export class RetentionHost {
    * @param expiryId the id of the removal in the cluster state. A deleting step that arrives after that
    * removal has finished is not run.
    */
-  async take(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
+  async runStep(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
     const { consensus, supervisor } = this.#options;
     const tool = this.#tool();
     if (tool === null) throw new Error("guacamole.toml on this host configures no backup tool");
     if (step.kind !== "look-at-wal") {
-      const { kind } = await consensus.barrier(BARRIER_MS);
+      const { kind } = await consensus.barrier(BARRIER_TIMEOUT_MS);
       const { expiry } = consensus.state;
       if (kind !== "reached" || expiry?.id !== expiryId || expiry.backups === null) return { isPutOff: true };
     }
-    return (await ask(supervisor, { kind: "remove-old", tool, step, ...this.#system() })).removal;
+    return (await ask(supervisor, { kind: "remove-old", tool, step, ...this.#requireSystemIdentifier() }))
+      .removal;
   }
 
   #tool(): BackupTool | null {
@@ -70,7 +75,7 @@ export class RetentionHost {
     return toolInUse(backupTool, consensus.state.spec);
   }
 
-  #system(): { readonly systemIdentifier: string } {
+  #requireSystemIdentifier(): { readonly systemIdentifier: string } {
     const { systemIdentifier } = this.#options.consensus.state;
     if (systemIdentifier === null) throw new Error("the cluster has no data yet");
     return { systemIdentifier };

@@ -6,53 +6,53 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
-import type { ExpiryReport, Hindrance, RetentionTrouble } from "../../cluster/backup/expiry.ts";
+import type { ExpiryReport, RetentionProblem, RetentionWarning } from "../../cluster/backup/expiry.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { leads } from "../own-member.ts";
+import { isReadyLeader } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import { hasWork, Removal } from "./removal.ts";
-import { type Survey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
+import { hasRemovalWork, Removal } from "./removal.ts";
+import { type StorageSurvey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
 
-const SOON_MS = 1_000;
+const INTERVAL_MS_MIN = 1_000;
 /**
  * The longest interval between iterations. It is long because each iteration lists the backups on every host,
  * and a storage provider may charge for that.
  */
-const LATE_MS = 900_000;
+const INTERVAL_MS_MAX = 900_000;
 /**
  * How long a removal may be blocked before that becomes a warning. Restores and checks of a large database
  * take hours.
  */
-const HELD_MS_TOLD = 6 * 3_600_000;
+const BLOCKED_WARNING_AFTER_MS = 6 * 3_600_000;
 /** How long a request waits for its removal. After that time the removal continues in the background. */
-const ANSWER_MS = 20_000;
+const REQUEST_WAIT_MS_MAX = 20_000;
 
 export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   readonly name = "retention";
-  readonly retryMs = LATE_MS;
+  readonly retryMs = INTERVAL_MS_MAX;
   /** When the member stops, a running removal is left to the supervisors and to the next leader. */
   readonly atStop = "leave";
   readonly reports = () => ({ retention: this.status });
   #isStopped = false;
-  #round: Promise<Pause> | null = null;
-  #failures: readonly Hindrance[] = [];
+  #runningRound: Promise<Pause> | null = null;
+  #failures: readonly RetentionProblem[] = [];
   /** The problems of hosts on which the WAL archive was not found. */
-  #doubts: readonly Hindrance[] = [];
+  #archiveLookupProblems: readonly RetentionProblem[] = [];
   /**
    * For each backup or WAL file whose removal is blocked, the time on the monotonic clock since which it has
    * been blocked.
    */
-  #heldSince = new Map<string, number>();
+  #blockedSinceMs = new Map<string, number>();
   /**
    * The last result of `wakesOn`, and when it changed on the monotonic clock. The backoff is measured from
    * that time.
    */
-  #news = { text: "", atMs: 0 };
-  #status: readonly RetentionTrouble[] = [];
+  #lastChange = { text: "", atMs: 0 };
+  #status: readonly RetentionWarning[] = [];
 
   /** The retention's current problems. Null if there are no problems, or another member is the leader. */
-  get status(): readonly RetentionTrouble[] | null {
+  get status(): readonly RetentionWarning[] | null {
     return this.#status.length > 0 && this.#isActive() ? this.#status : null;
   }
 
@@ -63,44 +63,50 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   /**
    * Reports which backups and WAL are retained and which expire. Unless `isDryRun` is set, a removal runs
    * first.
-   * @param tried a retention policy that replaces the spec's policy in the report.
+   * @param proposedRetention a retention policy that replaces the spec's policy in the report.
    * @throws {Error} if this member is not the leader, or there is no retention policy.
    */
-  async report(isDryRun: boolean, tried?: Retention): Promise<ExpiryReport> {
+  async report(isDryRun: boolean, proposedRetention?: Retention): Promise<ExpiryReport> {
     const { consensus, clock } = this.options;
-    if (!this.#isActive(tried)) throw new Error("not the Raft leader, or no retention policy is set");
+    if (!this.#isActive(proposedRetention))
+      throw new Error("not the Raft leader, or no retention policy is set");
     if (!isDryRun) {
-      await new Removal(this.options).endGrace();
-      const answered = new AbortController();
+      await new Removal(this.options).endGracePeriod();
+      const waitController = new AbortController();
       // A round that is already running may have surveyed the storage before the caller's change, so a new
       // round follows it.
-      const fresh = Promise.resolve(this.#round).then(() => this.#once());
-      await Promise.race([fresh, clock.sleep(ANSWER_MS, answered.signal)]);
-      answered.abort();
+      const newRound = Promise.resolve(this.#runningRound).then(() => this.#runOrJoinRound());
+      await Promise.race([newRound, clock.sleep(REQUEST_WAIT_MS_MAX, waitController.signal)]);
+      waitController.abort();
       this.driver.wake();
     }
     const wasRunning = consensus.state.expiry?.backups != null;
-    const survey = await surveyStorage({ ...this.options, isAwaited: true }, tried);
-    const { backups, cut, holds, obstacle, withOldWal, doubts, isComplete } = survey;
+    const survey = await surveyStorage({ ...this.options, isAwaited: true }, proposedRetention);
+    const { backups, cut, holds, obstacle, storesWithOldWal, archiveLookupProblems, isComplete } = survey;
     const isRunning = wasRunning || consensus.state.expiry?.backups != null;
-    const all = [...holds, ...(obstacle === null ? [] : [obstacle]), ...unsetWalDirectory(survey)];
+    const hindrances = [
+      ...holds,
+      ...(obstacle === null ? [] : [obstacle]),
+      ...describeUnsetWalDirectory(survey),
+    ];
     return {
       backups,
       walFrom: survey.stores.some(({ removesWal }) => removesWal) ? (cut?.before ?? null) : null,
-      hasOldWal: withOldWal.length > 0,
-      holds: [...new Map(all.map(({ why, remedy }) => [why, { why, remedy }])).values()].filter(
-        ({ why }) => !doubts.some((each) => each.why === why),
+      hasOldWal: storesWithOldWal.length > 0,
+      holds: [...new Map(hindrances.map(({ why, remedy }) => [why, { why, remedy }])).values()].filter(
+        ({ why }) => !archiveLookupProblems.some((each) => each.why === why),
       ),
-      failures: [...(isRunning ? [] : this.#failures), ...doubts],
+      failures: [...(isRunning ? [] : this.#failures), ...archiveLookupProblems],
       isComplete,
       isRunning,
     };
   }
 
-  #isActive(tried?: Retention): boolean {
+  #isActive(proposedRetention?: Retention): boolean {
     const { state } = this.options.consensus;
-    const hasTask = (tried ?? state.spec.backups?.retention) !== undefined || state.expiry?.backups != null;
-    return hasTask && leads(this.options) && !this.#isStopped;
+    const hasTask =
+      (proposedRetention ?? state.spec.backups?.retention) !== undefined || state.expiry?.backups != null;
+    return hasTask && isReadyLeader(this.options) && !this.#isStopped;
   }
 
   /**
@@ -115,70 +121,81 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   }
 
   async turn(): Promise<Pause> {
-    if (this.#isActive()) return this.#once();
-    [this.#status, this.#failures, this.#doubts] = [[], [], []];
-    this.#heldSince.clear();
+    if (this.#isActive()) return this.#runOrJoinRound();
+    [this.#status, this.#failures, this.#archiveLookupProblems] = [[], [], []];
+    this.#blockedSinceMs.clear();
     return { until: () => this.#isActive() };
   }
 
-  #once(): Promise<Pause> {
-    this.#round ??= this.#look()
+  #runOrJoinRound(): Promise<Pause> {
+    this.#runningRound ??= this.#surveyAndRemove()
       .catch((error: unknown) => {
         this.options.log.error("retention.failed", { error: messageOf(error) });
         this.#status = [{ code: "expiry-failed", why: messageOf(error), remedy: "See the leader's log." }];
-        return LATE_MS;
+        return INTERVAL_MS_MAX;
       })
       .finally(() => {
-        this.#round = null;
+        this.#runningRound = null;
       });
-    return this.#round;
+    return this.#runningRound;
   }
 
-  async #look(): Promise<Pause> {
+  async #surveyAndRemove(): Promise<Pause> {
     const { consensus, clock, log } = this.options;
-    const text = this.wakesOn();
-    if (text !== this.#news.text) this.#news = { text, atMs: clock.nowMs() };
+    const wakeKey = this.wakesOn();
+    if (wakeKey !== this.#lastChange.text) this.#lastChange = { text: wakeKey, atMs: clock.nowMs() };
     const survey = await surveyStorage(this.options);
     const removal = new Removal(this.options);
-    const isOpen = survey.state.expiry?.backups != null;
-    if (isOpen) await removal.end(survey);
-    else if (hasWork(survey)) await removal.run(survey);
-    if (!isOpen && survey.obstacle === null) this.#failures = removal.failures;
+    const isRemovalOpen = survey.state.expiry?.backups != null;
+    if (isRemovalOpen) await removal.finish(survey);
+    else if (hasRemovalWork(survey)) await removal.run(survey);
+    if (!isRemovalOpen && survey.obstacle === null) this.#failures = removal.failures;
     for (const { why } of removal.failures) log.warn("retention.not-removed", { why });
-    this.#note(survey);
+    this.#updateStatus(survey);
     const nowMs = clock.nowMs();
-    const isUnsettled =
-      hasWork(survey) || survey.obstacle !== null || survey.holds.length + survey.doubts.length > 0;
+    const needsRetry =
+      hasRemovalWork(survey) ||
+      survey.obstacle !== null ||
+      survey.holds.length + survey.archiveLookupProblems.length > 0;
     // Most obstacles disappear within seconds. The longer an obstacle lasts, the less often it is checked.
-    const retryMs = isUnsettled ? (nowMs - this.#news.atMs) / 4 : LATE_MS;
+    const retryMs = needsRetry ? (nowMs - this.#lastChange.atMs) / 4 : INTERVAL_MS_MAX;
     const dueMs = (survey.dueAtMs ?? Number.POSITIVE_INFINITY) - clock.wallMs();
     // A backup that leaves the recovery window also restarts the backoff.
-    if (dueMs <= Math.min(retryMs, LATE_MS)) this.#news = { text, atMs: nowMs + Math.max(0, dueMs) };
+    if (dueMs <= Math.min(retryMs, INTERVAL_MS_MAX))
+      this.#lastChange = { text: wakeKey, atMs: nowMs + Math.max(0, dueMs) };
     // Survey again soon if this iteration has just finished an open removal, or has left its own removal
     // open.
-    if (isOpen ? survey.isStill : consensus.state.expiry?.backups != null) return SOON_MS;
-    return Math.max(SOON_MS, Math.min(retryMs, dueMs, LATE_MS));
+    if (isRemovalOpen ? survey.areAllHostsIdle : consensus.state.expiry?.backups != null)
+      return INTERVAL_MS_MIN;
+    return Math.max(INTERVAL_MS_MIN, Math.min(retryMs, dueMs, INTERVAL_MS_MAX));
   }
 
-  #note(survey: Survey): void {
+  #updateStatus(survey: StorageSurvey): void {
     const nowMs = this.options.clock.nowMs();
-    this.#heldSince = new Map(survey.holds.map(({ kept }) => [kept, this.#heldSince.get(kept) ?? nowMs]));
-    const held = survey.holds.filter(
-      ({ kept }) => nowMs - (this.#heldSince.get(kept) ?? nowMs) >= HELD_MS_TOLD,
+    this.#blockedSinceMs = new Map(
+      survey.holds.map(({ kept }) => [kept, this.#blockedSinceMs.get(kept) ?? nowMs]),
     );
-    const told = (code: RetentionTrouble["code"], [first]: readonly Hindrance[]) =>
+    const longBlocked = survey.holds.filter(
+      ({ kept }) => nowMs - (this.#blockedSinceMs.get(kept) ?? nowMs) >= BLOCKED_WARNING_AFTER_MS,
+    );
+    const firstProblemOf = (code: RetentionWarning["code"], [first]: readonly RetentionProblem[]) =>
       first === undefined ? [] : [{ code, why: first.why, remedy: first.remedy }];
     // While an obstacle prevents checking the archive, the previous findings remain valid.
-    if (survey.obstacle === null || survey.doubts.length > 0) this.#doubts = survey.doubts;
+    if (survey.obstacle === null || survey.archiveLookupProblems.length > 0)
+      this.#archiveLookupProblems = survey.archiveLookupProblems;
     this.#status = [
-      ...told("expiry-failed", [...this.#failures, ...this.#doubts]),
-      ...told("expiry-held", held),
-      ...told("wal-dir-unset", unsetWalDirectory(survey)),
+      ...firstProblemOf("expiry-failed", [...this.#failures, ...this.#archiveLookupProblems]),
+      ...firstProblemOf("expiry-held", longBlocked),
+      ...firstProblemOf("wal-dir-unset", describeUnsetWalDirectory(survey)),
     ];
   }
 }
 
-function unsetWalDirectory({ state, stores, isComplete }: Survey): readonly Hindrance[] {
+function describeUnsetWalDirectory({
+  state,
+  stores,
+  isComplete,
+}: StorageSurvey): readonly RetentionProblem[] {
   const isUnset = isComplete && stores.length > 0 && !stores.some(({ removesWal }) => removesWal);
   if (!isUnset || restoreCommandOf(state.spec) === "") return [];
   return [

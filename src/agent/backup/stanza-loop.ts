@@ -8,25 +8,25 @@ import { shortened } from "../../base/shortened.ts";
 import type { HostTool, PgBackRest, StanzaStatus, StanzaStep } from "../../cluster/backup/backup-tool.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import {
+  canRecordStanzas,
   decideStanza,
   neededStanza,
-  notedStanza,
-  remembersStanzas,
+  recordedStanza,
 } from "../../decision/backup/decide-stanza.ts";
-import { type Askable, ask } from "../../supervisor/socket/ask.ts";
+import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { RequestRefused } from "../../supervisor/socket/refused.ts";
-import { type OwnMember, propose, servesWrites } from "../own-member.ts";
+import { propose, servesWrites, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface StanzaLoopOptions extends OwnMember {
-  readonly supervisor: Askable;
+export interface StanzaLoopOptions extends ThisMember {
+  readonly supervisor: SupervisorRequester;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
 }
 
 /** The inputs of a stanza check. A change in any of them causes a new check. */
-interface Task {
+interface StanzaTask {
   readonly tool: PgBackRest;
   /** The system identifier of the cluster's current data. */
   readonly system: string;
@@ -54,15 +54,15 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
   readonly name = "stanza";
   readonly atStop = "leave";
   /** The result of the last check. `key` is the JSON of the task that was checked. */
-  #last: { readonly key: string; readonly status: StanzaStatus | null } | null = null;
+  #lastCheck: { readonly key: string; readonly status: StanzaStatus | null } | null = null;
   #retryMs = 0;
 
   reports(): { readonly stanza: StanzaStatus | null } {
-    const task = this.#task();
+    const task = this.#currentTask();
     if (task === null) return { stanza: null };
-    const isCurrent = this.#last?.key === JSON.stringify(task);
+    const isCurrent = this.#lastCheck?.key === JSON.stringify(task);
     return {
-      stanza: isCurrent ? (this.#last?.status ?? null) : { name: task.tool.stanza, state: "pending" },
+      stanza: isCurrent ? (this.#lastCheck?.status ?? null) : { name: task.tool.stanza, state: "pending" },
     };
   }
 
@@ -71,36 +71,36 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
    * state.
    */
   wakesOn(): string {
-    const task = this.#task();
+    const task = this.#currentTask();
     const { state } = this.options.consensus;
-    return task === null ? "" : JSON.stringify([task, notedStanza(state, task.tool.stanza)]);
+    return task === null ? "" : JSON.stringify([task, recordedStanza(state, task.tool.stanza)]);
   }
 
   async turn(): Promise<Pause> {
-    const task = this.#task();
+    const task = this.#currentTask();
     const key = JSON.stringify(task);
-    const rest = { until: () => JSON.stringify(this.#task()) !== key };
-    const before = this.#last?.key === key ? this.#last.status : null;
-    if (task === null || before?.state === "ready") return rest;
-    const found = await this.#settle(task).catch(failure);
+    const untilTaskChanges = { until: () => JSON.stringify(this.#currentTask()) !== key };
+    const previousStatus = this.#lastCheck?.key === key ? this.#lastCheck.status : null;
+    if (task === null || previousStatus?.state === "ready") return untilTaskChanges;
+    const checkResult = await this.#ensureStanza(task).catch(statusOfError);
     // The supervisor is too old for the request, so nothing is known about the stanza. `guacamole status`
     // explains how to replace an older supervisor.
-    if (found === null) {
-      this.#last = { key, status: null };
+    if (checkResult === null) {
+      this.#lastCheck = { key, status: null };
       return RETRY_MS_MAX;
     }
-    const status: StanzaStatus = { name: task.tool.stanza, ...found };
-    if (status.problem !== undefined && status.problem !== before?.problem)
+    const status: StanzaStatus = { name: task.tool.stanza, ...checkResult };
+    if (status.problem !== undefined && status.problem !== previousStatus?.problem)
       this.options.log.warn("stanza.unusable", { stanza: status.name, problem: status.problem });
-    this.#last = { key, status };
-    this.#retryMs = before === null ? FIRST_RETRY_MS : Math.min(RETRY_MS_MAX, 2 * this.#retryMs);
-    return status.state === "ready" ? rest : this.#retryMs;
+    this.#lastCheck = { key, status };
+    this.#retryMs = previousStatus === null ? FIRST_RETRY_MS : Math.min(RETRY_MS_MAX, 2 * this.#retryMs);
+    return status.state === "ready" ? untilTaskChanges : this.#retryMs;
   }
 
   /**
    * Returns null if no stanza is needed, or if no server with the cluster's current data runs on this host.
    */
-  #task(): Task | null {
+  #currentTask(): StanzaTask | null {
     const { consensus, selfId, backupTool, status } = this.options;
     const { state } = consensus;
     const postgres = status()?.postgres;
@@ -108,17 +108,17 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
     const tool = neededStanza(state, backupTool);
     if (tool === null || postgres.systemIdentifier !== state.systemIdentifier) return null;
     const isInCharge = servesWrites(this.options) || state.following?.headId === selfId;
-    return { tool, system: postgres.systemIdentifier, isInCharge, isRemembered: remembersStanzas(state) };
+    return { tool, system: postgres.systemIdentifier, isInCharge, isRemembered: canRecordStanzas(state) };
   }
 
-  async #settle(task: Task, done?: StanzaStep): Promise<Omit<StanzaStatus, "name">> {
+  async #ensureStanza(task: StanzaTask, completedStep?: StanzaStep): Promise<Omit<StanzaStatus, "name">> {
     const { supervisor, consensus, log } = this.options;
     const { tool, system, isInCharge } = task;
     const { repositories } = await ask(supervisor, { kind: "describe-stanza", tool });
     // A lagging copy of the cluster state may not show yet that the stanza once existed.
     const mayWrite = isInCharge && repositories.some((each) => each.system !== system);
     if (mayWrite && (await consensus.barrier(DEADLINE_MS)).kind !== "reached") return { state: "pending" };
-    if (JSON.stringify(this.#task()) !== JSON.stringify(task)) return { state: "pending" };
+    if (JSON.stringify(this.#currentTask()) !== JSON.stringify(task)) return { state: "pending" };
     const decision = decideStanza({ state: consensus.state, tool, isInCharge, repositories });
     switch (decision.kind) {
       case "wait":
@@ -127,27 +127,27 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
         return { state: "unusable", reason: decision.reason, problem: decision.problem };
       case "ready": {
         if (decision.note === null) return { state: "ready" };
-        const noted = await propose(
+        const proposal = await propose(
           this.options,
           { kind: "note-stanza", stanza: decision.note },
           DEADLINE_MS,
         );
-        return { state: noted.kind === "applied" && noted.outcome.ok ? "ready" : "pending" };
+        return { state: proposal.kind === "applied" && proposal.outcome.ok ? "ready" : "pending" };
       }
       case "run": {
         const { step } = decision;
-        if (done !== undefined)
-          throw new Error(`${done} succeeded, but 'pgbackrest info' does not show the stanza`);
+        if (completedStep !== undefined)
+          throw new Error(`${completedStep} succeeded, but 'pgbackrest info' does not show the stanza`);
         await ask(supervisor, { kind: "change-stanza", tool, step, system });
         log.info("stanza.changed", { stanza: tool.stanza, step });
-        return this.#settle(task, step);
+        return this.#ensureStanza(task, step);
       }
     }
   }
 }
 
 /** Turns an error into the stanza's status. Returns null if the supervisor does not support the request. */
-function failure(error: unknown): Omit<StanzaStatus, "name"> | null {
+function statusOfError(error: unknown): Omit<StanzaStatus, "name"> | null {
   if (error instanceof RequestRefused && error.code === "unsupported") return null;
   return { state: "unusable", reason: "failed", problem: shortened(maskedText(messageOf(error))) };
 }

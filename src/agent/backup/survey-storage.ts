@@ -4,42 +4,42 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { askingAgain } from "../../cluster/backup/ask-again.ts";
+import { retryingOnTimeout } from "../../cluster/backup/ask-again.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
-import { REMOVE_OLD, STORAGE } from "../../cluster/backup/calls.ts";
-import type { BackupStore, Hindrance } from "../../cluster/backup/expiry.ts";
-import type { Ask } from "../../cluster/host-calls.ts";
+import { BACKUP_STORAGE, REMOVE_EXPIRED } from "../../cluster/backup/calls.ts";
+import type { BackupStore, RetentionProblem } from "../../cluster/backup/expiry.ts";
+import type { CallHost } from "../../cluster/host-calls.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideRetention, type RetentionDecision } from "../../decision/backup/decide-retention.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 
-export interface SurveyOptions extends OwnMember {
-  readonly ask: Ask;
+export interface SurveyOptions extends ThisMember {
+  readonly ask: CallHost;
   /** Set if an API request waits for the result. A storage that times out is then not asked again. */
   readonly isAwaited?: true;
 }
 
 /** The backup storage of one host, with the id and the name of its member. */
-export interface Store extends BackupStore {
+export interface MemberStore extends BackupStore {
   readonly id: MemberId;
   readonly member: string;
 }
 
-export interface Survey extends RetentionDecision {
+export interface StorageSurvey extends RetentionDecision {
   /** The cluster state as it was before the hosts were asked. */
   readonly state: ClusterState;
-  readonly stores: readonly Store[];
+  readonly stores: readonly MemberStore[];
   /** True if every host has answered. */
   readonly isComplete: boolean;
   /** True if every host has answered, and no host is deleting anything. */
-  readonly isStill: boolean;
+  readonly areAllHostsIdle: boolean;
   /** The stores that have WAL from before `cut`, the point from which the archive is retained. */
-  readonly withOldWal: readonly Store[];
+  readonly storesWithOldWal: readonly MemberStore[];
   /**
    * The problems of hosts on which the WAL archive was not found. Their `wal-dir` or repository may be the
    * wrong one.
    */
-  readonly doubts: readonly Hindrance[];
+  readonly archiveLookupProblems: readonly RetentionProblem[];
 }
 
 /** The policy that applies if the retention was removed from the spec while a removal was running. */
@@ -51,14 +51,17 @@ const KEEP_ALL = { fullBackups: Number.POSITIVE_INFINITY };
 const CALLS_MAX = 8;
 
 export async function surveyStorage(
-  { consensus, ask: askOnce, isAwaited, status, clock }: SurveyOptions,
-  tried?: Retention,
-): Promise<Survey> {
-  const ask = askingAgain(askOnce, clock, (calls) => isAwaited !== true && calls < CALLS_MAX);
+  { consensus, ask: askOnce, isAwaited: isRequestWaiting, status, clock }: SurveyOptions,
+  proposedRetention?: Retention,
+): Promise<StorageSurvey> {
+  const ask = retryingOnTimeout(askOnce, clock, (calls) => isRequestWaiting !== true && calls < CALLS_MAX);
   const { state, observations } = consensus;
   const nowMs = clock.wallMs();
-  const own = status();
-  const statuses = [...(own === null ? [] : [own]), ...[...observations.values()].map((each) => each.status)];
+  const ownStatus = status();
+  const statuses = [
+    ...(ownStatus === null ? [] : [ownStatus]),
+    ...[...observations.values()].map((each) => each.status),
+  ];
   const isPrimary = (id: MemberId) => Number(id === state.reign?.primaryId);
   // The primary is listed first, because pgBackRest takes its backups on the primary's host, and its locks
   // work only within one host.
@@ -69,7 +72,7 @@ export async function surveyStorage(
     members.map(async ({ id, name }) => ({
       id,
       name,
-      storage: await ask(id, STORAGE, null),
+      storage: await ask(id, BACKUP_STORAGE, null),
       postgres: statuses.find(({ memberId }) => memberId === id)?.postgres ?? null,
     })),
   );
@@ -78,8 +81,8 @@ export async function surveyStorage(
     .sort((a, b) => b.count - a.count);
   const view = {
     state,
-    retention: tried ?? state.spec.backups?.retention ?? KEEP_ALL,
-    shortenedAtMs: tried === undefined ? state.retentionShortenedAtMs : undefined,
+    retention: proposedRetention ?? state.spec.backups?.retention ?? KEEP_ALL,
+    shortenedAtMs: proposedRetention === undefined ? state.retentionShortenedAtMs : undefined,
     hosts,
     checked,
     nowMs,
@@ -91,39 +94,43 @@ export async function surveyStorage(
     ),
   );
   const { cut } = decision;
-  const looks = await Promise.all(
+  const walProbes = await Promise.all(
     stores.flatMap((store) =>
       cut === null || !store.removesWal
         ? []
         : [
-            ask(store.id, REMOVE_OLD, { step: { kind: "look-at-wal", cut }, expiryId: null }).then(
+            ask(store.id, REMOVE_EXPIRED, { step: { kind: "look-at-wal", cut }, expiryId: null }).then(
               (look) => ({ store, look }),
             ),
           ],
     ),
   );
-  const doubts = looks.flatMap(({ store, look }) => (look.ok ? [] : [doubtOf(store, look.error)]));
+  const archiveLookupProblems = walProbes.flatMap(({ store, look }) =>
+    look.ok ? [] : [describeArchiveNotFound(store, look.error)],
+  );
   // If no host finds the archive, the WAL that was verified earlier may be gone.
-  const isLost = doubts.length > 0 && doubts.length === looks.length;
+  const isArchiveLost = archiveLookupProblems.length > 0 && archiveLookupProblems.length === walProbes.length;
   return {
-    ...(isLost ? decideRetention(view, doubts[0]) : decision),
+    ...(isArchiveLost ? decideRetention(view, archiveLookupProblems[0]) : decision),
     state,
     stores,
     isComplete: hosts.every(({ storage }) => storage.ok),
-    isStill: hosts.every(({ storage }) => storage.ok && !storage.value.isRemoving),
-    withOldWal: looks.flatMap(({ store, look }) => (look.ok && look.value.hasOldWal === true ? [store] : [])),
-    doubts,
+    areAllHostsIdle: hosts.every(({ storage }) => storage.ok && !storage.value.isRemoving),
+    storesWithOldWal: walProbes.flatMap(({ store, look }) =>
+      look.ok && look.value.hasOldWal === true ? [store] : [],
+    ),
+    archiveLookupProblems,
   };
 }
 
 /** Of several hosts that list the same pgBackRest backups, keeps only the first. */
-function withoutSharedRepositories(stores: readonly Store[]): readonly Store[] {
-  const isShared = (one: Store, other: Store) =>
+function withoutSharedRepositories(stores: readonly MemberStore[]): readonly MemberStore[] {
+  const isShared = (one: MemberStore, other: MemberStore) =>
     one.tool === "pgbackrest" && one.backups.some(({ name }) => name === other.backups[0]?.name);
-  return stores.filter((store, at) => !stores.slice(0, at).some((earlier) => isShared(earlier, store)));
+  return stores.filter((store, index) => !stores.slice(0, index).some((earlier) => isShared(earlier, store)));
 }
 
-function doubtOf({ member, tool }: Store, error: string): Hindrance {
+function describeArchiveNotFound({ member, tool }: MemberStore, error: string): RetentionProblem {
   const remedy =
     tool === "pgbackrest"
       ? `Run 'pgbackrest info' on ${member}, as PostgreSQL's system user.`

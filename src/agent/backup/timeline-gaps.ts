@@ -21,14 +21,14 @@ export interface TimelineGapsOptions {
   readonly log: Pick<Log, "info" | "warn">;
 }
 
-type Archiver = Pick<ArchiverReport, "failedWal" | "failedCount">;
+type ArchiverFailure = Pick<ArchiverReport, "failedWal" | "failedCount">;
 
-const AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 /**
  * The wait after the archive has refused a placeholder. It is long because each refusal briefly blocks
  * PostgreSQL's archiver.
  */
-const AFTER_REFUSAL_MS = 60_000;
+const RETRY_AFTER_REFUSAL_MS = 60_000;
 
 /**
  * Returns the names of the history files of the timeline numbers that this history has skipped.
@@ -51,14 +51,14 @@ export class TimelineGaps {
    * The history files that were found in the archive. `.done` files are no evidence of that, because a
    * standby creates one for every file that it receives.
    */
-  readonly #closed = new Set<string>();
+  readonly #foundInArchive = new Set<string>();
   /**
    * The archiver's `failedCount` at the last refusal that was handled. The archiver keeps reporting its last
    * failure until it has archived another file.
    */
-  #handledFailure: number | null = null;
-  #nextAtMs = 0;
-  #isAsking = false;
+  #handledFailedCount: number | null = null;
+  #nextAttemptAtMs = 0;
+  #isLookupRunning = false;
 
   constructor(options: TimelineGapsOptions) {
     this.#options = options;
@@ -68,12 +68,16 @@ export class TimelineGaps {
    * Marks a placeholder that the archive refuses as archived, because PostgreSQL's archiver would otherwise
    * not get past it.
    */
-  async withdrawRefused(skipped: readonly string[], { failedWal, failedCount }: Archiver): Promise<void> {
-    const { mark, clock, log } = this.#options;
-    if (failedWal === null || !skipped.includes(failedWal) || failedCount === this.#handledFailure) return;
-    await mark(failedWal, "archived");
-    this.#handledFailure = failedCount;
-    this.#nextAtMs = clock.nowMs() + AFTER_REFUSAL_MS;
+  async withdrawRefused(
+    skippedFiles: readonly string[],
+    { failedWal, failedCount }: ArchiverFailure,
+  ): Promise<void> {
+    const { mark: setArchiveStatus, clock, log } = this.#options;
+    if (failedWal === null || !skippedFiles.includes(failedWal) || failedCount === this.#handledFailedCount)
+      return;
+    await setArchiveStatus(failedWal, "archived");
+    this.#handledFailedCount = failedCount;
+    this.#nextAttemptAtMs = clock.nowMs() + RETRY_AFTER_REFUSAL_MS;
     log.warn("archive.gap-refused", { wal: failedWal });
   }
 
@@ -81,28 +85,29 @@ export class TimelineGaps {
    * Has PostgreSQL archive the placeholders that the archive lacks. The promise never rejects, and stays
    * pending for as long as the archive hangs.
    */
-  async close(timeline: TimelineId, skipped: readonly string[], restoreCommand: string): Promise<void> {
-    const { isInArchive, mark, clock, log } = this.#options;
-    const open = skipped.filter((wal) => !this.#closed.has(wal));
-    if (open.length === 0 || this.#isAsking || clock.nowMs() < this.#nextAtMs) return;
+  async close(timeline: TimelineId, skippedFiles: readonly string[], restoreCommand: string): Promise<void> {
+    const { isInArchive, mark: setArchiveStatus, clock, log } = this.#options;
+    const unconfirmedFiles = skippedFiles.filter((wal) => !this.#foundInArchive.has(wal));
+    if (unconfirmedFiles.length === 0 || this.#isLookupRunning || clock.nowMs() < this.#nextAttemptAtMs)
+      return;
     // The current timeline's history file must be in the archive first. An unreachable archive seems to lack
     // every file, and a recovery fails if the last history file that it finds is a placeholder.
-    const hasOwn = () => isInArchive(historyFileName(timeline), restoreCommand);
-    this.#isAsking = true;
+    const isCurrentHistoryArchived = () => isInArchive(historyFileName(timeline), restoreCommand);
+    this.#isLookupRunning = true;
     try {
-      for (const wal of open) {
-        if (!(await hasOwn())) return;
-        if (await isInArchive(wal, restoreCommand)) this.#closed.add(wal);
-        else if (await hasOwn()) {
+      for (const wal of unconfirmedFiles) {
+        if (!(await isCurrentHistoryArchived())) return;
+        if (await isInArchive(wal, restoreCommand)) this.#foundInArchive.add(wal);
+        else if (await isCurrentHistoryArchived()) {
           log.info("archive.gap-offered", { wal });
-          await mark(wal, "offered");
+          await setArchiveStatus(wal, "offered");
         }
       }
     } catch (error) {
       log.info("archive.look-failed", { error: messageOf(error) });
     } finally {
-      this.#isAsking = false;
-      this.#nextAtMs = Math.max(this.#nextAtMs, clock.nowMs() + AGAIN_MS);
+      this.#isLookupRunning = false;
+      this.#nextAttemptAtMs = Math.max(this.#nextAttemptAtMs, clock.nowMs() + RETRY_MS);
     }
   }
 }

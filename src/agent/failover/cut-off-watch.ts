@@ -1,13 +1,13 @@
 import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import { MUTE_MS } from "../../cluster/status/writable.ts";
+import { STANDBY_STUCK_MS } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 
 /**
  * If two checks are further apart than this, the measurements start again. This process or its host was
  * paused, so it may have missed any contact in between.
  */
-const LOOKS_APART_MS_MAX = 2_000;
+const CHECK_GAP_MS_MAX = 2_000;
 
 /**
  * Measures for how long a primary has known no Raft leader (`leaderlessMs`), and for how long it has had no
@@ -15,29 +15,32 @@ const LOOKS_APART_MS_MAX = 2_000;
  */
 export class CutOffWatch {
   #leaderlessSinceMs: number | null = null;
-  #unwitnessedSinceMs: number | null = null;
-  #muteMs = 0;
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #withoutStandbySinceMs: number | null = null;
+  #previousStuckMs = 0;
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
 
-  look(
-    isLed: boolean,
+  observe(
+    hasLeader: boolean,
     postgres: PostgresStatus,
     nowMs: number,
   ): Pick<MemberView, "leaderlessMs" | "unwitnessedMs"> {
-    if (nowMs - this.#lookedAtMs > LOOKS_APART_MS_MAX) {
+    if (nowMs - this.#checkedAtMs > CHECK_GAP_MS_MAX) {
       this.#leaderlessSinceMs = null;
-      this.#unwitnessedSinceMs = null;
-      this.#muteMs = 0;
+      this.#withoutStandbySinceMs = null;
+      this.#previousStuckMs = 0;
     }
-    const muteMs = leastMuteMs(postgres);
+    const standbysStuckMs = shortestStuckMs(postgres);
     // The time for which the standbys were already unresponsive at the previous check counts too.
-    this.#unwitnessedSinceMs = muteMs < MUTE_MS ? null : (this.#unwitnessedSinceMs ?? nowMs - this.#muteMs);
-    this.#muteMs = muteMs;
-    this.#lookedAtMs = nowMs;
-    this.#leaderlessSinceMs = isLed ? null : (this.#leaderlessSinceMs ?? nowMs);
+    this.#withoutStandbySinceMs =
+      standbysStuckMs < STANDBY_STUCK_MS
+        ? null
+        : (this.#withoutStandbySinceMs ?? nowMs - this.#previousStuckMs);
+    this.#previousStuckMs = standbysStuckMs;
+    this.#checkedAtMs = nowMs;
+    this.#leaderlessSinceMs = hasLeader ? null : (this.#leaderlessSinceMs ?? nowMs);
     return {
       leaderlessMs: this.#leaderlessSinceMs === null ? null : nowMs - this.#leaderlessSinceMs,
-      unwitnessedMs: this.#unwitnessedSinceMs === null ? null : nowMs - this.#unwitnessedSinceMs,
+      unwitnessedMs: this.#withoutStandbySinceMs === null ? null : nowMs - this.#withoutStandbySinceMs,
     };
   }
 }
@@ -46,7 +49,7 @@ export class CutOffWatch {
  * Returns for how long the most responsive standby of a primary has made no progress. Returns infinity if no
  * standby streams, and 0 if this server is not a primary.
  */
-function leastMuteMs(postgres: PostgresStatus): number {
+function shortestStuckMs(postgres: PostgresStatus): number {
   if (postgres.kind !== "primary") return 0;
   const streaming = postgres.standbys.filter(
     ({ state, name }) => state === "streaming" && !name.startsWith(SITE_NAME_PREFIX),

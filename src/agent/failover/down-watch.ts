@@ -6,14 +6,14 @@ import type { PostgresStatus } from "../../cluster/observation.ts";
 
 export class DownWatch {
   #hasServed = false;
-  #sinceMs: number | null = null;
+  #downSinceMs: number | null = null;
 
   /**
    * Records that the server is being stopped or has exited. Its sessions end at once, although a shutdown may
    * take seconds.
    */
-  noteStop(nowMs: number): void {
-    if (this.#hasServed) this.#sinceMs ??= nowMs;
+  recordStop(nowMs: number): void {
+    if (this.#hasServed) this.#downSinceMs ??= nowMs;
   }
 
   /**
@@ -22,13 +22,13 @@ export class DownWatch {
    * primary.
    * @param atMs the time at which the check started.
    */
-  noteLook({ kind }: PostgresStatus, isAppointed: boolean, isStopping: boolean, atMs: number): void {
+  recordCheck({ kind }: PostgresStatus, isAppointed: boolean, isStopping: boolean, atMs: number): void {
     if (!isAppointed || (kind === "primary" && !isStopping)) {
       this.#hasServed = isAppointed;
-      this.#sinceMs = null;
+      this.#downSinceMs = null;
     }
     // A server that does not answer its member may still answer its clients, so it does not count as down.
-    if (kind !== "primary" && kind !== "unknown" && kind !== "unresponsive") this.noteStop(atMs);
+    if (kind !== "primary" && kind !== "unknown" && kind !== "unresponsive") this.recordStop(atMs);
   }
 
   /**
@@ -36,6 +36,6 @@ export class DownWatch {
    * clients.
    */
   status(nowMs: number): { readonly downMs?: number } {
-    return this.#sinceMs === null ? {} : { downMs: Math.round(nowMs - this.#sinceMs) };
+    return this.#downSinceMs === null ? {} : { downMs: Math.round(nowMs - this.#downSinceMs) };
   }
 }

@@ -13,7 +13,7 @@ import type { Epoch, MemberId, Term } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import { quorumMsOf } from "../../cluster/failover/patience.ts";
+import { quorumTimeoutMsOf } from "../../cluster/failover/patience.ts";
 import { leaseMsOf, longestLeaseMs } from "../../cluster/state.ts";
 import { leaseEndMs } from "../../decision/failover/lease.ts";
 import { needsLease } from "../../decision/failover/quorum.ts";
@@ -35,8 +35,8 @@ export const LEASE_METHOD = "grant-lease";
 export function parseLeaseGrant(payload: unknown): LeaseGrant {
   const fields = typeof payload === "object" && payload !== null ? payload : {};
   const { epoch, stampMs, durationMs } = fields as Partial<Record<keyof LeaseGrant, unknown>>;
-  const isWhole = Number.isSafeInteger(epoch) && Number(epoch) > 0;
-  if (!isWhole || typeof stampMs !== "number" || typeof durationMs !== "number" || !(durationMs > 0))
+  const isEpochValid = Number.isSafeInteger(epoch) && Number(epoch) > 0;
+  if (!isEpochValid || typeof stampMs !== "number" || typeof durationMs !== "number" || !(durationMs > 0))
     throw new Error("a lease needs an epoch, a stamp and a duration");
   return { epoch: epoch as Epoch, stampMs, durationMs };
 }
@@ -47,7 +47,7 @@ export interface LeaseGrantsOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Delivers a grant to this member itself, if the leader is also the primary's member. */
-  readonly grantHere: (grant: LeaseGrant) => void;
+  readonly grantLocally: (grant: LeaseGrant) => void;
 }
 
 const CONFIRM_DEADLINE_MS = 1_000;
@@ -59,9 +59,9 @@ export class LeaseGrants {
    * if it has granted none during its leadership.
    */
   #grantedAtMs: number | null = null;
-  #stampMs: number | null = null;
+  #grantedStampMs: number | null = null;
   #isConfirming = false;
-  #seen: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
+  #primaryPosition: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
 
   constructor(options: LeaseGrantsOptions) {
     this.#options = options;
@@ -79,7 +79,9 @@ export class LeaseGrants {
    */
   get primaryLsn(): Lsn | null {
     const { reign } = this.#options.consensus.state;
-    return this.#seen !== null && this.#seen.epoch === reign?.epoch ? this.#seen.lsn : null;
+    return this.#primaryPosition !== null && this.#primaryPosition.epoch === reign?.epoch
+      ? this.#primaryPosition.lsn
+      : null;
   }
 
   /**
@@ -88,13 +90,13 @@ export class LeaseGrants {
    */
   forget(): void {
     this.#grantedAtMs = null;
-    this.#stampMs = null;
+    this.#grantedStampMs = null;
   }
 
   /**
    * Reads the primary's latest status, and starts the confirmation for a grant if the status has a new stamp.
    */
-  consider(leadingSinceMs: number): void {
+  grantIfDue(leadingSinceMs: number): void {
     const { consensus } = this.#options;
     const { reign } = consensus.state;
     if (reign === null) return;
@@ -102,39 +104,39 @@ export class LeaseGrants {
     if (observation === undefined) return;
     const { postgres, promises, leaseStampMs } = observation.status;
     if (postgres.kind === "primary" && promises.walEpoch === reign.epoch)
-      this.#seen = { epoch: reign.epoch, lsn: postgres.writtenLsn };
+      this.#primaryPosition = { epoch: reign.epoch, lsn: postgres.writtenLsn };
     const isWanted = needsLease(consensus.state) && reign.fence === null && leaseStampMs !== undefined;
-    const isNew = leaseStampMs !== this.#stampMs && observation.statusAtMs >= leadingSinceMs;
+    const isNew = leaseStampMs !== this.#grantedStampMs && observation.statusAtMs >= leadingSinceMs;
     if (!isWanted || !isNew || this.#isConfirming) return;
     this.#isConfirming = true;
     const stamp = { epoch: reign.epoch, stampMs: leaseStampMs };
-    void this.#confirm(reign.primaryId, stamp, consensus.raft.term).finally(() => {
+    void this.#confirmAndGrant(reign.primaryId, stamp, consensus.raft.term).finally(() => {
       this.#isConfirming = false;
     });
   }
 
-  async #confirm(
+  async #confirmAndGrant(
     primaryId: MemberId,
     stamp: { readonly epoch: Epoch; readonly stampMs: number },
     term: Term,
   ): Promise<void> {
-    const { consensus, clock, log, selfId, grantHere } = this.#options;
+    const { consensus, clock, log, selfId, grantLocally } = this.#options;
     // The deadline can be generous. A late confirmation is as safe as a quick one, because the lease counts
     // from the stamp.
-    const deadlineMs = Math.max(CONFIRM_DEADLINE_MS, quorumMsOf(consensus.state.spec.timing));
+    const deadlineMs = Math.max(CONFIRM_DEADLINE_MS, quorumTimeoutMsOf(consensus.state.spec.timing));
     const confirmed = await consensus.barrier(deadlineMs);
     const { raft, state } = consensus;
     const isStillLeading = raft.role === "leader" && raft.term === term;
     const { reign } = state;
-    const isStillReigning = reign?.epoch === stamp.epoch && reign.fence === null;
-    if (confirmed.kind !== "reached" || !isStillLeading || !isStillReigning) return;
+    const isStillPrimary = reign?.epoch === stamp.epoch && reign.fence === null;
+    if (confirmed.kind !== "reached" || !isStillLeading || !isStillPrimary) return;
     const grant = { epoch: stamp.epoch, stampMs: stamp.stampMs, durationMs: leaseMsOf(state) };
     // The grant is recorded before it is sent, because it may arrive even if the call fails. The stamp was
     // taken before the recorded time.
-    this.#stampMs = stamp.stampMs;
+    this.#grantedStampMs = stamp.stampMs;
     this.#grantedAtMs = clock.nowMs();
     if (primaryId === selfId) {
-      grantHere(grant);
+      grantLocally(grant);
       return;
     }
     try {

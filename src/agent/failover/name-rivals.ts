@@ -9,36 +9,36 @@ import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { WalSender } from "../../cluster/observation.ts";
 
 /** How long the last reply of a dead standby can still be in transit. */
-const REPLY_MS = 1_000;
+const REPLY_TRANSIT_MS_MAX = 1_000;
 
 /** What is known of one replication connection: when it was first seen, and its last reply. */
-interface Seen {
+interface ConnectionRecord {
   readonly sinceMs: number;
   readonly replied: string | null;
   /**
    * The time of the check after which the connection's last reply arrived. Null if it has not replied since
    * the first check that saw it.
    */
-  readonly saidAfterMs: number | null;
+  readonly repliedAfterMs: number | null;
 }
 
 export class NameRivals {
-  #seen: ReadonlyMap<number, Seen> = new Map();
-  #lookedAtMs = 0;
+  #connections: ReadonlyMap<number, ConnectionRecord> = new Map();
+  #checkedAtMs = 0;
 
   /**
    * Records one check of the WAL senders.
    * @returns a map from each connection whose name has rivals to the addresses and roles of those rivals.
    */
   observe(senders: readonly WalSender[], nowMs: number): ReadonlyMap<WalSender, readonly string[]> {
-    const before = this.#seen;
-    const lookedAtMs = this.#lookedAtMs;
-    this.#lookedAtMs = nowMs;
-    this.#seen = new Map(
+    const previousConnections = this.#connections;
+    const previousCheckMs = this.#checkedAtMs;
+    this.#checkedAtMs = nowMs;
+    this.#connections = new Map(
       senders.map(({ pid, replied }) => {
-        const last = before.get(pid);
-        if (last === undefined) return [pid, { sinceMs: nowMs, replied, saidAfterMs: null }];
-        return [pid, last.replied === replied ? last : { ...last, replied, saidAfterMs: lookedAtMs }];
+        const last = previousConnections.get(pid);
+        if (last === undefined) return [pid, { sinceMs: nowMs, replied, repliedAfterMs: null }];
+        return [pid, last.replied === replied ? last : { ...last, replied, repliedAfterMs: previousCheckMs }];
       }),
     );
     return new Map(
@@ -55,7 +55,7 @@ export class NameRivals {
   }
 
   forget(): void {
-    this.#seen = new Map();
+    this.#connections = new Map();
   }
 
   /**
@@ -66,13 +66,13 @@ export class NameRivals {
    * A server has only one WAL receiver, and the leftover of its earlier connection sends no replies.
    */
   #rivalsOf(sameName: readonly WalSender[]): readonly WalSender[] {
-    const members = sameName.filter(({ role }) => role === REPLICATION_ROLE);
-    const newestMs = Math.max(...members.map(({ pid }) => this.#seen.get(pid)?.sinceMs ?? 0));
-    const speaking = members.filter(({ pid }) => {
-      const saidAfterMs = this.#seen.get(pid)?.saidAfterMs ?? null;
-      return saidAfterMs !== null && saidAfterMs >= newestMs + REPLY_MS;
+    const memberSenders = sameName.filter(({ role }) => role === REPLICATION_ROLE);
+    const newestMs = Math.max(...memberSenders.map(({ pid }) => this.#connections.get(pid)?.sinceMs ?? 0));
+    const replying = memberSenders.filter(({ pid }) => {
+      const repliedAfterMs = this.#connections.get(pid)?.repliedAfterMs ?? null;
+      return repliedAfterMs !== null && repliedAfterMs >= newestMs + REPLY_TRANSIT_MS_MAX;
     });
-    const others = sameName.filter(({ role }) => role !== REPLICATION_ROLE);
-    return speaking.length > 1 ? [...others, ...speaking] : others;
+    const foreignSenders = sameName.filter(({ role }) => role !== REPLICATION_ROLE);
+    return replying.length > 1 ? [...foreignSenders, ...replying] : foreignSenders;
   }
 }

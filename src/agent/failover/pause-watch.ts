@@ -9,18 +9,18 @@ import type { ClusterState } from "../../cluster/state.ts";
  * How long other work is postponed. A downtime that lasts longer is waiting for something other than the
  * processor.
  */
-const YOUNG_MS = 500;
+const EARLY_DOWNTIME_MS = 500;
 
-export class PauseWatch {
+export class DowntimeStartWatch {
   #sinceMs: number | null = null;
 
   /**
-   * Checks whether the primary is changing, and the change started less than `YOUNG_MS` ago. Call it at each
+   * Checks whether the primary is changing, and the change started less than `EARLY_DOWNTIME_MS` ago. Call it at each
    * change of the cluster state or of the primary's status.
    */
-  isYoung(state: ClusterState, primary: Observation | null, nowMs: number): boolean {
+  hasJustStarted(state: ClusterState, primary: Observation | null, nowMs: number): boolean {
     this.#sinceMs = isChangingPrimary(state, primary) ? (this.#sinceMs ?? nowMs) : null;
-    return this.#sinceMs !== null && nowMs - this.#sinceMs < YOUNG_MS;
+    return this.#sinceMs !== null && nowMs - this.#sinceMs < EARLY_DOWNTIME_MS;
   }
 }
 
@@ -29,14 +29,18 @@ export class PauseWatch {
  * step to take only after the cluster state has changed. The old primary has no step left once it has stopped
  * and pledged, and its successor is appointed.
  */
-export function isBystander(own: MemberStatus | null, state: ClusterState, before: ClusterState): boolean {
+export function canPostponeCheck(
+  ownStatus: MemberStatus | null,
+  state: ClusterState,
+  previousState: ClusterState,
+): boolean {
   const { reign } = state;
-  if (own === null || reign === null || reign.primaryId === own.memberId) return false;
-  if (own.postgres.kind === "standby") return state === before;
+  if (ownStatus === null || reign === null || reign.primaryId === ownStatus.memberId) return false;
+  if (ownStatus.postgres.kind === "standby") return state === previousState;
   return (
-    own.postgres.kind === "stopped" &&
+    ownStatus.postgres.kind === "stopped" &&
     reign.fence === null &&
-    own.promises.pledgedEpoch >= own.promises.walEpoch
+    ownStatus.promises.pledgedEpoch >= ownStatus.promises.walEpoch
   );
 }
 

@@ -10,7 +10,7 @@ export interface PortWatchOptions {
   readonly isRefusing: (address: string) => Promise<boolean>;
 }
 
-const AGAIN_MS = 100;
+const PROBE_INTERVAL_MS = 100;
 
 /**
  * Probes a member's ports to confirm that the member is down. The failure is confirmed if the member's own
@@ -18,9 +18,9 @@ const AGAIN_MS = 100;
  */
 export class PortWatch {
   readonly #options: PortWatchOptions;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
-  #isAsking = false;
-  #refused: { readonly of: Member["id"]; readonly atMs: number } | null = null;
+  #probedAtMs = Number.NEGATIVE_INFINITY;
+  #isProbing = false;
+  #lastRefusal: { readonly of: Member["id"]; readonly atMs: number } | null = null;
 
   constructor(options: PortWatchOptions) {
     this.#options = options;
@@ -31,21 +31,21 @@ export class PortWatch {
    * Returns null otherwise.
    */
   refusedAtMs(id: Member["id"] | undefined): number | null {
-    return this.#refused !== null && this.#refused.of === id ? this.#refused.atMs : null;
+    return this.#lastRefusal !== null && this.#lastRefusal.of === id ? this.#lastRefusal.atMs : null;
   }
 
   /** Starts another probe of the member's ports in the background, if one is due. */
-  ask({ id, kind, peerAddress, postgresAddress }: Member, onRefused: () => void): void {
+  probe({ id, kind, peerAddress, postgresAddress }: Member, onRefused: () => void): void {
     const { clock, isRefusing } = this.#options;
     const atMs = clock.nowMs();
     const isPortUnknown = kind === "data" && postgresAddress === null;
-    if (this.#isAsking || isPortUnknown || atMs - this.#askedAtMs < AGAIN_MS) return;
-    [this.#isAsking, this.#askedAtMs] = [true, atMs];
+    if (this.#isProbing || isPortUnknown || atMs - this.#probedAtMs < PROBE_INTERVAL_MS) return;
+    [this.#isProbing, this.#probedAtMs] = [true, atMs];
     const addresses = postgresAddress === null ? [peerAddress] : [peerAddress, postgresAddress];
     void Promise.all(addresses.map(isRefusing)).then((refusals) => {
-      this.#isAsking = false;
-      this.#refused = refusals.every(Boolean) ? { of: id, atMs } : null;
-      if (this.#refused !== null) onRefused();
+      this.#isProbing = false;
+      this.#lastRefusal = refusals.every(Boolean) ? { of: id, atMs } : null;
+      if (this.#lastRefusal !== null) onRefused();
     });
   }
 }

@@ -5,29 +5,29 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import type { ReturnWait } from "../../cluster/failover/placement.ts";
-import type { PriceFacts } from "../../cluster/failover/price-facts.ts";
+import type { FailbackWait } from "../../cluster/failover/placement.ts";
+import type { ImpactFacts } from "../../cluster/failover/price-facts.ts";
 import type { ClusterDecision } from "../../decision/cluster-decision.ts";
-import type { ClusterView, PriceLook } from "../../decision/cluster-view.ts";
-import { returnLookKey } from "../../decision/failover/decide-return.ts";
-import { restartKey } from "../../decision/failover/price-look.ts";
-import { historyLookKey } from "../../decision/failover/tell-lost.ts";
+import type { ClusterView, ImpactLookup } from "../../decision/cluster-view.ts";
+import { failbackImpactKey } from "../../decision/failover/decide-return.ts";
+import { restartImpactKey } from "../../decision/failover/price-look.ts";
+import { historyImpactKey } from "../../decision/failover/tell-lost.ts";
 
-export interface PriceWatchOptions {
+export interface ImpactWatchOptions {
   readonly clock: Clock;
   /** Gathers the facts for the impact of a switchover. It never rejects. */
-  readonly gatherFacts: (view: ClusterView) => Promise<PriceFacts>;
+  readonly gatherFacts: (view: ClusterView) => Promise<ImpactFacts>;
 }
 
 /** How many results are retained: one each for the failover history, a rolling restart and a failback. */
-const KEPT_MAX = 3;
+const RESULTS_MAX = 3;
 
-export class PriceWatch {
-  readonly #options: PriceWatchOptions;
-  #isLooking = false;
-  looks: readonly PriceLook[] = [];
+export class ImpactWatch {
+  readonly #options: ImpactWatchOptions;
+  #isChecking = false;
+  checks: readonly ImpactLookup[] = [];
 
-  constructor(options: PriceWatchOptions) {
+  constructor(options: ImpactWatchOptions) {
     this.#options = options;
   }
 
@@ -35,15 +35,20 @@ export class PriceWatch {
    * Starts an impact check if a decision needs one and no check is running. Call it at each iteration of the
    * leader's loop.
    */
-  consider(view: ClusterView, decision: ClusterDecision, wait: ReturnWait | null, wake: () => void): void {
-    const ofRestart = decision.reason === "restart-pricing" ? restartKey(view) : null;
-    const key = historyLookKey(view) ?? ofRestart ?? returnLookKey(view, wait);
-    if (key === null || this.#isLooking) return;
-    this.#isLooking = true;
+  checkIfNeeded(
+    view: ClusterView,
+    decision: ClusterDecision,
+    wait: FailbackWait | null,
+    wake: () => void,
+  ): void {
+    const keyForRestart = decision.reason === "restart-pricing" ? restartImpactKey(view) : null;
+    const key = historyImpactKey(view) ?? keyForRestart ?? failbackImpactKey(view, wait);
+    if (key === null || this.#isChecking) return;
+    this.#isChecking = true;
     void this.#options.gatherFacts(view).then((facts) => {
-      const others = this.looks.filter((look) => look.key !== key);
-      this.looks = [{ key, atMs: this.#options.clock.nowMs(), facts }, ...others].slice(0, KEPT_MAX);
-      this.#isLooking = false;
+      const others = this.checks.filter((check) => check.key !== key);
+      this.checks = [{ key, atMs: this.#options.clock.nowMs(), facts }, ...others].slice(0, RESULTS_MAX);
+      this.#isChecking = false;
       wake();
     });
   }

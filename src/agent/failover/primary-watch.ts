@@ -3,7 +3,7 @@
  * progress. A single check of PostgreSQL does not show that.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus, StandbyConnection, WalSender } from "../../cluster/observation.ts";
@@ -29,7 +29,7 @@ export interface WatchedPrimary {
 }
 
 /** How long a standby that was slow must keep up before it stops counting as slow. */
-const KEPT_UP_MS = 10_000;
+const KEEP_UP_MS_MIN = 10_000;
 
 const GONE_MS_MIN = 10_000;
 /** A standby replies every second, even if it gets no WAL. After this time its reply is overdue. */
@@ -38,14 +38,14 @@ const REPLY_MS_MAX = 1_200;
  * If a standby had all WAL at the previous check and lacks some now, it counts as stuck for at most this
  * time, however long ago that check was.
  */
-const UNSEEN_MS_MAX = 500;
+const ASSUMED_STUCK_MS_MAX = 500;
 
 /**
  * Returns the time without a reply after which a standby counts as gone. A standby replies every second, but
  * its WAL sender stays for minutes after the standby has died.
  */
 export function goneMsOf(spec: ClusterSpec): number {
-  const { commitsMs, diskMs } = patienceOf(spec);
+  const { commitsMs, diskMs } = failureTimeoutsOf(spec);
   return Math.max(GONE_MS_MIN, Math.max(commitsMs, diskMs) + 1_000);
 }
 
@@ -54,15 +54,15 @@ export function goneMsOf(spec: ClusterSpec): number {
  * reply rarely.
  */
 function repliesOften({ role, name, replied }: WalSender): boolean {
-  const isOurs = role === REPLICATION_ROLE || name.startsWith(SITE_NAME_PREFIX);
-  return isOurs && name !== "guacamole_clone" && replied !== null;
+  const isStandbyConnection = role === REPLICATION_ROLE || name.startsWith(SITE_NAME_PREFIX);
+  return isStandbyConnection && name !== "guacamole_clone" && replied !== null;
 }
 
 export class PrimaryWatch {
   /** Each standby's last reply and when it was first seen, by the process id of the WAL sender. */
   #replies: ReadonlyMap<number, { readonly replied: string | null; readonly sinceMs: number }> = new Map();
-  #gone: readonly WalSender[] = [];
-  #isAnyMute = false;
+  #goneSenders: readonly WalSender[] = [];
+  #isAnyReplyOverdue = false;
   #waitingSinceMs: ReadonlyMap<string, number> = new Map();
   /**
    * Each standby's flush position, when the standby last made progress or had all WAL, and whether it has all
@@ -76,7 +76,7 @@ export class PrimaryWatch {
    * For each standby, a position that it still has to flush, and since when the primary has had that
    * position. The key is the process id of the WAL sender.
    */
-  #owed: ReadonlyMap<number, { readonly lsn: Lsn; readonly sinceMs: number }> = new Map();
+  #pendingFlushes: ReadonlyMap<number, { readonly lsn: Lsn; readonly sinceMs: number }> = new Map();
   /**
    * When each standby was last slow. The key is the standby's name, because a slow standby may also lose its
    * connection.
@@ -91,26 +91,26 @@ export class PrimaryWatch {
 
   /** The WAL senders that the last check left out, because their standbys have not replied for too long. */
   get gone(): readonly WalSender[] {
-    return this.#gone;
+    return this.#goneSenders;
   }
 
   /**
    * True if a standby's reply is overdue, but the standby does not count as gone yet. On an idle primary,
    * only a test write shows whether that standby is stuck.
    */
-  get isAnyMute(): boolean {
-    return this.#isAnyMute;
+  get isAnyReplyOverdue(): boolean {
+    return this.#isAnyReplyOverdue;
   }
 
   /**
    * Records one check of the primary, and returns its result with durations. Each duration counts from the
    * first check that showed the condition.
    */
-  observe(seen: ObservedPrimary, nowMs: number, goneMs = GONE_MS_MIN): WatchedPrimary {
-    const { writtenLsn, waitingCommits } = seen;
-    const standbys = this.#withoutGone(seen.standbys, nowMs, goneMs);
-    const before = this.#waitingSinceMs;
-    this.#waitingSinceMs = new Map(waitingCommits.map((name) => [name, before.get(name) ?? nowMs]));
+  observe(observed: ObservedPrimary, nowMs: number, goneMs = GONE_MS_MIN): WatchedPrimary {
+    const { writtenLsn, waitingCommits } = observed;
+    const standbys = this.#withoutGone(observed.standbys, nowMs, goneMs);
+    const previous = this.#waitingSinceMs;
+    this.#waitingSinceMs = new Map(waitingCommits.map((name) => [name, previous.get(name) ?? nowMs]));
     const flushes = this.#flushes;
     this.#flushes = new Map(
       standbys.map(({ pid, flushedLsn }) => {
@@ -118,11 +118,11 @@ export class PrimaryWatch {
         const hasMoved = last === undefined || last.lsn !== flushedLsn;
         const isComplete = flushedLsn !== null && flushedLsn >= writtenLsn;
         if (hasMoved || isComplete) return [pid, { lsn: flushedLsn, sinceMs: nowMs, isComplete }];
-        const sinceMs = last.isComplete ? Math.max(last.sinceMs, nowMs - UNSEEN_MS_MAX) : last.sinceMs;
+        const sinceMs = last.isComplete ? Math.max(last.sinceMs, nowMs - ASSUMED_STUCK_MS_MAX) : last.sinceMs;
         return [pid, { lsn: flushedLsn, sinceMs, isComplete }];
       }),
     );
-    this.#observePace(writtenLsn, standbys, nowMs);
+    this.#recordSlowStandbys(writtenLsn, standbys, nowMs);
     const rivals = this.#rivals.observe(standbys, nowMs);
     const oldestMs = Math.min(...this.#waitingSinceMs.values());
     return {
@@ -130,12 +130,12 @@ export class PrimaryWatch {
         const { role: _role, client: _client, replied: _replied, ...connection } = standby;
         const { pid } = connection;
         const stuckMs = Math.round(nowMs - (this.#flushes.get(pid)?.sinceMs ?? nowMs));
-        const others = rivals.get(standby);
+        const rivalClients = rivals.get(standby);
         return {
           ...connection,
           ...(stuckMs > 0 ? { stuckMs } : {}),
           ...(this.#slowAtMs.has(standby.name) ? { isSlow: true as const } : {}),
-          ...(others === undefined ? {} : { rivals: others }),
+          ...(rivalClients === undefined ? {} : { rivals: rivalClients }),
         };
       }),
       commitWaitMs: Number.isFinite(oldestMs) ? Math.round(nowMs - oldestMs) : null,
@@ -156,49 +156,54 @@ export class PrimaryWatch {
   }
 
   #withoutGone(senders: readonly WalSender[], nowMs: number, goneMs: number): readonly WalSender[] {
-    const before = this.#replies;
+    const previous = this.#replies;
     this.#replies = new Map(
       senders.filter(repliesOften).map(({ pid, replied }) => {
-        const last = before.get(pid);
+        const last = previous.get(pid);
         return [pid, last?.replied === replied ? last : { replied, sinceMs: nowMs }];
       }),
     );
-    this.#gone = senders.filter(({ pid }) => nowMs - (this.#replies.get(pid)?.sinceMs ?? nowMs) >= goneMs);
-    this.#isAnyMute = [...this.#replies.values()].some(
+    this.#goneSenders = senders.filter(
+      ({ pid }) => nowMs - (this.#replies.get(pid)?.sinceMs ?? nowMs) >= goneMs,
+    );
+    this.#isAnyReplyOverdue = [...this.#replies.values()].some(
       ({ sinceMs }) => nowMs - sinceMs >= REPLY_MS_MAX && nowMs - sinceMs < goneMs,
     );
-    return senders.filter((sender) => !this.#gone.includes(sender));
+    return senders.filter((sender) => !this.#goneSenders.includes(sender));
   }
 
   /**
    * Records which standbys are slow. A standby is slow if it makes no progress for `STALL_MS`, and also if it
    * makes progress but stays that far behind.
    */
-  #observePace(writtenLsn: Lsn, standbys: readonly WalSender[], nowMs: number): void {
+  #recordSlowStandbys(writtenLsn: Lsn, standbys: readonly WalSender[], nowMs: number): void {
     const streaming = standbys.filter(({ state }) => state === "streaming");
-    const before = this.#owed;
-    this.#owed = new Map(
+    const previous = this.#pendingFlushes;
+    this.#pendingFlushes = new Map(
       streaming.map(({ pid, flushedLsn }) => {
-        const owed = before.get(pid);
-        const isOwed = owed !== undefined && (flushedLsn ?? 0) < owed.lsn;
-        return [pid, isOwed ? owed : { lsn: writtenLsn, sinceMs: nowMs }];
+        const pendingFlush = previous.get(pid);
+        const isStillPending = pendingFlush !== undefined && (flushedLsn ?? 0) < pendingFlush.lsn;
+        return [pid, isStillPending ? pendingFlush : { lsn: writtenLsn, sinceMs: nowMs }];
       }),
     );
     for (const { pid, name } of streaming) {
-      const since = [this.#owed, this.#flushes].map((each) => each.get(pid)?.sinceMs ?? nowMs);
-      if (nowMs - Math.min(...since) >= STALL_MS) this.#slowAtMs.set(name, nowMs);
+      const startTimesMs = [this.#pendingFlushes, this.#flushes].map(
+        (each) => each.get(pid)?.sinceMs ?? nowMs,
+      );
+      if (nowMs - Math.min(...startTimesMs) >= STALL_MS) this.#slowAtMs.set(name, nowMs);
     }
-    for (const [name, atMs] of this.#slowAtMs) if (nowMs - atMs >= KEPT_UP_MS) this.#slowAtMs.delete(name);
+    for (const [name, atMs] of this.#slowAtMs)
+      if (nowMs - atMs >= KEEP_UP_MS_MIN) this.#slowAtMs.delete(name);
   }
 
   /** Forgets the measurements of standbys and commits, because the server is not a primary. */
   forget(): void {
     this.#waitingSinceMs = new Map();
     this.#flushes = new Map();
-    this.#owed = new Map();
+    this.#pendingFlushes = new Map();
     this.#replies = new Map();
-    this.#gone = [];
-    this.#isAnyMute = false;
+    this.#goneSenders = [];
+    this.#isAnyReplyOverdue = false;
     this.#slowAtMs.clear();
     this.#rivals.forget();
   }

@@ -13,10 +13,10 @@ import type { LocalPostgres } from "../ports.ts";
 
 const DEADLINE_MS = 1_000;
 
-export class ClientSender {
+export class ClientDisconnector {
   readonly #local: LocalPostgres;
   readonly #log: Log;
-  #isUnderWay = false;
+  #isRunning = false;
   /** The process ids of the waiting sessions whose connections are already closed. */
   #closedPids: readonly number[] = [];
 
@@ -27,21 +27,21 @@ export class ClientSender {
 
   /** Disconnects the clients. It never rejects, and after a failure the next check tries again. */
   async sendAway(): Promise<void> {
-    if (this.#isUnderWay) return;
-    this.#isUnderWay = true;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
     try {
       const waitingPids = await this.#local.probe.endClients("spared", DEADLINE_MS);
       const pids = waitingPids.filter((pid) => !this.#closedPids.includes(pid));
-      if (pids.length > 0) await this.#disconnect(pids);
+      if (pids.length > 0) await this.#closeWaitingConnections(pids);
       this.#closedPids = waitingPids;
     } catch (error) {
       this.#log.warn("member.hang-up-failed", { what: "clients", error: messageOf(error) });
     } finally {
-      this.#isUnderWay = false;
+      this.#isRunning = false;
     }
   }
 
-  async #disconnect(pids: readonly number[]): Promise<void> {
+  async #closeWaitingConnections(pids: readonly number[]): Promise<void> {
     const fields = {
       what: "clients",
       why: "their commits wait on an isolated primary",

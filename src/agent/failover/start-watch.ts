@@ -10,17 +10,17 @@ import type { LocalStatus } from "../local-status.ts";
  * How long the start of PostgreSQL waits for contact with a Raft leader, which shows that this host is not a
  * copy of another.
  */
-const MEETING_MS = 2_000;
+const LEADER_CONTACT_WAIT_MS = 2_000;
 
 export class StartWatch {
   #startedAtMs: number | null = null;
   /**
    * True once this process has had contact with a leader, has no other member to contact, or has waited for
-   * `MEETING_MS`.
+   * `LEADER_CONTACT_WAIT_MS`.
    */
-  #isMet = false;
-  #hasSeenOpen = false;
-  #foundCleanAtMs: number | null = null;
+  #isContactWaitOver = false;
+  #hasSeenServerOpen = false;
+  #foundCleanStopAtMs: number | null = null;
 
   /**
    * Checks whether this host may still be a copy of another member's host, so that PostgreSQL must not start
@@ -30,19 +30,21 @@ export class StartWatch {
    * PostgreSQL receives any WAL under the original's name. If no such member answers in time, PostgreSQL
    * starts anyway, because it needs no Raft majority.
    */
-  isUnproven({ state, raft }: Consensus, nowMs: number): boolean {
+  mayBeCopy({ state, raft }: Consensus, nowMs: number): boolean {
     this.#startedAtMs ??= nowMs;
-    this.#isMet ||=
-      raft.leaderId !== null || state.members.length < 2 || nowMs - this.#startedAtMs > MEETING_MS;
-    return !this.#isMet;
+    this.#isContactWaitOver ||=
+      raft.leaderId !== null ||
+      state.members.length < 2 ||
+      nowMs - this.#startedAtMs > LEADER_CONTACT_WAIT_MS;
+    return !this.#isContactWaitOver;
   }
 
   /**
    * Records that the appointed primary's host is shutting down. If that shutdown is cancelled, the primary
    * should start again as it would after a boot.
    */
-  noteEnding(): void {
-    this.#hasSeenOpen = false;
+  recordHostShutdown(): void {
+    this.#hasSeenServerOpen = false;
   }
 
   /**
@@ -54,14 +56,14 @@ export class StartWatch {
     primary: MemberStatus | undefined,
     nowMs: number,
   ): Pick<MemberStatus, "afterCleanStopMs"> {
-    const isClean = postgres.kind === "stopped" && postgres.isClean && told?.tellsHeadway === true;
-    if (isClean && !this.#hasSeenOpen) this.#foundCleanAtMs ??= nowMs;
-    this.#hasSeenOpen ||= postgres.kind === "primary" || postgres.kind === "standby";
+    const isCleanlyStopped = postgres.kind === "stopped" && postgres.isClean && told?.tellsHeadway === true;
+    if (isCleanlyStopped && !this.#hasSeenServerOpen) this.#foundCleanStopAtMs ??= nowMs;
+    this.#hasSeenServerOpen ||= postgres.kind === "primary" || postgres.kind === "standby";
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver?.status === "streaming";
     if (isStreaming || postgres.kind === "primary" || primary?.postgres.kind === "primary")
-      this.#foundCleanAtMs = null;
-    return this.#foundCleanAtMs === null
+      this.#foundCleanStopAtMs = null;
+    return this.#foundCleanStopAtMs === null
       ? {}
-      : { afterCleanStopMs: Math.round(nowMs - this.#foundCleanAtMs) };
+      : { afterCleanStopMs: Math.round(nowMs - this.#foundCleanStopAtMs) };
   }
 }

@@ -9,7 +9,7 @@ import type { ProbedStatus } from "../../cluster/probed-server.ts";
 export class SynchronousWatch {
   #synchronous: SynchronousStatus | null = null;
   /** The number of consecutive checks at which every WAL sender was using the setting. */
-  #looksInEffect = 0;
+  #checksInEffect = 0;
 
   /**
    * Returns the setting in effect, and a WAL position at or after the moment at which it took effect. While
@@ -21,17 +21,17 @@ export class SynchronousWatch {
    * that the setting gives its standby. It is then taken once more, because `sync_state` does not show a
    * change of k.
    */
-  note(seen: Extract<ProbedStatus, { kind: "primary" }>, isChanging: boolean): SynchronousStatus {
-    const names = seen.synchronousStandbyNames;
-    const isSame = this.#synchronous?.names === names;
-    if (isSame && this.#synchronous !== null && this.#looksInEffect > 1) return this.#synchronous;
+  observe(probed: Extract<ProbedStatus, { kind: "primary" }>, isChanging: boolean): SynchronousStatus {
+    const names = probed.synchronousStandbyNames;
+    const isSameSetting = this.#synchronous?.names === names;
+    if (isSameSetting && this.#synchronous !== null && this.#checksInEffect > 1) return this.#synchronous;
     if (isChanging && this.#synchronous !== null) return this.#synchronous;
-    const isInEffect = seen.standbys.every(
+    const isInEffect = probed.standbys.every(
       ({ name, state, syncState }) =>
         state !== "streaming" || (syncState === "quorum") === isNamedIn(names, name),
     );
-    this.#looksInEffect = isInEffect ? (isSame ? this.#looksInEffect : 0) + 1 : 0;
-    this.#synchronous = { names, sinceLsn: seen.writtenLsn };
+    this.#checksInEffect = isInEffect ? (isSameSetting ? this.#checksInEffect : 0) + 1 : 0;
+    this.#synchronous = { names, sinceLsn: probed.writtenLsn };
     return this.#synchronous;
   }
 

@@ -21,13 +21,13 @@ export class VoterPorts {
   }
 
   /** Starts a probe of each voter's ports, and never waits. The member's next check gets the results. */
-  ask(voters: readonly Member[]): void {
+  probe(voters: readonly Member[]): void {
     const [clock, isRefusing] = [this.#clock, this.#isRefusing];
     if (isRefusing === undefined) return;
     for (const voter of voters) {
       const watch = this.#watches.get(voter.id) ?? new PortWatch({ clock, isRefusing });
       this.#watches.set(voter.id, watch);
-      watch.ask(voter, () => this.#refusedAtMs.set(voter.id, clock.nowMs()));
+      watch.probe(voter, () => this.#refusedAtMs.set(voter.id, clock.nowMs()));
     }
   }
 

@@ -9,11 +9,11 @@ import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { BEGINS_AFTER_MS } from "../../decision/monitoring/decide-warnings.ts";
-import { type OwnMember, snapshotOf } from "../own-member.ts";
+import { snapshotOf, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface EventLogOptions extends OwnMember {
+export interface EventLogOptions extends ThisMember {
   /**
    * The id of the last event that was stored when this process started. An earlier process has logged the
    * events up to this id.
@@ -24,10 +24,13 @@ export interface EventLogOptions extends OwnMember {
    * uses the API's sentences.
    */
   readonly lineOfEvent: (
-    view: Pick<OwnMember, "selfId"> & { state: ClusterState },
+    view: Pick<ThisMember, "selfId"> & { state: ClusterState },
     event: StoredEvent,
   ) => LogLine;
-  readonly linesOfChange: (state: ClusterState, record: FailoverRecord) => Record<Part, LogLine | null>;
+  readonly linesOfChange: (
+    state: ClusterState,
+    record: FailoverRecord,
+  ) => Record<ChangeLineKind, LogLine | null>;
   readonly lineOfLostMajority: (snapshot: ClusterSnapshot) => LogLine;
 }
 
@@ -35,27 +38,27 @@ export interface EventLogOptions extends OwnMember {
  * The two log lines about a change of the primary. Their facts reach the cluster state after the promotion,
  * and without an event.
  */
-type Part = "downtime" | "losses";
+type ChangeLineKind = "downtime" | "losses";
 
-const EVENTS_AT_ONCE = 500;
-const LEADERLESS_MS = 1_000;
+const EVENTS_PER_READ = 500;
+const LEADERLESS_POLL_MS = 1_000;
 
 export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   readonly name = "event-log";
   readonly failureEvent = "cluster.events-not-read";
   readonly atStop = "leave";
   readonly #startedAtMs = this.options.clock.wallMs();
-  #lastId = this.options.eventIdAtStart;
+  #lastEventId = this.options.eventIdAtStart;
   /**
    * True while a new member reads events from before its start. It receives the cluster's whole history,
    * which does not belong in its log.
    */
-  #isInPast = this.#lastId === 0;
+  #isSkippingHistory = this.#lastEventId === 0;
   /**
    * The lines about changes of the primary that are not logged yet. Each key is the epoch of the new primary,
-   * followed by the `Part`.
+   * followed by the `ChangeLineKind`.
    */
-  readonly #awaited = new Set<string>();
+  readonly #pendingChangeLines = new Set<string>();
   /**
    * Since when this member has had no Raft leader, and whether that has been logged. Null while it has a
    * leader.
@@ -65,27 +68,27 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   async turn(): Promise<Pause> {
     const { consensus, selfId, lineOfEvent, linesOfChange } = this.options;
     const { appliedIndex } = consensus;
-    const events = await consensus.readEvents(this.#lastId, EVENTS_AT_ONCE);
+    const events = await consensus.readEvents(this.#lastEventId, EVENTS_PER_READ);
     const { state } = consensus;
     for (const event of events) {
       const { id, name, atMs, fields, audit } = event;
-      this.#lastId = id;
-      this.#isInPast &&= atMs < this.#startedAtMs;
+      this.#lastEventId = id;
+      this.#isSkippingHistory &&= atMs < this.#startedAtMs;
       // An entry of the audit trail is logged only by the member that received the request.
-      if (this.#isInPast || audit !== undefined) continue;
+      if (this.#isSkippingHistory || audit !== undefined) continue;
       this.#log(lineOfEvent({ state, selfId }, event), atMs);
       if (name === "primary.promoted")
-        this.#awaited.add(`${fields["epoch"]} downtime`).add(`${fields["epoch"]} losses`);
+        this.#pendingChangeLines.add(`${fields["epoch"]} downtime`).add(`${fields["epoch"]} losses`);
     }
-    if (events.length === EVENTS_AT_ONCE) return 0;
+    if (events.length === EVENTS_PER_READ) return 0;
     for (const record of state.failovers ?? []) {
       const isKnown = { downtime: hasPhase(record, "writable"), losses: record.lost !== undefined };
       for (const part of ["downtime", "losses"] as const)
-        if (isKnown[part] && this.#awaited.delete(`${record.nextEpoch} ${part}`))
+        if (isKnown[part] && this.#pendingChangeLines.delete(`${record.nextEpoch} ${part}`))
           this.#log(linesOfChange(state, record)[part], record.atMs);
     }
     this.#logLostMajority();
-    if (this.#leaderless !== null) return LEADERLESS_MS;
+    if (this.#leaderless !== null) return LEADERLESS_POLL_MS;
     return { until: () => consensus.appliedIndex !== appliedIndex || consensus.raft.leaderId === null };
   }
 
@@ -115,7 +118,7 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
     if (line === null) return;
     const { level, event, text, ...fields } = line;
     const at = new Date(atMs).toISOString();
-    const earlier = atMs < this.#startedAtMs ? `Earlier, at ${at}: ` : "";
-    this.options.log[level](event, { text: `${earlier}${text}`, ...fields, at });
+    const prefix = atMs < this.#startedAtMs ? `Earlier, at ${at}: ` : "";
+    this.options.log[level](event, { text: `${prefix}${text}`, ...fields, at });
   }
 }

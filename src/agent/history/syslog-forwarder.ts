@@ -17,7 +17,7 @@ import type { Log } from "../../base/log.ts";
 import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
 import type { SyslogStatus } from "../../cluster/history/syslog-status.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically } from "../../disk/durable-file.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import {
   formatLocalSyslog,
@@ -46,7 +46,7 @@ export interface SyslogForwarderOptions {
   /** Connects to the daemon. Rejects with the reason if the daemon cannot be reached. */
   readonly open: () => Promise<SyslogLink>;
   /** The path of the file that stores this member's id and the id of the last event that it has handled. */
-  readonly sentFile: string;
+  readonly positionFile: string;
   readonly hostName: string;
   readonly version: string;
   readonly processId: number;
@@ -55,19 +55,19 @@ export interface SyslogForwarderOptions {
 }
 
 /** The maximum number of queued entries. If the queue is full, the oldest entry is lost. */
-const WAITING_MAX = 1_000;
-const EVENTS_AT_ONCE = 500;
+const QUEUE_LENGTH_MAX = 1_000;
+const EVENTS_PER_READ = 500;
 /**
  * How long the loop sleeps if nothing wakes it. It then checks again, because changes may have been applied
  * meanwhile.
  */
-const LOOK_MS = 30_000;
+const POLL_INTERVAL_MS = 30_000;
 /**
  * The length to which an entry is shortened. Daemons accept at least 2048 bytes, and by default 8192 or more.
  */
-const LENGTH_MAX = 7_500;
+const ENTRY_LENGTH_MAX = 7_500;
 
-interface Source {
+interface AttachedMember {
   readonly consensus: Consensus;
   readonly memberId: MemberId;
 }
@@ -78,23 +78,23 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
   readonly retryMs = [500, 15_000] as const;
   readonly atStop = "interrupt";
   readonly reports = () => ({ syslog: this.status });
-  readonly #waiting: AuditRecord[] = [];
-  #source: Source | null = null;
+  readonly #queue: AuditRecord[] = [];
+  #source: AttachedMember | null = null;
   #appliedIndex = 0;
   #link: SyslogLink | null = null;
   #isStopped = false;
-  /** The id of the last event that was handled. Null until the id has been read from `sentFile`. */
-  #sentUpTo: number | null = null;
+  /** The id of the last event that was handled. Null until the id has been read from `positionFile`. */
+  #lastHandledEventId: number | null = null;
   #sequence = 0;
-  #lost = 0;
-  #lostTold = 0;
+  #lostCount = 0;
+  #reportedLostCount = 0;
 
   get status(): SyslogStatus {
     return {
       target: this.options.target,
       problem: this.driver.failure?.problem ?? null,
-      waiting: this.#waiting.length,
-      lost: this.#lost,
+      waiting: this.#queue.length,
+      lost: this.#lostCount,
     };
   }
 
@@ -105,17 +105,17 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
   }
 
   onChange(): void {
-    const before = this.#appliedIndex;
+    const previousIndex = this.#appliedIndex;
     this.#appliedIndex = this.#source?.consensus.appliedIndex ?? 0;
-    if (this.#appliedIndex !== before && this.driver.failure === null) this.driver.wake();
+    if (this.#appliedIndex !== previousIndex && this.driver.failure === null) this.driver.wake();
   }
 
   /** Queues an entry that only this member knows, such as a refusal. */
-  tell(record: AuditRecord): void {
-    this.#waiting.push(record);
-    if (this.#waiting.length > WAITING_MAX) {
-      this.#waiting.shift();
-      this.#lost += 1;
+  enqueue(record: AuditRecord): void {
+    this.#queue.push(record);
+    if (this.#queue.length > QUEUE_LENGTH_MAX) {
+      this.#queue.shift();
+      this.#lostCount += 1;
     }
     if (this.driver.failure === null) this.driver.wake();
   }
@@ -128,10 +128,10 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
 
   async turn(): Promise<number> {
     try {
-      await this.#sendLost();
-      await this.#sendWaiting();
+      await this.#sendLostCount();
+      await this.#sendQueued();
       await this.#sendChanges();
-      return LOOK_MS;
+      return POLL_INTERVAL_MS;
     } catch (error) {
       this.#link?.close();
       this.#link = null;
@@ -139,51 +139,51 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     }
   }
 
-  async #sendLost(): Promise<void> {
-    const lost = this.#lost;
-    if (lost === this.#lostTold) return;
+  async #sendLostCount(): Promise<void> {
+    const lost = this.#lostCount;
+    if (lost === this.#reportedLostCount) return;
     await this.#send("audit.lost", "error", {
       at: new Date(this.options.clock.wallMs()).toISOString(),
-      lost: lost - this.#lostTold,
+      lost: lost - this.#reportedLostCount,
     });
-    this.#lostTold = lost;
+    this.#reportedLostCount = lost;
   }
 
-  async #sendWaiting(): Promise<void> {
+  async #sendQueued(): Promise<void> {
     while (true) {
-      const [record] = this.#waiting;
+      const [record] = this.#queue;
       if (record === undefined) return;
       const { outcome } = record;
       const messageId = outcome === "changed" ? "audit.change" : `audit.${outcome}`;
       await this.#send(messageId, outcome === "refused" ? "warning" : "notice", record);
       // A full queue may have dropped the record while it was being sent.
-      if (this.#waiting[0] === record) this.#waiting.shift();
+      if (this.#queue[0] === record) this.#queue.shift();
     }
   }
 
   async #sendChanges(): Promise<void> {
     const source = this.#source;
     if (source === null) return;
-    this.#sentUpTo ??= await this.#readSent(source);
+    this.#lastHandledEventId ??= await this.#readPosition(source);
     while (source === this.#source) {
-      const before: number = this.#sentUpTo;
-      const events = await this.#read(source, before);
+      const startEventId: number = this.#lastHandledEventId;
+      const events = await this.#readEvents(source, startEventId);
       const [first] = events;
       if (first === undefined) return;
-      if (before > 0 && first.id > before + 1) {
+      if (startEventId > 0 && first.id > startEventId + 1) {
         // The missing events were removed from the store before they were sent. All of them are counted as
         // lost, because it is unknown how many of them were entries of the audit trail.
-        this.#lost += first.id - before - 1;
-        this.#sentUpTo = first.id - 1;
-        await this.#sendLost();
+        this.#lostCount += first.id - startEventId - 1;
+        this.#lastHandledEventId = first.id - 1;
+        await this.#sendLostCount();
       }
       try {
         for (const event of events) {
           await this.#sendChange(event, source);
-          this.#sentUpTo = event.id;
+          this.#lastHandledEventId = event.id;
         }
       } finally {
-        if (this.#sentUpTo !== before) this.#keepSent(source);
+        if (this.#lastHandledEventId !== startEventId) this.#savePosition(source);
       }
     }
   }
@@ -192,16 +192,16 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
    * Reads the next stored events. A failed read returns no events instead of throwing, because it must not be
    * reported as a problem of the daemon.
    */
-  async #read({ consensus }: Source, afterId: number): Promise<readonly StoredEvent[]> {
+  async #readEvents({ consensus }: AttachedMember, afterId: number): Promise<readonly StoredEvent[]> {
     try {
-      return await consensus.readEvents(afterId, EVENTS_AT_ONCE);
+      return await consensus.readEvents(afterId, EVENTS_PER_READ);
     } catch (error) {
       this.options.log.debug("audit.not-read", { error: String(error) });
       return [];
     }
   }
 
-  async #sendChange(event: StoredEvent, { consensus, memberId }: Source): Promise<void> {
+  async #sendChange(event: StoredEvent, { consensus, memberId }: AttachedMember): Promise<void> {
     if (event.audit?.member !== memberId) return;
     const record = this.options.describeChange(event, consensus.state);
     await this.#send("audit.change", "notice", record);
@@ -226,27 +226,27 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
       messageId,
       version,
       sequence: this.#sequence + 1,
-      content: "values" in content ? withinLength(content, LENGTH_MAX) : content,
+      content: "values" in content ? withinLength(content, ENTRY_LENGTH_MAX) : content,
     });
     await this.#link.send(message);
     this.#sequence += 1;
   }
 
   /**
-   * Reads the id of the last handled event from `sentFile`. Returns 0 if another member wrote the file, or if
+   * Reads the id of the last handled event from `positionFile`. Returns 0 if another member wrote the file, or if
    * the file names an event that is newer than all stored events.
    */
-  async #readSent({ consensus, memberId }: Source): Promise<number> {
-    const [id = "", text = ""] = readWords(this.options.sentFile);
-    const upTo = Number(text);
-    if (id !== memberId || !Number.isSafeInteger(upTo) || upTo < 1) return 0;
-    const next = await consensus.readEvents(upTo - 1, 1);
-    return next.length === 0 ? 0 : upTo;
+  async #readPosition({ consensus, memberId }: AttachedMember): Promise<number> {
+    const [id = "", text = ""] = readWords(this.options.positionFile);
+    const savedEventId = Number(text);
+    if (id !== memberId || !Number.isSafeInteger(savedEventId) || savedEventId < 1) return 0;
+    const next = await consensus.readEvents(savedEventId - 1, 1);
+    return next.length === 0 ? 0 : savedEventId;
   }
 
-  #keepSent({ memberId }: Source): void {
+  #savePosition({ memberId }: AttachedMember): void {
     try {
-      writeWhole(this.options.sentFile, `${memberId} ${this.#sentUpTo}\n`, 0o600);
+      writeAtomically(this.options.positionFile, `${memberId} ${this.#lastHandledEventId}\n`, 0o600);
     } catch (error) {
       // The only consequence is that some changes are sent again after a restart.
       this.options.log.warn("audit.syslog-not-kept", { error: String(error) });

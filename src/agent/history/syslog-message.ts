@@ -42,12 +42,12 @@ const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "
 export function formatLocalSyslog(message: SyslogMessage): string {
   const { facility, severity, atMs, appName, processId, messageId } = message;
   const at = new Date(atMs);
-  const two = (value: number) => String(value).padStart(2, "0");
+  const twoDigits = (value: number) => String(value).padStart(2, "0");
   const day = String(at.getDate()).padStart(2, " ");
-  const time = `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`;
-  const tag = word(appName.replace(/[:[\]]/g, ""), 32);
+  const time = `${twoDigits(at.getHours())}:${twoDigits(at.getMinutes())}:${twoDigits(at.getSeconds())}`;
+  const tag = headerField(appName.replace(/[:[\]]/g, ""), 32);
   const priority = facility * 8 + SEVERITIES[severity];
-  const text = `${word(messageId, 32)} ${asciiJson(message.content)}`;
+  const text = `${headerField(messageId, 32)} ${asciiJson(message.content)}`;
   return `<${priority}>${MONTHS[at.getMonth()]} ${day} ${time} ${tag}[${processId}]: ${text}`;
 }
 
@@ -58,14 +58,14 @@ export function formatSyslog(message: SyslogMessage): string {
   const header = [
     `<${priority}>1`,
     new Date(atMs).toISOString(),
-    word(hostName, 255),
-    word(appName, 48),
-    word(String(processId), 128),
-    word(messageId, 32),
+    headerField(hostName, 255),
+    headerField(appName, 48),
+    headerField(String(processId), 128),
+    headerField(messageId, 32),
   ];
   const sequence = ((message.sequence - 1) % SEQUENCE_MAX) + 1;
   const meta = `[meta sequenceId="${sequence}"]`;
-  const origin = `[origin software="${quoted(appName)}" swVersion="${quoted(message.version).slice(0, 32)}"]`;
+  const origin = `[origin software="${parameterValue(appName)}" swVersion="${parameterValue(message.version).slice(0, 32)}"]`;
   return `${header.join(" ")} ${meta}${origin} ${asciiJson(message.content)}`;
 }
 
@@ -73,13 +73,13 @@ export function formatSyslog(message: SyslogMessage): string {
  * Reduces a text to printable ASCII without spaces. Returns `-`, the protocol's empty value, if nothing
  * remains.
  */
-function word(text: string, lengthMax: number): string {
+function headerField(text: string, lengthMax: number): string {
   const printable = text.replace(/[^\x21-\x7e]/g, "").slice(0, lengthMax);
   return printable === "" ? "-" : printable;
 }
 
 /** Removes the characters that cannot appear unescaped in a quoted ASCII parameter of RFC 5424. */
-function quoted(text: string): string {
+function parameterValue(text: string): string {
   return text.replace(/[^\x20-\x7e]/g, "").replace(/["\\\]]/g, "");
 }
 
@@ -107,8 +107,8 @@ export interface WithValues {
 
 /** Returns the entry with as many of its values as fit into `lengthMax` characters of ASCII JSON. */
 export function withinLength<Entry extends WithValues>(entry: Entry, lengthMax: number): Entry {
-  let fitting = entry;
-  while (fitting.values.length > 0 && asciiJson(fitting).length > lengthMax)
-    fitting = { ...fitting, values: fitting.values.slice(0, -1), untold: fitting.untold + 1 };
-  return fitting;
+  let shortened = entry;
+  while (shortened.values.length > 0 && asciiJson(shortened).length > lengthMax)
+    shortened = { ...shortened, values: shortened.values.slice(0, -1), untold: shortened.untold + 1 };
+  return shortened;
 }

@@ -14,32 +14,32 @@ import { err, type Result } from "../../base/result.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { CertificatesStatus } from "../../cluster/identity/certificates-status.ts";
-import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
+import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/own-files.ts";
 import {
+  type CustomTls,
+  type CustomTlsInUse,
   isPasswordAsked,
-  NO_OWN_TLS,
-  type OwnTls,
-  type OwnTlsInUse,
+  NO_CUSTOM_TLS,
 } from "../../cluster/identity/own-tls.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { sharedSecretOf, whyNoPassword } from "../../cluster/site/member-login.ts";
 import { memberById } from "../../cluster/state.ts";
 import { isVerifierOf, memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
-import { proposeFound } from "../members/note-for-record.ts";
-import { type OwnMember, reigns } from "../own-member.ts";
+import { proposeFinding } from "../members/note-for-record.ts";
+import { isActivePrimary, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { CertificateAnnouncer, type TrustOf } from "./certificate-announcer.ts";
-import { listProblems, ownTlsProblems } from "./own-tls-problems.ts";
-import { whyClientsWait, whyShownWaits } from "./own-tls-validity.ts";
+import { customTlsProblems, revocationListProblems } from "./own-tls-problems.ts";
+import { whyDeferClientCas, whyDeferServerCertificate } from "./own-tls-validity.ts";
 
-export interface OwnTlsKeeperOptions extends OwnMember {
+export interface CustomTlsManagerOptions extends ThisMember {
   /**
    * The readers of the custom files, or null if `guacamole.toml` names none. `shown` reads the server's
    * certificate, and `clients` the client CAs. Each is null if its files are not configured.
    */
   readonly files: {
-    readonly shown: (() => Result<Shown, string>) | null;
-    readonly clients: (() => Result<Clients, string>) | null;
+    readonly shown: (() => Result<CustomServerCertificate, string>) | null;
+    readonly clients: (() => Result<CustomClientCas, string>) | null;
     readonly trustOf: TrustOf;
   } | null;
   readonly supervisor: {
@@ -47,23 +47,23 @@ export interface OwnTlsKeeperOptions extends OwnMember {
      * Sends the custom TLS contents and the password to the supervisor. If no supervisor is connected now,
      * the next one gets them.
      */
-    offerOwnTls(own: OwnTls): Promise<Result<void, string>>;
+    offerCustomTls(custom: CustomTls): Promise<Result<void, string>>;
     /**
      * Returns why PostgreSQL would not start with these contents, or null if the test found no problem.
      * Rejects if no supervisor answers.
      */
-    whyRefused(own: OwnTls): Promise<string | null>;
+    whyCustomTlsRefused(custom: CustomTls): Promise<string | null>;
     /**
      * The custom TLS that PostgreSQL uses. Null if no supervisor has answered yet, and undefined if the
      * supervisor runs an older release.
      */
-    readonly ownTls: OwnTlsInUse | null | undefined;
+    readonly ownTls: CustomTlsInUse | null | undefined;
   };
   /**
    * Sets the password of the members' replication role to this verifier, unless the role has it already.
    * Rejects on failure.
    */
-  readonly keepPassword: (verifier: string) => Promise<void>;
+  readonly ensurePassword: (verifier: string) => Promise<void>;
   /**
    * Returns the verifier of the replication role in this host's data, or null if the role has no valid
    * password. Rejects if PostgreSQL does not answer.
@@ -74,73 +74,73 @@ export interface OwnTlsKeeperOptions extends OwnMember {
 }
 
 /** The usual interval, which is how soon a changed file is noticed. */
-const LOOK_EVERY_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 /**
  * The interval while the password or the cluster state is not up to date, because standbys may be waiting for
  * them.
  */
-const SOON_MS = 100;
+const PENDING_INTERVAL_MS = 100;
 /**
  * The interval at which the primary's member checks the password. While the replication role has a wrong one,
  * no standby can connect.
  */
-const PASSWORD_EVERY_MS = 1_000;
+const PASSWORD_INTERVAL_MS = 1_000;
 /** The interval at which the primary's member checks the password if only the other site may need it. */
-const SHARED_EVERY_MS = 30_000;
-const IDLE_MS = 3_600_000;
-const OUTDATED = "PostgreSQL's certificates or the members' password are not up to date";
-const HELD =
+const SHARED_PASSWORD_INTERVAL_MS = 30_000;
+const IDLE_INTERVAL_MS = 3_600_000;
+const OUTDATED_PROBLEM = "PostgreSQL's certificates or the members' password are not up to date";
+const HELD_PROBLEM =
   "PostgreSQL does not use the certificate files of guacamole.toml yet. With those files, members authenticate to each other with a replication password";
 
-export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideLoop {
+export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implements SideLoop {
   readonly name = "postgres-tls";
   readonly failureEvent = "certificate.not-taken";
-  readonly retryMs = PASSWORD_EVERY_MS;
+  readonly retryMs = PASSWORD_INTERVAL_MS;
   /**
    * The last usable contents of the custom certificate's files, and below of the client CAs' files. Null if
    * this process has read none.
    */
-  #shown: Shown | null = null;
-  #clients: Clients | null = null;
+  #serverCertificate: CustomServerCertificate | null = null;
+  #clientCas: CustomClientCas | null = null;
   readonly #announcer =
     this.options.files && new CertificateAnnouncer(this.options, this.options.files.trustOf);
   #readAtMs = Number.NEGATIVE_INFINITY;
-  #unusable: readonly string[] = [];
+  #fileProblems: readonly string[] = [];
   /**
    * For the certificate and for the client CAs, the contents that PostgreSQL has tested last, and its error
    * if it refused them.
    */
-  readonly #trials = new Map<string, { readonly text: string; readonly refusal: string | null }>();
-  #known: { readonly password: string; readonly verifier: string } | null = null;
+  readonly #testResults = new Map<string, { readonly text: string; readonly refusal: string | null }>();
+  #credentials: { readonly password: string; readonly verifier: string } | null = null;
   /** Why this host does not start to ask for the password, as a clause. Null if nothing prevents it. */
   #whyHeld: string | null = null;
   /** Whether the replication role's last password was derived from the secret of a link between two sites. */
-  #wasShared = false;
+  #wasPasswordShared = false;
 
   /**
    * The verifier that the replication role must have. Null if no server needs the password, in this cluster
    * or on a linked site.
    */
   get verifier(): string | null {
-    return this.#isKept ? (this.#known?.verifier ?? null) : null;
+    return this.#isPasswordMaintained ? (this.#credentials?.verifier ?? null) : null;
   }
 
   /**
    * Adds the custom TLS of PostgreSQL, and its problems, to the status of the member's other certificates.
    */
   addTo(status: CertificatesStatus | null): CertificatesStatus | null {
-    if (status === null || (!this.#isNeeded && this.options.files === null)) return status;
+    if (status === null || (!this.#isPasswordNeeded && this.options.files === null)) return status;
     const { files, consensus, supervisor, clock } = this.options;
     const inUse = supervisor.ownTls;
     const wallMs = clock.wallMs();
     const { failure } = this.driver;
     const problems = [
       ...status.problems,
-      ...this.#unusable,
-      ...(this.#whyHeld === null ? [] : [`${HELD}, and ${this.#whyHeld}`]),
-      ...(failure === null ? [] : [`${OUTDATED}: ${failure.problem}`]),
-      ...(this.#clients === null ? [] : listProblems(this.#clients, wallMs)),
-      ...ownTlsProblems({ state: consensus.state, isConfigured: files !== null, inUse }, wallMs),
+      ...this.#fileProblems,
+      ...(this.#whyHeld === null ? [] : [`${HELD_PROBLEM}, and ${this.#whyHeld}`]),
+      ...(failure === null ? [] : [`${OUTDATED_PROBLEM}: ${failure.problem}`]),
+      ...(this.#clientCas === null ? [] : revocationListProblems(this.#clientCas, wallMs)),
+      ...customTlsProblems({ state: consensus.state, isConfigured: files !== null, inUse }, wallMs),
     ];
     return { ...status, problems, ...(inUse == null ? {} : { postgres: inUse }) };
   }
@@ -153,7 +153,7 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     // A failure is only logged, because the first iteration tries again.
     const { state } = this.options.consensus;
     if (this.options.files !== null && !isPasswordAsked(state)) this.#whyHeld = whyNoPassword(state);
-    await this.#offer().catch((error: unknown) =>
+    await this.#sendToSupervisor().catch((error: unknown) =>
       this.options.log.warn(this.failureEvent, { problem: messageOf(error) }),
     );
   }
@@ -163,13 +163,13 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     const { state } = consensus;
     const { featureLevel, clusterId, removed, authority, reign } = state;
     const self = memberById(state, selfId);
-    const asking = [self?.id, self?.asksPassword, isPasswordAsked(state), hasPoolers(state)];
+    const passwordFacts = [self?.id, self?.asksPassword, isPasswordAsked(state), hasPoolers(state)];
     return [
       featureLevel,
       clusterId,
       removed?.at(-1)?.id,
       reign?.epoch,
-      ...asking,
+      ...passwordFacts,
       sharedSecretOf(state),
       state.following?.source?.user,
       state.following?.source?.password,
@@ -177,7 +177,7 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     ].join();
   }
 
-  get #change() {
+  get #askPasswordChange() {
     const { selfId, files } = this.options;
     const shows = this.#announcer?.record ?? null;
     return {
@@ -192,39 +192,42 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
    * Whether this host is a member, and all members understand the `ask-password` change. Members of older
    * releases know no password.
    */
-  get #isPossible(): boolean {
+  get #isSupported(): boolean {
     const { consensus, selfId } = this.options;
     return (
-      isUnderstoodByAll(consensus.state, this.#change) && memberById(consensus.state, selfId) !== undefined
+      isUnderstoodByAll(consensus.state, this.#askPasswordChange) &&
+      memberById(consensus.state, selfId) !== undefined
     );
   }
 
   /** Whether a server of this cluster asks for the password, or this host is configured to do so. */
-  get #isNeeded(): boolean {
+  get #isPasswordNeeded(): boolean {
     const { files, consensus } = this.options;
-    return isPasswordAsked(consensus.state) || (files !== null && this.#isPossible);
+    return isPasswordAsked(consensus.state) || (files !== null && this.#isSupported);
   }
 
   /**
    * Whether the replication role must have the password. It always must with a linked site, which cannot set
    * the password while it is the standby cluster, and may get custom certificates at any time.
    */
-  get #isKept(): boolean {
+  get #isPasswordMaintained(): boolean {
     const { state } = this.options.consensus;
-    return (this.#isNeeded && this.#whyHeld === null) || sharedSecretOf(state) !== null;
+    return (this.#isPasswordNeeded && this.#whyHeld === null) || sharedSecretOf(state) !== null;
   }
 
   async turn(): Promise<number> {
-    this.#whyHeld = await this.#whyNotToBegin();
-    await this.#offer();
+    this.#whyHeld = await this.#whyNotAskPassword();
+    await this.#sendToSupervisor();
     // The password is set first, because the standbys reconnect as soon as the cluster state says that this
     // server asks for it.
-    const isKept = await this.#keepPassword();
-    if (!(await this.#agree()) || !isKept) return SOON_MS;
-    if (this.#announcer?.isUnderWay === true || (this.#isNeeded && reigns(this.options)))
-      return PASSWORD_EVERY_MS;
-    if (this.#isNeeded || this.options.files !== null) return LOOK_EVERY_MS;
-    return this.#isKept && reigns(this.options) ? SHARED_EVERY_MS : IDLE_MS;
+    const isPasswordSet = await this.#maintainPassword();
+    if (!(await this.#recordInClusterState()) || !isPasswordSet) return PENDING_INTERVAL_MS;
+    if (this.#announcer?.isInProgress === true || (this.#isPasswordNeeded && isActivePrimary(this.options)))
+      return PASSWORD_INTERVAL_MS;
+    if (this.#isPasswordNeeded || this.options.files !== null) return CHECK_INTERVAL_MS;
+    return this.#isPasswordMaintained && isActivePrimary(this.options)
+      ? SHARED_PASSWORD_INTERVAL_MS
+      : IDLE_INTERVAL_MS;
   }
 
   /**
@@ -232,10 +235,10 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
    * password that the data lacks would lock out its standbys. Once a server asks, nothing is held back,
    * because a change of its certificate would lock out its clients.
    */
-  async #whyNotToBegin(): Promise<string | null> {
+  async #whyNotAskPassword(): Promise<string | null> {
     const { files, consensus, status, storedVerifier } = this.options;
     const { state } = consensus;
-    if (files === null || !this.#isPossible || isPasswordAsked(state)) return null;
+    if (files === null || !this.#isSupported || isPasswordAsked(state)) return null;
     const why = whyNoPassword(state);
     if (why !== null || state.following == null) return why;
     if (status()?.postgres.kind !== "standby")
@@ -250,77 +253,79 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
    * Sends the custom files and the password to the supervisor. Every supervisor has the password at all
    * times, so that it is ready when a server starts to ask for it.
    */
-  async #offer(): Promise<void> {
+  async #sendToSupervisor(): Promise<void> {
     const { files, consensus, supervisor } = this.options;
-    await this.#read();
-    if (!this.#isPossible) return;
+    await this.#readFiles();
+    if (!this.#isSupported) return;
     const password = memberPasswordOf(consensus.state);
-    if (this.#isKept && password !== this.#known?.password)
-      this.#known = { password, verifier: await memberVerifierOf(password) };
-    const [shown, clients] = [this.#shown, this.#clients];
-    this.#announcer?.look({
+    if (this.#isPasswordMaintained && password !== this.#credentials?.password)
+      this.#credentials = { password, verifier: await memberVerifierOf(password) };
+    const [shown, clients] = [this.#serverCertificate, this.#clientCas];
+    this.#announcer?.update({
       shown: files?.shown == null ? "none" : shown,
       clientsPem: clients?.caPem ?? "",
       inUse: supervisor.ownTls,
     });
     // A part whose files have been unusable since this process started is left out, so that the supervisor
     // retains what it had.
-    const own: OwnTls = {
+    const custom: CustomTls = {
       // The password is escaped for a passfile, because the password of a standby cluster's source can
       // contain any character.
       memberPassword: password.replace(/[\\:]/g, "\\$&"),
       ...((shown === null && files?.shown != null) || this.#announcer?.isHeld === true ? {} : { shown }),
       ...(clients === null && files?.clients != null ? {} : { clients }),
     };
-    const taken = await supervisor.offerOwnTls(own);
-    if (!taken.ok) throw new Error(taken.error);
+    const result = await supervisor.offerCustomTls(custom);
+    if (!result.ok) throw new Error(result.error);
   }
 
-  async #read(): Promise<void> {
+  async #readFiles(): Promise<void> {
     const { files, clock, log } = this.options;
-    if (files === null || clock.nowMs() < this.#readAtMs + LOOK_EVERY_MS - SOON_MS) return;
-    const shown = files.shown === null ? null : await this.#tried("shown", files.shown(), whyShownWaits);
+    if (files === null || clock.nowMs() < this.#readAtMs + CHECK_INTERVAL_MS - PENDING_INTERVAL_MS) return;
+    const shown =
+      files.shown === null ? null : await this.#validate("shown", files.shown(), whyDeferServerCertificate);
     const clients =
-      files.clients === null ? null : await this.#tried("clients", files.clients(), whyClientsWait);
+      files.clients === null ? null : await this.#validate("clients", files.clients(), whyDeferClientCas);
     this.#readAtMs = clock.nowMs();
     if (shown?.ok === true) {
-      if (shown.value.certificatePem !== this.#shown?.certificatePem)
+      if (shown.value.certificatePem !== this.#serverCertificate?.certificatePem)
         log.info("certificate.own-changed", {
           of: "PostgreSQL",
           until: new Date(shown.value.endsAtMs).toISOString(),
         });
-      this.#shown = shown.value;
+      this.#serverCertificate = shown.value;
     }
-    if (clients?.ok === true) this.#clients = clients.value;
-    const unusable = [
+    if (clients?.ok === true) this.#clientCas = clients.value;
+    const fileProblems = [
       ...(shown?.ok === false ? [`PostgreSQL keeps its current certificate: ${shown.error}`] : []),
       ...(clients?.ok === false ? [`PostgreSQL keeps its current client CAs: ${clients.error}`] : []),
     ];
-    for (const why of unusable)
-      if (!this.#unusable.includes(why)) log.warn("certificate.own-unusable", { why });
-    this.#unusable = unusable;
+    for (const why of fileProblems)
+      if (!this.#fileProblems.includes(why)) log.warn("certificate.own-unusable", { why });
+    this.#fileProblems = fileProblems;
   }
 
   /**
    * Returns the contents if they can be used now, and otherwise the reason. PostgreSQL tests new contents
    * once, but their validity dates are checked at every call.
    */
-  async #tried<T>(
+  async #validate<T>(
     part: "shown" | "clients",
     read: Result<T, string>,
-    whyWaits: (next: T, inUse: OwnTlsInUse, wallMs: number) => string | null,
+    whyDeferred: (next: T, inUse: CustomTlsInUse, wallMs: number) => string | null,
   ): Promise<Result<T, string>> {
     if (!read.ok) return read;
-    const own = { [part]: read.value };
-    const text = JSON.stringify(own);
-    const known = this.#trials.get(part);
-    const refusal = known?.text === text ? known.refusal : await this.options.supervisor.whyRefused(own);
-    this.#trials.set(part, { text, refusal });
+    const custom = { [part]: read.value };
+    const text = JSON.stringify(custom);
+    const lastTest = this.#testResults.get(part);
+    const refusal =
+      lastTest?.text === text ? lastTest.refusal : await this.options.supervisor.whyCustomTlsRefused(custom);
+    this.#testResults.set(part, { text, refusal });
     if (refusal !== null) return err(`it would not start with the new files: ${refusal}`);
     // The dates are checked after the test, because the supervisor's answer to the test also reports what is
     // in use.
     const { supervisor, clock } = this.options;
-    const why = whyWaits(read.value, supervisor.ownTls ?? NO_OWN_TLS, clock.wallMs());
+    const why = whyDeferred(read.value, supervisor.ownTls ?? NO_CUSTOM_TLS, clock.wallMs());
     return why === null ? read : err(why);
   }
 
@@ -330,18 +335,18 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
    * @returns false if it must be tried again soon: this member is about to be primary, or an unlinked site
    * still had sessions.
    */
-  async #keepPassword(): Promise<boolean> {
-    const { status, consensus, keepPassword, endLinkSessions } = this.options;
+  async #maintainPassword(): Promise<boolean> {
+    const { status, consensus, ensurePassword, endLinkSessions } = this.options;
     const { verifier } = this;
     const isShared = sharedSecretOf(consensus.state) !== null;
-    this.#wasShared ||= isShared;
-    if (verifier === null || !reigns(this.options)) return true;
+    this.#wasPasswordShared ||= isShared;
+    if (verifier === null || !isActivePrimary(this.options)) return true;
     if (status()?.postgres.kind !== "primary") return false;
     // The sessions of a site that was unlinked are terminated first, so that the site does not receive the
     // new verifier with its last WAL.
-    if (this.#wasShared && consensus.state.link == null && (await endLinkSessions())) return false;
-    await keepPassword(verifier);
-    this.#wasShared = isShared;
+    if (this.#wasPasswordShared && consensus.state.link == null && (await endLinkSessions())) return false;
+    await ensurePassword(verifier);
+    this.#wasPasswordShared = isShared;
     return true;
   }
 
@@ -349,13 +354,13 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
    * Proposes this host's `asksPassword` and `shows` if the cluster state differs.
    * @returns true if the state matches already, or cannot hold these fields yet.
    */
-  async #agree(): Promise<boolean> {
+  async #recordInClusterState(): Promise<boolean> {
     const { consensus, selfId, supervisor } = this.options;
-    const change = this.#change;
+    const change = this.#askPasswordChange;
     const { asksPassword = false, shows } = memberById(consensus.state, selfId) ?? {};
-    const isAgreed = asksPassword === change.isAsked && isSameJson(shows, change.shows);
-    if (isAgreed || !this.#isPossible) return true;
-    if (supervisor.ownTls != null) await proposeFound(this.options, change);
+    const isRecorded = asksPassword === change.isAsked && isSameJson(shows, change.shows);
+    if (isRecorded || !this.#isSupported) return true;
+    if (supervisor.ownTls != null) await proposeFinding(this.options, change);
     return false;
   }
 }

@@ -1,10 +1,10 @@
 /** Describes the problems with the custom certificate and client CAs of one host's PostgreSQL. */
-import type { Clients } from "../../cluster/identity/own-files.ts";
-import { FEATURE_LEVEL_OF_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { CustomClientCas } from "../../cluster/identity/own-files.ts";
+import { CUSTOM_TLS_FEATURE_LEVEL, type CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { OWN_NOTICE_MS } from "../../decision/identity/decide-renewal.ts";
+import { CUSTOM_EXPIRY_WARNING_MS } from "../../decision/identity/decide-renewal.ts";
 
-export interface OwnTlsSituation {
+export interface CustomTlsSituation {
   readonly state: Pick<ClusterState, "featureLevel" | "roleCertificates">;
   /**
    * Whether this host's `guacamole.toml` names a custom certificate or custom CAs. If it does not, another
@@ -15,15 +15,15 @@ export interface OwnTlsSituation {
    * The custom TLS that PostgreSQL uses. Null if that is not known, and undefined if the supervisor runs an
    * older release.
    */
-  readonly inUse: OwnTlsInUse | null | undefined;
+  readonly inUse: CustomTlsInUse | null | undefined;
 }
 
 /** Returns one sentence for each problem, for `CertificatesStatus.problems`. */
-export function ownTlsProblems(
-  { state, isConfigured, inUse }: OwnTlsSituation,
+export function customTlsProblems(
+  { state, isConfigured, inUse }: CustomTlsSituation,
   wallMs: number,
 ): readonly string[] {
-  if (isConfigured && state.featureLevel < FEATURE_LEVEL_OF_OWN_TLS)
+  if (isConfigured && state.featureLevel < CUSTOM_TLS_FEATURE_LEVEL)
     return [
       "PostgreSQL uses the certificate files of guacamole.toml only after the upgrade is finished: 'guacamole upgrade finish'",
     ];
@@ -33,22 +33,23 @@ export function ownTlsProblems(
     ];
   if (inUse === null) return [];
   const { shown, clientAuthorities, hasClientRevocations } = inUse;
-  const endsSoon = ({ endsAtMs }: { readonly endsAtMs: number }) => wallMs >= endsAtMs - OWN_NOTICE_MS;
-  const until = (endsAtMs: number) => `is valid until ${new Date(endsAtMs).toISOString()} only`;
-  const ending = clientAuthorities.filter(endsSoon).map(({ endsAtMs }) => endsAtMs);
+  const isExpiringSoon = ({ endsAtMs }: { readonly endsAtMs: number }) =>
+    wallMs >= endsAtMs - CUSTOM_EXPIRY_WARNING_MS;
+  const formatValidUntil = (endsAtMs: number) => `is valid until ${new Date(endsAtMs).toISOString()} only`;
+  const caExpiriesMs = clientAuthorities.filter(isExpiringSoon).map(({ endsAtMs }) => endsAtMs);
   const intermediatesEndAtMs = shown?.path?.intermediatesEndAtMs ?? null;
   const hasRevoked = (state.roleCertificates ?? []).some(
     ({ revoked, expiresAtMs }) => revoked !== undefined && expiresAtMs > wallMs,
   );
   return [
-    ...(shown !== null && endsSoon(shown)
-      ? [`PostgreSQL's own certificate ${until(shown.endsAtMs)}: replace its files`]
+    ...(shown !== null && isExpiringSoon(shown)
+      ? [`PostgreSQL's own certificate ${formatValidUntil(shown.endsAtMs)}: replace its files`]
       : []),
-    ...(intermediatesEndAtMs !== null && endsSoon({ endsAtMs: intermediatesEndAtMs })
-      ? [`an intermediate CA in certificate-file ${until(intermediatesEndAtMs)}: replace it`]
+    ...(intermediatesEndAtMs !== null && isExpiringSoon({ endsAtMs: intermediatesEndAtMs })
+      ? [`an intermediate CA in certificate-file ${formatValidUntil(intermediatesEndAtMs)}: replace it`]
       : []),
-    ...(ending.length > 0
-      ? [`a CA in client-ca-file ${until(Math.min(...ending))}: replace or remove it`]
+    ...(caExpiriesMs.length > 0
+      ? [`a CA in client-ca-file ${formatValidUntil(Math.min(...caExpiriesMs))}: replace or remove it`]
       : []),
     ...(hasRevoked && clientAuthorities.length > 0 && !hasClientRevocations
       ? [
@@ -62,7 +63,7 @@ export function ownTlsProblems(
  * Returns the problems of the revocation lists that make PostgreSQL refuse clients of the custom CAs,
  * although nobody has revoked their certificates.
  */
-export function listProblems({ cover }: Clients, wallMs: number): readonly string[] {
+export function revocationListProblems({ cover }: CustomClientCas, wallMs: number): readonly string[] {
   if (cover === null) return [];
   const { unlisted, endsAtMs } = cover;
   return [

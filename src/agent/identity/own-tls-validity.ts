@@ -2,14 +2,17 @@
  * Decides by their validity dates whether custom TLS files may be used now. PostgreSQL loads the files
  * whatever their dates are, and the handshakes then fail.
  */
-import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
-import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/own-files.ts";
+import type { CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
 
 const instant = (ms: number) => new Date(ms).toISOString();
-const onlyFrom = (ms: number) =>
+const formatNotYetValid = (ms: number) =>
   `is valid only from ${instant(ms)} by this host's clock, and will be used from then on`;
 
-function endOf({ endsAtMs, path }: Pick<NonNullable<OwnTlsInUse["shown"]>, "endsAtMs" | "path">): number {
+function chainExpiryOf({
+  endsAtMs,
+  path,
+}: Pick<NonNullable<CustomTlsInUse["shown"]>, "endsAtMs" | "path">): number {
   return Math.min(endsAtMs, path?.intermediatesEndAtMs ?? endsAtMs);
 }
 
@@ -17,11 +20,15 @@ function endOf({ endsAtMs, path }: Pick<NonNullable<OwnTlsInUse["shown"]>, "ends
  * Returns why the new server certificate must not be used now, or null if it may. An expired certificate is
  * refused only while the custom certificate in use is still valid.
  */
-export function whyShownWaits(next: Shown, { shown }: OwnTlsInUse, wallMs: number): string | null {
+export function whyDeferServerCertificate(
+  next: CustomServerCertificate,
+  { shown }: CustomTlsInUse,
+  wallMs: number,
+): string | null {
   const subject = "a certificate in certificate-file";
-  if (next.path.startsAtMs > wallMs) return `${subject} ${onlyFrom(next.path.startsAtMs)}`;
-  const isWorse = endOf(next) <= wallMs && shown !== null && endOf(shown) > wallMs;
-  return isWorse ? `${subject} expired at ${instant(endOf(next))}: replace it` : null;
+  if (next.path.startsAtMs > wallMs) return `${subject} ${formatNotYetValid(next.path.startsAtMs)}`;
+  const isWorse = chainExpiryOf(next) <= wallMs && shown !== null && chainExpiryOf(shown) > wallMs;
+  return isWorse ? `${subject} expired at ${instant(chainExpiryOf(next))}: replace it` : null;
 }
 
 /**
@@ -29,16 +36,21 @@ export function whyShownWaits(next: Shown, { shown }: OwnTlsInUse, wallMs: numbe
  * if they may. OpenSSL needs one valid list of each CA. Expired lists are refused only while the lists in use
  * are still valid.
  */
-export function whyClientsWait({ cover }: Clients, inUse: OwnTlsInUse, wallMs: number): string | null {
+export function whyDeferClientCas(
+  { cover }: CustomClientCas,
+  inUse: CustomTlsInUse,
+  wallMs: number,
+): string | null {
   if (cover === null) return null;
   const subject = "a revocation list in client-crl-file";
   const starts = cover.spans
     .map((group) => group.filter(({ endsAtMs }) => endsAtMs > wallMs).map(({ startsAtMs }) => startsAtMs))
     .flatMap((group) => (group.length === 0 ? [] : [Math.min(...group)]));
   const startsAtMs = Math.max(...starts);
-  if (startsAtMs > wallMs) return `${subject} ${onlyFrom(startsAtMs)}`;
-  const areValid = inUse.hasClientRevocations && (inUse.listsEndAtMs ?? Number.POSITIVE_INFINITY) > wallMs;
-  return areValid && cover.endsAtMs !== null && cover.endsAtMs <= wallMs
+  if (startsAtMs > wallMs) return `${subject} ${formatNotYetValid(startsAtMs)}`;
+  const areListsInUseValid =
+    inUse.hasClientRevocations && (inUse.listsEndAtMs ?? Number.POSITIVE_INFINITY) > wallMs;
+  return areListsInUseValid && cover.endsAtMs !== null && cover.endsAtMs <= wallMs
     ? `${subject} expired at ${instant(cover.endsAtMs)}: replace it`
     : null;
 }

@@ -22,16 +22,16 @@ export interface KubernetesFailure {
   readonly why: string;
 }
 
-export type Answered = Promise<Result<KubernetesObject, KubernetesFailure>>;
+export type KubernetesResult = Promise<Result<KubernetesObject, KubernetesFailure>>;
 
 export interface KubernetesApi {
-  get(kind: KubernetesObject["kind"], name: string): Answered;
+  get(kind: KubernetesObject["kind"], name: string): KubernetesResult;
   /** Replaces the object. It fails with status 409 if the object has changed since it was read. */
-  replace(object: KubernetesObject): Answered;
+  replace(object: KubernetesObject): KubernetesResult;
 }
 
 /** Returns the remedy for a failed request. */
-export function hintOn({ status }: KubernetesFailure): string {
+export function remedyForFailure({ status }: KubernetesFailure): string {
   if (status === 404)
     return "'helm upgrade' creates it again. A tool that deploys the chart must not leave out EndpointSlices.";
   if (status === 401 || status === 403)

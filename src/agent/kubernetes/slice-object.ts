@@ -7,14 +7,14 @@ import type { KubernetesObject } from "./kubernetes-port.ts";
 const CLUSTER_ANNOTATION = "guacamole/cluster";
 
 /** The names of the chart's Services. A name is null if there is no such Service. */
-export type Services = { readonly primaryService: string | null; readonly standbyService: string | null };
+export type ServiceNames = { readonly primaryService: string | null; readonly standbyService: string | null };
 
 /**
  * Returns the `kubectl` command that removes the cluster's annotation, which frees the Services for another
  * cluster.
  */
-export function forgetCommand(
-  { primaryService, standbyService }: Services,
+export function releaseServicesCommand(
+  { primaryService, standbyService }: ServiceNames,
   { metadata }: KubernetesObject,
 ): string {
   const names = [primaryService, standbyService].filter((name) => name !== null).join(" ");
@@ -23,10 +23,13 @@ export function forgetCommand(
 
 export function readSlice({ metadata: { annotations = {} }, endpoints }: KubernetesObject): Slice {
   const clusterId = annotations[CLUSTER_ANNOTATION];
-  const count = (name: string) => Number(annotations[`guacamole/${name}`]) || 0;
+  const numberAnnotation = (name: string) => Number(annotations[`guacamole/${name}`]) || 0;
   const writer = annotations["guacamole/writer"] ?? "";
   return {
-    stamp: clusterId === undefined ? null : { clusterId, writer, epoch: count("epoch"), term: count("term") },
+    stamp:
+      clusterId === undefined
+        ? null
+        : { clusterId, writer, epoch: numberAnnotation("epoch"), term: numberAnnotation("term") },
     endpoints: (endpoints ?? []).map(({ addresses, targetRef }) => ({
       name: targetRef?.name ?? "",
       ip: addresses.join(),

@@ -6,25 +6,25 @@
 
 import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import { type DesiredPods, type KubernetesProblem, podNamesOf } from "../../cluster/kubernetes/pod.ts";
 import { type ClusterSpec, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
-import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
+import { isReadyLeader, snapshotOf, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import { hintOn, type KubernetesApi, type KubernetesObject } from "./kubernetes-port.ts";
+import { type KubernetesApi, type KubernetesObject, remedyForFailure } from "./kubernetes-port.ts";
 import {
   APPLIED_ANNOTATION,
   APPLIED_TO_ANNOTATION,
-  appliedMarkOf,
-  noteVerdict,
+  desiredPodsIn,
+  recordVerdict,
+  specHashOf,
   textIn,
   VERDICT_ANNOTATION,
-  wantedPodsIn,
 } from "./wanted-secret.ts";
 
-export interface WantedLoopOptions extends OwnMember {
+export interface ChartLoopOptions extends ThisMember {
   readonly api: KubernetesApi;
   readonly secretName: string;
   /** Sends a request to this member's own API, with all rights. */
@@ -43,14 +43,14 @@ type ChartSpec = {
   readonly fromFiles?: string | undefined;
 };
 type Refusal = { readonly status: number; readonly why: string };
-type Trouble = Omit<KubernetesTrouble, "about">;
+type ChartProblem = Omit<KubernetesProblem, "about">;
 
-const LOOK_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 /**
  * The shorter interval while the cluster is scaling down, because the surplus pods wait for the removal of
  * their members.
  */
-const SHRINKING_MS = 500;
+const SHRINKING_INTERVAL_MS = 500;
 /**
  * A refused spec is retried rarely, because each attempt may start a PostgreSQL to test the settings, and
  * adds an entry to the audit trail.
@@ -59,37 +59,41 @@ const SPEC_RETRY_MS = 60_000;
 /** The annotation that lists the sections of the spec that was applied last. */
 const SECTIONS_ANNOTATION = "guacamole/sections";
 
-export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop {
+export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
   readonly name = "helm-chart";
-  readonly retryMs = LOOK_MS;
-  #troubles: readonly Trouble[] = [];
-  #wasUnread = false;
+  readonly retryMs = CHECK_INTERVAL_MS;
+  #problems: readonly ChartProblem[] = [];
+  #hasLastReadFailed = false;
   /** The sections that were applied, but that could not be recorded in the Secret's annotation yet. */
-  #unnoted: readonly string[] = [];
-  #refused: { readonly attempt: string; readonly untilMs: number; readonly trouble: Trouble } | null = null;
+  #unrecordedSections: readonly string[] = [];
+  #failedAttempt: {
+    readonly attempt: string;
+    readonly untilMs: number;
+    readonly problem: ChartProblem;
+  } | null = null;
 
-  get troubles(): readonly KubernetesTrouble[] {
-    return leads(this.options)
-      ? this.#troubles.map((each) => ({ ...each, about: this.options.secretName }))
+  get troubles(): readonly KubernetesProblem[] {
+    return isReadyLeader(this.options)
+      ? this.#problems.map((each) => ({ ...each, about: this.options.secretName }))
       : [];
   }
 
   async turn(): Promise<Pause> {
-    if (!leads(this.options)) {
-      [this.#troubles, this.#refused, this.#unnoted] = [[], null, []];
-      return { until: () => leads(this.options) };
+    if (!isReadyLeader(this.options)) {
+      [this.#problems, this.#failedAttempt, this.#unrecordedSections] = [[], null, []];
+      return { until: () => isReadyLeader(this.options) };
     }
-    const found = await this.options.api.get("Secret", this.options.secretName);
-    const wasUnread = this.#wasUnread;
-    this.#wasUnread = !found.ok;
-    if (!found.ok) {
-      const text = `guacamole cannot read the chart's Secret, so it would miss a change of the values 'spec' or 'members': ${found.error.why}.`;
-      if (wasUnread) this.#tell([{ text, hint: hintOn(found.error) }]);
-      return LOOK_MS;
+    const secretResult = await this.options.api.get("Secret", this.options.secretName);
+    const hasPreviousReadFailed = this.#hasLastReadFailed;
+    this.#hasLastReadFailed = !secretResult.ok;
+    if (!secretResult.ok) {
+      const text = `guacamole cannot read the chart's Secret, so it would miss a change of the values 'spec' or 'members': ${secretResult.error.why}.`;
+      if (hasPreviousReadFailed) this.#reportProblems([{ text, hint: remedyForFailure(secretResult.error) }]);
+      return CHECK_INTERVAL_MS;
     }
-    const pods = wantedPodsIn(found.value);
-    const ofPods = pods.ok
-      ? await this.#keepPods(pods.value, found.value.metadata.namespace)
+    const pods = desiredPodsIn(secretResult.value);
+    const shrinkResult = pods.ok
+      ? await this.#removeSurplusMembers(pods.value, secretResult.value.metadata.namespace)
       : {
           isBusy: false,
           troubles: [
@@ -99,30 +103,30 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
             },
           ],
         };
-    const ofSpec = await this.#applySpec(found.value);
-    this.#tell([...ofPods.troubles, ...(ofSpec === null ? [] : [ofSpec])]);
-    return ofPods.isBusy ? SHRINKING_MS : LOOK_MS;
+    const specProblem = await this.#applySpec(secretResult.value);
+    this.#reportProblems([...shrinkResult.troubles, ...(specProblem === null ? [] : [specProblem])]);
+    return shrinkResult.isBusy ? SHRINKING_INTERVAL_MS : CHECK_INTERVAL_MS;
   }
 
-  async #keepPods(
-    wanted: WantedPods | null,
+  async #removeSurplusMembers(
+    desiredPods: DesiredPods | null,
     namespace: string,
-  ): Promise<{ readonly isBusy: boolean; readonly troubles: readonly Trouble[] }> {
-    if (wanted === null) return { isBusy: false, troubles: [] };
+  ): Promise<{ readonly isBusy: boolean; readonly troubles: readonly ChartProblem[] }> {
+    if (desiredPods === null) return { isBusy: false, troubles: [] };
     const snapshot = snapshotOf(this.options);
-    const step = decideShrink(snapshot, wanted);
+    const step = decideShrink(snapshot, desiredPods);
     const stuck = (why: string) => ({
       isBusy: false,
       troubles: [
         {
-          text: `The chart asks for ${wanted.count} members, but the surplus members have not been removed: ${why}`,
+          text: `The chart asks for ${desiredPods.count} members, but the surplus members have not been removed: ${why}`,
           hint: "guacamole retries automatically. Their volumes are kept, so scaling back up brings them back.",
         },
       ],
     });
     switch (step.reason) {
       case "as-wanted":
-        return { isBusy: false, troubles: describeRemoved(snapshot.state, wanted, namespace) };
+        return { isBusy: false, troubles: describeRemoved(snapshot.state, desiredPods, namespace) };
       case "under-way":
         return { isBusy: true, troubles: [] };
       case "too-few-left":
@@ -130,15 +134,15 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
       case "primary-surplus": {
         const refusals: string[] = [];
         for (const to of step.successors) {
-          const begun = await this.options.asOwner("POST", "/v1/switchover", { to });
-          if (begun.ok) return { isBusy: true, troubles: [] };
-          refusals.push(begun.error.why);
+          const response = await this.options.asOwner("POST", "/v1/switchover", { to });
+          if (response.ok) return { isBusy: true, troubles: [] };
+          refusals.push(response.error.why);
         }
         return stuck(`one of them is the primary. ${refusals[0]}`);
       }
       case "surplus": {
-        const begun = await this.options.asOwner("DELETE", `/v1/members/${step.name}`, {});
-        return begun.ok ? { isBusy: true, troubles: [] } : stuck(begun.error.why);
+        const response = await this.options.asOwner("DELETE", `/v1/members/${step.name}`, {});
+        return response.ok ? { isBusy: true, troubles: [] } : stuck(response.error.why);
       }
     }
   }
@@ -147,51 +151,56 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
    * Applies the chart's spec unless the Secret is annotated as applied, and returns the problem if there is
    * one. The annotation is written conditionally, so it never covers a newer spec that arrived meanwhile.
    */
-  async #applySpec(secret: KubernetesObject): Promise<Trouble | null> {
+  async #applySpec(secret: KubernetesObject): Promise<ChartProblem | null> {
     const { consensus, clock, log } = this.options;
-    // Until the cluster has data, the `Founder` applies the chart's spec like a spec file.
+    // Until the cluster has data, the `Bootstrapper` applies the chart's spec like a spec file.
     if (consensus.state.systemIdentifier === null) return null;
     const text = textIn(secret, "spec.yaml");
     const { metadata } = secret;
-    const former = [...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []), ...this.#unnoted];
-    if (text === null && former.length === 0) return null;
-    const mark = appliedMarkOf(consensus.state.clusterId, secret);
-    if (metadata.annotations?.[APPLIED_ANNOTATION] === mark && this.#unnoted.length === 0) return null;
+    const previousSections = [
+      ...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []),
+      ...this.#unrecordedSections,
+    ];
+    if (text === null && previousSections.length === 0) return null;
+    const specHash = specHashOf(consensus.state.clusterId, secret);
+    if (metadata.annotations?.[APPLIED_ANNOTATION] === specHash && this.#unrecordedSections.length === 0)
+      return null;
     // Some specs need a primary, so the timeline is part of the key: a refused spec is retried immediately
     // once a primary is promoted.
-    const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
-    if (this.#refused?.attempt === attempt && clock.nowMs() < this.#refused.untilMs)
-      return this.#refused.trouble;
-    const waitWith = (pauseMs: number, trouble: Trouble) => {
-      this.#refused = { attempt, untilMs: clock.nowMs() + pauseMs, trouble };
-      return trouble;
+    const attemptKey = `${specHash} ${consensus.state.reign?.lineage?.timeline}`;
+    if (this.#failedAttempt?.attempt === attemptKey && clock.nowMs() < this.#failedAttempt.untilMs)
+      return this.#failedAttempt.problem;
+    const retryAfter = (pauseMs: number, problem: ChartProblem) => {
+      this.#failedAttempt = { attempt: attemptKey, untilMs: clock.nowMs() + pauseMs, problem };
+      return problem;
     };
-    const applied = await this.#put(text, former);
-    if (!applied.ok && applied.error.status < 500) await noteVerdict(this.options, secret, applied.error.why);
+    const applied = await this.#putSpec(text, previousSections);
+    if (!applied.ok && applied.error.status < 500)
+      await recordVerdict(this.options, secret, applied.error.why);
     if (!applied.ok)
       return applied.error.status >= 500
-        ? waitWith(LOOK_MS, {
+        ? retryAfter(CHECK_INTERVAL_MS, {
             text: `The chart's spec may not be applied yet: ${applied.error.why}`,
             hint: "guacamole retries automatically.",
           })
-        : waitWith(SPEC_RETRY_MS, {
+        : retryAfter(SPEC_RETRY_MS, {
             text: `The chart's spec is refused: ${applied.error.why}`,
             hint: "Nothing of it was applied, and it is tried again each minute. If it is wrong, correct the value 'spec', and run 'helm upgrade'.",
           });
     log.info("kubernetes.spec-applied", { secret: this.options.secretName });
     const annotations = {
       ...metadata.annotations,
-      [APPLIED_ANNOTATION]: mark,
+      [APPLIED_ANNOTATION]: specHash,
       [APPLIED_TO_ANNOTATION]: consensus.state.clusterId,
       [VERDICT_ANNOTATION]: undefined,
       [SECTIONS_ANNOTATION]: applied.value.join(),
     };
-    const noted = await this.options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
-    this.#unnoted = noted.ok ? [] : applied.value;
-    if (noted.ok || noted.error.status === 409) return null;
-    return waitWith(SPEC_RETRY_MS, {
-      text: `The chart's spec is applied repeatedly, because guacamole cannot mark its Secret as applied: ${noted.error.why}.`,
-      hint: hintOn(noted.error),
+    const annotated = await this.options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    this.#unrecordedSections = annotated.ok ? [] : applied.value;
+    if (annotated.ok || annotated.error.status === 409) return null;
+    return retryAfter(SPEC_RETRY_MS, {
+      text: `The chart's spec is applied repeatedly, because guacamole cannot mark its Secret as applied: ${annotated.error.why}.`,
+      hint: remedyForFailure(annotated.error),
     });
   }
 
@@ -200,19 +209,22 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
    * their defaults.
    * @returns the names of this spec's sections, except for `members`.
    */
-  async #put(text: string | null, former: readonly string[]): Promise<Result<readonly string[], Refusal>> {
+  async #putSpec(
+    text: string | null,
+    previousSections: readonly string[],
+  ): Promise<Result<readonly string[], Refusal>> {
     const { consensus, readSpec } = this.options;
-    const read =
+    const parsed =
       text === null
         ? ok<ChartSpec>({ sections: {}, hasPasswords: false })
         : await readSpec(text, consensus.state.name);
-    if (!read.ok) return err({ status: 400, why: `${read.error}.` });
-    const { sections, hasPasswords, fromFiles } = read.value;
-    const plain = consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
-    const defaults = former.map((key) => [key, plain[key as keyof ClusterSpec] ?? null]);
+    if (!parsed.ok) return err({ status: 400, why: `${parsed.error}.` });
+    const { sections, hasPasswords, fromFiles } = parsed.value;
+    const defaultSpec = consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
+    const defaults = previousSections.map((key) => [key, defaultSpec[key as keyof ClusterSpec] ?? null]);
     const body = { ...Object.fromEntries(defaults), ...sections };
-    const ofFiles = fromFiles ? `&fromFiles=${encodeURIComponent(fromFiles)}` : "";
-    const path = `/v1/spec?declare=true&keepArchive=true${hasPasswords ? "&passwords=true" : ""}${ofFiles}`;
+    const fromFilesQuery = fromFiles ? `&fromFiles=${encodeURIComponent(fromFiles)}` : "";
+    const path = `/v1/spec?declare=true&keepArchive=true${hasPasswords ? "&passwords=true" : ""}${fromFilesQuery}`;
     const applied = await this.options.asOwner("PUT", path, body);
     if (!applied.ok) return applied;
     // The answer's notices name the protections that the spec turns off. They are logged because nobody else
@@ -225,11 +237,11 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     return ok(Object.keys(sections).filter((key) => key !== "members"));
   }
 
-  #tell(troubles: readonly Trouble[]): void {
-    for (const { text } of troubles)
-      if (!this.#troubles.some((told) => told.text === text))
+  #reportProblems(newProblems: readonly ChartProblem[]): void {
+    for (const { text } of newProblems)
+      if (!this.#problems.some((reported) => reported.text === text))
         this.options.log.warn("kubernetes.not-as-wanted", { why: text });
-    this.#troubles = troubles;
+    this.#problems = newProblems;
   }
 }
 
@@ -239,12 +251,12 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
  */
 function describeRemoved(
   { members, removed = [] }: ClusterState,
-  wanted: WantedPods,
+  desiredPods: DesiredPods,
   namespace: string,
-): Trouble[] {
+): ChartProblem[] {
   const isIn = (list: readonly { readonly name: string }[], name: string) =>
     list.some((each) => each.name === name);
-  return namesOf(wanted)
+  return podNamesOf(desiredPods)
     .filter((name) => isIn(removed, name) && !isIn(members, name))
     .map((name) => ({
       text: `The chart asks for ${name}, which was removed from the cluster. It joins again only with an empty volume.`,

@@ -5,10 +5,10 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { jsonObjectIn } from "../../base/nesting.ts";
+import { parseJsonObject } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
-import type { SpecVerdict, WantedPods } from "../../cluster/kubernetes/pod.ts";
+import type { DesiredPods, SpecVerdict } from "../../cluster/kubernetes/pod.ts";
 import type { KubernetesApi, KubernetesObject } from "./kubernetes-port.ts";
 
 /**
@@ -27,7 +27,7 @@ export function textIn({ data }: KubernetesObject, key: string): string | null {
  * Returns the pods that the chart asks for, or null if the Secret does not specify them. The error is a
  * clause that can be embedded in a sentence.
  */
-export function wantedPodsIn(secret: KubernetesObject): Result<WantedPods | null, string> {
+export function desiredPodsIn(secret: KubernetesObject): Result<DesiredPods | null, string> {
   const [prefix, count] = ["stateful-set", "members"].map((key) => textIn(secret, key)?.trim());
   if (prefix === undefined || count === undefined) return ok(null);
   return /^\d{1,2}$/.test(count) && Number(count) >= PODS_MIN
@@ -35,7 +35,7 @@ export function wantedPodsIn(secret: KubernetesObject): Result<WantedPods | null
     : err(`'members' must be a number from ${PODS_MIN} to 99`);
 }
 
-/** The annotation with the hash (`appliedMarkOf`) of the spec that was applied last. */
+/** The annotation with the hash (`specHashOf`) of the spec that was applied last. */
 export const APPLIED_ANNOTATION = "guacamole/applied";
 /**
  * The annotation with the id of the cluster to which the spec was applied. A leader of release 0.4.0 does not
@@ -49,15 +49,15 @@ export const VERDICT_ANNOTATION = "guacamole/verdict";
  * Hashes the Secret's spec together with a cluster's id. A recovered cluster has a new id, so the spec is
  * applied to it again.
  */
-export function appliedMarkOf(clusterId: string, secret: KubernetesObject): string {
+export function specHashOf(clusterId: string, secret: KubernetesObject): string {
   return Bun.CryptoHasher.hash("sha256", `${clusterId}\n${textIn(secret, "spec.yaml")}`, "hex");
 }
 
 /** Returns the members' verdict, or null if there is none for the spec that the Secret contains now. */
 export function verdictIn(secret: KubernetesObject): SpecVerdict | null {
-  const noted = secret.metadata.annotations?.[VERDICT_ANNOTATION] ?? "";
-  const { spec, atMs, refusal } = jsonObjectIn<Record<string, unknown>>(noted) ?? {};
-  if (spec !== appliedMarkOf("", secret) || typeof atMs !== "number") return null;
+  const annotationText = secret.metadata.annotations?.[VERDICT_ANNOTATION] ?? "";
+  const { spec, atMs, refusal } = parseJsonObject<Record<string, unknown>>(annotationText) ?? {};
+  if (spec !== specHashOf("", secret) || typeof atMs !== "number") return null;
   return { atMs, refusal: typeof refusal === "string" ? refusal : null };
 }
 
@@ -65,19 +65,19 @@ export function verdictIn(secret: KubernetesObject): SpecVerdict | null {
  * Writes a verdict into the Secret's annotation. The write is conditional, so the verdict never covers a
  * newer spec that arrived meanwhile.
  */
-export async function noteVerdict(
+export async function recordVerdict(
   { api, clock, log }: { readonly api: KubernetesApi; readonly clock: Clock; readonly log: Log },
   secret: KubernetesObject,
   refusal: string | null,
 ): Promise<void> {
   const { metadata } = secret;
   const verdict = {
-    spec: appliedMarkOf("", secret),
+    spec: specHashOf("", secret),
     atMs: clock.wallMs(),
     refusal: refusal && shortened(refusal),
   };
   const annotations = { ...metadata.annotations, [VERDICT_ANNOTATION]: JSON.stringify(verdict) };
-  const noted = await api.replace({ ...secret, metadata: { ...metadata, annotations } });
-  if (!noted.ok && noted.error.status !== 409)
-    log.warn("kubernetes.verdict-not-noted", { why: noted.error.why });
+  const written = await api.replace({ ...secret, metadata: { ...metadata, annotations } });
+  if (!written.ok && written.error.status !== 409)
+    log.warn("kubernetes.verdict-not-noted", { why: written.error.why });
 }

@@ -1,6 +1,6 @@
 import type { MemberId } from "../../base/ids.ts";
-import type { Ask } from "../../cluster/host-calls.ts";
-import { type PiecePlace, READ_UPGRADED } from "../../cluster/major-upgrade/calls.ts";
+import type { CallHost } from "../../cluster/host-calls.ts";
+import { type PiecePosition, READ_UPGRADED } from "../../cluster/major-upgrade/calls.ts";
 import { ask as askSupervisor } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 
@@ -10,15 +10,15 @@ import type { SupervisorPort } from "../ports.ts";
  */
 export async function feedUpgrade(
   supervisor: SupervisorPort,
-  ask: Ask,
+  ask: CallHost,
   { operationId, primaryId }: { readonly operationId: string; readonly primaryId: MemberId },
 ): Promise<void> {
-  let given: { readonly piece?: PiecePlace & { readonly data: string } } = {};
+  let delivery: { readonly piece?: PiecePosition & { readonly data: string } } = {};
   for (;;) {
-    const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...given });
+    const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...delivery });
     if (wantedPiece === undefined) return;
     const read = await ask(primaryId, READ_UPGRADED, { operationId, ...wantedPiece });
     if (!read.ok) throw new Error(`cannot fetch the upgraded data from the primary: ${read.error}`);
-    given = { piece: { ...wantedPiece, data: read.value } };
+    delivery = { piece: { ...wantedPiece, data: read.value } };
   }
 }

@@ -9,7 +9,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { MemberAddresses } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
-import { type OwnMember, type Proposer, propose } from "../own-member.ts";
+import { type Proposer, propose, type ThisMember } from "../own-member.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -21,7 +21,7 @@ const DEADLINE_MS = 3_000;
 const RETRY_MS = 1_000;
 
 /** Asks another member to report the caller's addresses. */
-export const REPORT_METHOD = "report-addresses";
+export const REPORT_ADDRESSES_METHOD = "report-addresses";
 
 /**
  * The most reports that one member process makes. Several may be needed, because a report from before a
@@ -34,30 +34,34 @@ const REPORTS_MAX = 5;
  * Creates the loop that reports this host's addresses whenever the cluster state has different ones, at most
  * `REPORTS_MAX` times per process.
  *
- * @param named returns this host's current addresses, given those in the cluster state.
+ * @param currentAddressesOf returns this host's current addresses, given those in the cluster state.
  */
-export function addressLoop(self: OwnMember, named: (known: MemberAddresses) => MemberAddresses): SideLoop {
+export function addressLoop(
+  self: ThisMember,
+  currentAddressesOf: (known: MemberAddresses) => MemberAddresses,
+): SideLoop {
   const { selfId: memberId, consensus, log } = self;
-  let reports = 0;
-  const due = (): MemberAddresses | null => {
+  let reportCount = 0;
+  const addressesToReport = (): MemberAddresses | null => {
     const member = memberById(consensus.state, memberId);
-    if (reports === REPORTS_MAX || member === undefined) return null;
-    const addresses = named(member);
-    return !hasAddresses(member, addresses) && isUnderstoodByAll(consensus.state, moveOf(memberId, addresses))
+    if (reportCount === REPORTS_MAX || member === undefined) return null;
+    const addresses = currentAddressesOf(member);
+    return !hasAddresses(member, addresses) &&
+      isUnderstoodByAll(consensus.state, moveChangeOf(memberId, addresses))
       ? addresses
       : null;
   };
   const turn = async (): Promise<Pause> => {
-    const addresses = due();
-    if (addresses === null) return { until: () => due() !== null };
+    const addresses = addressesToReport();
+    if (addresses === null) return { until: () => addressesToReport() !== null };
     if (consensus.raft.leaderId === null) {
       // Any reachable member that knows a leader reports the addresses for this one. Members without a leader
       // refuse, and are asked again later.
-      await Promise.allSettled([consensus.call(null, REPORT_METHOD, addresses, DEADLINE_MS)]);
+      await Promise.allSettled([consensus.call(null, REPORT_ADDRESSES_METHOD, addresses, DEADLINE_MS)]);
       return RETRY_MS;
     }
     await proposeMove(self, memberId, addresses);
-    reports += 1;
+    reportCount += 1;
     log.info("member.moved", { ...addresses });
     return 0;
   };
@@ -71,14 +75,14 @@ export function addressLoop(self: OwnMember, named: (known: MemberAddresses) => 
 export async function proposeMove(self: Proposer, id: MemberId, addresses: MemberAddresses): Promise<void> {
   const { kind } = await propose(
     self,
-    moveOf(id, addresses),
+    moveChangeOf(id, addresses),
     DEADLINE_MS,
     memberName(self.consensus.state, id),
   );
   if (kind !== "applied") throw new Error(`the Raft leader did not record this member's addresses: ${kind}`);
 }
 
-function moveOf(memberId: MemberId, addresses: MemberAddresses) {
+function moveChangeOf(memberId: MemberId, addresses: MemberAddresses) {
   return { kind: "move-member", memberId, addresses } as const;
 }
 

@@ -4,14 +4,14 @@
  */
 
 import type { ReceiverStatus } from "../../cluster/monitoring/receivers.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import type { Due, EventQueue } from "./event-queue.ts";
+import type { EventQueue, PendingNotification } from "./event-queue.ts";
 import type { MajorityWatch } from "./majority-watch.ts";
 import type { Receiver } from "./receiver.ts";
 
-export interface DeliveryLoopOptions extends OwnMember {
+export interface DeliveryLoopOptions extends ThisMember {
   readonly receiver: Receiver;
   readonly events: EventQueue;
   readonly majority: MajorityWatch;
@@ -41,14 +41,14 @@ export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideL
   async turn(): Promise<Pause> {
     const { receiver, events, majority, log } = this.options;
     const { id, kind } = receiver;
-    const due = this.#ownDue() ?? (await events.next());
-    if (due === null || this.#stop.signal.aborted)
-      return { until: () => majority.waitingFor(id) !== null || events.hasWork };
-    const { notification } = due;
+    const pending = this.#nextMajorityNotification() ?? (await events.next());
+    if (pending === null || this.#stop.signal.aborted)
+      return { until: () => majority.nextPendingFor(id) !== null || events.hasWork };
+    const { notification } = pending;
     const { isOk, detail } = await receiver.send(notification, this.#stop.signal);
     if (!isOk) throw new Error(detail);
     log.info("notify.sent", { receiver: kind, id: notification.id, name: notification.name });
-    await due.noteSent();
+    await pending.recordSent();
     return 0;
   }
 
@@ -56,11 +56,11 @@ export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideL
    * Returns the next notification about this member's loss of the Raft leader, or null. These are sent before
    * the cluster's events.
    */
-  #ownDue(): Due | null {
+  #nextMajorityNotification(): PendingNotification | null {
     const { receiver, majority } = this.options;
-    const notification = majority.waitingFor(receiver.id);
+    const notification = majority.nextPendingFor(receiver.id);
     return notification === null
       ? null
-      : { notification, noteSent: () => majority.noteSent(receiver.id, notification) };
+      : { notification, recordSent: () => majority.recordSent(receiver.id, notification) };
   }
 }

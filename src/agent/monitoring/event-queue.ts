@@ -8,26 +8,26 @@ import type { Notification } from "../../cluster/monitoring/notification.ts";
 import { deliveredUpTo, NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { isSender } from "../../decision/monitoring/decide-senders.ts";
 import { CONSENSUS_DEADLINE_MS, record } from "../members/note-for-record.ts";
-import { type OwnMember, snapshotOf } from "../own-member.ts";
-import type { Wording } from "./receiver.ts";
+import { snapshotOf, type ThisMember } from "../own-member.ts";
+import type { NotificationWording } from "./receiver.ts";
 
 /** A notification that is waiting to be sent, and the callback to run once the receiver has accepted it. */
-export interface Due {
+export interface PendingNotification {
   readonly notification: Notification;
-  readonly noteSent: () => Promise<void> | void;
+  readonly recordSent: () => Promise<void> | void;
 }
 
-const EVENTS_AT_ONCE = 500;
+const EVENTS_PER_READ = 500;
 /**
  * Events that are skipped instead of sent are not worth a Raft log entry each. The position is recorded only
  * after more than this number of them, before it could point to events that have expired from the history.
  */
-const PASSED_OVER_MAX = 1_000;
+const UNRECORDED_SKIPS_MAX = 1_000;
 
 export class EventQueue {
-  readonly #self: OwnMember;
+  readonly #self: ThisMember;
   readonly #receiverId: string;
-  readonly #wording: Wording;
+  readonly #wording: NotificationWording;
   /**
    * `#sentId` is the id of the last event that this member has sent. `#handledId` is the id of the last event
    * that was sent or skipped.
@@ -35,9 +35,9 @@ export class EventQueue {
   #sentId = 0;
   #handledId = 0;
   /** The applied Raft index at which the queue was last found empty. */
-  #emptyAt: number | null = null;
+  #emptyAtIndex: number | null = null;
 
-  constructor(self: OwnMember, receiverId: string, wording: Wording) {
+  constructor(self: ThisMember, receiverId: string, wording: NotificationWording) {
     this.#self = self;
     this.#receiverId = receiverId;
     this.#wording = wording;
@@ -49,7 +49,7 @@ export class EventQueue {
    */
   get hasWork(): boolean {
     const { appliedIndex, raft, state } = this.#self.consensus;
-    if (appliedIndex === this.#emptyAt || raft.leaderId === null || state.featureLevel < NOTIFYING_LEVEL)
+    if (appliedIndex === this.#emptyAtIndex || raft.leaderId === null || state.featureLevel < NOTIFYING_LEVEL)
       return false;
     return isSender(snapshotOf(this.#self), this.#receiverId);
   }
@@ -58,7 +58,7 @@ export class EventQueue {
    * Returns the next notification, or null if nothing is to be sent now.
    * @throws {Error} if the events cannot be read.
    */
-  async next(): Promise<Due | null> {
+  async next(): Promise<PendingNotification | null> {
     const { consensus } = this.#self;
     // The barrier brings the position up to date. Without it, a member that has been disconnected would
     // repeat what other members have sent meanwhile.
@@ -66,33 +66,36 @@ export class EventQueue {
     const { appliedIndex, state } = consensus;
     const recordedId = deliveredUpTo(state, this.#receiverId);
     if (recordedId === null) {
-      await this.#record(await this.#newestId());
+      await this.#recordPosition(await this.#newestId());
       return null;
     }
-    const isBehind = this.#sentId > recordedId || this.#handledId > recordedId + PASSED_OVER_MAX;
-    if (isBehind && !(await this.#record(this.#handledId))) return null;
+    const isPositionStale = this.#sentId > recordedId || this.#handledId > recordedId + UNRECORDED_SKIPS_MAX;
+    if (isPositionStale && !(await this.#recordPosition(this.#handledId))) return null;
     this.#handledId = Math.max(this.#handledId, recordedId);
-    const due = await this.#find();
-    if (due === null) this.#emptyAt = this.#handledId > recordedId + PASSED_OVER_MAX ? null : appliedIndex;
-    return due;
+    const pending = await this.#findNext();
+    if (pending === null)
+      this.#emptyAtIndex = this.#handledId > recordedId + UNRECORDED_SKIPS_MAX ? null : appliedIndex;
+    return pending;
   }
 
-  async #find(): Promise<Due | null> {
+  async #findNext(): Promise<PendingNotification | null> {
     for (;;) {
-      const events = await this.#self.consensus.readEvents(this.#handledId, EVENTS_AT_ONCE);
+      const events = await this.#self.consensus.readEvents(this.#handledId, EVENTS_PER_READ);
       for (const event of events) {
-        if (event.id > this.#handledId + 1) return this.#lost(this.#handledId + 1, event.id - 1);
-        if (this.#wording.isChosen(event)) return this.#due(String(event.id), event, event.id);
+        if (event.id > this.#handledId + 1)
+          return this.#lostEventsNotification(this.#handledId + 1, event.id - 1);
+        if (this.#wording.isChosen(event))
+          return this.#pendingNotification(String(event.id), event, event.id);
         this.#handledId = event.id;
       }
-      if (events.length < EVENTS_AT_ONCE) return null;
+      if (events.length < EVENTS_PER_READ) return null;
     }
   }
 
   /**
    * Creates the notification that replaces events which expired from the history before they were handled.
    */
-  #lost(firstId: number, lastId: number): Due {
+  #lostEventsNotification(firstId: number, lastId: number): PendingNotification {
     const count = lastId - firstId + 1;
     const message = `up to ${count} notifications were never sent: their events have expired from the cluster's history`;
     const fields = {
@@ -100,29 +103,29 @@ export class EventQueue {
       hint: "'guacamole status' and 'guacamole history' show what is wrong now, and each failover.",
     };
     const event = { name: "notifications.lost", atMs: this.#self.clock.wallMs(), message, fields };
-    return this.#due(`lost-${firstId}`, event, lastId);
+    return this.#pendingNotification(`lost-${firstId}`, event, lastId);
   }
 
-  #due(key: string, event: ClusterEvent, eventId: number): Due {
+  #pendingNotification(key: string, event: ClusterEvent, eventId: number): PendingNotification {
     const snapshot = snapshotOf(this.#self);
     return {
       notification: this.#wording.notificationOf(`${snapshot.state.clusterId}_${key}`, snapshot, event),
-      noteSent: async () => {
+      recordSent: async () => {
         this.#sentId = eventId;
         this.#handledId = eventId;
-        await this.#record(eventId);
+        await this.#recordPosition(eventId);
       },
     };
   }
 
-  #record(eventId: number): Promise<boolean> {
+  #recordPosition(eventId: number): Promise<boolean> {
     return record(this.#self, { kind: "note-delivery", receiverId: this.#receiverId, eventId });
   }
 
   /** Returns the id of the newest event, which is the starting position of a new receiver. */
   async #newestId(): Promise<number> {
     for (let id = 0; ; ) {
-      const newest = (await this.#self.consensus.readEvents(id, EVENTS_AT_ONCE)).at(-1);
+      const newest = (await this.#self.consensus.readEvents(id, EVENTS_PER_READ)).at(-1);
       if (newest === undefined) return id;
       id = newest.id;
     }

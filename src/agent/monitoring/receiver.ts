@@ -7,14 +7,14 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { FoundWarning } from "../../decision/monitoring/watched-warnings.ts";
 
 /** Selects the events that this host's receivers get, and turns them into notifications. */
-export interface Wording {
+export interface NotificationWording {
   isChosen(event: ClusterEvent): boolean;
   notificationOf(id: string, snapshot: ClusterSnapshot, event: ClusterEvent): Notification;
   describeLostMajority(snapshot: ClusterSnapshot): readonly FoundWarning[];
 }
 
 /** The result of one attempt to deliver a notification. */
-export interface Attempt {
+export interface DeliveryResult {
   readonly isOk: boolean;
   /** A description of the result, for the log and for `guacamole status`. */
   readonly detail: string;
@@ -32,10 +32,10 @@ export interface Receiver {
    * Sends one notification. It returns within the receiver's time limit, or when `stop` is aborted, and never
    * rejects.
    */
-  send(notification: Notification, stop: AbortSignal): Promise<Attempt>;
+  send(notification: Notification, stop: AbortSignal): Promise<DeliveryResult>;
 }
 
 /** Returns a receiver's id, which is the same on all hosts that configure the same URL or program. */
-export function receiverId(kind: ReceiverKind, place: string): string {
-  return `${kind}-${createHash("sha256").update(place).digest("hex").slice(0, 12)}`;
+export function receiverId(kind: ReceiverKind, urlOrProgram: string): string {
+  return `${kind}-${createHash("sha256").update(urlOrProgram).digest("hex").slice(0, 12)}`;
 }

@@ -5,7 +5,7 @@ import type { SideLoop } from "../side-loops.ts";
  * Prometheus considers a series stale after five minutes, so a working scraper makes at least two requests in
  * this period.
  */
-const RECENT_MS = 10 * 60_000;
+const SCRAPE_WINDOW_MS = 10 * 60_000;
 
 /**
  * Reports whether this member's metrics are scraped regularly. That takes two recent requests, because a
@@ -14,18 +14,18 @@ const RECENT_MS = 10 * 60_000;
 export class ScrapeWatch implements SideLoop {
   readonly name = "scrapes";
   readonly #clock: Pick<Clock, "nowMs">;
-  #lastMs = Number.NEGATIVE_INFINITY;
-  #beforeMs = Number.NEGATIVE_INFINITY;
+  #lastScrapeAtMs = Number.NEGATIVE_INFINITY;
+  #previousScrapeAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, "nowMs">) {
     this.#clock = clock;
   }
 
-  note(): void {
-    [this.#beforeMs, this.#lastMs] = [this.#lastMs, this.#clock.nowMs()];
+  recordScrape(): void {
+    [this.#previousScrapeAtMs, this.#lastScrapeAtMs] = [this.#lastScrapeAtMs, this.#clock.nowMs()];
   }
 
   reports(): { readonly isScraped: true | null } {
-    return { isScraped: this.#clock.nowMs() - this.#beforeMs < RECENT_MS ? true : null };
+    return { isScraped: this.#clock.nowMs() - this.#previousScrapeAtMs < SCRAPE_WINDOW_MS ? true : null };
   }
 }

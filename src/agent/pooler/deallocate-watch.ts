@@ -3,30 +3,30 @@
  * them in the cluster state. It runs on the primary while any role has transaction pooling.
  */
 import { messageOf } from "../../base/message-of.ts";
-import type { Ask } from "../../cluster/host-calls.ts";
+import type { CallHost } from "../../cluster/host-calls.ts";
 import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import type { Backend, FailedDeallocate } from "../../cluster/pooler/failed-deallocate.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { CHOICE_FEATURE_LEVEL, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
 import {
-  excessOf,
-  hindranceOf,
+  clientExcessOf,
+  hasTransactionPooledWriters,
   type PooledFailure,
   pooledFailures,
-  poolsTransactions,
   specsInUse,
+  whyNotMoveToSessions,
 } from "../../decision/pooler/decide-deallocate.ts";
 import {
   failuresIn,
-  hasSigns,
+  hasCandidateLines,
   LOG_PARAMETERS,
   type LogSettings,
   prefixOf,
   whyUnlogged,
 } from "../../postgres/pooler/deallocate-log.ts";
 import { record } from "../members/note-for-record.ts";
-import { type OwnMember, reigns, servesWrites, snapshotOf } from "../own-member.ts";
+import { isActivePrimary, servesWrites, snapshotOf, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -41,7 +41,7 @@ export interface LogPosition {
 }
 
 /** What one read has found in the log. */
-export interface LogNews {
+export interface LogUpdate {
   /** The new complete lines, with one entry for each file. */
   readonly texts: readonly { readonly text: string; readonly format: LogFormat }[];
   readonly position: LogPosition;
@@ -53,75 +53,75 @@ export interface LogNews {
 
 export interface FollowedLog {
   /** Reads the lines after a position. @param from null to start at the log's current end. */
-  read(from: LogPosition | null, atMs: number): Promise<LogNews>;
+  read(from: LogPosition | null, atMs: number): Promise<LogUpdate>;
   /** Stores the position in a file, so that it survives this process. */
-  keep(position: LogPosition | null): Promise<void>;
-  kept(): LogPosition | null;
+  storePosition(position: LogPosition | null): Promise<void>;
+  storedPosition(): LogPosition | null;
 }
 
-export interface DeallocateWatchOptions extends OwnMember {
+export interface DeallocateWatchOptions extends ThisMember {
   readonly serverLog: FollowedLog;
   /** Reads parameters from the local server. Like `backends`, it rejects if the server does not answer. */
   readonly settings: (names: readonly string[], deadlineMs: number) => Promise<LogSettings>;
   readonly backends: (pids: readonly number[]) => Promise<readonly Backend[]>;
-  readonly ask: Ask;
+  readonly ask: CallHost;
 }
 
 /**
  * The interval between reads of the log. It is well within the time for which a pooler keeps an idle server
  * connection, because the role can be determined only for a session that still runs.
  */
-const LOOK_MS = 1_000;
+const READ_INTERVAL_MS = 1_000;
 /** The shortest interval between two Raft log entries for a role that keeps failing. */
-const RECORD_MS = 10_000;
+const RECORD_INTERVAL_MS = 10_000;
 /**
  * The interval at which the log position is stored. After a crash, the age of the stored position bounds the
  * period that a warning names.
  */
-const KEEP_MS = 60_000;
+const STORE_INTERVAL_MS = 60_000;
 /**
  * The interval at which the log's settings are read again: `idle` normally, and `inUse` when they are needed
  * to parse lines or may have changed.
  */
-const SETTINGS_MS = { idle: 300_000, inUse: 3_000 };
+const SETTINGS_INTERVAL_MS = { idle: 300_000, inUse: 3_000 };
 /** The query needs a new login, which can take seconds on a busy primary. */
 const DEADLINE_MS = 5_000;
 /** How long it is reported that lines of the log were skipped. */
-const GAP_TOLD_MS = 3_600_000;
+const GAP_REPORTED_MS = 3_600_000;
 
 export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements SideLoop {
   readonly name = "deallocate";
   readonly atStop = "leave";
-  readonly reports = () => ({ unwatched: this.#unwatched });
+  readonly reports = () => ({ unwatched: this.#whyUnwatched });
   /**
    * How far the log has been read. Null if the log is not being read. Undefined until the position that an
    * earlier process may have stored is loaded.
    */
   #position: LogPosition | null | undefined;
-  #keptAtMs = Number.NEGATIVE_INFINITY;
+  #storedAtMs = Number.NEGATIVE_INFINITY;
   #settings: LogSettings | null = null;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
+  #settingsAskedAtMs = Number.NEGATIVE_INFINITY;
   /** When the query that returned `#settings` was sent. */
   #settingsAtMs = Number.NEGATIVE_INFINITY;
   /**
    * The generation of the spec that is in effect on this member, and when this loop first saw that
    * generation.
    */
-  #changed = { generation: 0, atMs: 0 };
+  #specChange = { generation: 0, atMs: 0 };
   #gapAtMs = Number.NEGATIVE_INFINITY;
-  #isMissing = false;
+  #isLogMissing = false;
   /** The pooler specs that were in use at the previous read of the log. */
-  #specs: readonly PoolerSpec[] = [];
+  #previousSpecs: readonly PoolerSpec[] = [];
   /** The failures that are not in the cluster state yet, by role. */
-  readonly #owed = new Map<string | null, PooledFailure>();
+  readonly #pendingFailures = new Map<string | null, PooledFailure>();
   /** When a failure of each role was last recorded in the cluster state. */
   readonly #recordedAtMs = new Map<string | null, number>();
 
-  get #unwatched(): string | null {
+  get #whyUnwatched(): string | null {
     if (this.#position == null) return null;
-    if (this.#isMissing) return `${this.#position.path} does not exist`;
+    if (this.#isLogMissing) return `${this.#position.path} does not exist`;
     const why = this.#settings === null ? null : whyUnlogged(this.#settings);
-    const hasGap = this.options.clock.nowMs() - this.#gapAtMs < GAP_TOLD_MS;
+    const hasGap = this.options.clock.nowMs() - this.#gapAtMs < GAP_REPORTED_MS;
     return why ?? (hasGap ? "in the last hour the log has grown faster than it is read" : null);
   }
 
@@ -130,98 +130,107 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     return state.featureLevel >= CHOICE_FEATURE_LEVEL && hasPoolers(state);
   }
 
-  get #isWanted(): boolean {
-    return this.#canRecord && reigns(this.options) && poolsTransactions(snapshotOf(this.options));
+  get #shouldWatch(): boolean {
+    return (
+      this.#canRecord &&
+      isActivePrimary(this.options) &&
+      hasTransactionPooledWriters(snapshotOf(this.options))
+    );
   }
 
   /** A former primary also has work: it reads the rest of its log, even if its host comes back much later. */
   get #hasWork(): boolean {
-    return this.#isWanted || this.#owed.size > 0 || (this.#canRecord && this.#position !== null);
+    return (
+      this.#shouldWatch || this.#pendingFailures.size > 0 || (this.#canRecord && this.#position !== null)
+    );
   }
 
   async turn(): Promise<Pause> {
     if (!this.#hasWork) return { until: () => this.#hasWork };
     const { serverLog, clock } = this.options;
-    if (this.#position === undefined) this.#position = serverLog.kept();
-    const [from, isWanted] = [this.#position, this.#isWanted];
-    if (from !== null || isWanted) {
+    if (this.#position === undefined) this.#position = serverLog.storedPosition();
+    const [from, shouldWatch] = [this.#position, this.#shouldWatch];
+    if (from !== null || shouldWatch) {
       const specs = specsInUse(snapshotOf(this.options));
-      const news = await serverLog.read(from, clock.wallMs());
-      this.#isMissing = news.isMissing;
-      if (news.hasGap) this.#gapAtMs = clock.nowMs();
-      const signed = news.texts.filter(({ text, format }) => hasSigns(text, format));
-      await this.#readSettings(signed.length > 0);
+      const update = await serverLog.read(from, clock.wallMs());
+      this.#isLogMissing = update.isMissing;
+      if (update.hasGap) this.#gapAtMs = clock.nowMs();
+      const candidateTexts = update.texts.filter(({ text, format }) => hasCandidateLines(text, format));
+      await this.#readSettings(candidateTexts.length > 0);
       // Only `log_line_prefix` distinguishes PostgreSQL's lines from a client's text, so the position does
       // not advance until the prefix is known.
-      if (signed.length > 0 && this.#settings === null) return SETTINGS_MS.inUse;
-      await this.#look(signed, from?.atMs ?? news.position.atMs);
-      this.#specs = isWanted ? specs : [];
-      this.#position = isWanted ? news.position : null;
-      if (from === null || !isWanted) this.#keptAtMs = Number.NEGATIVE_INFINITY;
+      if (candidateTexts.length > 0 && this.#settings === null) return SETTINGS_INTERVAL_MS.inUse;
+      await this.#collectFailures(candidateTexts, from?.atMs ?? update.position.atMs);
+      this.#previousSpecs = shouldWatch ? specs : [];
+      this.#position = shouldWatch ? update.position : null;
+      if (from === null || !shouldWatch) this.#storedAtMs = Number.NEGATIVE_INFINITY;
     }
-    await this.#record();
+    await this.#recordPending();
     // The position is not stored while failures are missing from the cluster state, so that a later process
     // finds them again.
-    if (this.#owed.size === 0 && clock.nowMs() - this.#keptAtMs >= KEEP_MS) {
-      this.#keptAtMs = clock.nowMs();
-      await serverLog.keep(this.#position);
+    if (this.#pendingFailures.size === 0 && clock.nowMs() - this.#storedAtMs >= STORE_INTERVAL_MS) {
+      this.#storedAtMs = clock.nowMs();
+      await serverLog.storePosition(this.#position);
     }
-    return LOOK_MS;
+    return READ_INTERVAL_MS;
   }
 
   async close(): Promise<void> {
-    if (this.#position != null && this.#owed.size === 0) await this.options.serverLog.keep(this.#position);
+    if (this.#position != null && this.#pendingFailures.size === 0)
+      await this.options.serverLog.storePosition(this.#position);
   }
 
-  async #look(signed: LogNews["texts"], sinceMs: number): Promise<void> {
-    const { backends: ask, clock } = this.options;
+  async #collectFailures(candidateTexts: LogUpdate["texts"], sinceMs: number): Promise<void> {
+    const { backends: readBackends, clock } = this.options;
     const prefix = this.#settings === null ? "" : prefixOf(this.#settings);
-    const failures = signed.flatMap(({ text, format }) => failuresIn(text, format, prefix));
+    const failures = candidateTexts.flatMap(({ text, format }) => failuresIn(text, format, prefix));
     if (failures.length === 0) return;
     const pids = failures.flatMap(({ pid }) => pid ?? []);
-    const backends = (servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null) ?? [];
-    const sighting = { failures, backends, sinceMs, formerSpecs: this.#specs };
-    for (const failure of pooledFailures(snapshotOf(this.options), sighting, clock.wallMs())) {
-      const owed = this.#owed.get(failure.role) ?? failure;
-      this.#owed.set(failure.role, {
+    const backends =
+      (servesWrites(this.options) ? await readBackends(pids).catch(this.#logUnanswered) : null) ?? [];
+    const evidence = { failures, backends, sinceMs, formerSpecs: this.#previousSpecs };
+    for (const failure of pooledFailures(snapshotOf(this.options), evidence, clock.wallMs())) {
+      const pending = this.#pendingFailures.get(failure.role) ?? failure;
+      this.#pendingFailures.set(failure.role, {
         ...failure,
-        sinceMs: owed.sinceMs,
-        mayMove: owed.mayMove || failure.mayMove,
+        sinceMs: pending.sinceMs,
+        mayMove: pending.mayMove || failure.mayMove,
       });
     }
   }
 
-  async #readSettings(isInUse: boolean): Promise<void> {
+  async #readSettings(areSettingsNeeded: boolean): Promise<void> {
     const { settings, status, clock } = this.options;
     // The generation is taken from the member's status, because a busy member may apply a change long after
     // it was committed.
     const [generation, nowMs] = [status()?.spec?.generation ?? 0, clock.nowMs()];
-    if (generation !== this.#changed.generation) this.#changed = { generation, atMs: nowMs };
+    if (generation !== this.#specChange.generation) this.#specChange = { generation, atMs: nowMs };
     // PostgreSQL gets a changed parameter a moment after this loop has seen the change.
-    const isStale = this.#settingsAtMs < this.#changed.atMs + LOOK_MS;
-    const dueMs = isInUse || isStale ? SETTINGS_MS.inUse : SETTINGS_MS.idle;
-    if (nowMs - this.#askedAtMs < dueMs || !(isInUse || servesWrites(this.options))) return;
-    this.#askedAtMs = nowMs;
-    const answer = await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#unanswered);
+    const isStale = this.#settingsAtMs < this.#specChange.atMs + READ_INTERVAL_MS;
+    const intervalMs = areSettingsNeeded || isStale ? SETTINGS_INTERVAL_MS.inUse : SETTINGS_INTERVAL_MS.idle;
+    if (nowMs - this.#settingsAskedAtMs < intervalMs || !(areSettingsNeeded || servesWrites(this.options)))
+      return;
+    this.#settingsAskedAtMs = nowMs;
+    const answer = await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#logUnanswered);
     if (answer !== null) [this.#settings, this.#settingsAtMs] = [answer, nowMs];
   }
 
-  readonly #unanswered = (error: unknown): null => {
+  readonly #logUnanswered = (error: unknown): null => {
     this.options.log.info("pooler.server-not-asked", { problem: messageOf(error) });
     return null;
   };
 
-  async #record(): Promise<void> {
+  async #recordPending(): Promise<void> {
     const { selfId: memberId, clock } = this.options;
     for (const [role, atMs] of this.#recordedAtMs)
-      if (clock.nowMs() - atMs >= RECORD_MS) this.#recordedAtMs.delete(role);
-    for (const [role, owed] of this.#owed) {
+      if (clock.nowMs() - atMs >= RECORD_INTERVAL_MS) this.#recordedAtMs.delete(role);
+    for (const [role, pending] of this.#pendingFailures) {
       if (this.#recordedAtMs.has(role)) continue;
-      const { moves, failure } = await this.#decide(owed);
+      const { moves, failure } = await this.#decideMove(pending);
       if (!(await record(this.options, { kind: "note-deallocate", memberId, failure, moves }))) return;
-      this.#owed.delete(role);
+      this.#pendingFailures.delete(role);
       this.#recordedAtMs.set(role, clock.nowMs());
-      this.#keptAtMs = Number.NEGATIVE_INFINITY;
+      this.#storedAtMs = Number.NEGATIVE_INFINITY;
     }
   }
 
@@ -229,18 +238,18 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
    * Decides whether the failure moves its role to session pooling. A pooler that does not answer does not
    * prevent the move, because any delay may lose more commits.
    */
-  async #decide({
+  async #decideMove({
     mayMove,
     ...failure
   }: PooledFailure): Promise<{ moves: boolean; failure: FailedDeallocate }> {
     const { consensus, ask } = this.options;
     const { role } = failure;
-    if (!mayMove || role === null || hindranceOf(consensus.state.spec, role) !== null)
+    if (!mayMove || role === null || whyNotMoveToSessions(consensus.state.spec, role) !== null)
       return { moves: false, failure };
     const hosts = consensus.state.members.filter(({ hasPooler }) => hasPooler === true);
     const answers = await Promise.all(hosts.map(({ id }) => ask(id, DESCRIBE_POOLER, {})));
     const pools = answers.flatMap((answer) => (answer.ok ? (answer.value?.pools ?? []) : []));
-    const excess = excessOf(snapshotOf(this.options), role, pools);
+    const excess = clientExcessOf(snapshotOf(this.options), role, pools);
     return excess === null ? { moves: true, failure } : { moves: false, failure: { ...failure, excess } };
   }
 }

@@ -10,36 +10,36 @@ import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { within } from "../../base/within.ts";
-import type { Ask } from "../../cluster/host-calls.ts";
+import type { CallHost } from "../../cluster/host-calls.ts";
 import { DRAIN_POOLER, type DrainRequest, RESUME_POOLER } from "../../cluster/pooler/calls.ts";
-import { LEAVE_MS_MIN } from "../../cluster/pooler/pooler.ts";
+import { DRAIN_MS_MIN } from "../../cluster/pooler/pooler.ts";
 import { memberName } from "../../cluster/state.ts";
 import type { Action } from "../../decision/plan.ts";
 import {
-  describeHoldUps,
+  type BlockingTransaction,
+  describeBlockers,
   giveUpStop,
-  type HoldUp,
-  noteOfStop,
   plannedStopOf,
+  stopLogChangeOf,
 } from "../../decision/pooler/planned-stop.ts";
-import { type OwnMember, propose } from "../own-member.ts";
+import { propose, type ThisMember } from "../own-member.ts";
 
-export type Drain = Extract<Action, { readonly kind: "drain-poolers" }>;
+export type DrainAction = Extract<Action, { readonly kind: "drain-poolers" }>;
 
-export interface DrainParts extends Omit<OwnMember, "status"> {
-  readonly ask: Ask;
+export interface DrainParts extends Omit<ThisMember, "status"> {
+  readonly ask: CallHost;
   /** Returns those of `pids` that have no open transaction on this member's PostgreSQL. */
   readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
 }
 
 /** The server connections that are still assigned to clients of one pooler. */
-interface Held {
-  readonly running: readonly HoldUp[];
+interface AssignedConnections {
+  readonly running: readonly BlockingTransaction[];
   /**
    * The connections for which PostgreSQL shows no transaction. Up to 1.25.2, PgBouncer never takes a
    * connection back from a client after a failed `COPY`.
    */
-  readonly idle: readonly HoldUp[];
+  readonly idle: readonly BlockingTransaction[];
 }
 
 /**
@@ -47,18 +47,18 @@ interface Held {
  * had to wait catch up.
  */
 const ATTEMPTS = 2;
-const BETWEEN_MS = 1_000;
+const RETRY_DELAY_MS = 1_000;
 /**
  * The extra time that a pooler gets for its answer. It is short, because all other poolers stay paused while
  * one does not answer.
  */
-const ANSWER_MS = 1_000;
+const ANSWER_MARGIN_MS = 1_000;
 /**
  * The interval at which PostgreSQL is asked which sessions are idle. A query that was on its way to the
  * server when the pause started has arrived by then.
  */
-const LOOK_MS = 500;
-const PROPOSAL_MS = 5_000;
+const IDLE_CHECK_INTERVAL_MS = 500;
+const PROPOSAL_TIMEOUT_MS = 5_000;
 
 /**
  * Drains all poolers. Resolves when the server may stop, or when the operation has been aborted. The caller
@@ -68,7 +68,7 @@ const PROPOSAL_MS = 5_000;
  */
 export async function drainPoolers(
   parts: DrainParts,
-  { stopId, withinMs, mayGiveUp, isQuiet }: Drain,
+  { stopId, withinMs, mayGiveUp, isQuiet }: DrainAction,
 ): Promise<void> {
   const { selfId, consensus, ask, newId, clock, log } = parts;
   for (let attempt = 1; stopId === undefined || plannedStopOf(consensus.state) === stopId; attempt += 1) {
@@ -77,22 +77,22 @@ export async function drainPoolers(
     const poolers = poolersOf(parts);
     const request = { memberId: selfId, withinMs, ...pause };
     const answers = await Promise.all(poolers.map((each) => drainOne(parts, each, request)));
-    const holdUps = answers.flatMap((each) => (each.ok ? each.value.running : []));
-    if (holdUps.length === 0 || stopId === undefined || !mayGiveUp) {
-      const troubles = answers.flatMap((each) => (each.ok ? [] : [each.error]));
-      if (holdUps.length > 0) troubles.push(`the stop interrupts ${describeHoldUps(holdUps)}`);
+    const blockers = answers.flatMap((each) => (each.ok ? each.value.running : []));
+    if (blockers.length === 0 || stopId === undefined || !mayGiveUp) {
+      const problems = answers.flatMap((each) => (each.ok ? [] : [each.error]));
+      if (blockers.length > 0) problems.push(`the stop interrupts ${describeBlockers(blockers)}`);
       const idle = answers.flatMap((each) => (each.ok ? each.value.idle : []));
       if (idle.length > 0)
-        troubles.push(
-          `the stop disconnects ${describeHoldUps(idle)}: no transaction is open, but PgBouncer keeps the server connection, as after a failed COPY`,
+        problems.push(
+          `the stop disconnects ${describeBlockers(idle)}: no transaction is open, but PgBouncer keeps the server connection, as after a failed COPY`,
         );
-      if (troubles.length > 0 && isQuiet !== true) note(parts, troubles.join("; "));
+      if (problems.length > 0 && isQuiet !== true) reportProblem(parts, problems.join("; "));
       return;
     }
-    log.warn("pooler.held-up", { by: describeHoldUps(holdUps), attempt });
+    log.warn("pooler.held-up", { by: describeBlockers(blockers), attempt });
     await Promise.all(poolers.map((each) => ask(each, RESUME_POOLER, { id })));
-    if (attempt === ATTEMPTS) return giveUp(parts, stopId, holdUps);
-    await clock.sleep(BETWEEN_MS);
+    if (attempt === ATTEMPTS) return abortOperation(parts, stopId, blockers);
+    await clock.sleep(RETRY_DELAY_MS);
   }
 }
 
@@ -107,29 +107,31 @@ async function drainOne(
   parts: DrainParts,
   poolerId: MemberId,
   request: DrainRequest,
-): Promise<Result<Held, string>> {
+): Promise<Result<AssignedConnections, string>> {
   const { clock, log } = parts;
   const untilMs = clock.nowMs() + request.withinMs;
-  const leftMs = () => Math.max(0, Math.ceil(untilMs - clock.nowMs()));
-  const linksAfter = (withinMs: number) => askPooler(parts, poolerId, { ...request, withinMs });
+  const remainingMs = () => Math.max(0, Math.ceil(untilMs - clock.nowMs()));
+  const assignedAfter = (withinMs: number) => askPooler(parts, poolerId, { ...request, withinMs });
   for (;;) {
-    let links = await linksAfter(Math.min(LOOK_MS, leftMs()));
+    let assigned = await assignedAfter(Math.min(IDLE_CHECK_INTERVAL_MS, remainingMs()));
     // A pooler that is slow to pause gets all of the remaining time.
-    if (!links.ok && leftMs() > 0) links = await linksAfter(leftMs());
-    if (!links.ok) return links;
-    if (links.value.length === 0) return ok({ running: [], idle: [] });
-    const idle = await parts
-      .idleAmong(links.value.map(({ pid }) => pid))
+    if (!assigned.ok && remainingMs() > 0) assigned = await assignedAfter(remainingMs());
+    if (!assigned.ok) return assigned;
+    if (assigned.value.length === 0) return ok({ running: [], idle: [] });
+    const idlePids = await parts
+      .idleAmong(assigned.value.map(({ pid }) => pid))
       .catch((error: unknown): number[] => {
         log.warn("pooler.sessions-unknown", { why: messageOf(error) });
         return [];
       });
-    const running = links.value.filter(({ pid }) => !idle.includes(pid));
-    if (running.length > 0 && leftMs() > 0) continue;
+    const running = assigned.value.filter(({ pid }) => !idlePids.includes(pid));
+    if (running.length > 0 && remainingMs() > 0) continue;
     // The pooler is asked again, because a session may be idle only because its transaction ended after
     // PgBouncer answered. Such a client has given its connection back.
-    const kept = idle.length === 0 ? ok([]) : await linksAfter(0);
-    return kept.ok ? ok({ running, idle: kept.value.filter(({ pid }) => idle.includes(pid)) }) : kept;
+    const stillAssigned = idlePids.length === 0 ? ok([]) : await assignedAfter(0);
+    return stillAssigned.ok
+      ? ok({ running, idle: stillAssigned.value.filter(({ pid }) => idlePids.includes(pid)) })
+      : stillAssigned;
   }
 }
 
@@ -141,14 +143,14 @@ async function askPooler(
   { selfId, consensus, ask, clock }: DrainParts,
   poolerId: MemberId,
   request: DrainRequest,
-): Promise<Result<readonly HoldUp[], string>> {
+): Promise<Result<readonly BlockingTransaction[], string>> {
   const pooler = memberName(consensus.state, poolerId);
-  const deadlineMs = Math.max(request.withinMs, LEAVE_MS_MIN) + ANSWER_MS;
-  const isReached = poolerId === selfId || consensus.observations.get(poolerId)?.isConnected === true;
-  const asked = isReached
+  const deadlineMs = Math.max(request.withinMs, DRAIN_MS_MIN) + ANSWER_MARGIN_MS;
+  const isReachable = poolerId === selfId || consensus.observations.get(poolerId)?.isConnected === true;
+  const call = isReachable
     ? ask(poolerId, DRAIN_POOLER, request)
     : Promise.resolve(err("its member is unreachable"));
-  const answer = await within(asked, deadlineMs, {
+  const answer = await within(call, deadlineMs, {
     clock,
     what: "its member",
   }).catch((error: unknown) => err(messageOf(error)));
@@ -159,21 +161,25 @@ async function askPooler(
 }
 
 /** Logs a problem of the drain, and adds it to the operation's log. The stop does not wait for that entry. */
-function note(parts: DrainParts, message: string): void {
+function reportProblem(parts: DrainParts, message: string): void {
   const { selfId, consensus, log } = parts;
   log.warn("pooler.not-drained", { message });
-  const change = noteOfStop(consensus.state, selfId, message);
+  const change = stopLogChangeOf(consensus.state, selfId, message);
   if (change === null) return;
-  propose(parts, change, PROPOSAL_MS).catch((error: unknown) =>
+  propose(parts, change, PROPOSAL_TIMEOUT_MS).catch((error: unknown) =>
     log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) }),
   );
 }
 
-async function giveUp(parts: DrainParts, stopId: string, holdUps: readonly HoldUp[]): Promise<void> {
+async function abortOperation(
+  parts: DrainParts,
+  stopId: string,
+  blockers: readonly BlockingTransaction[],
+): Promise<void> {
   const { consensus } = parts;
-  const change = giveUpStop(consensus.state, stopId, holdUps);
+  const change = giveUpStop(consensus.state, stopId, blockers);
   if (change === null) return;
-  await propose(parts, change, PROPOSAL_MS);
+  await propose(parts, change, PROPOSAL_TIMEOUT_MS);
   if (plannedStopOf(consensus.state) === stopId)
-    throw new Error(`PostgreSQL is not stopped during these transactions: ${describeHoldUps(holdUps)}`);
+    throw new Error(`PostgreSQL is not stopped during these transactions: ${describeBlockers(blockers)}`);
 }

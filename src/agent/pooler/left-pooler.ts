@@ -4,14 +4,14 @@
  */
 import type { SupervisorPort } from "../ports.ts";
 import type { SideLoop } from "../side-loops.ts";
-import { FOR_EVER } from "../wakeable-loop.ts";
+import { IDLE_FOREVER } from "../wakeable-loop.ts";
 
 /** Returns the side loop that asks the supervisor once to stop and remove the pooler. */
-export function endLeftPooler(supervisor: SupervisorPort): SideLoop {
-  const turn = async () => {
+export function removeLeftoverPooler(supervisor: SupervisorPort): SideLoop {
+  const iterate = async () => {
     // A refusal is ignored: a supervisor of an older release refuses this request, and has no pooler.
     await supervisor.request({ kind: "end-pooler" });
-    return FOR_EVER;
+    return IDLE_FOREVER;
   };
-  return { name: "left-pooler", needsPostgres: true, turn };
+  return { name: "left-pooler", needsPostgres: true, turn: iterate };
 }

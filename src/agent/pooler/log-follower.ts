@@ -6,10 +6,10 @@ import { constants } from "node:fs";
 import { lstat, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
-import { collectedLogs, nullIfAbsent } from "../../postgres/log-ends.ts";
+import { currentCollectorFiles, nullIfAbsent } from "../../postgres/log-ends.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import type { FollowedLog, LogNews, LogPosition } from "./deallocate-watch.ts";
+import type { FollowedLog, LogPosition, LogUpdate } from "./deallocate-watch.ts";
 
 /**
  * The most bytes that one read takes from one file. If there are more, the newest are read, because their
@@ -20,12 +20,12 @@ export const READ_BYTES_MAX = 4 * 2 ** 20;
  * How many bytes at the start of a file are compared. The first line's timestamp and process id distinguish a
  * file from an earlier file of the same name.
  */
-const HEAD_BYTES = 64;
+const IDENTIFYING_BYTES = 64;
 /**
  * The logging collector may continue in a file of last week, with or without truncating it. Such a file is
  * considered truncated, and is read from its start, if it has at most this size.
  */
-const EMPTIED_BYTES_MAX = 64 * 2 ** 10;
+const TRUNCATED_BYTES_MAX = 64 * 2 ** 10;
 const NEWLINE = 10;
 
 /**
@@ -49,51 +49,54 @@ export class LogFollower implements FollowedLog {
     this.#log = log;
   }
 
-  kept(): LogPosition | null {
+  storedPosition(): LogPosition | null {
     const read = readJson(this.#positionFile);
     if (!read.ok) this.#log.warn("pooler.log-position-lost", { error: read.error });
     return read.ok ? (read.value as LogPosition | null) : null;
   }
 
   /** Stores the position without `fsync`. The log itself is not synced either. */
-  keep(position: LogPosition | null): Promise<void> {
+  storePosition(position: LogPosition | null): Promise<void> {
     if (position === null) return rm(this.#positionFile, { force: true });
     return writeFile(this.#positionFile, `${JSON.stringify(position)}\n`, { mode: 0o600 });
   }
 
-  async read(from: LogPosition | null, atMs: number): Promise<LogNews> {
+  async read(from: LogPosition | null, atMs: number): Promise<LogUpdate> {
     // The last of the collector's files is preferred, because JSON and CSV have fields that no prefix or
     // language can confuse.
-    const { path, format } = (await collectedLogs(this.#dataDirectory)).at(-1) ?? {
+    const { path, format } = (await currentCollectorFiles(this.#dataDirectory)).at(-1) ?? {
       path: statePaths(this.#dataDirectory).postgresLogFile,
       format: "stderr" as const,
     };
-    const found = await lstat(path).catch(nullIfAbsent);
-    const { size = 0, birthtimeMs = 0 } = found ?? {};
-    const isMissing = found === null;
+    const stats = await lstat(path).catch(nullIfAbsent);
+    const { size = 0, birthtimeMs = 0 } = stats ?? {};
+    const isMissing = stats === null;
     if (from?.path === path && from.offset === size)
       return { texts: [], position: { ...from, atMs }, hasGap: false, isMissing };
-    const same = from?.path === path ? await readPart(path, from) : null;
+    const sameFilePart = from?.path === path ? await readPart(path, from) : null;
     // After a rotation, the rest of the previous file is read first. The supervisor rotates by copying the
     // log to `NAME.1` and truncating the original.
-    const former =
-      from === null || same !== null
+    const rotatedPart =
+      from === null || sameFilePart !== null
         ? null
         : ((await readPart(from.path, from)) ?? (await readPart(`${from.path}.1`, from)));
-    const isNew =
-      from !== null && (from.path === path || birthtimeMs >= from.atMs || size <= EMPTIED_BYTES_MAX);
-    const part = same ?? (await readPart(path, { head: "", offset: isNew ? 0 : size }));
+    const isNewFile =
+      from !== null && (from.path === path || birthtimeMs >= from.atMs || size <= TRUNCATED_BYTES_MAX);
+    const part = sameFilePart ?? (await readPart(path, { head: "", offset: isNewFile ? 0 : size }));
     const { text = "", head = "", offset = 0, hasGap = false } = part ?? {};
     return {
-      texts: [...(from === null || former === null ? [] : [{ ...from, ...former }]), { text, format }],
+      texts: [
+        ...(from === null || rotatedPart === null ? [] : [{ ...from, ...rotatedPart }]),
+        { text, format },
+      ],
       position: { path, format, head, offset, atMs },
-      hasGap: hasGap || former?.hasGap === true,
+      hasGap: hasGap || rotatedPart?.hasGap === true,
       isMissing,
     };
   }
 }
 
-type Place = Pick<LogPosition, "head" | "offset">;
+type FilePosition = Pick<LogPosition, "head" | "offset">;
 
 /**
  * Returns the complete lines after a position, and the position after those lines. Returns null if the file
@@ -101,18 +104,18 @@ type Place = Pick<LogPosition, "head" | "offset">;
  */
 async function readPart(
   path: string,
-  from: Place,
-): Promise<(Place & { text: string; hasGap: boolean }) | null> {
+  from: FilePosition,
+): Promise<(FilePosition & { text: string; hasGap: boolean }) | null> {
   // A member may run as root, and PostgreSQL's system user could put a symbolic link or a pipe at this path.
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
   await using file = await open(path, flags).catch(nullIfAbsent);
   if (file === null) return null;
-  const bytesAt = async (at: number, length: number) => {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, at);
+  const bytesAt = async (readFrom: number, length: number) => {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, readFrom);
     return buffer.subarray(0, bytesRead);
   };
   const { size } = await file.stat();
-  const head = (await bytesAt(0, HEAD_BYTES)).toString("hex");
+  const head = (await bytesAt(0, IDENTIFYING_BYTES)).toString("hex");
   if (size < from.offset || !head.startsWith(from.head)) return null;
   const start = Math.max(from.offset, size - READ_BYTES_MAX);
   // The preceding byte shows whether a line starts at `start`. A partial line is skipped, because it could

@@ -7,9 +7,9 @@ import type { MemberId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
-import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
-import { atAddresses } from "../../cluster/managed-settings.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { accessForMembers, accessInForce } from "../../cluster/hba/hba-own.ts";
+import { withIpAddresses } from "../../cluster/managed-settings.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
 import type { OtherPoolers } from "../../cluster/pooler/listening.ts";
 import type {
@@ -21,11 +21,11 @@ import type {
   PoolerStatus,
 } from "../../cluster/pooler/pooler.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
-import { POOLER_FEATURE_LEVEL, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
-import { resets } from "../../cluster/pooler/reset-default.ts";
+import { POOLER_FEATURE_LEVEL, poolerSpecForSupervisor } from "../../cluster/pooler/pooler-spec.ts";
+import { resetsConnections } from "../../cluster/pooler/reset-default.ts";
 import { poolersNeedNames } from "../../cluster/pooler/server-trust.ts";
 import { memberName } from "../../cluster/state.ts";
-import { FENCE_MARK_FEATURE_LEVEL } from "../../cluster/status/read-only.ts";
+import { CUT_OFF_PARAMETER_FEATURE_LEVEL } from "../../cluster/status/read-only.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
@@ -34,12 +34,12 @@ import { peersOf } from "../../decision/pooler/peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { NameWatch } from "../status/name-watch.ts";
 
-export interface PoolerLoopOptions extends OwnMember {
+export interface PoolerLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;
   readonly host: PoolerHost;
   /**
@@ -49,7 +49,7 @@ export interface PoolerLoopOptions extends OwnMember {
   readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
   /** Checks whether a host actively refuses connections at `host:port`. Never rejects. */
   readonly isRefusing: (address: string) => Promise<boolean>;
-  readonly names: Pick<NameWatch, "addressesOf" | "standInsFor">;
+  readonly names: Pick<NameWatch, "addressesOf" | "fallbackAddressesOf">;
 }
 
 /** The members to which the pooler routes writers and readers. */
@@ -59,40 +59,40 @@ export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
  * The interval between messages to the supervisor, which considers the member gone after a few intervals
  * without a message.
  */
-const TELL_MS = 1_000;
+const SEND_INTERVAL_MS = 1_000;
 /**
  * How long the loop waits to catch up with the Raft log: `first` if PgBouncer's start is waiting, and
  * `running` if PgBouncer runs already. A running PgBouncer gets no settings until the barrier is reached, so
  * a slow cluster gets more time in that case.
  */
-const BARRIER_MS = { first: 1_000, running: 3_000 };
+const BARRIER_TIMEOUT_MS = { first: 1_000, running: 3_000 };
 /**
  * The shorter interval while the pooler starts or has new settings. A load balancer is waiting for the start,
  * and a command for its settings.
  */
-const STARTING_MS = 100;
+const FAST_INTERVAL_MS = 100;
 /**
  * The shortest time for which the supervisor's last report remains valid. Replacing a supervisor takes less
  * time, and PgBouncer keeps serving meanwhile.
  */
-const REPORT_MS_MIN = 5_000;
+const REPORT_VALID_MS_MIN = 5_000;
 
 export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop {
   readonly name = "pooler";
   readonly failureEvent = "pooler.not-kept";
-  readonly retryMs = TELL_MS;
+  readonly retryMs = SEND_INTERVAL_MS;
   readonly reports = () => ({ pooler: this.status });
-  #asked: PauseRequest | null = null;
-  #decided: PoolerDecision | null = null;
+  #requestedPause: PauseRequest | null = null;
+  #decision: PoolerDecision | null = null;
   #report: PoolerReport | null = null;
   #reportedAtMs = 0;
   /**
    * Whether this process has caught up with the Raft log once. Before that, the supervisor may know a later
    * primary than this member does.
    */
-  #isInformed = false;
+  #hasCaughtUp = false;
   /** The addresses of the other poolers that refuse connections (see `OtherPoolersView`). */
-  readonly #refusing = new Set<string>();
+  readonly #refusingAddresses = new Set<string>();
 
   /** The supervisor's report on the pooler, or null if the supervisor has not answered recently. */
   get report(): PoolerReport | null {
@@ -100,26 +100,26 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     if (this.#report === null) return null;
     // The supervisor's thread that manages the pooler stalls whenever its host or its disk stalls, so both
     // timeouts are tolerated.
-    const { hostMs, diskMs } = patienceOf(consensus.state.spec);
+    const { hostMs, diskMs } = failureTimeoutsOf(consensus.state.spec);
     const limitMs = Math.max(
-      REPORT_MS_MIN,
-      Math.max(hostMs, diskMs) + TELL_MS + deadlineMsOf({ kind: "keep-pooler" }),
+      REPORT_VALID_MS_MIN,
+      Math.max(hostMs, diskMs) + SEND_INTERVAL_MS + deadlineMsOf({ kind: "keep-pooler" }),
     );
     if (clock.nowMs() - this.#reportedAtMs >= limitMs) return null;
     // While the primary is away every pooler fails, but a load balancer must keep the readers and the waiting
     // writers. So the pooler is reported as paused, unless there is no leader: this host may then be the one
     // that is cut off.
-    const isWaiting = this.#decided?.isPrimaryAway === true && consensus.raft.leaderId !== null;
-    if (this.#report.state !== "failing" || !isWaiting) return this.#report;
+    const isWaitingForPrimary = this.#decision?.isPrimaryAway === true && consensus.raft.leaderId !== null;
+    if (this.#report.state !== "failing" || !isWaitingForPrimary) return this.#report;
     const { problem, ...rest } = this.#report;
     return { ...rest, state: "paused" };
   }
 
   get status(): PoolerStatus {
-    const { settingsId, pools, counts, ...seen } = this.report ?? UNSEEN;
+    const { settingsId, pools, counts, ...reported } = this.report ?? UNKNOWN_REPORT;
     const { failure } = this.driver;
     const problem = failure === null ? {} : { problem: failure.problem };
-    return { ...seen, address: this.options.host.advertise, ...problem };
+    return { ...reported, address: this.options.host.advertise, ...problem };
   }
 
   wakesOn(): string {
@@ -137,16 +137,21 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
 
   /** Handles the host call `DRAIN_POOLER`. */
   async drain({ memberId, withinMs, pause }: DrainRequest): Promise<readonly PooledTransaction[]> {
-    if (pause !== undefined) this.#asked = pause;
+    if (pause !== undefined) this.#requestedPause = pause;
     this.driver.wake();
-    const paused = pause === undefined ? {} : { pauseId: pause.id };
-    const question = { kind: "drain-pooler", server: this.#serverOf(memberId), withinMs, ...paused } as const;
-    return (await ask(this.options.supervisor, question)).running;
+    const pauseField = pause === undefined ? {} : { pauseId: pause.id };
+    const request = {
+      kind: "drain-pooler",
+      server: this.#serverOf(memberId),
+      withinMs,
+      ...pauseField,
+    } as const;
+    return (await ask(this.options.supervisor, request)).running;
   }
 
   /** Handles the host call `RESUME_POOLER`. */
   resume(id: string): void {
-    if (this.#asked?.id === id) this.#asked = null;
+    if (this.#requestedPause?.id === id) this.#requestedPause = null;
     this.driver.wake();
   }
 
@@ -161,7 +166,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   #judgeOthers(): OtherPoolers {
     const { consensus, selfId, clock, isRefusing } = this.options;
     const { state, observations, raft } = consensus;
-    const refusing = this.#refusing;
+    const refusing = this.#refusingAddresses;
     const view = { state, selfId, observations, nowMs: clock.nowMs(), refusing };
     const others = judgeOtherPoolers({ ...view, hasLeader: raft.leaderId !== null, voterIds: raft.voterIds });
     if (!others.startsWith("unheard")) refusing.clear();
@@ -169,7 +174,9 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       for (const { id } of laterPoolers(state, selfId)) {
         const address = observations.get(id)?.status.pooler?.address;
         if (address !== undefined)
-          void isRefusing(address).then((isSo) => (isSo ? refusing.add(address) : refusing.delete(address)));
+          void isRefusing(address).then((isRefused) =>
+            isRefused ? refusing.add(address) : refusing.delete(address),
+          );
       }
     return others;
   }
@@ -177,49 +184,63 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   #decide(): PoolerDecision | null {
     const { consensus, selfId, clock } = this.options;
     const { state, appliedIndex, observations } = consensus;
-    const standbyId = this.#decided?.standbyId ?? null;
+    const standbyId = this.#decision?.standbyId ?? null;
     const nowMs = clock.nowMs();
-    return decidePooler({ state, appliedIndex, selfId, observations, asked: this.#asked, standbyId, nowMs });
+    return decidePooler({
+      state,
+      appliedIndex,
+      selfId,
+      observations,
+      asked: this.#requestedPause,
+      standbyId,
+      nowMs,
+    });
   }
 
   async turn(): Promise<number> {
-    const told = this.#report?.settingsId;
-    const problem = await this.#tell().catch(
+    const previousSettingsId = this.#report?.settingsId;
+    const problem = await this.#configureSupervisor().catch(
       (error: unknown) => `the supervisor did not report the pooler's state: ${messageOf(error)}`,
     );
     if (problem !== null) throw new Error(problem);
-    return this.#report?.state === "starting" || this.#report?.settingsId !== told ? STARTING_MS : TELL_MS;
+    return this.#report?.state === "starting" || this.#report?.settingsId !== previousSettingsId
+      ? FAST_INTERVAL_MS
+      : SEND_INTERVAL_MS;
   }
 
   /**
    * Sends the settings and the pause to the supervisor.
    * @returns why the pooler cannot be configured, or null if there is no problem to report.
    */
-  async #tell(): Promise<string | null> {
+  async #configureSupervisor(): Promise<string | null> {
     const { consensus, accessFor, log } = this.options;
-    if (!this.#isInformed) {
-      await this.#keep({ kind: "describe-pooler" });
-      const withinMs = this.#report?.version === undefined ? BARRIER_MS.first : BARRIER_MS.running;
-      this.#isInformed = (await consensus.barrier(withinMs)).kind === "reached";
+    if (!this.#hasCaughtUp) {
+      await this.#requestReport({ kind: "describe-pooler" });
+      const withinMs =
+        this.#report?.version === undefined ? BARRIER_TIMEOUT_MS.first : BARRIER_TIMEOUT_MS.running;
+      this.#hasCaughtUp = (await consensus.barrier(withinMs)).kind === "reached";
       // A running pooler gets no settings that may be outdated. A closed pooler is the exception: it has no
       // clients that could be misrouted, and it needs settings to open again.
-      if (!this.#isInformed && this.#report?.version !== undefined && this.#report.state !== "closed")
+      if (!this.#hasCaughtUp && this.#report?.version !== undefined && this.#report.state !== "closed")
         return null;
     }
     if (consensus.state.featureLevel < POOLER_FEATURE_LEVEL)
       return "it starts when all members run this release, and the upgrade is finished ('guacamole upgrade')";
     const decision = this.#decide();
     if (decision === null) return "the cluster has no primary yet";
-    if (decision.reason !== this.#decided?.reason) log.info("pooler.decided", { reason: decision.reason });
-    this.#decided = decision;
+    if (decision.reason !== this.#decision?.reason) log.info("pooler.decided", { reason: decision.reason });
+    this.#decision = decision;
     const access = await accessFor(decision);
     if (!access.ok) return access.error;
     const settings = this.#settingsFor(decision, access.value);
     const settingsId = hashJson(settings);
-    const known = { others: this.#judgeOthers(), ...(this.#isFenced ? ({ isFenced: true } as const) : {}) };
-    const question = { kind: "keep-pooler", settingsId, pause: decision.pause, ...known } as const;
-    if (this.#report?.settingsId === settingsId) await this.#keep(question);
-    if (this.#report?.settingsId !== settingsId) await this.#keep({ ...question, settings });
+    const observedFields = {
+      others: this.#judgeOthers(),
+      ...(this.#isFenced ? ({ isFenced: true } as const) : {}),
+    };
+    const request = { kind: "keep-pooler", settingsId, pause: decision.pause, ...observedFields } as const;
+    if (this.#report?.settingsId === settingsId) await this.#requestReport(request);
+    if (this.#report?.settingsId !== settingsId) await this.#requestReport({ ...request, settings });
     return null;
   }
 
@@ -228,29 +249,32 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const { selfId, names, clock } = this.options;
     const [primary, standby] = [this.#serverOf(primaryId), this.#serverOf(standbyId)];
     const avoidsNames =
-      [primary, standby].some(({ host }) => names.standInsFor(host) !== undefined) &&
+      [primary, standby].some(({ host }) => names.fallbackAddressesOf(host) !== undefined) &&
       !poolersNeedNames(state, clock.wallMs());
     const { ownId, others } = peersOf(state, observations, selfId);
     // Without the member, the supervisor cannot work out the rules for another primary. So it gets the list
     // of servers only if all members have the same rules.
-    const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
+    const areRulesSameOnAll = accessInForce(state).hba.every(({ members }) => members === undefined);
     return {
       host: this.options.host,
-      spec: poolingOf(state.spec),
-      ...(resets(state) ? { resets: true } : {}),
+      spec: poolerSpecForSupervisor(state.spec),
+      ...(resetsConnections(state) ? { resets: true } : {}),
       primary,
       standby,
       ...(avoidsNames ? { avoidsNames } : {}),
       ...(state.following == null ? {} : { isReadOnly: true }),
-      ...(state.featureLevel >= FENCE_MARK_FEATURE_LEVEL ? { marksFence: true } : {}),
-      patienceMs: patienceOf(state.spec).hostMs,
-      servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
+      ...(state.featureLevel >= CUT_OFF_PARAMETER_FEATURE_LEVEL ? { marksFence: true } : {}),
+      patienceMs: failureTimeoutsOf(state.spec).hostMs,
+      servers: areRulesSameOnAll ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
       peers: {
         ownId,
-        others: others.map((peer) => ({ ...peer, host: names.standInsFor(peer.host)?.[0] ?? peer.host })),
+        others: others.map((peer) => ({
+          ...peer,
+          host: names.fallbackAddressesOf(peer.host)?.[0] ?? peer.host,
+        })),
       },
       access,
-      rulesRevision: givenAccess(state)?.revision ?? null,
+      rulesRevision: accessForMembers(state)?.revision ?? null,
       generation: state.generation,
       clusterId: state.clusterId,
       ...(laterPoolers(state, selfId).length > 0 ? { hasLaterPooler: true } : {}),
@@ -262,23 +286,23 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const { state } = this.options.consensus;
     const server = upstreamOf(state, id);
     return {
-      ...atAddresses(server, this.options.names.addressesOf(server.host)),
+      ...withIpAddresses(server, this.options.names.addressesOf(server.host)),
       member: memberName(state, id),
     };
   }
 
-  async #keep(question: SupervisorRequest<"keep-pooler" | "describe-pooler">): Promise<void> {
-    const { pooler: report } = await ask(this.options.supervisor, question);
+  async #requestReport(request: SupervisorRequest<"keep-pooler" | "describe-pooler">): Promise<void> {
+    const { pooler: report } = await ask(this.options.supervisor, request);
     // A new supervisor reports an adopted PgBouncer as `starting` until its first query, although that
     // PgBouncer is still serving.
-    const isFound =
+    const isJustAdopted =
       report.state === "starting" && report.counts.crashes === 0 && this.report?.state === "serving";
-    this.#report = isFound ? { ...report, state: "serving" } : report;
-    if (!isFound) this.#reportedAtMs = this.options.clock.nowMs();
+    this.#report = isJustAdopted ? { ...report, state: "serving" } : report;
+    if (!isJustAdopted) this.#reportedAtMs = this.options.clock.nowMs();
   }
 }
 
-const UNSEEN: PoolerReport = {
+const UNKNOWN_REPORT: PoolerReport = {
   state: "unknown",
   clients: 0,
   waiting: 0,

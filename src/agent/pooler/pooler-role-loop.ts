@@ -8,24 +8,24 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { admittedNames } from "../../cluster/pooler/refusals.ts";
-import { shownRulesOf } from "../../cluster/pooler/shown-rules.ts";
+import { publishedRulesTextOf } from "../../cluster/pooler/shown-rules.ts";
 import { memberById } from "../../cluster/state.ts";
 import { decideFirstMode } from "../../decision/pooler/first-mode.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
-import { proposeFound } from "../members/note-for-record.ts";
-import { type OwnMember, servesWrites } from "../own-member.ts";
+import { proposeFinding } from "../members/note-for-record.ts";
+import { servesWrites, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface PoolerRoleLoopOptions extends OwnMember {
+export interface PoolerRoleLoopOptions extends ThisMember {
   /** Whether this host's configuration file has a section `[pooler]`. */
   readonly hasPooler: boolean;
   readonly firstMode?: PoolMode | undefined;
-  readonly role: Pick<PoolerRole, "keep" | "drop" | "close">;
+  readonly role: Pick<PoolerRole, "ensure" | "drop" | "close">;
 }
 
-const LOOK_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 const RETRY_MS = 1_000;
 
 export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements SideLoop {
@@ -34,12 +34,12 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
   readonly retryMs = RETRY_MS;
   /** An iteration may be waiting for a server that hangs, so it is interrupted at a stop. */
   readonly atStop = "interrupt";
-  #known: { readonly password: string; readonly verifier: string } | null = null;
+  #cachedVerifier: { readonly password: string; readonly verifier: string } | null = null;
   /**
    * Whether the cluster has needed the poolers' role while this process ran, so that the role may exist and
    * have to be dropped.
    */
-  #mayExist = false;
+  #mayRoleExist = false;
 
   wakesOn(): string {
     const { state } = this.options.consensus;
@@ -59,60 +59,66 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     return this.options.role.close();
   }
 
-  get #change() {
+  get #hasPoolerChange() {
     const { selfId, hasPooler } = this.options;
     return { kind: "note-pooler", memberId: selfId, hasPooler } as const;
   }
 
-  get #isNoteOwed(): boolean {
+  get #isRecordPending(): boolean {
     const { consensus, selfId, hasPooler } = this.options;
     const self = memberById(consensus.state, selfId);
-    const isNoted = self === undefined || (self.hasPooler === true) === hasPooler;
-    return !isNoted && isUnderstoodByAll(consensus.state, this.#change);
+    const isRecorded = self === undefined || (self.hasPooler === true) === hasPooler;
+    return !isRecorded && isUnderstoodByAll(consensus.state, this.#hasPoolerChange);
   }
 
-  get #isKeeper(): boolean {
-    return this.#mayExist && servesWrites(this.options);
+  get #shouldMaintainRole(): boolean {
+    return this.#mayRoleExist && servesWrites(this.options);
   }
 
   async turn(): Promise<Pause> {
     const { consensus, role } = this.options;
     // This is also checked before the change is proposed, because the change may remove the cluster's last
     // pooler.
-    this.#mayExist ||= needsPoolerRole(consensus.state);
-    if (this.#isNoteOwed) await this.#note();
-    this.#mayExist ||= needsPoolerRole(consensus.state);
-    if (this.#isKeeper) await this.#keep();
-    else if (this.#mayExist) await role.close();
-    if (this.#isNoteOwed) return RETRY_MS;
-    return this.#isKeeper ? LOOK_MS : { until: () => this.#isKeeper || this.#isNoteOwed };
+    this.#mayRoleExist ||= needsPoolerRole(consensus.state);
+    if (this.#isRecordPending) await this.#recordPooler();
+    this.#mayRoleExist ||= needsPoolerRole(consensus.state);
+    if (this.#shouldMaintainRole) await this.#maintainRole();
+    else if (this.#mayRoleExist) await role.close();
+    if (this.#isRecordPending) return RETRY_MS;
+    return this.#shouldMaintainRole
+      ? CHECK_INTERVAL_MS
+      : { until: () => this.#shouldMaintainRole || this.#isRecordPending };
   }
 
   /**
    * Records whether this host has a pooler. If the first pool mode has to be set, that change is proposed
    * instead, and a later iteration finds the mode chosen and records the pooler.
    */
-  async #note(): Promise<void> {
+  async #recordPooler(): Promise<void> {
     const { consensus, hasPooler, firstMode } = this.options;
-    const first = hasPooler && firstMode !== undefined ? decideFirstMode(consensus.state, firstMode) : null;
-    await proposeFound(this.options, first?.reason === "first-pooler" ? first.change : this.#change);
+    const firstModeDecision =
+      hasPooler && firstMode !== undefined ? decideFirstMode(consensus.state, firstMode) : null;
+    await proposeFinding(
+      this.options,
+      firstModeDecision?.reason === "first-pooler" ? firstModeDecision.change : this.#hasPoolerChange,
+    );
   }
 
-  async #keep(): Promise<void> {
+  async #maintainRole(): Promise<void> {
     const { consensus, role, log } = this.options;
     if (!needsPoolerRole(consensus.state)) {
       await role.drop();
-      this.#mayExist = false;
+      this.#mayRoleExist = false;
       return;
     }
     const password = poolerPasswordOf(consensus.state);
-    if (password !== this.#known?.password)
-      this.#known = { password, verifier: await memberVerifierOf(password) };
+    if (password !== this.#cachedVerifier?.password)
+      this.#cachedVerifier = { password, verifier: await memberVerifierOf(password) };
     if (
-      await role.keep(
-        this.#known.verifier,
+      await role.ensure(
+        this.#cachedVerifier.verifier,
         admittedNames(consensus.state.spec),
-        shownRulesOf(consensus.state),
+        publishedRulesTextOf(consensus.state),
       )
     )
       log.info("pooler.role-made", {});

@@ -5,25 +5,28 @@
 import { messageOf } from "../../base/message-of.ts";
 import { toolFields } from "../../cluster/backup/backup-tool.ts";
 import type { WorkProgress } from "../../cluster/observation.ts";
-import { FROM_BACKUP, type SeenBackups } from "../../cluster/replication/backup-clone.ts";
+import { BACKUP_PHASE_PREFIX, type BackupListing } from "../../cluster/replication/backup-clone.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Action, Plan } from "../../decision/plan.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { ActionFailed } from "../execute.ts";
 import type { LocalPostgres } from "../ports.ts";
 
-const FRESH_MS = 60_000;
+const BACKUP_LIST_AGE_MS_MAX = 60_000;
 
-type Seen = Pick<MemberView, "backups" | "backupAttempt" | "backupCloneProblem" | "leavingCohortMs">;
+type BackupCloneView = Pick<
+  MemberView,
+  "backups" | "backupAttempt" | "backupCloneProblem" | "leavingSyncStandbysMs"
+>;
 
 export class BackupCloneWatch {
   readonly #nowMs: () => number;
-  #listed: { readonly backups: SeenBackups; readonly atMs: number } | null = null;
+  #backupList: { readonly backups: BackupListing; readonly atMs: number } | null = null;
   #attempt: { readonly work: WorkProgress; readonly sinceMs: number; readonly movedAtMs: number } | null =
     null;
   #problem: string | null = null;
-  #leavingSinceMs: number | null = null;
-  #told: string | null = null;
+  #leavingSyncStandbysSinceMs: number | null = null;
+  #lastReported: string | null = null;
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -33,31 +36,36 @@ export class BackupCloneWatch {
    * Records the progress of the supervisor's current work. The supervisor is the source, so that a clone is
    * also watched if it started before the member was restarted.
    */
-  noteWork(work: WorkProgress | null): void {
-    const [last, nowMs] = [this.#attempt, this.#nowMs()];
-    if (work?.kind !== "clone" || !work.phase.startsWith(FROM_BACKUP)) this.#attempt = null;
-    else if (work.phase !== last?.work.phase || work.doneBytes !== last.work.doneBytes || work.stillMs === 0)
-      this.#attempt = { work, sinceMs: last?.sinceMs ?? nowMs, movedAtMs: nowMs };
+  recordWork(work: WorkProgress | null): void {
+    const [previousAttempt, nowMs] = [this.#attempt, this.#nowMs()];
+    if (work?.kind !== "clone" || !work.phase.startsWith(BACKUP_PHASE_PREFIX)) this.#attempt = null;
+    else if (
+      work.phase !== previousAttempt?.work.phase ||
+      work.doneBytes !== previousAttempt.work.doneBytes ||
+      work.stillMs === 0
+    )
+      this.#attempt = { work, sinceMs: previousAttempt?.sinceMs ?? nowMs, movedAtMs: nowMs };
   }
 
   /**
    * Returns the part of the member's view that is about cloning from a backup.
-   * @param isActing true while a plan is being executed. The list of backups from which that plan was made
+   * @param isExecutingPlan true while a plan is being executed. The list of backups from which that plan was made
    * does not expire meanwhile.
    */
-  seen(isActing: boolean): Seen {
+  seen(isExecutingPlan: boolean): BackupCloneView {
     const nowMs = this.#nowMs();
-    if (!isActing && nowMs - (this.#listed?.atMs ?? nowMs) > FRESH_MS) this.#listed = null;
+    if (!isExecutingPlan && nowMs - (this.#backupList?.atMs ?? nowMs) > BACKUP_LIST_AGE_MS_MAX)
+      this.#backupList = null;
     const attempt = this.#attempt;
     return {
       backupAttempt: attempt && {
-        step: attempt.work.phase.slice(FROM_BACKUP.length),
+        step: attempt.work.phase.slice(BACKUP_PHASE_PREFIX.length),
         workedMs: attempt.movedAtMs - attempt.sinceMs,
         stillMs: nowMs - attempt.movedAtMs,
       },
-      backups: this.#listed?.backups ?? null,
+      backups: this.#backupList?.backups ?? null,
       backupCloneProblem: this.#problem,
-      leavingCohortMs: nowMs - (this.#leavingSinceMs ?? nowMs),
+      leavingSyncStandbysMs: nowMs - (this.#leavingSyncStandbysSinceMs ?? nowMs),
     };
   }
 
@@ -65,14 +73,14 @@ export class BackupCloneWatch {
    * Records the member's latest plan. A member gets another attempt from a backup only after it has streamed
    * or served again.
    */
-  notePlan({ reason, detail }: Plan): void {
+  recordPlan({ reason, detail }: Plan): void {
     if (reason === "giving-up-backup") this.#problem = detail;
-    if (reason === "leaving-cohort") this.#leavingSinceMs ??= this.#nowMs();
+    if (reason === "leaving-cohort") this.#leavingSyncStandbysSinceMs ??= this.#nowMs();
     if (reason !== "streaming" && reason !== "serving") return;
-    this.#listed = null;
+    this.#backupList = null;
     this.#problem = null;
-    this.#leavingSinceMs = null;
-    this.#told = null;
+    this.#leavingSyncStandbysSinceMs = null;
+    this.#lastReported = null;
   }
 
   /**
@@ -81,14 +89,14 @@ export class BackupCloneWatch {
    */
   async perform(action: Action, local: LocalPostgres, perform: () => Promise<void>): Promise<void> {
     if (action.kind === "list-backups") {
-      this.#listed = { backups: await listBackups(local), atMs: this.#nowMs() };
+      this.#backupList = { backups: await listBackups(local), atMs: this.#nowMs() };
       return;
     }
     if (action.kind !== "clone") return perform();
     const { backup, whyNoBackup } = action;
-    if (whyNoBackup !== undefined) this.#tell(local, `is not cloned from a backup: ${whyNoBackup}`);
+    if (whyNoBackup !== undefined) this.#reportOnce(local, `is not cloned from a backup: ${whyNoBackup}`);
     if (backup === undefined) return perform();
-    this.#tell(local, `is cloned from backup ${backup.name}`);
+    this.#reportOnce(local, `is cloned from backup ${backup.name}`);
     // The primary is asked to switch to a new WAL segment, so that the current one is archived. If several
     // timelines started in that segment, only the archive can provide its WAL.
     local.closePrimaryWal?.();
@@ -104,13 +112,13 @@ export class BackupCloneWatch {
     }
   }
 
-  #tell({ tellCloning }: LocalPostgres, words: string): void {
-    if (words !== this.#told) tellCloning?.(words);
-    this.#told = words;
+  #reportOnce({ tellCloning }: LocalPostgres, message: string): void {
+    if (message !== this.#lastReported) tellCloning?.(message);
+    this.#lastReported = message;
   }
 }
 
-async function listBackups({ supervisor, toolInUse }: LocalPostgres): Promise<SeenBackups> {
+async function listBackups({ supervisor, toolInUse }: LocalPostgres): Promise<BackupListing> {
   const backupTool = toolInUse?.();
   if (backupTool == null) return { problem: "guacamole.toml on this host has no backup location" };
   try {

@@ -7,49 +7,49 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { MemberStatus, WorkProgress } from "../../cluster/observation.ts";
-import { FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
-import { AWAITS_CHECKPOINT, type FailedCopy } from "../../cluster/replication/copies.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
+import { BACKUP_PHASE_PREFIX } from "../../cluster/replication/backup-clone.ts";
+import { type FailedCopy, PHASE_AWAITING_CHECKPOINT } from "../../cluster/replication/copies.ts";
+import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
 import { memberById } from "../../cluster/state.ts";
-import { REFUSAL } from "../../cluster/status/crowding.ts";
+import { LIBPQ_REFUSAL } from "../../cluster/status/crowding.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Action, Plan } from "../../decision/plan.ts";
 import {
-  hearsSource,
+  isSourceReachable,
   type RunningCopy,
+  whyCopyUnwanted,
   whyStalled,
-  whyUnwanted,
 } from "../../decision/replication/copy-ends.ts";
 import {
   describeFailures,
-  isSpent,
-  nameOfSource,
+  isSourceExhausted,
   reinitOf,
+  sourceAddressOf,
 } from "../../decision/replication/failed-copies.ts";
 import { memberAt } from "../../decision/replication/stream-ends.ts";
 import { ActionFailed } from "../execute.ts";
 import type { LocalPostgres } from "../ports.ts";
 
-type Copy = Extract<Action, { kind: "clone" | "rewind" }>;
+type CopyAction = Extract<Action, { kind: "clone" | "rewind" }>;
 
 /** The wait before a cancellation is repeated, if the copy is still running. */
-const AGAIN_MS = 5_000;
+const CANCEL_RETRY_MS = 5_000;
 /**
  * How long a copy must be judged as stalled before it is cancelled. After an outage of this host's network,
  * contact with one member returns a little later than with another.
  */
-const CONFIRM_MS = 3_000;
-const CAUSE_CHARACTERS = 600;
+const STALL_CONFIRMATION_MS = 3_000;
+const CAUSE_CHARACTERS_MAX = 600;
 
 interface Attempt extends Pick<RunningCopy, "reinitId"> {
   readonly sinceMs: number;
   /** True if the member's data was to be replaced (`member reinit`) at some time during the copy. */
   wasRequested: boolean;
   /** The time at which the supervisor last reported work, or else at which the attempt started. */
-  toldAtMs: number;
+  workReportedAtMs: number;
   /** The last time at which there was no contact with the source's host, or else the start of the attempt. */
-  unheardAtMs: number;
+  noContactAtMs: number;
   stalledSinceMs: number | null;
   endedAtMs: number;
 }
@@ -58,20 +58,20 @@ export class CopyWatch {
   readonly #local: LocalPostgres | null;
   readonly #clock: Clock;
   readonly #log: Log;
-  #action: Copy | null = null;
+  #action: CopyAction | null = null;
   #attempt: Attempt | null = null;
   /**
    * The reason why the current action was cancelled as stalled. The supervisor's error only says that the
    * action was cancelled.
    */
-  #stalled: string | null = null;
+  #stallReason: string | null = null;
   /** The last failure of each kind of copy from each source, with the most recent one at the end. */
   #failures: readonly (Omit<FailedCopy, "agoMs"> & { readonly atMs: number })[] = [];
   /** The epoch and the ID of the `member reinit` that the recorded failures belong to. */
-  #round = "";
+  #failuresKey = "";
   #view: MemberView | null = null;
   #hasCloned = false;
-  #whyAgain: string | null = null;
+  #whyClonedAgain: string | null = null;
   #status: Pick<MemberStatus, "copyTrouble"> = {};
 
   constructor(local: LocalPostgres | null, clock: Clock, log: Log) {
@@ -89,9 +89,9 @@ export class CopyWatch {
    * source gets another chance.
    */
   failures(view: Pick<MemberView, "state" | "selfId">, nowMs: number): readonly FailedCopy[] {
-    const round = `${reignFollowedBy(view.state)?.epoch} ${reinitOf(view)?.id}`;
-    if (round !== this.#round) this.#failures = [];
-    this.#round = round;
+    const failuresKey = `${followedEpochStateOf(view.state)?.epoch} ${reinitOf(view)?.id}`;
+    if (failuresKey !== this.#failuresKey) this.#failures = [];
+    this.#failuresKey = failuresKey;
     return this.#failures.map(({ atMs, ...failure }) => ({ ...failure, agoMs: nowMs - atMs }));
   }
 
@@ -99,54 +99,60 @@ export class CopyWatch {
    * Records an observation and the plan that was decided on it, and cancels the running copy if necessary. It
    * never waits.
    */
-  note(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
+  observe(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
     if (plan.reason === "streaming" || plan.reason === "serving") {
       this.#failures = [];
       this.#hasCloned = false;
-      this.#whyAgain = null;
+      this.#whyClonedAgain = null;
     }
     this.#view = view;
-    const spent = this.failures(view, nowMs).filter(isSpent);
-    const why = spent.length === 0 ? this.#whyAgain : describeFailures(spent);
+    const exhaustedFailures = this.failures(view, nowMs).filter(isSourceExhausted);
+    const why = exhaustedFailures.length === 0 ? this.#whyClonedAgain : describeFailures(exhaustedFailures);
     const reinit = plan.reason === "clone-failed" ? reinitOf(view) : undefined;
-    const fails = reinit?.status === "running" ? { failsOperationId: reinit.id } : {};
-    this.#status = why === null ? {} : { copyTrouble: { why, ...fails } };
+    const failedOperation = reinit?.status === "running" ? { failsOperationId: reinit.id } : {};
+    this.#status = why === null ? {} : { copyTrouble: { why, ...failedOperation } };
     // While the supervisor does not answer, nothing is known about the copy, so the copy is not judged.
-    if (view.postgres.kind !== "unknown") this.#consider(view, plan, work, nowMs);
+    if (view.postgres.kind !== "unknown") this.#cancelIfNeeded(view, plan, work, nowMs);
   }
 
   /** Executes an action by calling `perform`, and records the result if the action is a clone or a rewind. */
   async perform(action: Action, perform: () => Promise<void>): Promise<void> {
     if (action.kind !== "clone" && action.kind !== "rewind") return perform();
     if (action.kind === "clone" && this.#hasCloned && action.replace !== null)
-      this.#whyAgain = `its new clone did not start streaming, so it is cloned again: ${action.replace}`;
+      this.#whyClonedAgain = `its new clone did not start streaming, so it is cloned again: ${action.replace}`;
     this.#action = action;
     this.#attempt = null;
-    this.#stalled = null;
+    this.#stallReason = null;
     try {
       await perform();
       this.#failures = [];
       this.#hasCloned ||= action.kind === "clone";
     } catch (error) {
-      const why = this.#stalled ?? lastingCause(action, error, this.#view);
-      if (why !== null && !("backup" in action)) this.#noteFailure(action, why);
-      throw this.#stalled === null ? error : new ActionFailed(action.kind, "unavailable", this.#stalled);
+      const why = this.#stallReason ?? persistentCauseOf(action, error, this.#view);
+      if (why !== null && !("backup" in action)) this.#recordFailure(action, why);
+      throw this.#stallReason === null
+        ? error
+        : new ActionFailed(action.kind, "unavailable", this.#stallReason);
     } finally {
       this.#action = null;
     }
   }
 
-  #noteFailure({ kind, source: upstream }: Copy, why: string): void {
-    const source = nameOfSource(upstream);
-    const before = this.#failures.find((each) => each.kind === kind && each.source === source);
+  #recordFailure({ kind, source: upstream }: CopyAction, why: string): void {
+    const source = sourceAddressOf(upstream);
+    const previousFailure = this.#failures.find((each) => each.kind === kind && each.source === source);
     const withoutNumbers = (text: string) => text.replace(/[0-9A-F]*\d[0-9A-F]*/g, "");
-    const isSame = before !== undefined && withoutNumbers(before.why) === withoutNumbers(why);
-    const counts = { count: (before?.count ?? 0) + 1, sameCount: isSame ? before.sameCount + 1 : 1 };
+    const isSameCause =
+      previousFailure !== undefined && withoutNumbers(previousFailure.why) === withoutNumbers(why);
+    const counts = {
+      count: (previousFailure?.count ?? 0) + 1,
+      sameCount: isSameCause ? previousFailure.sameCount + 1 : 1,
+    };
     const failure = { kind, source, why, ...counts, atMs: this.#clock.nowMs() };
-    this.#failures = [...this.#failures.filter((each) => each !== before), failure];
+    this.#failures = [...this.#failures.filter((each) => each !== previousFailure), failure];
   }
 
-  #consider(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
+  #cancelIfNeeded(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
     const action = this.#action;
     // Both `work` and `action` are consulted. The supervisor reports no work for a clone while the standby
     // still runs, and a copy that an earlier member process started has no action.
@@ -159,35 +165,40 @@ export class CopyWatch {
       reinitId: reinitOf(view)?.id ?? null,
       sinceMs: nowMs,
       wasRequested: false,
-      toldAtMs: nowMs,
-      unheardAtMs: nowMs,
+      workReportedAtMs: nowMs,
+      noContactAtMs: nowMs,
       stalledSinceMs: null,
       endedAtMs: Number.NEGATIVE_INFINITY,
     };
     const attempt = this.#attempt;
     const source = sourceOf(view, action, work);
     attempt.wasRequested ||= memberById(view.state, view.selfId)?.data === "replace";
-    if (source !== null && !hearsSource(view, source, nowMs)) attempt.unheardAtMs = nowMs;
-    if (work !== null) attempt.toldAtMs = nowMs;
+    if (source !== null && !isSourceReachable(view, source, nowMs)) attempt.noContactAtMs = nowMs;
+    if (work !== null) attempt.workReportedAtMs = nowMs;
     // Without reported work, the standby still runs, and the clone is waiting for its first bytes.
-    const { stillMs = 0, phase } = work ?? { stillMs: nowMs - attempt.toldAtMs, phase: AWAITS_CHECKPOINT };
+    const { stillMs = 0, phase } = work ?? {
+      stillMs: nowMs - attempt.workReportedAtMs,
+      phase: PHASE_AWAITING_CHECKPOINT,
+    };
     const times = {
       stillMs,
       workedMs: nowMs - attempt.sinceMs - stillMs,
-      heardMs: nowMs - attempt.unheardAtMs,
+      heardMs: nowMs - attempt.noContactAtMs,
     };
     const copy: RunningCopy = { ...attempt, ...times, kind, phase, source };
-    const stalled = whyStalled(view, copy, nowMs);
-    attempt.stalledSinceMs = stalled === null ? null : (attempt.stalledSinceMs ?? nowMs);
-    const unwanted = whyUnwanted(view, plan, copy);
-    const why = unwanted ?? (nowMs - (attempt.stalledSinceMs ?? nowMs) >= CONFIRM_MS ? stalled : null);
-    if (why === null || nowMs - attempt.endedAtMs < AGAIN_MS) return;
+    const stallReason = whyStalled(view, copy, nowMs);
+    attempt.stalledSinceMs = stallReason === null ? null : (attempt.stalledSinceMs ?? nowMs);
+    const unwantedReason = whyCopyUnwanted(view, plan, copy);
+    const why =
+      unwantedReason ??
+      (nowMs - (attempt.stalledSinceMs ?? nowMs) >= STALL_CONFIRMATION_MS ? stallReason : null);
+    if (why === null || nowMs - attempt.endedAtMs < CANCEL_RETRY_MS) return;
     attempt.endedAtMs = nowMs;
-    this.#stalled = unwanted === null ? why : null;
-    void this.#end(kind, why);
+    this.#stallReason = unwantedReason === null ? why : null;
+    void this.#cancelCopy(kind, why);
   }
 
-  async #end(kind: Copy["kind"], why: string): Promise<void> {
+  async #cancelCopy(kind: CopyAction["kind"], why: string): Promise<void> {
     const fields = { what: "copy", why };
     try {
       let answer = await this.#local?.supervisor.request({ kind: "hang-up", what: "copy" });
@@ -197,7 +208,7 @@ export class CopyWatch {
         answer = await this.#local?.supervisor.request({
           kind: "stop",
           mode: "fast",
-          deadlineMs: 2 * AGAIN_MS,
+          deadlineMs: 2 * CANCEL_RETRY_MS,
         });
       if (answer?.ok === false) throw new Error(answer.message);
       this.#log.info("member.hung-up", fields);
@@ -211,9 +222,9 @@ export class CopyWatch {
  * Checks whether a copy's source is an ordinary standby: a member that is neither the primary nor the standby
  * leader.
  */
-function isOfStandby(view: MemberView, { source }: Copy): boolean {
+function isFromStandby(view: MemberView, { source }: CopyAction): boolean {
   const { following, reign } = view.state;
-  const id = memberAt(view, nameOfSource(source))?.id;
+  const id = memberAt(view, sourceAddressOf(source))?.id;
   return id !== undefined && id !== (following?.headId ?? reign?.primaryId);
 }
 
@@ -221,10 +232,14 @@ function isOfStandby(view: MemberView, { source }: Copy): boolean {
  * Returns the server that is being copied, or null for a backup. A copy that an earlier member process
  * started is assumed to come from the primary.
  */
-function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | null): RunningCopy["source"] {
+function sourceOf(
+  view: MemberView,
+  action: CopyAction | null,
+  work: WorkProgress | null,
+): RunningCopy["source"] {
   if (action !== null) return "backup" in action ? null : action.source;
-  const reign = reignFollowedBy(view.state);
-  return reign === null || work?.phase.startsWith(FROM_BACKUP) === true
+  const reign = followedEpochStateOf(view.state);
+  return reign === null || work?.phase.startsWith(BACKUP_PHASE_PREFIX) === true
     ? null
     : upstreamOf(view.state, reign.primaryId);
 }
@@ -237,21 +252,21 @@ function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | nu
  * - A rewind is refused by another site, which may allow the login to replicate and nothing else.
  * - A clone cannot connect to a standby. That standby is skipped like one whose copies fail.
  */
-function lastingCause(action: Copy, error: unknown, view: MemberView | null): string | null {
+function persistentCauseOf(action: CopyAction, error: unknown, view: MemberView | null): string | null {
   if (!(error instanceof ActionFailed) || error.code !== "program-failed") return null;
   const { message } = error;
-  const refusal = REFUSAL.exec(message)?.[1] ?? "";
-  const isKeptOutOfSql =
-    action.kind === "rewind" && action.source.outside !== undefined && KEPT_OUT.test(refusal);
-  const isPassedOver = view !== null && action.kind === "clone" && isOfStandby(view, action);
-  if (NOT_LET_IN.test(message) && !isKeptOutOfSql && !isPassedOver) return null;
-  const complaints = message.match(/\b(error|WARNING|ERROR|FATAL|PANIC): .*/g) ?? [message];
-  return complaints.join("; ").replace(/\s+/g, " ").slice(-CAUSE_CHARACTERS);
+  const refusal = LIBPQ_REFUSAL.exec(message)?.[1] ?? "";
+  const isSqlLoginDenied =
+    action.kind === "rewind" && action.source.outside !== undefined && LOGIN_DENIED.test(refusal);
+  const isCloneFromStandby = view !== null && action.kind === "clone" && isFromStandby(view, action);
+  if (CONNECTION_FAILED.test(message) && !isSqlLoginDenied && !isCloneFromStandby) return null;
+  const errorLines = message.match(/\b(error|WARNING|ERROR|FATAL|PANIC): .*/g) ?? [message];
+  return errorLines.join("; ").replace(/\s+/g, " ").slice(-CAUSE_CHARACTERS_MAX);
 }
 
-const NOT_LET_IN = /connection to server (at|on) .*failed|could not translate host/;
+const CONNECTION_FAILED = /connection to server (at|on) .*failed|could not translate host/;
 /**
  * Matches a login that was refused by a `pg_hba.conf` rule or for lack of a privilege. Such a message names
  * the database in every language.
  */
-const KEPT_OUT = /pg_hba\.conf|postgres|template1/;
+const LOGIN_DENIED = /pg_hba\.conf|postgres|template1/;

@@ -5,20 +5,24 @@
  */
 
 import { inBatches } from "../../base/in-batches.ts";
-import { BATCH_PARTS, type HotPart, withCached } from "../../cluster/replication/hot-blocks.ts";
+import {
+  type HotPart,
+  PARTS_PER_BATCH_MAX,
+  withKernelCacheTier,
+} from "../../cluster/replication/hot-blocks.ts";
 import type { ListedBuffers } from "../../postgres/replication/list-buffers.ts";
-import { type Askable, ask } from "../../supervisor/socket/ask.ts";
-import { type OwnMember, reigns } from "../own-member.ts";
+import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
+import { isActivePrimary, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import { FOR_EVER, type Pause } from "../wakeable-loop.ts";
+import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
 
-export interface HotListLoopOptions extends OwnMember {
-  readonly supervisor: Askable;
+export interface HotListLoopOptions extends ThisMember {
+  readonly supervisor: SupervisorRequester;
   readonly probe: { turnover(deadlineMs: number): Promise<number> };
   readonly listBuffers: () => Promise<ListedBuffers>;
 }
 
-const TURN_MS = 10_000;
+const INTERVAL_MS = 10_000;
 const DEADLINE_MS = 5_000;
 /**
  * The least change of `TURNOVER_QUERY` that leads to a new list. Creating a list causes a smaller change, so
@@ -35,7 +39,7 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
   readonly name = "hot-blocks";
   readonly needsPostgres = true;
   readonly atStop = "leave";
-  readonly retryMs = [TURN_MS, 60_000] as const;
+  readonly retryMs = [INTERVAL_MS, 60_000] as const;
   readonly reports = () => ({ hotBlocksAt: this.#list?.at });
   #list: { readonly parts: readonly HotPart[]; readonly at: string; readonly turnover: number } | null = null;
 
@@ -43,16 +47,16 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
    * True if this member should list its hot blocks. A server that was just promoted is not asked, because it
    * has more urgent work, and nothing in its buffers yet.
    */
-  get #isWanted(): boolean {
+  get #shouldList(): boolean {
     const { consensus, status } = this.options;
     if (consensus.state.spec.cache?.warmStandbys !== true) return false;
     const postgres = status()?.postgres;
-    return reigns(this.options) && postgres?.kind === "primary" && postgres.isEstablished === true;
+    return isActivePrimary(this.options) && postgres?.kind === "primary" && postgres.isEstablished === true;
   }
 
   /** A switchover starts an iteration, but does not wait for it. */
   wakesOn(): string {
-    return this.#isWanted ? `listing ${this.options.consensus.state.switchover?.operationId}` : "";
+    return this.#shouldList ? `listing ${this.options.consensus.state.switchover?.operationId}` : "";
   }
 
   /**
@@ -60,24 +64,24 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
    * there is no list.
    */
   partsFrom(index: number): readonly HotPart[] {
-    return this.#list?.parts.slice(index, index + BATCH_PARTS) ?? [];
+    return this.#list?.parts.slice(index, index + PARTS_PER_BATCH_MAX) ?? [];
   }
 
   async turn(): Promise<Pause> {
     const { supervisor, probe, listBuffers, clock } = this.options;
-    if (!this.#isWanted) {
+    if (!this.#shouldList) {
       this.#list = null;
-      return FOR_EVER;
+      return IDLE_FOREVER;
     }
     const turnover = await probe.turnover(DEADLINE_MS);
-    if (this.#list !== null && Math.abs(turnover - this.#list.turnover) < TURNOVER_MIN) return TURN_MS;
-    const [at, listed] = [new Date(clock.wallMs()).toISOString(), await listBuffers()];
+    if (this.#list !== null && Math.abs(turnover - this.#list.turnover) < TURNOVER_MIN) return INTERVAL_MS;
+    const [at, buffers] = [new Date(clock.wallMs()).toISOString(), await listBuffers()];
     const parts: HotPart[] = [];
-    for (const batch of inBatches(listed.parts, BATCH_PARTS)) {
+    for (const batch of inBatches(buffers.parts, PARTS_PER_BATCH_MAX)) {
       const { found } = await ask(supervisor, { kind: "find-cached", parts: batch });
-      parts.push(...batch.map((part, index) => withCached(part, found[index])));
+      parts.push(...batch.map((part, index) => withKernelCacheTier(part, found[index])));
     }
     this.#list = { parts, at, turnover };
-    return Math.max(TURN_MS, listed.bufferCount * PAUSE_MS.perBuffer + parts.length * PAUSE_MS.perPart);
+    return Math.max(INTERVAL_MS, buffers.bufferCount * PAUSE_MS.perBuffer + parts.length * PAUSE_MS.perPart);
   }
 }

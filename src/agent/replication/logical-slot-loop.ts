@@ -6,40 +6,40 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { isOpen } from "../../cluster/observation.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
 import {
-  decodesOnDemand,
+  canDecodeOnDemand,
   type LogicalSlot,
   type LogicalStatus,
-  type SeenLogicalSlots,
+  type ObservedLogicalSlots,
   wantsLogicalSlots,
-  whyNoCopies,
+  whyNoSlotSync,
 } from "../../cluster/replication/logical-slots.ts";
 import { carriesSlots } from "../../cluster/site/carried-slots.ts";
 import {
-  describeFollowerSlots,
   describeLogicalSlots,
-  describeUncopiedSlots,
+  describeStandbyClusterSlots,
+  describeUnsyncedSlots,
   type LogicalSlotsView,
-  planFollowerSlots,
   planLogicalSlots,
+  planStandbyClusterSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface LogicalSlotLoopOptions extends OwnMember {
+export interface LogicalSlotLoopOptions extends ThisMember {
   readonly server: LogicalSlotsPort;
 }
 
-const TURN_MS = 2_000;
+const INTERVAL_MS = 2_000;
 const DEADLINE_MS = 2_000;
 
 export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements SideLoop {
   readonly name = "logical-slots";
   readonly needsPostgres = true;
-  readonly retryMs = TURN_MS;
+  readonly retryMs = INTERVAL_MS;
   readonly reports = () => ({ logical: this.#status });
   /** Null if logical replication is not in use, or nothing is known about its slots yet. */
   #status: LogicalStatus | null = null;
@@ -52,7 +52,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
    * Whether this site was a standby cluster at the last iteration. What was observed in the other role does
    * not apply.
    */
-  #hasFollowed = false;
+  #wasStandbyCluster = false;
 
   wakesOn(): string {
     const { reign, generation } = this.options.consensus.state;
@@ -60,21 +60,22 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
   }
 
   async turn(): Promise<Pause> {
-    const isWanted = wantsLogicalSlots(this.options.consensus.state);
-    const primary = this.#primary();
-    const isWatched = this.#isWatched();
-    const follows = this.#follows();
-    if ((!isWanted && !isWatched) || follows !== this.#hasFollowed) this.#status = null;
-    if (follows !== this.#hasFollowed) this.#mayHaveSlots = true;
-    this.#hasFollowed = follows;
+    const isLogicalEnabled = wantsLogicalSlots(this.options.consensus.state);
+    const primary = this.#primarySlots();
+    const mayHaveUnsyncedSlots = this.#mayHaveUnsyncedSlots();
+    const isStandbyCluster = this.#isStandbyCluster();
+    if ((!isLogicalEnabled && !mayHaveUnsyncedSlots) || isStandbyCluster !== this.#wasStandbyCluster)
+      this.#status = null;
+    if (isStandbyCluster !== this.#wasStandbyCluster) this.#mayHaveSlots = true;
+    this.#wasStandbyCluster = isStandbyCluster;
     if (!this.#hasWork()) return { until: () => this.#hasWork() };
-    if (primary === undefined) await this.#tendFollower();
+    if (primary === undefined) await this.#maintainStandbyClusterSlots();
     else {
-      const seen = await this.#tend(isWanted, primary);
-      if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
-      this.#mayHaveSlots = isWanted || seen.members.length > 0;
+      const observedSlots = await this.#maintainSlots(isLogicalEnabled, primary);
+      if (!isLogicalEnabled && mayHaveUnsyncedSlots) this.#status = describeUnsyncedSlots(observedSlots);
+      this.#mayHaveSlots = isLogicalEnabled || observedSlots.members.length > 0;
     }
-    return TURN_MS;
+    return INTERVAL_MS;
   }
 
   /**
@@ -83,56 +84,67 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
    * before the primary changes. A former standby cluster may have `wal_level = logical` from its source, and
    * not in its spec.
    */
-  #isWatched(): boolean {
+  #mayHaveUnsyncedSlots(): boolean {
     const { consensus, status } = this.options;
     const mayDecode =
-      consensus.state.reign?.tookOverAt !== undefined || decodesOnDemand(status()?.postgresMajor ?? 0);
-    return this.#primary() === null && mayDecode;
+      consensus.state.reign?.tookOverAt !== undefined || canDecodeOnDemand(status()?.postgresMajor ?? 0);
+    return this.#primarySlots() === null && mayDecode;
   }
 
-  #follows(): boolean {
+  #isStandbyCluster(): boolean {
     const { following, link } = this.options.consensus.state;
     return following != null && link != null;
   }
 
-  async #tendFollower(): Promise<void> {
+  async #maintainStandbyClusterSlots(): Promise<void> {
     const { server } = this.options;
-    const seen = await server.logicalSlots(DEADLINE_MS);
-    for (const step of planFollowerSlots(seen)) await server.changeSlot(step, DEADLINE_MS);
-    this.#mayHaveSlots = seen.members.length + seen.logical.length > 0;
-    if (carriesSlots(this.options.consensus.state)) this.#status = describeFollowerSlots(seen);
+    const observedSlots = await server.logicalSlots(DEADLINE_MS);
+    for (const step of planStandbyClusterSlots(observedSlots)) await server.changeSlot(step, DEADLINE_MS);
+    this.#mayHaveSlots = observedSlots.members.length + observedSlots.logical.length > 0;
+    if (carriesSlots(this.options.consensus.state)) this.#status = describeStandbyClusterSlots(observedSlots);
   }
 
   #hasWork(): boolean {
     const postgres = this.options.status()?.postgres;
-    if (this.#follows())
+    if (this.#isStandbyCluster())
       return (
         postgres?.kind === "standby" &&
-        isOpen(postgres) &&
-        (this.#mayHaveSlots || postgres.logicalSlots !== undefined || this.#isStatusOwed())
+        acceptsSessions(postgres) &&
+        (this.#mayHaveSlots || postgres.logicalSlots !== undefined || this.#isStatusPending())
       );
-    const isWanted = wantsLogicalSlots(this.options.consensus.state);
-    return (isWanted || this.#mayHaveSlots || this.#isWatched()) && this.#primary() !== undefined;
+    const isLogicalEnabled = wantsLogicalSlots(this.options.consensus.state);
+    return (
+      (isLogicalEnabled || this.#mayHaveSlots || this.#mayHaveUnsyncedSlots()) &&
+      this.#primarySlots() !== undefined
+    );
   }
 
   /**
    * Checks whether a member of a standby cluster has to update its status even without any slot. The status
    * shows whether this server can synchronize slots at all, and when it stops being `overdue`.
    */
-  #isStatusOwed(): boolean {
-    const isOpenQuestion = this.#status === null || this.#status.overdue !== undefined;
-    return isOpenQuestion && carriesSlots(this.options.consensus.state);
+  #isStatusPending(): boolean {
+    const isUnknownOrOverdue = this.#status === null || this.#status.overdue !== undefined;
+    return isUnknownOrOverdue && carriesSlots(this.options.consensus.state);
   }
 
-  async #tend(isWanted: boolean, primary: readonly LogicalSlot[] | null): Promise<SeenLogicalSlots> {
+  async #maintainSlots(
+    isLogicalEnabled: boolean,
+    primary: readonly LogicalSlot[] | null,
+  ): Promise<ObservedLogicalSlots> {
     const { server } = this.options;
-    const look = async (): Promise<LogicalSlotsView> => {
+    const readView = async (): Promise<LogicalSlotsView> => {
       const seen = await server.logicalSlots(DEADLINE_MS);
-      const isAble = isWanted && whyNoCopies(seen.version) === null;
-      const hasSite = isAble && carriesSlots(this.options.consensus.state);
-      return { others: isAble ? this.#others() : [], seen, primary: isAble ? primary : null, hasSite };
+      const canSyncSlots = isLogicalEnabled && whyNoSlotSync(seen.version) === null;
+      const hasSite = canSyncSlots && carriesSlots(this.options.consensus.state);
+      return {
+        others: canSyncSlots ? this.#otherDataMemberIds() : [],
+        seen,
+        primary: canSyncSlots ? primary : null,
+        hasSite,
+      };
     };
-    const before = await look();
+    const before = await readView();
     const steps = planLogicalSlots(before);
     let failure: string | null = null;
     for (const step of steps) {
@@ -144,14 +156,15 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
         failure = messageOf(error);
       }
     }
-    const view = steps.length === 0 ? before : await look();
-    if (!isWanted) return view.seen;
+    const view = steps.length === 0 ? before : await readView();
+    if (!isLogicalEnabled) return view.seen;
     this.#status = describeLogicalSlots({ ...view, primary }, failure);
-    if (primary === null && this.#isCopyMissing(this.#status)) await server.markTransactions(DEADLINE_MS);
+    if (primary === null && this.#isCopyMissing(this.#status))
+      await server.logRunningTransactions(DEADLINE_MS);
     return view.seen;
   }
 
-  #others(): readonly MemberId[] {
+  #otherDataMemberIds(): readonly MemberId[] {
     const { selfId, consensus } = this.options;
     return consensus.state.members
       .filter(({ id, kind, isLeaving }) => id !== selfId && kind === "data" && isLeaving !== true)
@@ -162,30 +175,32 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
    * Returns the logical slots that the primary reports. Null if this member is the primary. Undefined if
    * there is no primary, or if the local PostgreSQL is not running in its role.
    */
-  #primary(): readonly LogicalSlot[] | null | undefined {
+  #primarySlots(): readonly LogicalSlot[] | null | undefined {
     const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
     const kind = status()?.postgres.kind;
     if (reign === null || reign.fence !== null) return undefined;
     if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
-    if (kind !== "standby" || !isOpen(status()?.postgres)) return undefined;
-    const theirs = consensus.observations.get(reign.primaryId)?.status;
+    if (kind !== "standby" || !acceptsSessions(status()?.postgres)) return undefined;
+    const primaryStatus = consensus.observations.get(reign.primaryId)?.status;
     // What the primary reported before its promotion was about its synchronized copies, so that report is
     // ignored.
-    return theirs?.postgres.kind === "primary" ? (theirs.logical?.slots ?? []) : [];
+    return primaryStatus?.postgres.kind === "primary" ? (primaryStatus.logical?.slots ?? []) : [];
   }
 
   /** Checks whether a standby or the other site lacks a complete synchronized copy of a failover slot. */
   #isCopyMissing({ slots }: LogicalStatus): boolean {
     const { selfId, consensus } = this.options;
-    const kept = slots.filter(({ isKept }) => isKept);
-    if (kept.length === 0) return false;
+    const failoverSlots = slots.filter(({ isKept }) => isKept);
+    if (failoverSlots.length === 0) return false;
     return [...consensus.observations].some(([id, { status }]) => {
       const copies = status.link?.copies;
-      if (copies !== undefined && kept.some(({ name }) => !copies.includes(name))) return true;
-      const theirs = status.logical;
-      if (id === selfId || status.postgres.kind !== "standby" || theirs === undefined) return false;
-      return kept.some(({ name }) => !theirs.slots.some((slot) => slot.name === name && slot.isKept));
+      if (copies !== undefined && failoverSlots.some(({ name }) => !copies.includes(name))) return true;
+      const standbySlots = status.logical;
+      if (id === selfId || status.postgres.kind !== "standby" || standbySlots === undefined) return false;
+      return failoverSlots.some(
+        ({ name }) => !standbySlots.slots.some((slot) => slot.name === name && slot.isKept),
+      );
     });
   }
 }

@@ -9,18 +9,22 @@ import { isAwaitedByCommits } from "../../decision/replication/held-replay.ts";
 export class ReplayWatch {
   #awaitedSinceMs: number | null = null;
   #replayedLsn: Lsn | null = null;
-  #movedAtMs = Number.NEGATIVE_INFINITY;
+  #replayAdvancedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
    * Records an observation.
    * @returns the view, with both durations added while commits wait for this standby.
    */
-  note(view: MemberView, nowMs: number): MemberView {
+  observe(view: MemberView, nowMs: number): MemberView {
     const replayedLsn = view.postgres.kind === "standby" ? view.postgres.replayedLsn : null;
-    if (replayedLsn !== this.#replayedLsn) this.#movedAtMs = nowMs;
+    if (replayedLsn !== this.#replayedLsn) this.#replayAdvancedAtMs = nowMs;
     this.#replayedLsn = replayedLsn;
     this.#awaitedSinceMs = isAwaitedByCommits(view) ? (this.#awaitedSinceMs ?? nowMs) : null;
     if (this.#awaitedSinceMs === null) return view;
-    return { ...view, awaitedMs: nowMs - this.#awaitedSinceMs, replayStillMs: nowMs - this.#movedAtMs };
+    return {
+      ...view,
+      awaitedMs: nowMs - this.#awaitedSinceMs,
+      replayStalledMs: nowMs - this.#replayAdvancedAtMs,
+    };
   }
 }

@@ -6,12 +6,12 @@
 
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { isOpen, type Observation } from "../../cluster/observation.ts";
+import { acceptsSessions, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import {
   declaredSlots,
-  isAwaited,
-  type SeenSlots,
+  isNeededForAdoption,
+  type ObservedSlots,
   type SlotStep,
   type SlotsStatus,
 } from "../../cluster/replication/replication-slots.ts";
@@ -24,16 +24,16 @@ import {
   type SlotsView,
 } from "../../decision/replication/plan-slots.ts";
 import { retentionView } from "../../decision/replication/retention-view.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 import type { SlotsPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface SlotLoopOptions extends OwnMember {
+export interface SlotLoopOptions extends ThisMember {
   readonly server: SlotsPort;
 }
 
-const TURN_MS = 5_000;
+const INTERVAL_MS = 5_000;
 const DEADLINE_MS = 2_000;
 
 function slotNames({ spec, droppedSlots = [] }: ClusterState): readonly string[] {
@@ -47,7 +47,7 @@ function hasSlots(state: ClusterState): boolean {
 export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   readonly name = "slots";
   readonly needsPostgres = true;
-  readonly retryMs = TURN_MS;
+  readonly retryMs = INTERVAL_MS;
   readonly reports = () => ({ slots: this.#status });
   /** Null if there is no slot to maintain, or nothing is known yet. */
   #status: SlotsStatus | null = null;
@@ -55,12 +55,12 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
    * True while slots for members may exist. Such slots may remain from before this member started, so the
    * loop checks for them once even if none is configured.
    */
-  #mayRetain = true;
+  #mayHaveRetentionSlots = true;
   /**
    * The declared slots that PostgreSQL has invalidated. An invalidated slot is recreated at once, so only
    * this list shows the loss.
    */
-  #lost: readonly string[] = [];
+  #lostSlotNames: readonly string[] = [];
   /** The reason why the last step for a slot failed, by the slot's name. */
   readonly #failures = new Map<string, string>();
 
@@ -71,47 +71,57 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   async turn(): Promise<Pause> {
     const { state } = this.options.consensus;
     const names = slotNames(state);
-    if (retainingMembers(state).length > 0) this.#mayRetain = true;
-    if (names.length === 0 && !this.#mayRetain) {
+    if (retainingMembers(state).length > 0) this.#mayHaveRetentionSlots = true;
+    if (names.length === 0 && !this.#mayHaveRetentionSlots) {
       this.#status = null;
       return { until: () => hasSlots(this.options.consensus.state) };
     }
-    const primary = this.#primary();
-    if (primary === undefined) return { until: () => this.#primary() !== undefined };
-    const look = async () => this.#views(state, primary, await this.options.server.slots(names, DEADLINE_MS));
-    const before = await look();
-    const [declared] = before;
-    this.#lost = primary === null && declared !== undefined ? lostSlots(this.#lost, declared) : [];
+    const primaryPositions = this.#primaryPositions();
+    if (primaryPositions === undefined) return { until: () => this.#primaryPositions() !== undefined };
+    const readViews = async () =>
+      this.#views(state, primaryPositions, await this.options.server.slots(names, DEADLINE_MS));
+    const before = await readViews();
+    const [declaredView] = before;
+    this.#lostSlotNames =
+      primaryPositions === null && declaredView !== undefined
+        ? lostSlots(this.#lostSlotNames, declaredView)
+        : [];
     const steps = before.flatMap(planSlots);
-    for (const step of steps) await this.#carryOut(step);
-    const slots = (steps.length === 0 ? before : await look())
+    for (const step of steps) await this.#executeStep(step);
+    const slots = (steps.length === 0 ? before : await readViews())
       .flatMap((view) => describeSlots(view, this.#failures))
-      .map((slot) => (this.#lost.includes(slot.name) ? { ...slot, wasLost: true as const } : slot));
-    this.#mayRetain = slots.some(({ name }) => isRetentionSlot(name));
+      .map((slot) => (this.#lostSlotNames.includes(slot.name) ? { ...slot, wasLost: true as const } : slot));
+    this.#mayHaveRetentionSlots = slots.some(({ name }) => isRetentionSlot(name));
     this.#status = names.length + slots.length === 0 ? null : { generation: state.generation, slots };
-    return TURN_MS;
+    return INTERVAL_MS;
   }
 
   /** Returns two views for `planSlots`: one of the declared slots, and one of the slots for members. */
-  #views(state: ClusterState, positions: SlotsView["positions"], seen: SeenSlots): readonly SlotsView[] {
+  #views(
+    state: ClusterState,
+    positions: SlotsView["positions"],
+    observed: ObservedSlots,
+  ): readonly SlotsView[] {
     const { selfId, consensus } = this.options;
     return [
       {
         declared: declaredSlots(state.spec),
         dropped: (state.droppedSlots ?? []).map(({ name }) => name),
-        awaited: (state.droppedSlots ?? []).filter((slot) => isAwaited(state, slot)).map(({ name }) => name),
-        seen: seen.slots,
-        redoLsn: seen.redoLsn,
+        awaited: (state.droppedSlots ?? [])
+          .filter((slot) => isNeededForAdoption(state, slot))
+          .map(({ name }) => name),
+        seen: observed.slots,
+        redoLsn: observed.redoLsn,
         positions,
-        heldElsewhere: this.#heldElsewhere(),
-        areOthersKnown: this.#others().every(
+        retainedElsewhere: this.#slotsHeldElsewhere(),
+        areOthersKnown: this.#otherCandidates().every(
           (seen) =>
             seen?.isConnected === true &&
             seen.status.postgres.kind === "standby" &&
             seen.status.slots?.generation === state.generation,
         ),
       },
-      retentionView(state, selfId, consensus.observations, seen),
+      retentionView(state, selfId, consensus.observations, observed),
     ];
   }
 
@@ -119,18 +129,19 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
    * Returns the `restart_lsn` of each slot on the primary. Null if this member is the primary. Undefined if
    * there is no primary, or if the local PostgreSQL is not running in its role.
    */
-  #primary(): ReadonlyMap<string, Lsn> | null | undefined {
+  #primaryPositions(): ReadonlyMap<string, Lsn> | null | undefined {
     const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
     const kind = status()?.postgres.kind;
     if (reign === null || reign.fence !== null) return undefined;
     if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
-    if (kind !== "standby" || !isOpen(status()?.postgres)) return undefined;
-    const theirs = consensus.observations.get(reign.primaryId)?.status;
+    if (kind !== "standby" || !acceptsSessions(status()?.postgres)) return undefined;
+    const primaryStatus = consensus.observations.get(reign.primaryId)?.status;
     // Positions that the primary reported before its promotion belong to another WAL history, so they are
     // ignored.
-    const isOfThisReign = theirs?.postgres.kind === "primary" && theirs.promises.walEpoch === reign.epoch;
-    const slots = isOfThisReign ? (theirs.slots?.slots ?? []) : [];
+    const isOfThisEpoch =
+      primaryStatus?.postgres.kind === "primary" && primaryStatus.promises.walEpoch === reign.epoch;
+    const slots = isOfThisEpoch ? (primaryStatus.slots?.slots ?? []) : [];
     return new Map(
       slots.flatMap(({ name, restartLsn }) => (restartLsn === null ? [] : [[name, restartLsn]])),
     );
@@ -140,7 +151,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
    * Returns the observations of the other members that may one day serve a slot's user. Delayed standbys are
    * left out, because they never become primary, and may be on a former timeline.
    */
-  #others(): readonly (Observation | undefined)[] {
+  #otherCandidates(): readonly (Observation | undefined)[] {
     const { selfId, consensus } = this.options;
     const { members, spec } = consensus.state;
     return members
@@ -148,12 +159,12 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
       .map(({ id }) => consensus.observations.get(id));
   }
 
-  #heldElsewhere(): ReadonlySet<string> {
-    const slots = this.#others().flatMap((seen) => seen?.status.slots?.slots ?? []);
+  #slotsHeldElsewhere(): ReadonlySet<string> {
+    const slots = this.#otherCandidates().flatMap((observed) => observed?.status.slots?.slots ?? []);
     return new Set(slots.flatMap(({ name, restartLsn }) => (restartLsn === null ? [] : [name])));
   }
 
-  async #carryOut(step: SlotStep): Promise<void> {
+  async #executeStep(step: SlotStep): Promise<void> {
     const { server, log } = this.options;
     try {
       await server.changeSlot(step, DEADLINE_MS);

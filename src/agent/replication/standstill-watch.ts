@@ -10,7 +10,7 @@ import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/
  * How long replay must make no progress before the files are inspected, and the interval between two
  * inspections.
  */
-const STILL_MS = 500;
+const INSPECT_AFTER_MS = 500;
 
 /**
  * Asks the supervisor for the obstacle to replay. Resolves to null if there is none, and to undefined if the
@@ -19,18 +19,18 @@ const STILL_MS = 500;
 export type FindObstacle = () => Promise<ReplayObstacle | null | undefined>;
 
 /** What is known about one server while its replay stays at one LSN. */
-interface Standstill {
+interface ReplayStall {
   /** The server instance and its replay LSN, as one text. */
   readonly place: string;
-  readAtMs: number;
+  inspectedAtMs: number;
   /** True if the files were inspected after a pledge had ended the stream. */
-  isRead: boolean;
+  isInspectedAfterPledge: boolean;
   found: { readonly obstacle: ReplayObstacle; readonly sinceMs: number } | null;
 }
 
-export class StandstillWatch {
+export class ReplayStallWatch {
   readonly #clock: Clock;
-  #standstill: Standstill | null = null;
+  #stall: ReplayStall | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -47,25 +47,29 @@ export class StandstillWatch {
     { replayedLsn, receivedLsn, walReceiver }: StandbyStatus,
     instance: string | null,
     isPledged: boolean,
-    find: FindObstacle,
+    findObstacle: FindObstacle,
   ): Promise<LastingObstacle | null> {
     const nowMs = this.#clock.nowMs();
     // The files of a pledged standby without a WAL receiver do not change, so one inspection is enough.
-    const isFinal = isPledged && walReceiver === null;
-    const place = `${instance} ${replayedLsn}`;
-    const isLevel = receivedLsn <= replayedLsn;
-    const isIdle = isLevel && walReceiver?.status === "streaming";
-    if (this.#standstill?.place !== place || isIdle)
-      this.#standstill = { place, readAtMs: nowMs, isRead: false, found: null };
-    const standstill = this.#standstill;
-    if (isFinal ? !standstill.isRead && !isLevel : nowMs - standstill.readAtMs >= STILL_MS) {
-      const obstacle = await find();
-      standstill.readAtMs = this.#clock.nowMs();
-      standstill.isRead = isFinal && obstacle !== undefined;
-      if (obstacle !== undefined && obstacle?.kind !== standstill.found?.obstacle.kind)
-        standstill.found = obstacle && { obstacle, sinceMs: nowMs };
+    const areFilesFinal = isPledged && walReceiver === null;
+    const positionKey = `${instance} ${replayedLsn}`;
+    const isCaughtUp = receivedLsn <= replayedLsn;
+    const isIdle = isCaughtUp && walReceiver?.status === "streaming";
+    if (this.#stall?.place !== positionKey || isIdle)
+      this.#stall = { place: positionKey, inspectedAtMs: nowMs, isInspectedAfterPledge: false, found: null };
+    const stall = this.#stall;
+    if (
+      areFilesFinal
+        ? !stall.isInspectedAfterPledge && !isCaughtUp
+        : nowMs - stall.inspectedAtMs >= INSPECT_AFTER_MS
+    ) {
+      const obstacle = await findObstacle();
+      stall.inspectedAtMs = this.#clock.nowMs();
+      stall.isInspectedAfterPledge = areFilesFinal && obstacle !== undefined;
+      if (obstacle !== undefined && obstacle?.kind !== stall.found?.obstacle.kind)
+        stall.found = obstacle && { obstacle, sinceMs: nowMs };
     }
-    const { found } = standstill;
+    const { found } = stall;
     return found && { ...found.obstacle, forMs: nowMs - found.sinceMs };
   }
 }

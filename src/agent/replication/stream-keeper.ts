@@ -5,17 +5,17 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import type { DiskStatus, PostgresStatus, WalSender } from "../../cluster/observation.ts";
 import type { MemberView } from "../../decision/member-view.ts";
-import { seeUpstream, sendersInTheWay } from "../../decision/replication/stream-ends.ts";
+import { abandonedSenderPids, observeUpstream } from "../../decision/replication/stream-ends.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { LocalPostgres } from "../ports.ts";
 import { StreamWatch } from "./stream-watch.ts";
 
 const DEADLINE_MS = 2_000;
 /** The least time between two attempts to terminate WAL senders. */
-const AGAIN_MS = 5_000;
+const TERMINATE_RETRY_MS = 5_000;
 /** A sync that has been pending for this duration is assumed to block the WAL receiver too. */
 const SLOW_DISK_MS = 500;
 
@@ -28,13 +28,13 @@ export interface StreamFacts {
   readonly disks: readonly DiskStatus[];
 }
 
-export class StreamKeeper {
+export class StreamManager {
   readonly #local: LocalPostgres;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #watch = new StreamWatch();
   #isInDoubt = false;
-  #endedAtMs = Number.NEGATIVE_INFINITY;
+  #sendersTerminatedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(local: LocalPostgres, clock: Clock, log: Log) {
     this.#local = local;
@@ -51,29 +51,34 @@ export class StreamKeeper {
    * Records an observation, and starts any probe or termination that is due. It never waits.
    * @returns the server's status, with the duration for which its stream has been silent.
    */
-  note(view: MemberView, facts: StreamFacts, nowMs: number): PostgresStatus {
-    const isFollower = view.postgres.kind === "standby" || view.postgres.kind === "starting";
-    const upstream = isFollower ? seeUpstream(view, nowMs) : null;
+  observe(view: MemberView, facts: StreamFacts, nowMs: number): PostgresStatus {
+    const isStandby = view.postgres.kind === "standby" || view.postgres.kind === "starting";
+    const upstream = isStandby ? observeUpstream(view, nowMs) : null;
     const waitsForDisk = facts.disks.some(
       ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= SLOW_DISK_MS,
     );
-    const look = { postgres: view.postgres, upstream, waitsForDisk, patience: patienceOf(view.state.spec) };
-    const { postgres, asks, whyRedial, isInDoubt } = this.#watch.note(look, nowMs);
+    const observation = {
+      postgres: view.postgres,
+      upstream,
+      waitsForDisk,
+      patience: failureTimeoutsOf(view.state.spec),
+    };
+    const { postgres, shouldProbe, whyReconnect, isInDoubt } = this.#watch.observe(observation, nowMs);
     this.#isInDoubt = isInDoubt;
-    if (asks && upstream !== null) void this.#ask(upstream.address);
-    if (whyRedial !== null) void this.#hangUp(whyRedial);
-    this.#considerSenders(view, facts, nowMs);
+    if (shouldProbe && upstream !== null) void this.#probeUpstream(upstream.address);
+    if (whyReconnect !== null) void this.#terminateReceiver(whyReconnect);
+    this.#terminateDeadSenders(view, facts, nowMs);
     return postgres;
   }
 
-  async #ask(address: string): Promise<void> {
-    if ((await this.#local.askForSign?.(address, DEADLINE_MS)) === true)
-      this.#watch.noteAnswer(address, this.#clock.nowMs());
+  async #probeUpstream(address: string): Promise<void> {
+    if ((await this.#local.isResponding?.(address, DEADLINE_MS)) === true)
+      this.#watch.recordProbeAnswer(address, this.#clock.nowMs());
   }
 
-  #considerSenders(view: MemberView, { gone }: StreamFacts, nowMs: number): void {
-    const pids = sendersInTheWay(view, gone, nowMs);
-    if (pids.length === 0 || !this.#isDue(nowMs)) return;
+  #terminateDeadSenders(view: MemberView, { gone }: StreamFacts, nowMs: number): void {
+    const pids = abandonedSenderPids(view, gone, nowMs);
+    if (pids.length === 0 || !this.#claimTerminationAttempt(nowMs)) return;
     const fields = { what: "sender", why: "its standby has left it", pids: pids.join(",") };
     this.#local.probe.endSessionsOf?.({ senderPids: pids }, DEADLINE_MS).then(
       () => this.#log.info("member.hung-up", fields),
@@ -81,13 +86,13 @@ export class StreamKeeper {
     );
   }
 
-  #isDue(nowMs: number): boolean {
-    if (nowMs - this.#endedAtMs < AGAIN_MS) return false;
-    this.#endedAtMs = nowMs;
+  #claimTerminationAttempt(nowMs: number): boolean {
+    if (nowMs - this.#sendersTerminatedAtMs < TERMINATE_RETRY_MS) return false;
+    this.#sendersTerminatedAtMs = nowMs;
     return true;
   }
 
-  async #hangUp(why: string): Promise<void> {
+  async #terminateReceiver(why: string): Promise<void> {
     const what = "receiver";
     try {
       await ask(this.#local.supervisor, { kind: "hang-up", what });

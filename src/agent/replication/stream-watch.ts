@@ -7,9 +7,9 @@
  * status of the upstream's member, and while there is no recent status, from probing the upstream's port.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import type { Patience } from "../../cluster/failover/patience.ts";
+import type { FailureTimeouts } from "../../cluster/failover/patience.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
-import type { SeenUpstream } from "../../decision/replication/stream-ends.ts";
+import type { ObservedUpstream } from "../../decision/replication/stream-ends.ts";
 
 /**
  * The timings for an upstream in this cluster:
@@ -17,151 +17,174 @@ import type { SeenUpstream } from "../../decision/replication/stream-ends.ts";
  * - `silentMs` is the time without evidence of life after which the upstream is silent.
  * - `redialMs` is the least time before a reconnect.
  */
-const NEAR = { askEveryMs: 300, silentMs: 900, redialMs: 0 };
+const LOCAL_TIMINGS = { askEveryMs: 300, silentMs: 900, redialMs: 0 };
 /**
  * The timings for an upstream at another site. `askAfterMs` is the time without evidence of life after which
  * the port is probed, and also the interval between those probes.
  */
-const FAR = { askAfterMs: 4_000, askEveryMs: 1_000, silentMs: 6_000, redialMs: 10_000 };
+const REMOTE_TIMINGS = { askAfterMs: 4_000, askEveryMs: 1_000, silentMs: 6_000, redialMs: 10_000 };
 /** The time that a probe's answer, or WAL that the upstream is known to have, may take to arrive. */
-const UNDER_WAY_MS = 200;
+const IN_TRANSIT_MS_MAX = 200;
 /**
  * A port that has not answered for this duration was unreachable. The WAL receiver's SYN packets are then in
  * TCP's backoff, so a new connection is faster.
  */
-const BACKOFF_MS = 1_000;
+const SYN_BACKOFF_AFTER_MS = 1_000;
 /**
  * The least time that a connection attempt is given. It is then restarted, because the host name may resolve
  * to another address by then.
  */
 const CONNECT_MS_MIN = 5_000;
 /** Replay that has advanced within this time is treated as making progress. */
-const MOVING_MS = 1_000;
+const RECENT_REPLAY_MS = 1_000;
 /**
  * If two observations are further apart than this limit, this host itself was paused, and knows nothing about
  * the others during that time.
  */
-const OWN_PAUSE_MS = 3_000;
+const OBSERVATION_GAP_MS_MAX = 3_000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
-export interface StreamLook {
+export interface StreamObservation {
   readonly postgres: PostgresStatus;
-  readonly upstream: SeenUpstream | null;
+  readonly upstream: ObservedUpstream | null;
   readonly waitsForDisk: boolean;
-  readonly patience: Patience;
+  readonly patience: FailureTimeouts;
 }
 
 export interface StreamVerdict {
   /** The server's status, with `silentMs` and `unfedMs` (the time without WAL) added. */
   readonly postgres: PostgresStatus;
   /** True if the upstream's port is to be probed at once. */
-  readonly asks: boolean;
+  readonly shouldProbe: boolean;
   /**
    * The reason to terminate the WAL receiver, so that PostgreSQL reconnects. Null if the receiver is to keep
    * running.
    */
-  readonly whyRedial: string | null;
+  readonly whyReconnect: string | null;
   /** True if the next observation should come soon, because WAL that the upstream has is not arriving. */
   readonly isInDoubt: boolean;
 }
 
 /** The state of the connection to one upstream. */
-interface Line {
+interface UpstreamConnection {
   readonly address: string;
   /** The time of the last evidence, of any kind, that the upstream is alive. */
-  signAtMs: number;
+  aliveAtMs: number;
   /** The last time at which the standby had all of the upstream's WAL, or was receiving WAL. */
-  fedAtMs: number;
-  askedAtMs: number;
+  suppliedAtMs: number;
+  probedAtMs: number;
   /** The time of the first probe since the last evidence of life. Null if no probe is unanswered. */
   unansweredSinceMs: number | null;
   /** Since when the upstream has had more WAL, and none has arrived. Null if no WAL is overdue. */
-  lackingSinceMs: number | null;
+  walOverdueSinceMs: number | null;
   connectingSinceMs: number | null;
   /** True if the port answers again, after it did not answer while the WAL receiver was connecting. */
-  isBack: boolean;
-  redialledAtMs: number;
+  isReachableAgain: boolean;
+  reconnectedAtMs: number;
   /** True if there was no recent contact with the upstream's member at the last observation. */
-  isUnheard: boolean;
+  isOutOfContact: boolean;
   /**
    * Until this time, a lack of WAL was not the upstream's fault. The cause was the standby itself, or the
    * network between all members.
    */
-  excusedAtMs: number;
+  excusedUntilMs: number;
   /** The LSN that the standby had received at the last observation. Null if the standby was not streaming. */
   receivedLsn: Lsn | null;
 }
 
 export class StreamWatch {
-  #line: Line | null = null;
-  #lookedAtMs = NEVER;
+  #connection: UpstreamConnection | null = null;
+  #observedAtMs = NEVER;
   #replayedLsn: Lsn | null = null;
-  #replayedAtMs = NEVER;
+  #replayAdvancedAtMs = NEVER;
 
   /** Records that the port at `address` has answered a probe. */
-  noteAnswer(address: string, nowMs: number): void {
-    const line = this.#line;
-    if (line?.address !== address) return;
-    const { connectingSinceMs, unansweredSinceMs } = line;
+  recordProbeAnswer(address: string, nowMs: number): void {
+    const connection = this.#connection;
+    if (connection?.address !== address) return;
+    const { connectingSinceMs, unansweredSinceMs } = connection;
     if (connectingSinceMs !== null && unansweredSinceMs !== null)
-      line.isBack ||= nowMs - Math.max(connectingSinceMs, unansweredSinceMs) >= BACKOFF_MS;
-    line.unansweredSinceMs = null;
+      connection.isReachableAgain ||=
+        nowMs - Math.max(connectingSinceMs, unansweredSinceMs) >= SYN_BACKOFF_AFTER_MS;
+    connection.unansweredSinceMs = null;
     // An answer from the port is no evidence for a stream that fails to deliver existing WAL, or for one that
     // has not started.
-    if (line.lackingSinceMs === null && connectingSinceMs === null) line.signAtMs = nowMs;
+    if (connection.walOverdueSinceMs === null && connectingSinceMs === null) connection.aliveAtMs = nowMs;
   }
 
   /** Records an observation, and returns the verdict on the stream. */
-  note(look: StreamLook, nowMs: number): StreamVerdict {
-    const { postgres, upstream, patience } = look;
+  observe(observation: StreamObservation, nowMs: number): StreamVerdict {
+    const { postgres, upstream, patience } = observation;
     const standby = postgres.kind === "standby" ? postgres : null;
     const isConnecting =
       standby === null
         ? postgres.kind === "starting" && postgres.isWaitingForWal === true
         : standby.walReceiver?.upstream === "" && standby.isReplayingOwnWal !== true;
-    const wasPaused = nowMs - this.#lookedAtMs > OWN_PAUSE_MS;
-    this.#lookedAtMs = nowMs;
+    const wasPaused = nowMs - this.#observedAtMs > OBSERVATION_GAP_MS_MAX;
+    this.#observedAtMs = nowMs;
     if (upstream === null || (standby === null && !isConnecting)) {
       // One observation in which the server does not answer must not reset the duration of the silence.
-      if (postgres.kind !== "unknown" && postgres.kind !== "unresponsive") this.#line = null;
-      const plain = standby === null ? postgres : judged(standby, null, null);
-      return { postgres: plain, asks: false, whyRedial: null, isInDoubt: false };
+      if (postgres.kind !== "unknown" && postgres.kind !== "unresponsive") this.#connection = null;
+      const plainStatus = standby === null ? postgres : withStreamVerdict(standby, null, null);
+      return { postgres: plainStatus, shouldProbe: false, whyReconnect: null, isInDoubt: false };
     }
-    if (this.#line?.address !== upstream.address) this.#line = newLine(upstream, nowMs);
-    const line = this.#line;
-    if (wasPaused) [line.unansweredSinceMs, line.lackingSinceMs, line.excusedAtMs] = [null, null, nowMs];
-    line.connectingSinceMs = isConnecting ? (line.connectingSinceMs ?? nowMs) : null;
-    line.isBack &&= isConnecting;
+    if (this.#connection?.address !== upstream.address) this.#connection = newConnection(upstream, nowMs);
+    const connection = this.#connection;
+    if (wasPaused)
+      [connection.unansweredSinceMs, connection.walOverdueSinceMs, connection.excusedUntilMs] = [
+        null,
+        null,
+        nowMs,
+      ];
+    connection.connectingSinceMs = isConnecting ? (connection.connectingSinceMs ?? nowMs) : null;
+    connection.isReachableAgain &&= isConnecting;
     const isStreaming = standby?.walReceiver?.status === "streaming";
-    noteSigns(line, isStreaming ? standby : null, upstream, nowMs);
+    recordEvidenceOfLife(connection, isStreaming ? standby : null, upstream, nowMs);
 
-    const times = upstream.isFar ? FAR : { ...NEAR, askAfterMs: patience.hearsayMs };
-    const signlessMs = nowMs - line.signAtMs;
-    const wantsSign = isStreaming
-      ? line.lackingSinceMs === null &&
-        signlessMs >= times.askEveryMs &&
-        nowMs - vouchedAtMs(line, upstream) >= times.askAfterMs
-      : nowMs - (line.connectingSinceMs ?? nowMs) >= times.askEveryMs;
-    const asks =
-      wantsSign && nowMs - line.askedAtMs >= (upstream.isFar ? times.askAfterMs : times.askEveryMs);
-    if (asks) [line.askedAtMs, line.unansweredSinceMs] = [nowMs, line.unansweredSinceMs ?? nowMs];
-    const isOwed = nowMs - (line.lackingSinceMs ?? line.unansweredSinceMs ?? nowMs) >= UNDER_WAY_MS;
-    const isSilent = signlessMs >= times.silentMs && isOwed && (isStreaming || isConnecting);
+    const timings = upstream.isFar
+      ? REMOTE_TIMINGS
+      : { ...LOCAL_TIMINGS, askAfterMs: patience.relayedContactMs };
+    const withoutEvidenceMs = nowMs - connection.aliveAtMs;
+    const needsProbe = isStreaming
+      ? connection.walOverdueSinceMs === null &&
+        withoutEvidenceMs >= timings.askEveryMs &&
+        nowMs - confirmedAliveAtMs(connection, upstream) >= timings.askAfterMs
+      : nowMs - (connection.connectingSinceMs ?? nowMs) >= timings.askEveryMs;
+    const shouldProbe =
+      needsProbe &&
+      nowMs - connection.probedAtMs >= (upstream.isFar ? timings.askAfterMs : timings.askEveryMs);
+    if (shouldProbe)
+      [connection.probedAtMs, connection.unansweredSinceMs] = [nowMs, connection.unansweredSinceMs ?? nowMs];
+    const isOverdue =
+      nowMs - (connection.walOverdueSinceMs ?? connection.unansweredSinceMs ?? nowMs) >= IN_TRANSIT_MS_MAX;
+    const isSilent = withoutEvidenceMs >= timings.silentMs && isOverdue && (isStreaming || isConnecting);
 
-    const isBehind = standby !== null && this.#noteReplay(line, standby, look, nowMs);
-    const limitMs = Math.max(patience.streamMs, times.redialMs);
-    const whyRedial = isBehind || look.waitsForDisk ? null : decideRedial(line, upstream, limitMs, nowMs);
-    if (whyRedial !== null) [line.redialledAtMs, line.connectingSinceMs, line.isBack] = [nowMs, null, false];
+    const isBehind = standby !== null && this.#recordReplay(connection, standby, observation, nowMs);
+    const limitMs = Math.max(patience.streamMs, timings.redialMs);
+    const whyReconnect =
+      isBehind || observation.waitsForDisk ? null : decideReconnect(connection, upstream, limitMs, nowMs);
+    if (whyReconnect !== null)
+      [connection.reconnectedAtMs, connection.connectingSinceMs, connection.isReachableAgain] = [
+        nowMs,
+        null,
+        false,
+      ];
     const unfedMs =
-      isStreaming && !isSilent ? null : Math.max(0, nowMs - Math.max(line.fedAtMs, line.excusedAtMs));
+      isStreaming && !isSilent
+        ? null
+        : Math.max(0, nowMs - Math.max(connection.suppliedAtMs, connection.excusedUntilMs));
     // The connection remains open, but after the timeout it must not be reported as streaming.
-    const isOver = isStreaming && isSilent && signlessMs >= limitMs && !look.waitsForDisk;
+    const hasTimedOut = isStreaming && isSilent && withoutEvidenceMs >= limitMs && !observation.waitsForDisk;
     return {
-      postgres: standby === null ? postgres : judged(standby, isSilent ? signlessMs : null, unfedMs, isOver),
-      asks,
-      whyRedial,
-      isInDoubt: line.lackingSinceMs !== null && !isBehind && nowMs - line.fedAtMs < 2 * limitMs,
+      postgres:
+        standby === null
+          ? postgres
+          : withStreamVerdict(standby, isSilent ? withoutEvidenceMs : null, unfedMs, hasTimedOut),
+      shouldProbe,
+      whyReconnect,
+      isInDoubt:
+        connection.walOverdueSinceMs !== null && !isBehind && nowMs - connection.suppliedAtMs < 2 * limitMs,
     };
   }
 
@@ -169,42 +192,45 @@ export class StreamWatch {
    * Records the progress of replay, and whether the standby itself is the cause of a lack of WAL.
    * @returns true if the standby has WAL that it has yet to replay.
    */
-  #noteReplay(
-    line: Line,
+  #recordReplay(
+    connection: UpstreamConnection,
     standby: StandbyStatus,
-    { upstream, waitsForDisk, patience }: StreamLook,
+    { upstream, waitsForDisk, patience }: StreamObservation,
     nowMs: number,
   ): boolean {
     const { receivedLsn, replayedLsn, walReceiver, isReplayingOwnWal } = standby;
-    if (replayedLsn !== this.#replayedLsn) [this.#replayedLsn, this.#replayedAtMs] = [replayedLsn, nowMs];
+    if (replayedLsn !== this.#replayedLsn)
+      [this.#replayedLsn, this.#replayAdvancedAtMs] = [replayedLsn, nowMs];
     // Replay may be waiting although `replayedLsn` is lower, because a stream may end inside a record.
     // PostgreSQL connects only when it has replayed all complete records.
-    const isWaiting = walReceiver?.quiet?.isReplayed === true || line.connectingSinceMs !== null;
+    const isWaiting = walReceiver?.quiet?.isReplayed === true || connection.connectingSinceMs !== null;
     const isBehind = isReplayingOwnWal === true || (replayedLsn < receivedLsn && !isWaiting);
-    const isMoving = nowMs - this.#replayedAtMs < MOVING_MS;
+    const isAdvancing = nowMs - this.#replayAdvancedAtMs < RECENT_REPLAY_MS;
     // Without a WAL receiver, replay that makes no progress may only be waiting for the rest of a record.
-    const isReplaying = isBehind && (isMoving || (line.receivedLsn !== null && upstream?.wal != null));
-    const isUnheard = nowMs - (upstream?.heardAtMs ?? NEVER) >= Math.max(patience.hostMs, NEAR.silentMs);
-    const isHeardAgain = line.isUnheard && !isUnheard;
-    line.isUnheard = isUnheard;
-    if (isReplaying || waitsForDisk || isHeardAgain) line.excusedAtMs = nowMs;
+    const isReplaying =
+      isBehind && (isAdvancing || (connection.receivedLsn !== null && upstream?.wal != null));
+    const isOutOfContact =
+      nowMs - (upstream?.heardAtMs ?? NEVER) >= Math.max(patience.hostMs, LOCAL_TIMINGS.silentMs);
+    const isInContactAgain = connection.isOutOfContact && !isOutOfContact;
+    connection.isOutOfContact = isOutOfContact;
+    if (isReplaying || waitsForDisk || isInContactAgain) connection.excusedUntilMs = nowMs;
     return isBehind;
   }
 }
 
-function newLine({ address }: SeenUpstream, nowMs: number): Line {
+function newConnection({ address }: ObservedUpstream, nowMs: number): UpstreamConnection {
   return {
     address,
-    signAtMs: nowMs,
-    fedAtMs: nowMs,
-    askedAtMs: NEVER,
+    aliveAtMs: nowMs,
+    suppliedAtMs: nowMs,
+    probedAtMs: NEVER,
     unansweredSinceMs: null,
-    lackingSinceMs: null,
+    walOverdueSinceMs: null,
     connectingSinceMs: null,
-    isBack: false,
-    redialledAtMs: NEVER,
-    isUnheard: false,
-    excusedAtMs: nowMs,
+    isReachableAgain: false,
+    reconnectedAtMs: NEVER,
+    isOutOfContact: false,
+    excusedUntilMs: nowMs,
     receivedLsn: null,
   };
 }
@@ -213,31 +239,32 @@ function newLine({ address }: SeenUpstream, nowMs: number): Line {
  * Records the evidence of life in the standby's stream and in the status of the upstream's member.
  * @param standby null if the standby is not streaming.
  */
-function noteSigns(
-  line: Line,
+function recordEvidenceOfLife(
+  connection: UpstreamConnection,
   standby: StandbyStatus | null,
-  { wal, heardAtMs }: SeenUpstream,
+  { wal, heardAtMs }: ObservedUpstream,
   nowMs: number,
 ): void {
-  const before = line.receivedLsn;
-  line.receivedLsn = standby?.receivedLsn ?? null;
+  const previousLsn = connection.receivedLsn;
+  connection.receivedLsn = standby?.receivedLsn ?? null;
   if (standby === null) {
-    line.lackingSinceMs = null;
+    connection.walOverdueSinceMs = null;
     return;
   }
   // For a standby that accepts no connection, only its position is known, so an advance of the position is
   // taken as the arrival of WAL.
   const quietMs = standby.walReceiver?.quiet?.forMs;
-  const hasMoved = before !== standby.receivedLsn;
-  const arrivedAtMs = quietMs !== undefined ? nowMs - quietMs : hasMoved ? nowMs : NEVER;
-  const isLacking = wal !== null && wal.lsn > standby.receivedLsn;
-  line.lackingSinceMs = isLacking && !hasMoved ? (line.lackingSinceMs ?? nowMs) : null;
-  const isVouched = wal !== null && !isLacking;
-  line.fedAtMs = Math.max(line.fedAtMs, arrivedAtMs, isVouched ? wal.atMs : NEVER);
-  const signAtMs = Math.max(arrivedAtMs, isVouched ? (heardAtMs ?? NEVER) : NEVER);
-  if (signAtMs <= line.signAtMs) return;
-  line.signAtMs = signAtMs;
-  if (signAtMs > (line.unansweredSinceMs ?? nowMs)) line.unansweredSinceMs = null;
+  const hasAdvanced = previousLsn !== standby.receivedLsn;
+  const arrivedAtMs = quietMs !== undefined ? nowMs - quietMs : hasAdvanced ? nowMs : NEVER;
+  const isBehindUpstream = wal !== null && wal.lsn > standby.receivedLsn;
+  connection.walOverdueSinceMs =
+    isBehindUpstream && !hasAdvanced ? (connection.walOverdueSinceMs ?? nowMs) : null;
+  const isCaughtUp = wal !== null && !isBehindUpstream;
+  connection.suppliedAtMs = Math.max(connection.suppliedAtMs, arrivedAtMs, isCaughtUp ? wal.atMs : NEVER);
+  const aliveAtMs = Math.max(arrivedAtMs, isCaughtUp ? (heardAtMs ?? NEVER) : NEVER);
+  if (aliveAtMs <= connection.aliveAtMs) return;
+  connection.aliveAtMs = aliveAtMs;
+  if (aliveAtMs > (connection.unansweredSinceMs ?? nowMs)) connection.unansweredSinceMs = null;
 }
 
 /**
@@ -245,42 +272,49 @@ function noteSigns(
  * port's answers do not restart that wait. So once probing has started, it repeats at the shorter interval,
  * and one late answer does not appear as silence.
  */
-function vouchedAtMs({ fedAtMs, signAtMs }: Line, { isFar, wal, heardAtMs }: SeenUpstream): number {
-  return isFar ? signAtMs : Math.max(fedAtMs, wal === null ? NEVER : (heardAtMs ?? NEVER));
+function confirmedAliveAtMs(
+  { suppliedAtMs, aliveAtMs }: UpstreamConnection,
+  { isFar, wal, heardAtMs }: ObservedUpstream,
+): number {
+  return isFar ? aliveAtMs : Math.max(suppliedAtMs, wal === null ? NEVER : (heardAtMs ?? NEVER));
 }
 
 /**
  * Returns the reason to reconnect, or null. After an outage, TCP waits about as long as the outage lasted
  * before it retransmits, whereas a new connection starts at once.
  */
-function decideRedial(
-  line: Line,
-  { unacknowledgedMs }: SeenUpstream,
+function decideReconnect(
+  connection: UpstreamConnection,
+  { unacknowledgedMs }: ObservedUpstream,
   limitMs: number,
   nowMs: number,
 ): string | null {
-  if (line.isBack) return "the upstream can be reached again";
-  const connectingMs = Math.round(nowMs - (line.connectingSinceMs ?? nowMs));
+  if (connection.isReachableAgain) return "the upstream can be reached again";
+  const connectingMs = Math.round(nowMs - (connection.connectingSinceMs ?? nowMs));
   if (connectingMs >= Math.max(CONNECT_MS_MIN, limitMs)) return `no connection in ${connectingMs / 1_000} s`;
-  if (line.receivedLsn === null || nowMs - line.redialledAtMs < limitMs) return null;
+  if (connection.receivedLsn === null || nowMs - connection.reconnectedAtMs < limitMs) return null;
   if (unacknowledgedMs >= limitMs)
     return `the primary has received no acknowledgement for ${(unacknowledgedMs / 1_000).toFixed(1)} s`;
-  const unfedMs = Math.round(nowMs - line.fedAtMs);
-  const isOwed = nowMs - (line.lackingSinceMs ?? nowMs) >= UNDER_WAY_MS;
-  return isOwed && unfedMs >= limitMs
+  const unfedMs = Math.round(nowMs - connection.suppliedAtMs);
+  const isOverdue = nowMs - (connection.walOverdueSinceMs ?? nowMs) >= IN_TRANSIT_MS_MAX;
+  return isOverdue && unfedMs >= limitMs
     ? `the upstream has more WAL, and none has arrived for ${(unfedMs / 1_000).toFixed(1)} s`
     : null;
 }
 
-function judged(
+function withStreamVerdict(
   standby: StandbyStatus,
   silentMs: number | null,
   unfedMs: number | null,
-  isOver = false,
+  hasTimedOut = false,
 ): StandbyStatus {
-  const unfed = unfedMs === null ? {} : { unfedMs: Math.round(unfedMs) };
-  if (standby.walReceiver === null) return { ...standby, ...unfed };
+  const noWalField = unfedMs === null ? {} : { unfedMs: Math.round(unfedMs) };
+  if (standby.walReceiver === null) return { ...standby, ...noWalField };
   const { upstream, status } = standby.walReceiver;
-  const silent = silentMs === null ? {} : { silentMs: Math.round(silentMs) };
-  return { ...standby, ...unfed, walReceiver: { upstream, status: isOver ? "silent" : status, ...silent } };
+  const silentField = silentMs === null ? {} : { silentMs: Math.round(silentMs) };
+  return {
+    ...standby,
+    ...noWalField,
+    walReceiver: { upstream, status: hasTimedOut ? "silent" : status, ...silentField },
+  };
 }

@@ -5,29 +5,33 @@
 
 import type { Result } from "../../base/result.ts";
 import type { Message } from "../../cluster/monitoring/server-messages.ts";
-import { leftSlots, placeOfSlot } from "../../cluster/replication/left-slots.ts";
+import { leftoverSlotsOf, slotLabelOf } from "../../cluster/replication/left-slots.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
   ExposedTable,
   ExposedTables,
-  LeftSlot,
-  NoteLeftSlot,
+  LeftoverSlot,
   PublisherAccess,
+  RecordLeftoverSlot,
+  SubscriptionProblem,
   SubscriptionSample,
-  SubscriptionTrouble,
 } from "../../cluster/replication/subscriptions.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
-import { judgeLeftSlot, type LeftSlotVerdict } from "../../decision/replication/judge-left-slot.ts";
-import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
+import { judgeLeftoverSlot, type LeftoverSlotVerdict } from "../../decision/replication/judge-left-slot.ts";
+import {
+  findWorkerError,
+  progressAfter,
+  type SubscriptionProgress,
+} from "../../decision/replication/subscription-progress.ts";
 import { record } from "../members/note-for-record.ts";
-import { type OwnMember, servesWrites } from "../own-member.ts";
+import { servesWrites, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-type Publisher = Parameters<typeof judgeLeftSlot>[1];
+type Publisher = Parameters<typeof judgeLeftoverSlot>[1];
 
-export interface SubscriptionWatchOptions extends OwnMember {
+export interface SubscriptionWatchOptions extends ThisMember {
   /**
    * The queries to the local PostgreSQL and to publishers. Each rejects if the local PostgreSQL cannot be
    * queried.
@@ -55,43 +59,46 @@ export interface SubscriptionWatchOptions extends OwnMember {
   };
 }
 
-const LOOK_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 /** The interval between thorough checks, and between all checks while there is no subscription. */
-const CALM_MS = 60_000;
-const ERROR_MAX = 300;
+const THOROUGH_INTERVAL_MS = 60_000;
+const ERROR_CHARACTERS_MAX = 300;
 
 export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implements SideLoop {
   readonly name = "subscriptions";
   readonly needsPostgres = true;
   readonly atStop = "interrupt";
-  readonly retryMs = LOOK_MS;
-  #progress = new Map<number, Progress>();
+  readonly retryMs = CHECK_INTERVAL_MS;
+  #progress = new Map<number, SubscriptionProgress>();
   /**
    * For each subscription's OID, the tables whose code would run as the superuser, according to the last
    * thorough check.
    */
-  #exposed = new Map<number, ExposedTables | undefined>();
+  #exposedTables = new Map<number, ExposedTables | undefined>();
   /**
    * For each subscription's OID, the last LSN that the subscription has received. PostgreSQL forgets that LSN
    * when the connection ends.
    */
-  #received = new Map<number, number>();
-  #troubles: readonly SubscriptionTrouble[] = [];
-  #leftSlots: readonly SubscriptionTrouble[] = [];
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
-  #thoroughAtMs = 0;
+  #receivedLsns = new Map<number, number>();
+  #subscriptionProblems: readonly SubscriptionProblem[] = [];
+  #leftoverSlotProblems: readonly SubscriptionProblem[] = [];
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #nextThoroughCheckAtMs = 0;
 
-  get troubles(): readonly SubscriptionTrouble[] {
-    return [...this.#troubles, ...this.#leftSlots];
+  get troubles(): readonly SubscriptionProblem[] {
+    return [...this.#subscriptionProblems, ...this.#leftoverSlotProblems];
   }
 
   /**
    * Records the leftover slot of a subscription in the cluster state. Below feature level 7, nothing can be
    * recorded.
    */
-  readonly noteLeft: NoteLeftSlot = async (left, id) => {
+  readonly noteLeft: RecordLeftoverSlot = async (leftover, id) => {
     if (this.options.consensus.state.featureLevel < 7) return;
-    const leftSlot = { ...left, receivedLsn: Math.max(left.receivedLsn, this.#received.get(id) ?? 0) };
+    const leftSlot = {
+      ...leftover,
+      receivedLsn: Math.max(leftover.receivedLsn, this.#receivedLsns.get(id) ?? 0),
+    };
     if (!(await record(this.options, { kind: "note-left-slot", leftSlot, isGone: false })))
       throw new Error("its publisher does not answer, and its slot could not be saved in the cluster state");
   };
@@ -100,7 +107,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
    * True if any subscription has lost its connection or is failing, even briefly. Its slot may then be gone.
    */
   get isAnyUnwell(): boolean {
-    return [...this.#progress.values()].some(({ unwellSinceMs }) => unwellSinceMs !== null);
+    return [...this.#progress.values()].some(({ unhealthySinceMs: unwellSinceMs }) => unwellSinceMs !== null);
   }
 
   close(): Promise<void> {
@@ -112,54 +119,56 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     const isPrimary = () => servesWrites(this.options);
     if (!isPrimary()) {
       this.#progress.clear();
-      this.#received.clear();
-      this.#troubles = [];
-      this.#leftSlots = [];
-      this.#lookedAtMs = Number.NEGATIVE_INFINITY;
+      this.#receivedLsns.clear();
+      this.#subscriptionProblems = [];
+      this.#leftoverSlotProblems = [];
+      this.#checkedAtMs = Number.NEGATIVE_INFINITY;
       return { until: isPrimary };
     }
-    const hasAny = () =>
+    const hasWork = () =>
       this.#progress.size +
         declaredSubscriptions(consensus.state.spec.declared).length +
-        leftSlots(consensus.state).length >
+        leftoverSlotsOf(consensus.state).length >
       0;
-    const atMostMs = this.#lookedAtMs + CALM_MS - clock.nowMs();
-    if (!hasAny() && atMostMs > 0) return { until: () => hasAny() || !isPrimary(), atMostMs };
-    await this.#look(clock.nowMs());
-    this.#leftSlots = (
-      await Promise.all(leftSlots(consensus.state).map((each) => this.#dropLeft(each)))
+    const atMostMs = this.#checkedAtMs + THOROUGH_INTERVAL_MS - clock.nowMs();
+    if (!hasWork() && atMostMs > 0) return { until: () => hasWork() || !isPrimary(), atMostMs };
+    await this.#checkSubscriptions(clock.nowMs());
+    this.#leftoverSlotProblems = (
+      await Promise.all(leftoverSlotsOf(consensus.state).map((each) => this.#dropLeftoverSlot(each)))
     ).flat();
-    return LOOK_MS;
+    return CHECK_INTERVAL_MS;
   }
 
   /**
    * Tries to drop a leftover slot on its publisher.
    * @returns a problem that says why the slot remains. The list is empty if the slot is gone.
    */
-  async #dropLeft(leftSlot: LeftSlot): Promise<readonly SubscriptionTrouble[]> {
+  async #dropLeftoverSlot(leftSlot: LeftoverSlot): Promise<readonly SubscriptionProblem[]> {
     const { catalog, consensus } = this.options;
     const { database, subscription, slot } = leftSlot;
-    const name = placeOfSlot(leftSlot);
-    const isHeld = (await catalog.slotHolders(slot)).some(
-      ({ source }) => placeOfSlot({ slot, source }) === name,
+    const name = slotLabelOf(leftSlot);
+    const isUsedByCluster = (await catalog.slotHolders(slot)).some(
+      ({ source }) => slotLabelOf({ slot, source }) === name,
     );
     // The cluster state is read again before a drop, because an operator may confirm that the slot is to stay
     // while the publisher is being queried.
-    const isNoted = () => leftSlots(consensus.state).some((each) => placeOfSlot(each) === name);
-    const judge = (server: Publisher) => judgeLeftSlot(leftSlot, server, isHeld);
-    const asked = await catalog.dropSlots(leftSlot, (server) => (isNoted() ? judge(server).drops : []));
-    const { drops, stays, isTaken }: LeftSlotVerdict = asked.ok
-      ? judge(asked.value)
+    const isStillRecorded = () => leftoverSlotsOf(consensus.state).some((each) => slotLabelOf(each) === name);
+    const judge = (server: Publisher) => judgeLeftoverSlot(leftSlot, server, isUsedByCluster);
+    const answer = await catalog.dropSlots(leftSlot, (server) =>
+      isStillRecorded() ? judge(server).drops : [],
+    );
+    const { drops, stays, isTaken }: LeftoverSlotVerdict = answer.ok
+      ? judge(answer.value)
       : {
           drops: [],
-          stays: `its publisher cannot be queried (${maskedText(asked.error).slice(0, ERROR_MAX)})`,
+          stays: `its publisher cannot be queried (${maskedText(answer.error).slice(0, ERROR_CHARACTERS_MAX)})`,
         };
     // If the subscription was declared again, it uses the slot rightly, and the record is removed. A stall of
     // that subscription is reported separately.
     const isDropped =
       databaseSpecOf(consensus.state.spec.declared, database)?.subscriptions?.[subscription] === null;
-    const isGone = isHeld ? !isDropped : stays === null && drops.length === 0;
-    if (isNoted() && (isGone || (isTaken === true && leftSlot.receivedLsn > 0)))
+    const isGone = isUsedByCluster ? !isDropped : stays === null && drops.length === 0;
+    if (isStillRecorded() && (isGone || (isTaken === true && leftSlot.receivedLsn > 0)))
       await record(this.options, {
         kind: "note-left-slot",
         leftSlot: { ...leftSlot, receivedLsn: 0 },
@@ -168,40 +177,46 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     return stays === null ? [] : [{ database, name, kind: "left-slot", detail: stays }];
   }
 
-  async #look(nowMs: number): Promise<void> {
+  async #checkSubscriptions(nowMs: number): Promise<void> {
     const { catalog, consensus } = this.options;
-    const isThorough = nowMs >= this.#thoroughAtMs;
-    if (isThorough) this.#thoroughAtMs = nowMs + CALM_MS;
+    const isThorough = nowMs >= this.#nextThoroughCheckAtMs;
+    if (isThorough) this.#nextThoroughCheckAtMs = nowMs + THOROUGH_INTERVAL_MS;
     const samples = await catalog.sampleSubscriptions(
       isThorough ? (consensus.state.spec.declared?.databases ?? {}) : null,
     );
-    this.#lookedAtMs = nowMs;
+    this.#checkedAtMs = nowMs;
     this.#progress = new Map(
       samples.map((each) => [each.id, progressAfter(this.#progress.get(each.id) ?? null, each, nowMs)]),
     );
-    this.#exposed = new Map(samples.map(({ id, exposed }) => [id, exposed ?? this.#exposed.get(id)]));
-    this.#received = new Map(
-      samples.map(({ id, receivedLsn }) => [id, receivedLsn ?? this.#received.get(id) ?? 0]),
+    this.#exposedTables = new Map(
+      samples.map(({ id, exposed }) => [id, exposed ?? this.#exposedTables.get(id)]),
+    );
+    this.#receivedLsns = new Map(
+      samples.map(({ id, receivedLsn }) => [id, receivedLsn ?? this.#receivedLsns.get(id) ?? 0]),
     );
     const isStalled = [...this.#progress.values()].some(({ stall }) => stall !== null);
-    const tail = isStalled ? await catalog.logTail() : [];
-    this.#troubles = samples.flatMap((sample): readonly SubscriptionTrouble[] => {
+    const logMessages = isStalled ? await catalog.logTail() : [];
+    this.#subscriptionProblems = samples.flatMap((sample): readonly SubscriptionProblem[] => {
       const { database, name, isEnabled, isSafe } = sample;
       const stall = this.#progress.get(sample.id)?.stall ?? null;
-      const error = stall === null ? null : errorIn(tail, sample);
-      const said =
-        error === null ? "" : `. PostgreSQL's last error: ${maskedText(error).slice(0, ERROR_MAX)}`;
+      const error = stall === null ? null : findWorkerError(logMessages, sample);
+      const errorSuffix =
+        error === null
+          ? ""
+          : `. PostgreSQL's last error: ${maskedText(error).slice(0, ERROR_CHARACTERS_MAX)}`;
       return [
-        ...(stall === null ? [] : [{ database, name, kind: "stalled", detail: `${stall}${said}` } as const]),
+        ...(stall === null
+          ? []
+          : [{ database, name, kind: "stalled", detail: `${stall}${errorSuffix}` } as const]),
         ...(isSafe || !isEnabled ? [] : [{ database, name, kind: "unsafe", detail: "" } as const]),
       ];
     });
     // These problems come last, because only the first few problems are reported. Release 0.4.0 would mistake
     // their kinds for `unsafe`, so they need feature level 7.
     if (consensus.state.featureLevel >= 7)
-      this.#troubles = [
-        ...this.#troubles,
-        ...samples.flatMap((each) => exposuresOf(each, this.#exposed.get(each.id))),
+      this.#subscriptionProblems = [
+        ...this.#subscriptionProblems,
+        ...samples.flatMap((each) => exposuresOf(each, this.#exposedTables.get(each.id))),
       ];
   }
 }
@@ -209,8 +224,8 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
 function exposuresOf(
   { database, name }: SubscriptionSample,
   exposed: ExposedTables | undefined,
-): readonly SubscriptionTrouble[] {
-  const told = (kind: SubscriptionTrouble["kind"], tables: readonly ExposedTable[] = []) =>
+): readonly SubscriptionProblem[] {
+  const problemsOfKind = (kind: SubscriptionProblem["kind"], tables: readonly ExposedTable[] = []) =>
     tables.length === 0
       ? []
       : [
@@ -221,5 +236,8 @@ function exposuresOf(
             detail: tables.map(({ table, role }) => `${table} (role ${role})`).join(", "),
           },
         ];
-  return [...told("exposed", exposed?.here), ...told("exposed-source", exposed?.atSource)];
+  return [
+    ...problemsOfKind("exposed", exposed?.here),
+    ...problemsOfKind("exposed-source", exposed?.atSource),
+  ];
 }

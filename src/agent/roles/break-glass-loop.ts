@@ -23,19 +23,19 @@ import {
   decideLocalAccess,
 } from "../../decision/roles/decide-break-glass.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
-import { type OwnMember, servesWrites } from "../own-member.ts";
+import { servesWrites, type ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import { Reread, walSignOf } from "../status/reread.ts";
+import { RereadSchedule, walIndicatorOf } from "../status/reread.ts";
 
 /** Manages the break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {
-  look(): Promise<readonly BreakGlassRole[]>;
+  list(): Promise<readonly BreakGlassRole[]>;
   open(role: string, verifier: string, validUntilMs: number): Promise<void>;
-  close(role: string, onLeftBehind: (names: readonly string[]) => void): Promise<void>;
+  close(role: string, onNewlyPrivileged: (names: readonly string[]) => void): Promise<void>;
 }
 
-export interface BreakGlassLoopOptions extends OwnMember {
+export interface BreakGlassLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;
   readonly roles: BreakGlassRolesPort;
 }
@@ -44,20 +44,20 @@ export interface BreakGlassLoopOptions extends OwnMember {
  * The interval while a grant has not ended, while a check of the roles is pending, or while there is a
  * problem.
  */
-const ATTENTIVE_MS = 500;
+const ACTIVE_INTERVAL_MS = 500;
 /**
  * The interval at all other times. A break-glass role can arrive with a clone, from a backup, or by hand, so
  * the member checks this often if WAL was written.
  */
-const CALM_MS = 10_000;
+const IDLE_INTERVAL_MS = 10_000;
 /** The wait after a failed step, so that the step is not repeated at the short interval. */
-const AGAIN_MS = 3_000;
-const NOTE_DEADLINE_MS = 10_000;
+const RETRY_MS = 3_000;
+const PROPOSE_DEADLINE_MS = 10_000;
 
 export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements SideLoop {
   readonly name = "break-glass";
   readonly needsPostgres = true;
-  readonly retryMs = AGAIN_MS;
+  readonly retryMs = RETRY_MS;
   readonly reports = () => ({ breakGlass: this.#status });
   /** For each grant, when this member first knew it to be open, by the monotonic clock. */
   readonly #knownSinceMs = new Map<string, number>();
@@ -67,21 +67,21 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * True while this member is appointed primary, but its PostgreSQL accepts no writes yet, so that the roles
    * in its data could not be checked.
    */
-  #isLookOwed = false;
+  #isRoleCheckPending = false;
   /**
    * For each removed break-glass role, the roles that gained the rights of a superuser while it existed. An
    * entry stays until it is recorded in the cluster state.
    */
-  readonly #leftBehind = new Map<string, readonly string[]>();
+  readonly #newlyPrivileged = new Map<string, readonly string[]>();
   /**
    * Remembers the last check that found no grant and no role, so that the check is skipped while nothing
    * changes.
    */
-  readonly #nothing = new Reread();
+  readonly #emptyCheck = new RereadSchedule();
 
   wakesOn(): string {
     // A grant's duration runs from when the member learns of it, even if that is during a long iteration.
-    this.#noteOpen();
+    this.#trackOpenGrants();
     const { breakGlass, reign } = this.options.consensus.state;
     // Only a promoted member has roles to check. A new epoch does not wake the other members' loops, so that
     // their supervisors are free for the failover.
@@ -89,7 +89,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     return JSON.stringify([breakGlass, isPromoted && reign.epoch]);
   }
 
-  #noteOpen(): void {
+  #trackOpenGrants(): void {
     const { consensus, clock } = this.options;
     const { breakGlass = [] } = consensus.state;
     for (const grant of breakGlass)
@@ -99,43 +99,46 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   }
 
   async turn(): Promise<number> {
-    this.#noteOpen();
+    this.#trackOpenGrants();
     const { breakGlass = [] } = this.options.consensus.state;
-    const [sign, nowMs] = [this.#sign(), this.options.clock.nowMs()];
-    if (!this.#nothing.isDue(sign, nowMs)) {
-      await this.#noteLocalAccess();
-      return CALM_MS;
+    const [changeKey, nowMs] = [this.#changeKey(), this.options.clock.nowMs()];
+    if (!this.#emptyCheck.isDue(changeKey, nowMs)) {
+      await this.#recordLocalAccess();
+      return IDLE_INTERVAL_MS;
     }
-    this.#nothing.note(null, nowMs);
-    let isNothing = false;
+    this.#emptyCheck.recordRead(null, nowMs);
+    let isEmpty = false;
     try {
-      const guarded = await this.#guarded();
+      const enforcedGrants = await this.#readEnforcedGrants();
       // A supervisor that is too old to know grants does not know the records of local access either.
-      if (guarded !== null) await this.#noteLocalAccess();
-      const steps = await this.#decide(guarded);
+      if (enforcedGrants !== null) await this.#recordLocalAccess();
+      const steps = await this.#decide(enforcedGrants);
       const failures = await this.#performAll(steps);
-      await this.#noteLeftBehind();
-      const after = steps.length === 0 ? guarded : await this.#guarded();
-      this.#note(after ?? [], guarded === null && breakGlass.length > 0 ? OLD_SUPERVISOR : null);
-      isNothing = guarded?.length === 0 && steps.length === 0 && this.#leftBehind.size === 0;
+      await this.#recordNewlyPrivileged();
+      const grantsAfter = steps.length === 0 ? enforcedGrants : await this.#readEnforcedGrants();
+      this.#setStatus(
+        grantsAfter ?? [],
+        enforcedGrants === null && breakGlass.length > 0 ? OLD_SUPERVISOR_PROBLEM : null,
+      );
+      isEmpty = enforcedGrants?.length === 0 && steps.length === 0 && this.#newlyPrivileged.size === 0;
       if (failures.length > 0) throw new Error(failures.join("; "));
     } catch (error) {
-      this.#note(this.#status?.grants ?? [], breakGlass.length > 0 ? messageOf(error) : null);
+      this.#setStatus(this.#status?.grants ?? [], breakGlass.length > 0 ? messageOf(error) : null);
       throw error;
     }
-    const isStanding = breakGlass.some(({ ended }) => ended === null);
-    const isCalm = !isStanding && !this.#isLookOwed && this.#status?.problem == null;
-    if (isCalm && isNothing) this.#nothing.note(sign, nowMs);
-    return isCalm ? CALM_MS : ATTENTIVE_MS;
+    const hasActiveGrant = breakGlass.some(({ ended }) => ended === null);
+    const isIdle = !hasActiveGrant && !this.#isRoleCheckPending && this.#status?.problem == null;
+    if (isIdle && isEmpty) this.#emptyCheck.recordRead(changeKey, nowMs);
+    return isIdle ? IDLE_INTERVAL_MS : ACTIVE_INTERVAL_MS;
   }
 
   /**
    * Returns a text that changes with anything that may bring a new grant or role, or null if PostgreSQL shows
    * no WAL position. A standby's WAL is ignored, because its roles are not checked.
    */
-  #sign(): string | null {
+  #changeKey(): string | null {
     const status = this.options.status();
-    const wal = walSignOf(status);
+    const wal = walIndicatorOf(status);
     if (wal === null) return null;
     const server =
       status?.postgres.kind === "primary" ? `${servesWrites(this.options)} ${wal}` : status?.instance;
@@ -146,11 +149,15 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * Records the local access on this host in the cluster state. The file of each record stays in place until
    * its command is committed.
    */
-  async #noteLocalAccess(): Promise<void> {
+  async #recordLocalAccess(): Promise<void> {
     const { consensus, selfId, log } = this.options;
     try {
-      const { told, changes } = decideLocalAccess(consensus.state, selfId, await this.#localAccess([]));
-      if (told.length > 0) await this.#localAccess(told);
+      const { told: recordedIds, changes } = decideLocalAccess(
+        consensus.state,
+        selfId,
+        await this.#listLocalAccess([]),
+      );
+      if (recordedIds.length > 0) await this.#listLocalAccess(recordedIds);
       for (const change of changes) await this.#propose(change);
     } catch (error) {
       log.warn("break-glass.local-not-noted", { error: String(error) });
@@ -161,16 +168,16 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * Records the roles that gained the rights of a superuser during a grant. The command's id is fixed, so
    * they are recorded once, however often the removal of the break-glass role is tried.
    */
-  async #noteLeftBehind(): Promise<void> {
+  async #recordNewlyPrivileged(): Promise<void> {
     const { consensus, selfId, clock, log } = this.options;
     const by = memberName(consensus.state, selfId);
-    for (const [role, names] of this.#leftBehind) {
+    for (const [role, names] of this.#newlyPrivileged) {
       const change = { kind: "note-powerful-roles", role, names } as const;
       if (!isUnderstoodByAll(consensus.state, change)) return;
       const command = { id: `powerful-roles-${role}`, atMs: clock.wallMs(), by, change };
-      const noted = await consensus.propose(command, NOTE_DEADLINE_MS);
-      if (noted.kind === "unknown") return;
-      this.#leftBehind.delete(role);
+      const outcome = await consensus.propose(command, PROPOSE_DEADLINE_MS);
+      if (outcome.kind === "unknown") return;
+      this.#newlyPrivileged.delete(role);
       log.warn("break-glass.left-behind", { role, names: names.join(", ") });
     }
   }
@@ -179,8 +186,8 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * Returns the supervisor's unreported records of local access.
    * @param told the ids of records that the cluster state has, which the supervisor moves away.
    */
-  async #localAccess(told: readonly string[]): Promise<readonly LocalAccess[]> {
-    return (await ask(this.options.supervisor, { kind: "list-local-access", told })).localAccess;
+  async #listLocalAccess(recordedIds: readonly string[]): Promise<readonly LocalAccess[]> {
+    return (await ask(this.options.supervisor, { kind: "list-local-access", told: recordedIds })).localAccess;
   }
 
   /**
@@ -192,12 +199,12 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     const { id, what } = change.access;
     const asked = { address: null, request: `LOCAL break-glass ${what}` };
     const command = { id: `local-access-${id}`, atMs: clock.wallMs(), by: "local", change, asked };
-    const noted = await consensus.propose(command, NOTE_DEADLINE_MS);
-    if (noted.kind === "applied") this.driver.wake();
-    else log.info("break-glass.local-not-noted", { why: noted.reason });
+    const outcome = await consensus.propose(command, PROPOSE_DEADLINE_MS);
+    if (outcome.kind === "applied") this.driver.wake();
+    else log.info("break-glass.local-not-noted", { why: outcome.reason });
   }
 
-  #note(grants: readonly GuardedStatus[], problem: string | null): void {
+  #setStatus(grants: readonly GuardedStatus[], problem: string | null): void {
     this.#status = grants.length === 0 && problem === null ? null : { grants, problem };
   }
 
@@ -205,23 +212,23 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * Returns the grants whose expiry the supervisor enforces, or null if the supervisor is too old to know
    * grants.
    */
-  async #guarded(): Promise<readonly GuardedStatus[] | null> {
+  async #readEnforcedGrants(): Promise<readonly GuardedStatus[] | null> {
     const response = await ask(this.options.supervisor, { kind: "look", isPatient: true });
     return response.look.breakGlass ?? null;
   }
 
-  async #decide(guarded: readonly GuardedStatus[] | null): Promise<readonly BreakGlassStep[]> {
+  async #decide(enforcedGrants: readonly GuardedStatus[] | null): Promise<readonly BreakGlassStep[]> {
     const { consensus, clock, roles } = this.options;
     const nowMs = clock.nowMs();
     const view = {
       grants: consensus.state.breakGlass ?? [],
-      guarded,
+      guarded: enforcedGrants,
       knownMs: (id: string) => nowMs - (this.#knownSinceMs.get(id) ?? nowMs),
       nowWallMs: clock.wallMs(),
     };
     const isPrimary = servesWrites(this.options);
-    this.#isLookOwed = !isPrimary && consensus.state.reign?.primaryId === this.options.selfId;
-    return decideBreakGlass({ ...view, isPrimary, roles: isPrimary ? await roles.look() : null });
+    this.#isRoleCheckPending = !isPrimary && consensus.state.reign?.primaryId === this.options.selfId;
+    return decideBreakGlass({ ...view, isPrimary, roles: isPrimary ? await roles.list() : null });
   }
 
   /** Performs all steps, even if one fails. @returns a message for each failed step. */
@@ -249,7 +256,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
         log.info("break-glass.role-opened", { role: step.role, reason: step.reason });
         return;
       case "close-role":
-        await roles.close(step.role, (names) => this.#leftBehind.set(step.role, names));
+        await roles.close(step.role, (names) => this.#newlyPrivileged.set(step.role, names));
         log.info("break-glass.role-removed", { role: step.role, reason: step.reason });
         return;
       default:
@@ -258,5 +265,5 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   }
 }
 
-const OLD_SUPERVISOR =
+const OLD_SUPERVISOR_PROBLEM =
   "the supervisor runs an older release that cannot end break-glass access in time: stop the 'guacamole supervise' process on this host, and guacamole starts a new one";

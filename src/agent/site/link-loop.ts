@@ -9,21 +9,21 @@ import { err, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
 import {
   authorOf,
-  hasHeard,
-  newsIn,
+  changesFromMessage,
+  includesReport,
   type SiteAnswer,
   type SiteFailure,
+  type SiteMessage,
   type SiteRequest,
-  type SiteWord,
-  walOf,
-  wordOf,
+  siteMessageOf,
+  siteWalOf,
 } from "../../cluster/site/exchange.ts";
-import { reportOf } from "../../cluster/site/followed-reign.ts";
+import { siteReportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, LinkStatus } from "../../cluster/site/link.ts";
 import { mirrorHashOf, nextMirrorStep } from "../../cluster/site/mirror.ts";
-import { SITE_SILENT_MS } from "../../cluster/site/site-limits.ts";
-import { newFromFiles } from "../../cluster/spec/secrets.ts";
-import { leads, type OwnMember, propose } from "../own-member.ts";
+import { SITE_TIMEOUT_MS } from "../../cluster/site/site-limits.ts";
+import { fromFilesFieldOf } from "../../cluster/spec/secrets.ts";
+import { isReadyLeader, propose, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -35,42 +35,42 @@ export type Exchange = (
   deadlineMs: number,
 ) => Promise<Result<SiteAnswer, SiteFailure>>;
 
-export interface LinkLoopOptions extends OwnMember {
+export interface LinkLoopOptions extends ThisMember {
   readonly exchange: Exchange;
 }
 
 /** The interval of the exchange while the other site has acknowledged this site's report. */
-const CALM_MS = 1_000;
+const IDLE_INTERVAL_MS = 1_000;
 /**
  * The shortest interval, used while the other site has not acknowledged this site's report. The interval is a
- * tenth of the time waited so far, up to `CALM_MS`.
+ * tenth of the time waited so far, up to `IDLE_INTERVAL_MS`.
  */
-const URGENT_MS = 5;
+const URGENT_INTERVAL_MS = 5;
 /**
  * If the other site's leader has not answered within this time, the next iteration asks all of its members.
  */
-const ALONE_MS = 50;
+const LEADER_ANSWER_MS_MAX = 50;
 /**
  * The interval while every member of the other site refuses the link. It is long because each refusal is
  * recorded in that site's audit trail.
  */
-const REFUSED_MS = 30_000;
-const EXCHANGE_MS = 2_000;
-const MIRROR_MS = 60_000;
-const PROPOSAL_MS = 5_000;
+const REFUSED_INTERVAL_MS = 30_000;
+const EXCHANGE_MS_MAX = 2_000;
+const MIRROR_MS_MAX = 60_000;
+const PROPOSAL_MS_MAX = 5_000;
 
 /** What this leader knows of its exchange with the other site. */
 interface Contact {
   readonly linkId: string;
   readonly sinceMs: number;
   /** The start time of each request in flight, by address. */
-  readonly asking: Map<string, number>;
+  readonly inFlight: Map<string, number>;
   readonly failures: Map<string, SiteFailure>;
   /** The address of the other site's leader, as long as it answers. Null otherwise. */
-  favourite: string | null;
-  last: { readonly word: SiteWord; readonly atMs: number } | null;
+  leaderAddress: string | null;
+  last: { readonly word: SiteMessage; readonly atMs: number } | null;
   /** Since when the other site has not acknowledged this site's report. Null if it has. */
-  untoldSinceMs: number | null;
+  unacknowledgedSinceMs: number | null;
   isMirroring: boolean;
   whyNotMirrored: string | null;
   /** The link's problem that was logged last. Null if there is none. */
@@ -97,7 +97,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     const link = this.#link;
     if (link === null) return "";
     const { state } = this.options.consensus;
-    return JSON.stringify([link.id, link.other?.clusterId, reportOf(state), state.generation]);
+    return JSON.stringify([link.id, link.other?.clusterId, siteReportOf(state), state.generation]);
   }
 
   close(): void {
@@ -107,7 +107,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
 
   /** The link's status. Null if this member is not the Raft leader, or no site is linked. */
   get status(): LinkStatus | null {
-    const stream = this.#stream;
+    const stream = this.#streamStatus;
     if (stream === null) return null;
     const { limits, trial } = this.#contact?.last?.word ?? {};
     return {
@@ -117,57 +117,61 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     };
   }
 
-  get #stream(): LinkStatus | null {
+  get #streamStatus(): LinkStatus | null {
     const contact = this.#contact;
     if (contact === null) return null;
     const nowMs = this.options.clock.nowMs();
-    const { last, sinceMs, failures, whyNotMirrored } = contact;
-    const heardAgoMs = last === null ? null : Math.round(nowMs - last.atMs);
-    if (nowMs - (last?.atMs ?? sinceMs) >= SITE_SILENT_MS) {
-      const whys = [...failures].map(([address, { why }]) => `${address}: ${why}`).sort();
+    const { last: lastAnswer, sinceMs, failures, whyNotMirrored } = contact;
+    const heardAgoMs = lastAnswer === null ? null : Math.round(nowMs - lastAnswer.atMs);
+    if (nowMs - (lastAnswer?.atMs ?? sinceMs) >= SITE_TIMEOUT_MS) {
+      const reasons = [...failures].map(([address, { why }]) => `${address}: ${why}`).sort();
       return {
         heardAgoMs,
         lagBytes: null,
-        problem: whys.join("; ") || "no member of the other site answers",
+        problem: reasons.join("; ") || "no member of the other site answers",
       };
     }
-    if (last === null) return { heardAgoMs, lagBytes: null, problem: null };
-    const [own, theirs] = [walOf(this.options.consensus), last.word.wal];
+    if (lastAnswer === null) return { heardAgoMs, lagBytes: null, problem: null };
+    const [ownWal, otherWal] = [siteWalOf(this.options.consensus), lastAnswer.word.wal];
     const { systemIdentifier } = this.options.consensus.state;
-    if (last.word.isUpgrading === true)
+    if (lastAnswer.word.isUpgrading === true)
       return { heardAgoMs, lagBytes: null, problem: null, isUpgrading: true };
     // WAL positions of two different major versions cannot be compared.
-    if (theirs !== null && (theirs.systemIdentifier ?? systemIdentifier) !== systemIdentifier) {
-      const keptUpTo = { timeline: theirs.timeline, lsn: theirs.lsn };
+    if (otherWal !== null && (otherWal.systemIdentifier ?? systemIdentifier) !== systemIdentifier) {
+      const keptUpTo = { timeline: otherWal.timeline, lsn: otherWal.lsn };
       return { heardAgoMs, lagBytes: null, problem: whyNotMirrored, keptUpTo };
     }
-    const [writer, follower] = own?.role === "writes" ? [own, theirs] : [theirs, own];
-    if (writer?.role !== "writes") return { heardAgoMs, lagBytes: null, problem: whyNotMirrored };
-    const { copies } = last.word;
-    const isComparable = follower?.role === "streams" && follower.timeline === writer.timeline;
+    const [primaryWal, standbyWal] = ownWal?.role === "writes" ? [ownWal, otherWal] : [otherWal, ownWal];
+    if (primaryWal?.role !== "writes") return { heardAgoMs, lagBytes: null, problem: whyNotMirrored };
+    const { copies } = lastAnswer.word;
+    const isComparable = standbyWal?.role === "streams" && standbyWal.timeline === primaryWal.timeline;
     return {
       heardAgoMs,
       ...(copies === undefined ? {} : { copies: copies.slots.map(({ name }) => name) }),
-      lagBytes: isComparable ? Math.max(0, writer.lsn - follower.lsn) : null,
-      problem: follower?.role === "streams" ? whyNotMirrored : "the standby cluster is not streaming",
+      lagBytes: isComparable ? Math.max(0, primaryWal.lsn - standbyWal.lsn) : null,
+      problem: standbyWal?.role === "streams" ? whyNotMirrored : "the standby cluster is not streaming",
     };
   }
 
   /** The link. Null if there is none, or this member is not the Raft leader. */
   get #link(): Link | null {
-    return leads(this.options) && !this.#isStopped ? (this.options.consensus.state.link ?? null) : null;
+    return isReadyLeader(this.options) && !this.#isStopped
+      ? (this.options.consensus.state.link ?? null)
+      : null;
   }
 
   async turn(): Promise<Pause> {
     const { consensus, clock } = this.options;
     const link = this.#link;
-    const word = link === null ? null : wordOf(consensus);
-    if (link?.other == null || word === null) {
+    const message = link === null ? null : siteMessageOf(consensus);
+    if (link?.other == null || message === null) {
       this.#contact = null;
       if (link !== null) return this.#awaitUse(link);
       // A new leader may have to continue a site switchover without delay, so on a member of a linked site
       // the loop never goes idle.
-      return consensus.state.link == null ? { until: () => consensus.state.link != null } : REFUSED_MS;
+      return consensus.state.link == null
+        ? { until: () => consensus.state.link != null }
+        : REFUSED_INTERVAL_MS;
     }
     const nowMs = clock.nowMs();
     const contact = this.#contact?.linkId === link.id ? this.#contact : newContact(link.id, nowMs);
@@ -175,24 +179,29 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     const { apiAddresses } = link.other;
     for (const address of contact.failures.keys())
       if (!apiAddresses.includes(address)) contact.failures.delete(address);
-    const isTold = contact.last !== null && hasHeard(contact.last.word.heard, word.report);
-    contact.untoldSinceMs = isTold ? null : (contact.untoldSinceMs ?? nowMs);
-    const { favourite, asking } = contact;
-    const isUsual =
-      favourite !== null &&
-      apiAddresses.includes(favourite) &&
-      nowMs - (asking.get(favourite) ?? nowMs) < ALONE_MS;
-    for (const address of isUsual ? [favourite] : apiAddresses)
-      if (!asking.has(address))
-        void this.driver.guard(this.#ask(contact, link, address, word)).then(() => asking.delete(address));
+    const isAcknowledged = contact.last !== null && includesReport(contact.last.word.heard, message.report);
+    contact.unacknowledgedSinceMs = isAcknowledged ? null : (contact.unacknowledgedSinceMs ?? nowMs);
+    const { leaderAddress, inFlight } = contact;
+    const isLeaderResponsive =
+      leaderAddress !== null &&
+      apiAddresses.includes(leaderAddress) &&
+      nowMs - (inFlight.get(leaderAddress) ?? nowMs) < LEADER_ANSWER_MS_MAX;
+    for (const address of isLeaderResponsive ? [leaderAddress] : apiAddresses)
+      if (!inFlight.has(address))
+        void this.driver
+          .guard(this.#ask(contact, link, address, message))
+          .then(() => inFlight.delete(address));
     this.#logChange(contact);
     if (
       apiAddresses.every((address) => contact.failures.get(address)?.isRefusal === true) &&
-      nowMs - contact.sinceMs > REFUSED_MS
+      nowMs - contact.sinceMs > REFUSED_INTERVAL_MS
     )
-      return REFUSED_MS;
-    if (contact.untoldSinceMs === null) return CALM_MS;
-    return Math.min(CALM_MS, Math.max(URGENT_MS, (nowMs - contact.untoldSinceMs) / 10));
+      return REFUSED_INTERVAL_MS;
+    if (contact.unacknowledgedSinceMs === null) return IDLE_INTERVAL_MS;
+    return Math.min(
+      IDLE_INTERVAL_MS,
+      Math.max(URGENT_INTERVAL_MS, (nowMs - contact.unacknowledgedSinceMs) / 10),
+    );
   }
 
   /**
@@ -200,33 +209,34 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
    * used it, the token is the password of the link's role.
    */
   async #awaitUse({ id: linkId, expiresAtMs }: Link): Promise<Pause> {
-    const leftMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.options.clock.wallMs();
-    if (leftMs <= 0) await this.#commit("leader", { kind: "remove-link", linkId, isUnused: true });
-    return Math.min(REFUSED_MS, Math.max(CALM_MS, leftMs));
+    const remainingMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.options.clock.wallMs();
+    if (remainingMs <= 0) await this.#commit("leader", { kind: "remove-link", linkId, isUnused: true });
+    return Math.min(REFUSED_INTERVAL_MS, Math.max(IDLE_INTERVAL_MS, remainingMs));
   }
 
-  async #ask(contact: Contact, link: Link, address: string, word: SiteWord): Promise<void> {
+  async #ask(contact: Contact, link: Link, address: string, message: SiteMessage): Promise<void> {
     const { clock } = this.options;
-    contact.asking.set(address, clock.nowMs());
-    const answer = await this.#exchange(link, address, word, EXCHANGE_MS);
+    contact.inFlight.set(address, clock.nowMs());
+    const answer = await this.#exchange(link, address, message, EXCHANGE_MS_MAX);
     if (contact !== this.#contact) return;
     const isLeader = answer.ok && answer.value.isLeader;
-    if (isLeader) contact.favourite = address;
-    else if (contact.favourite === address) {
-      contact.favourite = null;
+    if (isLeader) contact.leaderAddress = address;
+    else if (contact.leaderAddress === address) {
+      contact.leaderAddress = null;
       this.driver.wake();
     }
     if (answer.ok) {
       contact.failures.delete(address);
       // A member that is cut off from its leader answers too, but with outdated information. So the leader's
       // answer is preferred.
-      if (isLeader || contact.favourite === null) contact.last = { word: answer.value, atMs: clock.nowMs() };
+      if (isLeader || contact.leaderAddress === null)
+        contact.last = { word: answer.value, atMs: clock.nowMs() };
       const { featureLevel } = this.options.consensus.state;
-      for (const change of newsIn(this.#link ?? link, answer.value, featureLevel))
+      for (const change of changesFromMessage(this.#link ?? link, answer.value, featureLevel))
         await this.#commit(authorOf(link), change);
       if (!isLeader || contact.isMirroring) return;
       contact.isMirroring = true;
-      void this.driver.guard(this.#mirror(contact, address, answer.value.mirrorHash)).then(() => {
+      void this.driver.guard(this.#copyMirror(contact, address, answer.value.mirrorHash)).then(() => {
         contact.isMirroring = false;
       });
     } else contact.failures.set(address, answer.error);
@@ -236,11 +246,11 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
    * Fetches the primary site's `Mirror` if its hash differs from this site's, and commits the differences
    * step by step.
    */
-  async #mirror(contact: Contact, address: string, hash: string | null): Promise<void> {
+  async #copyMirror(contact: Contact, address: string, hash: string | null): Promise<void> {
     const { consensus } = this.options;
     const link = this.#link;
-    const word = wordOf(consensus);
-    if (link === null || word === null) return;
+    const message = siteMessageOf(consensus);
+    if (link === null || message === null) return;
     if (
       hash === null ||
       consensus.state.following?.ending !== null ||
@@ -249,7 +259,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       contact.whyNotMirrored = null;
       return;
     }
-    const answer = await this.#exchange(link, address, { ...word, wantsMirror: true }, MIRROR_MS);
+    const answer = await this.#exchange(link, address, { ...message, wantsMirror: true }, MIRROR_MS_MAX);
     const mirror = answer.ok ? answer.value.mirror : undefined;
     let why = answer.ok ? null : answer.error.why;
     while (mirror !== undefined && why === null && contact === this.#contact) {
@@ -258,7 +268,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       if (step === null) break;
       why = await this.#commit(authorOf(link), {
         kind: "mirror-site",
-        ...newFromFiles(state, mirror.fromFiles),
+        ...fromFilesFieldOf(state, mirror.fromFiles),
         linkId: link.id,
         generation: state.generation,
         step,
@@ -268,9 +278,9 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       why === null ? null : `roles and pg_hba.conf rules are not being copied from the primary site: ${why}`;
   }
 
-  #exchange(...asked: Parameters<Exchange>): ReturnType<Exchange> {
+  #exchange(...args: Parameters<Exchange>): ReturnType<Exchange> {
     return this.options
-      .exchange(...asked)
+      .exchange(...args)
       .catch((error: unknown) => err({ why: messageOf(error), isRefusal: false }));
   }
 
@@ -281,7 +291,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
    */
   async #commit(by: string, change: Change): Promise<string | null> {
     try {
-      const result = await propose(this.options, change, PROPOSAL_MS, by);
+      const result = await propose(this.options, change, PROPOSAL_MS_MAX, by);
       if (result.kind !== "applied") return result.reason;
       return result.outcome.ok ? null : result.outcome.code;
     } catch (error) {
@@ -304,11 +314,11 @@ function newContact(linkId: string, sinceMs: number): Contact {
   return {
     linkId,
     sinceMs,
-    asking: new Map(),
+    inFlight: new Map(),
     failures: new Map(),
-    favourite: null,
+    leaderAddress: null,
     last: null,
-    untoldSinceMs: null,
+    unacknowledgedSinceMs: null,
     isMirroring: false,
     whyNotMirrored: null,
     logged: null,

@@ -6,25 +6,25 @@
  * terminates the role's sessions after an unlink, because they would otherwise receive WAL indefinitely.
  */
 
-import { unlinkedOf } from "../../cluster/site/unlinked.ts";
+import { removedLinksOf } from "../../cluster/site/unlinked.ts";
 import { memberVerifierOf } from "../../postgres/member-password.ts";
 import type { LinkRole } from "../../postgres/site/link-role.ts";
-import { type OwnMember, servesWrites } from "../own-member.ts";
+import { servesWrites, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface LinkRoleLoopOptions extends OwnMember {
-  readonly role: Pick<LinkRole, "keep" | "drop" | "endSessions" | "close">;
+export interface LinkRoleLoopOptions extends ThisMember {
+  readonly role: Pick<LinkRole, "ensure" | "drop" | "terminateSessions" | "close">;
 }
 
 /** The interval at which the role is checked, because an administrator may change it. */
-const LOOK_MS = 30_000;
+const CHECK_INTERVAL_MS = 30_000;
 /** The time within which a standby has reloaded the `pg_hba.conf` rules that reject the role. */
-const RULES_MS = 5_000;
+const HBA_RELOAD_MS = 5_000;
 /**
- * How many checks on a standby must find no session after an unlink: one at once, and one after `RULES_MS`.
+ * How many checks on a standby must find no session after an unlink: one at once, and one after `HBA_RELOAD_MS`.
  */
-const LOOKS = 2;
+const SESSION_CHECKS = 2;
 
 export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideLoop {
   readonly name = "link-role";
@@ -32,13 +32,13 @@ export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideL
   /** A stop interrupts the iteration, which may be waiting for a server that hangs. */
   readonly atStop = "interrupt";
   /** The value of `#goal` for which the role was last brought up to date. */
-  #reached = "";
+  #reachedGoal = "";
   /**
    * How many more checks on a standby must find no session of the role, once the link is gone. Checks are
    * also pending at the start if a removed link is remembered, because PostgreSQL may have run through the
    * unlink while its member was down.
    */
-  #looksOwed = unlinkedOf(this.options.consensus.state).length === 0 ? 0 : LOOKS;
+  #pendingChecks = removedLinksOf(this.options.consensus.state).length === 0 ? 0 : SESSION_CHECKS;
 
   close(): Promise<void> {
     return this.options.role.close();
@@ -52,21 +52,21 @@ export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideL
   async turn(): Promise<Pause> {
     const { consensus, role, log } = this.options;
     const isLinked = consensus.state.link != null;
-    if (isLinked) this.#looksOwed = LOOKS;
+    if (isLinked) this.#pendingChecks = SESSION_CHECKS;
     const until = () =>
-      (this.#goal !== this.#reached && servesWrites(this.options)) ||
+      (this.#goal !== this.#reachedGoal && servesWrites(this.options)) ||
       (consensus.state.link != null) !== isLinked;
     if (!servesWrites(this.options)) {
-      this.#reached = "";
-      if (isLinked || this.#looksOwed === 0) return { until };
-      if (this.options.status()?.postgres.kind === "standby" && !(await role.endSessions()))
-        this.#looksOwed -= 1;
-      return { until, atMostMs: RULES_MS };
+      this.#reachedGoal = "";
+      if (isLinked || this.#pendingChecks === 0) return { until };
+      if (this.options.status()?.postgres.kind === "standby" && !(await role.terminateSessions()))
+        this.#pendingChecks -= 1;
+      return { until, atMostMs: HBA_RELOAD_MS };
     }
     const [goal, { link }] = [this.#goal, consensus.state];
-    const isChanged = await (link == null ? role.drop() : role.keep(await memberVerifierOf(link.secret)));
+    const isChanged = await (link == null ? role.drop() : role.ensure(await memberVerifierOf(link.secret)));
     if (isChanged) log.info(link == null ? "site.role-dropped" : "site.role-made", {});
-    this.#reached = goal;
-    return link == null ? { until } : { until, atMostMs: LOOK_MS };
+    this.#reachedGoal = goal;
+    return link == null ? { until } : { until, atMostMs: CHECK_INTERVAL_MS };
   }
 }

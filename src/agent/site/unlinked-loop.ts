@@ -5,9 +5,9 @@
  */
 import type { Result } from "../../base/result.ts";
 import type { SiteAnswer, SiteFailure } from "../../cluster/site/exchange.ts";
-import type { RivalSite, Unlinked } from "../../cluster/site/link.ts";
-import { lastWordOf, unlinkedOf } from "../../cluster/site/unlinked.ts";
-import { leads } from "../own-member.ts";
+import type { RemovedLink, RivalSite } from "../../cluster/site/link.ts";
+import { lastMessageOf, removedLinksOf } from "../../cluster/site/unlinked.ts";
+import { isReadyLeader } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { LinkLoopOptions } from "./link-loop.ts";
@@ -16,12 +16,12 @@ import type { LinkLoopOptions } from "./link-loop.ts";
  * The interval and the deadline of the requests. A former primary site that comes back acknowledges commits
  * for about this long.
  */
-const ASK_MS = 2_000;
+const REPORT_INTERVAL_MS = 2_000;
 /**
  * The interval for a site that refuses the requests. It is long because each refusal is recorded in that
  * site's audit trail.
  */
-const REFUSED_MS = 30_000;
+const REFUSED_INTERVAL_MS = 30_000;
 
 export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   readonly name = "unlinked-sites";
@@ -36,35 +36,37 @@ export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop 
 
   /** The unlinked sites that accept writes. Null if there are none, or this member is not the Raft leader. */
   get status(): readonly RivalSite[] | null {
-    const rivals = this.#due.flatMap(({ link: { id: linkId } }) => {
+    const rivals = this.#removedLinks.flatMap(({ link: { id: linkId } }) => {
       const sign = this.#rivals.get(linkId)?.sign;
       return sign === undefined ? [] : [{ linkId, sign }];
     });
     return rivals.length === 0 ? null : rivals;
   }
 
-  get #due(): readonly Unlinked[] {
-    return leads(this.options) ? unlinkedOf(this.options.consensus.state) : [];
+  get #removedLinks(): readonly RemovedLink[] {
+    return isReadyLeader(this.options) ? removedLinksOf(this.options.consensus.state) : [];
   }
 
   async turn(): Promise<Pause> {
-    const due = this.#due;
-    if (due.length === 0) {
+    const removedLinks = this.#removedLinks;
+    if (removedLinks.length === 0) {
       this.#rivals.clear();
-      return { until: () => this.#due.length > 0 };
+      return { until: () => this.#removedLinks.length > 0 };
     }
-    await Promise.all(due.map((each) => this.#tell(each)));
-    return ASK_MS;
+    await Promise.all(removedLinks.map((each) => this.#sendReport(each)));
+    return REPORT_INTERVAL_MS;
   }
 
-  async #tell(unlinked: Unlinked): Promise<void> {
+  async #sendReport(unlinked: RemovedLink): Promise<void> {
     const { exchange, clock } = this.options;
     const { link } = unlinked;
-    const last = this.#rivals.get(link.id);
-    if (last?.sign === "unlinked" && clock.nowMs() - last.atMs < REFUSED_MS) return;
-    const sign = signIn(
+    const lastEvidence = this.#rivals.get(link.id);
+    if (lastEvidence?.sign === "unlinked" && clock.nowMs() - lastEvidence.atMs < REFUSED_INTERVAL_MS) return;
+    const sign = classifySite(
       await Promise.all(
-        link.other.apiAddresses.map((address) => exchange(link, address, lastWordOf(unlinked), ASK_MS)),
+        link.other.apiAddresses.map((address) =>
+          exchange(link, address, lastMessageOf(unlinked), REPORT_INTERVAL_MS),
+        ),
       ),
     );
     if (sign === "follows") this.#rivals.delete(link.id);
@@ -77,13 +79,15 @@ export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop 
  * report, so a site that still has an epoch of its own was not demoted. Without a leader a site cannot act on
  * the report, and its primary keeps running.
  */
-function signIn(
+function classifySite(
   answers: readonly Result<SiteAnswer, SiteFailure>[],
 ): RivalSite["sign"] | "follows" | "silent" {
-  const words = answers.flatMap((each) => (each.ok ? [each.value] : []));
-  const ofLeader = words.filter(({ isLeader }) => isLeader);
-  if (words.length > 0)
-    return (ofLeader.length > 0 ? ofLeader : words).some(({ mirrorHash }) => mirrorHash !== null)
+  const messages = answers.flatMap((each) => (each.ok ? [each.value] : []));
+  const leaderMessages = messages.filter(({ isLeader }) => isLeader);
+  if (messages.length > 0)
+    return (leaderMessages.length > 0 ? leaderMessages : messages).some(
+      ({ mirrorHash }) => mirrorHash !== null,
+    )
       ? "writes"
       : "follows";
   return answers.some((each) => !each.ok && each.error.isRefusal) ? "unlinked" : "silent";

@@ -3,23 +3,27 @@
  * members, and terminates another client's process when a member is refused.
  */
 
-import { type Crowd, type Crowding, crowdingOf } from "../../cluster/status/crowding.ts";
 import {
-  type Claim,
-  claimsOn,
+  type ConnectionShortages,
+  type ConnectionUsage,
+  shortagesOf,
+} from "../../cluster/status/crowding.ts";
+import {
+  type CapacityClaim,
+  capacityClaimsOn,
   decideEvictions,
-  memberCrowdedOut,
+  memberRefusedForCapacity,
 } from "../../decision/replication/make-room.ts";
-import type { Askable } from "../../supervisor/socket/ask.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { SupervisorRequester } from "../../supervisor/socket/ask.ts";
+import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface CrowdWatchOptions extends OwnMember {
-  readonly supervisor: Askable;
+export interface CapacityWatchOptions extends ThisMember {
+  readonly supervisor: SupervisorRequester;
   /** The queries to the local PostgreSQL. Each rejects if the server does not answer. */
   readonly server: {
-    crowd(deadlineMs: number): Promise<Crowd>;
+    crowd(deadlineMs: number): Promise<ConnectionUsage>;
     /**
      * Terminates a WAL sender or an idle session. Returns false if that process is gone, or if the session is
      * no longer idle.
@@ -28,33 +32,33 @@ export interface CrowdWatchOptions extends OwnMember {
   };
 }
 
-const TURN_MS = 5_000;
+const IDLE_INTERVAL_MS = 5_000;
 /**
  * The interval while a member is being refused. A standby retries ten times a second, so it usually
  * reconnects before the consumer that was terminated.
  */
-const CLAIMED_MS = 250;
+const URGENT_INTERVAL_MS = 250;
 /**
  * The interval while a member waits only for a connection. It is longer, because each iteration may cost an
  * application a session.
  */
-const SESSIONS_MS = 1_000;
+const SESSION_EVICTION_INTERVAL_MS = 1_000;
 /**
  * How long a refusal is remembered. A member reports a refused rewind only until it has started its server
  * again, which takes just a moment.
  */
-const REMEMBERED_MS = 1_500;
+const REFUSAL_MEMORY_MS = 1_500;
 const DEADLINE_MS = 1_000;
 
-export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop {
+export class CapacityWatch extends LoopBase<CapacityWatchOptions> implements SideLoop {
   readonly name = "crowding";
   readonly needsPostgres = true;
-  readonly retryMs = SESSIONS_MS;
-  readonly reports = () => ({ crowding: this.#crowding });
+  readonly retryMs = SESSION_EVICTION_INTERVAL_MS;
+  readonly reports = () => ({ crowding: this.#shortages });
   /** The shortages on this primary. Null if there are none, or if this member is not the primary. */
-  #crowding: Crowding | null = null;
-  #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
-  #crowdedOut: { readonly member: string; readonly atMs: number } | null = null;
+  #shortages: ConnectionShortages | null = null;
+  #lastRewindClaim: { readonly claim: CapacityClaim; readonly atMs: number } | null = null;
+  #lastRefused: { readonly member: string; readonly atMs: number } | null = null;
 
   onChange(): void {
     this.#claims();
@@ -68,17 +72,17 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
   #refusedMember(): string | null {
     const { selfId, consensus, status, clock } = this.options;
     const isFull = status()?.checks?.refusal?.cause === "full";
-    const member = memberCrowdedOut(consensus.state, consensus.observations, selfId, isFull);
-    if (member !== null) this.#crowdedOut = { member, atMs: clock.nowMs() };
-    const last = this.#crowdedOut;
-    return last !== null && clock.nowMs() - last.atMs < REMEMBERED_MS ? last.member : null;
+    const member = memberRefusedForCapacity(consensus.state, consensus.observations, selfId, isFull);
+    if (member !== null) this.#lastRefused = { member, atMs: clock.nowMs() };
+    const last = this.#lastRefused;
+    return last !== null && clock.nowMs() - last.atMs < REFUSAL_MEMORY_MS ? last.member : null;
   }
 
   /**
    * Has the supervisor terminate stalled logins. That needs no SQL session, which matters because this
    * member's login is refused as well.
    */
-  async #endStalledLogins(member: string): Promise<void> {
+  async #terminateStalledLogins(member: string): Promise<void> {
     const answer = await this.options.supervisor.request({ kind: "end-stalled-logins" });
     // A supervisor of an older release refuses the request.
     if (answer.ok && answer.endedLogins > 0)
@@ -93,13 +97,15 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
    * Returns the WAL senders and connections that members are waiting for. It is also called at each change in
    * consensus, so that no claim is missed.
    */
-  #claims(): readonly Claim[] {
+  #claims(): readonly CapacityClaim[] {
     const { selfId, consensus, clock } = this.options;
-    const claims = claimsOn(consensus.state, consensus.observations, selfId);
+    const claims = capacityClaimsOn(consensus.state, consensus.observations, selfId);
     const claim = claims.find(({ of }) => of === "connection");
-    if (claim !== undefined) this.#rewind = { claim, atMs: clock.nowMs() };
-    if (claim !== undefined || this.#rewind === null) return claims;
-    return clock.nowMs() - this.#rewind.atMs < REMEMBERED_MS ? [...claims, this.#rewind.claim] : claims;
+    if (claim !== undefined) this.#lastRewindClaim = { claim, atMs: clock.nowMs() };
+    if (claim !== undefined || this.#lastRewindClaim === null) return claims;
+    return clock.nowMs() - this.#lastRewindClaim.atMs < REFUSAL_MEMORY_MS
+      ? [...claims, this.#lastRewindClaim.claim]
+      : claims;
   }
 
   async turn(): Promise<Pause> {
@@ -107,22 +113,23 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
     const isPrimary = () => status()?.postgres.kind === "primary";
     const claims = () => this.#claims();
     if (!isPrimary()) {
-      this.#crowding = null;
+      this.#shortages = null;
       return { until: isPrimary };
     }
-    const refused = this.#refusedMember();
-    if (refused !== null) await this.#endStalledLogins(refused);
-    const crowd = await server.crowd(DEADLINE_MS);
+    const refusedName = this.#refusedMember();
+    if (refusedName !== null) await this.#terminateStalledLogins(refusedName);
+    const usage = await server.crowd(DEADLINE_MS);
     const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
-    this.#crowding = crowdingOf(crowd, standbys.length);
-    for (const { of, member, pid, role, application } of decideEvictions(claims(), crowd)) {
+    this.#shortages = shortagesOf(usage, standbys.length);
+    for (const { of, member, pid, role, application } of decideEvictions(claims(), usage)) {
       if (await server.evict(pid, DEADLINE_MS))
         log.warn("member.room-made", { of, for: member, pid, role, application });
     }
-    const waiting = claims();
-    if (waiting.length > 0) return waiting.some(({ of }) => of === "sender") ? CLAIMED_MS : SESSIONS_MS;
+    const openClaims = claims();
+    if (openClaims.length > 0)
+      return openClaims.some(({ of }) => of === "sender") ? URGENT_INTERVAL_MS : SESSION_EVICTION_INTERVAL_MS;
     const isRefusing = () => this.#refusedMember() !== null;
-    if (isRefusing()) return CLAIMED_MS;
-    return { until: () => !isPrimary() || claims().length > 0 || isRefusing(), atMostMs: TURN_MS };
+    if (isRefusing()) return URGENT_INTERVAL_MS;
+    return { until: () => !isPrimary() || claims().length > 0 || isRefusing(), atMostMs: IDLE_INTERVAL_MS };
   }
 }

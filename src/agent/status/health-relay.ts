@@ -5,19 +5,19 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { calmMsOf } from "../../cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { HealthView } from "../../cluster/status/health.ts";
-import type { HealthNotice, HealthPlace, Hearing } from "../../cluster/status/health-notice.ts";
+import type { HealthEndpoints, HealthNotice, LivenessSource } from "../../cluster/status/health-notice.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 
 export interface HealthRelayOptions {
   readonly supervisor: {
-    readonly hearing: Hearing;
-    shareHealth(place: HealthPlace, notice: HealthNotice, calmMs?: number): void;
+    readonly livenessSource: LivenessSource;
+    shareHealth(place: HealthEndpoints, notice: HealthNotice, idleIntervalMs?: number): void;
   };
-  readonly listener: { readonly place: Omit<HealthPlace, "program"> };
+  readonly listener: { readonly place: Omit<HealthEndpoints, "program"> };
   readonly health: () => HealthNotice;
   readonly state: () => ClusterState;
   readonly status: () => MemberStatus | null;
@@ -26,42 +26,43 @@ export interface HealthRelayOptions {
 
 /**
  * The interval of notices if the supervisor does not take `look` requests as evidence of life. Several
- * notices may be lost before the supervisor takes the member as unresponsive (`SILENCE_MS` in
+ * notices may be lost before the supervisor takes the member as unresponsive (`UNRESPONSIVE_MARGIN_MS` in
  * `health-responder.ts`).
  */
-const TELL_MS = 200;
+const NOTICE_INTERVAL_MS = 200;
 /**
  * The interval at which WAL positions are sent, and changes that are not part of the status, such as a new
  * certificate.
  */
-const REFRESH_MS = 5_000;
+const REFRESH_INTERVAL_MS = 5_000;
 /**
  * A member that has not learnt the state of its PostgreSQL within this time after its start takes over the
  * health checks anyway.
  */
 const START_MS_MAX = 10_000;
 /** Matches the fields that change all the time: LSNs, times, sizes and rates. */
-const MOVING = /(?:Lsn|Ms|[bB]ytes|PerSecond)":-?[\d.]+/g;
+const VOLATILE_FIELDS = /(?:Lsn|Ms|[bB]ytes|PerSecond)":-?[\d.]+/g;
 
 export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoop {
   readonly name = "health-relay";
-  readonly retryMs = TELL_MS;
+  readonly retryMs = NOTICE_INTERVAL_MS;
   readonly #startedAtMs = this.options.clock.nowMs();
-  #built: {
+  #builtNotice: {
     readonly state: ClusterState;
     readonly status: MemberStatus | null;
     readonly notice: HealthNotice;
-    readonly gist: string;
+    readonly changeKey: string;
     readonly atMs: number;
   } | null = null;
-  #told: { readonly state: ClusterState; readonly gist: string; readonly atMs: number } | null = null;
-  #spokeAtMs = Number.NEGATIVE_INFINITY;
-  /** True if the next iteration comes within `TELL_MS`. */
-  #isTurnNear = true;
+  #sentNotice: { readonly state: ClusterState; readonly changeKey: string; readonly atMs: number } | null =
+    null;
+  #lastContactMs = Number.NEGATIVE_INFINITY;
+  /** True if the next iteration comes within `NOTICE_INTERVAL_MS`. */
+  #isIterationNear = true;
 
   /** Records that the member has sent a `look` request to the supervisor. */
-  noteLook(): void {
-    if (this.options.supervisor.hearing === "looks") this.#spokeAtMs = this.options.clock.nowMs();
+  recordObservationRequest(): void {
+    if (this.options.supervisor.livenessSource === "looks") this.#lastContactMs = this.options.clock.nowMs();
     this.#wake();
   }
 
@@ -75,55 +76,64 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     const { timing } = state().spec;
     // Without `isPatient`, the timing is meant for fast load balancers, which would not wait for a probe
     // interval. The notices are then sent at the short interval.
-    const calmMs = timing.isPatient === true ? calmMsOf(timing) : undefined;
-    const quietMs = TELL_MS + (supervisor.hearing === "looks" ? (calmMs ?? 0) : 0);
-    this.#build(nowMs);
-    const [built, told] = [this.#built, this.#told];
-    const isNew = built?.state !== told?.state || built?.gist !== told?.gist || this.#isStale(nowMs);
-    if (isNew || quietMs === TELL_MS || nowMs - this.#spokeAtMs >= quietMs - 1) this.#tell(nowMs, calmMs);
-    const leftMs = this.#spokeAtMs + quietMs - nowMs;
-    this.#isTurnNear = this.#isOutdated || leftMs <= TELL_MS;
-    return this.#isTurnNear ? TELL_MS : leftMs;
+    const idleIntervalMs = timing.isPatient === true ? idleCheckIntervalMsOf(timing) : undefined;
+    const contactIntervalMs =
+      NOTICE_INTERVAL_MS + (supervisor.livenessSource === "looks" ? (idleIntervalMs ?? 0) : 0);
+    this.#buildNotice(nowMs);
+    const [built, sent] = [this.#builtNotice, this.#sentNotice];
+    const isNew =
+      built?.state !== sent?.state || built?.changeKey !== sent?.changeKey || this.#isStale(nowMs);
+    if (
+      isNew ||
+      contactIntervalMs === NOTICE_INTERVAL_MS ||
+      nowMs - this.#lastContactMs >= contactIntervalMs - 1
+    )
+      this.#sendNotice(nowMs, idleIntervalMs);
+    const remainingMs = this.#lastContactMs + contactIntervalMs - nowMs;
+    this.#isIterationNear = this.#isOutdated || remainingMs <= NOTICE_INTERVAL_MS;
+    return this.#isIterationNear ? NOTICE_INTERVAL_MS : remainingMs;
   }
 
   #wake(): void {
-    if (!this.#isTurnNear) this.driver.wake();
+    if (!this.#isIterationNear) this.driver.wake();
   }
 
   get #isOutdated(): boolean {
-    return this.#built?.state !== this.options.state() || this.#built.status !== this.options.status();
+    return (
+      this.#builtNotice?.state !== this.options.state() || this.#builtNotice.status !== this.options.status()
+    );
   }
 
   #isStale(nowMs: number): boolean {
-    return nowMs - (this.#told?.atMs ?? Number.NEGATIVE_INFINITY) >= REFRESH_MS;
+    return nowMs - (this.#sentNotice?.atMs ?? Number.NEGATIVE_INFINITY) >= REFRESH_INTERVAL_MS;
   }
 
   /**
-   * Builds the notice anew, at most once in `TELL_MS`. A failover produces a new status every few
+   * Builds the notice anew, at most once in `NOTICE_INTERVAL_MS`. A failover produces a new status every few
    * milliseconds, and needs the processor.
    */
-  #build(nowMs: number): void {
-    const ageMs = nowMs - (this.#built?.atMs ?? Number.NEGATIVE_INFINITY);
-    if (ageMs < TELL_MS - 1 || !(this.#isOutdated || ageMs >= REFRESH_MS)) return;
+  #buildNotice(nowMs: number): void {
+    const ageMs = nowMs - (this.#builtNotice?.atMs ?? Number.NEGATIVE_INFINITY);
+    if (ageMs < NOTICE_INTERVAL_MS - 1 || !(this.#isOutdated || ageMs >= REFRESH_INTERVAL_MS)) return;
     const [state, status, notice] = [this.options.state(), this.options.status(), this.options.health()];
-    this.#built = { state, status, notice, gist: gistOf(notice.view, status), atMs: nowMs };
+    this.#builtNotice = { state, status, notice, changeKey: changeKeyOf(notice.view, status), atMs: nowMs };
   }
 
-  #tell(nowMs: number, calmMs: number | undefined): void {
+  #sendNotice(nowMs: number, idleIntervalMs: number | undefined): void {
     const { supervisor, listener } = this.options;
-    if (this.#built === null) return;
-    const { notice, state, gist } = this.#built;
+    if (this.#builtNotice === null) return;
+    const { notice, state, changeKey } = this.#builtNotice;
     const postgres = notice.view?.self?.postgres.kind;
     // On a busy host, a new member's first probes may time out before PostgreSQL answers. Until a probe
     // succeeds, the supervisor knows more than the member.
     const isInformed =
       (postgres === "primary" || postgres === "standby") && notice.view?.pooler !== "unknown";
     if (!isInformed && nowMs - this.#startedAtMs < START_MS_MAX) return;
-    supervisor.shareHealth({ ...listener.place, program: process.execPath }, notice, calmMs);
+    supervisor.shareHealth({ ...listener.place, program: process.execPath }, notice, idleIntervalMs);
     // A notice is not delivered while the ports are still being offered to the supervisor, so it must be sent
     // again.
-    this.#told = supervisor.hearing === "nothing" ? null : { state, gist, atMs: nowMs };
-    this.#spokeAtMs = nowMs;
+    this.#sentNotice = supervisor.livenessSource === "nothing" ? null : { state, changeKey, atMs: nowMs };
+    this.#lastContactMs = nowMs;
   }
 }
 
@@ -132,7 +142,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
  * supervisor attributes a notice to the server that runs when the notice arrives. So each server needs a
  * notice of its own.
  */
-function gistOf(view: HealthView | null, status: MemberStatus | null): string {
-  const told = [{ ...view, state: null }, status?.instance, status?.postmasterState === "stopped"];
-  return JSON.stringify(told).replace(MOVING, "");
+function changeKeyOf(view: HealthView | null, status: MemberStatus | null): string {
+  const essentials = [{ ...view, state: null }, status?.instance, status?.postmasterState === "stopped"];
+  return JSON.stringify(essentials).replace(VOLATILE_FIELDS, "");
 }

@@ -4,18 +4,18 @@
  * volume. The clients are therefore observed too: a disk that hangs makes them wait, and a disk that refuses
  * writes makes their transactions fail.
  */
-import type { Checks, DiskStatus, Hindrance } from "../../cluster/observation.ts";
+import type { Checks, DiskImpairment, DiskStatus } from "../../cluster/observation.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 
 /** What is known about one uninterrupted period of disk problems. */
-interface Spell {
+interface DiskIncident {
   /** True if a disk is full or refuses writes, and false if the disks only hang. */
   isRefusing: boolean;
   /** When the last successful test started, or else when the disk problem began. */
   passedAtMs: number;
   /** True if the last test has passed. */
   isPassing: boolean;
-  /** Since when each waiting statement has waited, by the statement's name in `ClientTrouble`. */
+  /** Since when each waiting statement has waited, by the statement's name in `ClientSymptoms`. */
   waitingSinceMs: ReadonlyMap<string, number>;
   /** The server's count of rollbacks at the last test during which the disk refused writes. */
   rollbacks: number | null;
@@ -23,12 +23,12 @@ interface Spell {
   rolledBack: { readonly firstAtMs: number; readonly lastAtMs: number } | null;
 }
 
-export class HindranceWatch {
-  #spell: Spell | null = null;
+export class DiskImpairmentWatch {
+  #incident: DiskIncident | null = null;
 
   /** True while a disk has a problem, so that each test also observes the clients. */
   get isWatching(): boolean {
-    return this.#spell !== null;
+    return this.#incident !== null;
   }
 
   /**
@@ -36,54 +36,59 @@ export class HindranceWatch {
    * @param disks the disks of a primary, and an empty list on other members.
    * @returns the `hindrance` field of the member's status.
    */
-  look(disks: readonly DiskStatus[], nowMs: number): Pick<Checks, "hindrance"> {
-    const ailing = disks.filter(
+  update(disks: readonly DiskStatus[], nowMs: number): Pick<Checks, "hindrance"> {
+    const failingDisks = disks.filter(
       ({ place, isFull, pendingMs }) => place !== "state" && (isFull || pendingMs !== null),
     );
-    if (ailing.length === 0) {
-      this.#spell = null;
+    if (failingDisks.length === 0) {
+      this.#incident = null;
       return {};
     }
-    this.#spell ??= newSpell(nowMs - Math.max(...ailing.map(({ pendingMs }) => pendingMs ?? 0)));
-    const spell = this.#spell;
-    spell.isRefusing = ailing.some(({ isFull, isRefusing }) => isFull || isRefusing === true);
+    this.#incident ??= newIncident(nowMs - Math.max(...failingDisks.map(({ pendingMs }) => pendingMs ?? 0)));
+    const incident = this.#incident;
+    incident.isRefusing = failingDisks.some(({ isFull, isRefusing }) => isFull || isRefusing === true);
     // On a busy server some statement waits at any moment. So a wait is reported only once a later test has
     // seen it again.
-    const waitsSinceMs = [...spell.waitingSinceMs.values()].filter((sinceMs) => sinceMs < spell.passedAtMs);
-    const { rolledBack } = spell;
-    const signs: Hindrance[] = waitsSinceMs.map((sinceMs) => ({
+    const waitsSinceMs = [...incident.waitingSinceMs.values()].filter(
+      (sinceMs) => sinceMs < incident.passedAtMs,
+    );
+    const { rolledBack } = incident;
+    const symptoms: DiskImpairment[] = waitsSinceMs.map((sinceMs) => ({
       sign: "waits",
       forMs: Math.round(nowMs - sinceMs),
     }));
-    if (!spell.isPassing) signs.push({ sign: "test", forMs: Math.round(nowMs - spell.passedAtMs) });
+    if (!incident.isPassing) symptoms.push({ sign: "test", forMs: Math.round(nowMs - incident.passedAtMs) });
     // A single rollback proves little, so rollbacks are reported only for the time in which their count has
     // kept rising.
     if (rolledBack !== null)
-      signs.push({ sign: "rollbacks", forMs: Math.round(rolledBack.lastAtMs - rolledBack.firstAtMs) });
-    const [longest = null] = signs.sort((one, other) => other.forMs - one.forMs);
+      symptoms.push({ sign: "rollbacks", forMs: Math.round(rolledBack.lastAtMs - rolledBack.firstAtMs) });
+    const [longest = null] = symptoms.sort((one, other) => other.forMs - one.forMs);
     return { hindrance: longest };
   }
 
-  noteTest({ write, clients }: CheckResult, askedAtMs: number): void {
-    const spell = this.#spell;
-    if (spell === null) return;
-    spell.isPassing = write === "works";
-    if (spell.isPassing) spell.passedAtMs = askedAtMs;
+  recordTest({ write, clients }: CheckResult, startedAtMs: number): void {
+    const incident = this.#incident;
+    if (incident === null) return;
+    incident.isPassing = write === "works";
+    if (incident.isPassing) incident.passedAtMs = startedAtMs;
     if (clients === undefined) return;
-    const before = spell.waitingSinceMs;
+    const previousWaits = incident.waitingSinceMs;
     // A disk that refuses writes makes nobody wait, so any wait has another cause then.
-    const waiting = spell.isRefusing ? [] : clients.waiting;
-    spell.waitingSinceMs = new Map(waiting.map((name) => [name, before.get(name) ?? askedAtMs]));
+    const waiting = incident.isRefusing ? [] : clients.waiting;
+    incident.waitingSinceMs = new Map(waiting.map((name) => [name, previousWaits.get(name) ?? startedAtMs]));
     // Many applications roll back each read-only transaction, so rollbacks prove nothing about a disk that
     // only hangs.
-    if (!spell.isRefusing) return;
-    if (clients.rollbacks > (spell.rollbacks ?? clients.rollbacks))
-      spell.rolledBack = { firstAtMs: spell.rolledBack?.firstAtMs ?? askedAtMs, lastAtMs: askedAtMs };
-    spell.rollbacks = clients.rollbacks;
+    if (!incident.isRefusing) return;
+    if (clients.rollbacks > (incident.rollbacks ?? clients.rollbacks))
+      incident.rolledBack = {
+        firstAtMs: incident.rolledBack?.firstAtMs ?? startedAtMs,
+        lastAtMs: startedAtMs,
+      };
+    incident.rollbacks = clients.rollbacks;
   }
 }
 
-function newSpell(beganAtMs: number): Spell {
+function newIncident(beganAtMs: number): DiskIncident {
   return {
     isRefusing: false,
     passedAtMs: beganAtMs,

@@ -6,20 +6,24 @@
  * physical slots has an `xmin`, or while the primary reports a holder of the horizon.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { isOpen } from "../../cluster/observation.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
 import {
+  type HorizonStall,
   heldHorizonOf,
   type IdAges,
   type Obstacles,
-  type Standstill,
-  seeStandstill,
+  trackHorizonStall,
   wraparoundOf,
 } from "../../cluster/status/obstacles.ts";
-import { type IdleSince, leftHorizons, seeIdle } from "../../decision/replication/left-horizons.ts";
-import type { OwnMember } from "../own-member.ts";
+import {
+  findStaleHorizons,
+  type IdleSince,
+  updateIdleSince,
+} from "../../decision/replication/left-horizons.ts";
+import type { ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import { FOR_EVER, type Pause } from "../wakeable-loop.ts";
+import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
 
 export interface HorizonServer {
   readonly supervisor: Pick<SupervisorPort, "request">;
@@ -27,85 +31,92 @@ export interface HorizonServer {
   readonly releaseHorizon: (slot: string) => Promise<void>;
 }
 
-export interface HorizonWatchOptions extends OwnMember {
+export interface HorizonWatchOptions extends ThisMember {
   /** The local PostgreSQL. Null on a witness. */
   readonly local: HorizonServer | null;
 }
 
-const SOON_MS = 2_000;
+const SHORT_INTERVAL_MS = 2_000;
 /**
  * The normal check interval. The margin of the wraparound warning lasts for hours even on the busiest server.
  */
-const AGES_MS = 60_000;
+const CHECK_INTERVAL_MS = 60_000;
 /**
  * How long a standby waits before it checks its slots. A client that still uses a slot on this server has
  * reconnected by then, because a standby retries every five seconds.
  */
-const RETURN_MS = 15_000;
+const RECONNECT_WAIT_MS = 15_000;
 
 export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideLoop {
   readonly name = "horizon";
   readonly atStop = "leave";
   readonly needsPostgres = true;
-  readonly retryMs = [SOON_MS, AGES_MS] as const;
-  found: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
-  #standstill: Standstill | null = null;
+  readonly retryMs = [SHORT_INTERVAL_MS, CHECK_INTERVAL_MS] as const;
+  findings: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
+  #horizonStall: HorizonStall | null = null;
   /**
-   * The last result of `#stream`, and whether a check since that stream began has found no slot with a
+   * The last result of `#streamKey`, and whether a check since that stream began has found no slot with a
    * horizon remaining.
    */
-  #last: { readonly stream: string; isTended: boolean } | null = null;
+  #lastStream: { readonly stream: string; areSlotsClear: boolean } | null = null;
   #idleSince: IdleSince = new Map();
 
   async turn(): Promise<Pause> {
     const { local } = this.options;
-    if (local === null) return FOR_EVER;
+    if (local === null) return IDLE_FOREVER;
     if (this.#isPrimary()) return this.#watchPrimary(local);
-    const stream = this.#stream();
-    const isAsked = stream !== null && this.#isHolderSought();
-    if (!isAsked || this.found.holder === undefined) this.found = {};
-    if (stream === null) return { until: () => this.#isPrimary() || this.#stream() !== null };
-    if (stream !== this.#last?.stream) {
-      this.#last = { stream, isTended: false };
+    const stream = this.#streamKey();
+    const shouldReportHolder = stream !== null && this.#primaryReportsHolder();
+    if (!shouldReportHolder || this.findings.holder === undefined) this.findings = {};
+    if (stream === null) return { until: () => this.#isPrimary() || this.#streamKey() !== null };
+    if (stream !== this.#lastStream?.stream) {
+      this.#lastStream = { stream, areSlotsClear: false };
       this.#idleSince = new Map();
-      return { until: () => this.#isPrimary(), atMostMs: RETURN_MS };
+      return { until: () => this.#isPrimary(), atMostMs: RECONNECT_WAIT_MS };
     }
-    if (isAsked || !this.#last.isTended) {
-      const { holder, holdingSlots } = await this.#freeSlots(local);
-      this.#last.isTended = holdingSlots.length === 0;
-      this.found = isAsked && holder !== null ? { holder } : {};
+    if (shouldReportHolder || !this.#lastStream.areSlotsClear) {
+      const { holder, holdingSlots } = await this.#releaseStaleHorizons(local);
+      this.#lastStream.areSlotsClear = holdingSlots.length === 0;
+      this.findings = shouldReportHolder && holder !== null ? { holder } : {};
     }
-    const until = () => this.#stream() !== stream || this.#isHolderSought() !== isAsked;
-    return isAsked || !this.#last.isTended ? { until, atMostMs: AGES_MS } : { until };
+    const until = () => this.#streamKey() !== stream || this.#primaryReportsHolder() !== shouldReportHolder;
+    return shouldReportHolder || !this.#lastStream.areSlotsClear
+      ? { until, atMostMs: CHECK_INTERVAL_MS }
+      : { until };
   }
 
   async #watchPrimary(local: HorizonServer): Promise<Pause> {
     const ages = await local.idAges();
     const nowMs = this.options.clock.nowMs();
-    this.#standstill = seeStandstill(this.#standstill, ages, nowMs);
-    const [wraparound, horizon] = [wraparoundOf(ages), heldHorizonOf(this.#standstill, ages, nowMs)];
-    this.found = { ...(wraparound === null ? {} : { wraparound }), ...(horizon === null ? {} : { horizon }) };
-    return wraparound === null ? { until: () => !this.#isPrimary(), atMostMs: AGES_MS } : SOON_MS;
+    this.#horizonStall = trackHorizonStall(this.#horizonStall, ages, nowMs);
+    const [wraparound, horizon] = [wraparoundOf(ages), heldHorizonOf(this.#horizonStall, ages, nowMs)];
+    this.findings = {
+      ...(wraparound === null ? {} : { wraparound }),
+      ...(horizon === null ? {} : { horizon }),
+    };
+    return wraparound === null
+      ? { until: () => !this.#isPrimary(), atMostMs: CHECK_INTERVAL_MS }
+      : SHORT_INTERVAL_MS;
   }
 
   /** Releases the horizons of leftover slots. @returns the server's ID ages and slots after that. */
-  async #freeSlots(local: HorizonServer): Promise<IdAges> {
+  async #releaseStaleHorizons(local: HorizonServer): Promise<IdAges> {
     const { consensus, clock, log } = this.options;
-    const before = await local.idAges();
-    const slots = before.holdingSlots;
-    const idleSince = seeIdle(this.#idleSince, slots, clock.nowMs());
+    const agesBefore = await local.idAges();
+    const slots = agesBefore.holdingSlots;
+    const idleSince = updateIdleSince(this.#idleSince, slots, clock.nowMs());
     this.#idleSince = idleSince;
-    if (idleSince.size === 0) return before;
+    if (idleSince.size === 0) return agesBefore;
     const view = { spec: consensus.state.spec, slots, idleSince, timelineLsn: await timelineLsnOf(local) };
-    const left = leftHorizons(view, clock.nowMs());
-    for (const { name } of left) await local.releaseHorizon(name);
-    const after = await local.idAges();
-    for (const { name: slot, reason } of left) {
-      if (after.holdingSlots.some(({ name, isActive }) => name === slot && !isActive))
+    const staleSlots = findStaleHorizons(view, clock.nowMs());
+    for (const { name } of staleSlots) await local.releaseHorizon(name);
+    const agesAfter = await local.idAges();
+    for (const { name: slot, reason } of staleSlots) {
+      if (agesAfter.holdingSlots.some(({ name, isActive }) => name === slot && !isActive))
         throw new Error(`the replication slot ${slot} still holds back VACUUM`);
       log.info("slots.horizon-released", { slot, why: reason });
     }
-    return after;
+    return agesAfter;
   }
 
   #isPrimary(): boolean {
@@ -117,17 +128,17 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
    * standby that accepts sessions. A standby that does not stream sends no feedback, and may become primary
    * in a moment.
    */
-  #stream(): string | null {
+  #streamKey(): string | null {
     const { postgres, instance } = this.options.status() ?? {};
-    const isFed = postgres?.kind === "standby" && postgres.walReceiver?.status === "streaming";
-    return isFed && isOpen(postgres) ? `${instance} ${postgres.timeline}` : null;
+    const isStreaming = postgres?.kind === "standby" && postgres.walReceiver?.status === "streaming";
+    return isStreaming && acceptsSessions(postgres) ? `${instance} ${postgres.timeline}` : null;
   }
 
-  #isHolderSought(): boolean {
+  #primaryReportsHolder(): boolean {
     const { state, observations } = this.options.consensus;
-    const theirs =
+    const primaryObstacles =
       state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.obstacles;
-    return (theirs?.horizon ?? theirs?.wraparound)?.holder != null;
+    return (primaryObstacles?.horizon ?? primaryObstacles?.wraparound)?.holder != null;
   }
 }
 

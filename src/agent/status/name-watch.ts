@@ -8,14 +8,14 @@ import { parseIpAddress } from "../../base/ip-network.ts";
 import { withinOr } from "../../base/within.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
 import type { UnresolvedName } from "../../cluster/status/obstacles.ts";
-import { placeOf } from "../../decision/desired-settings.ts";
-import type { OwnMember } from "../own-member.ts";
+import { parseHostAndPort } from "../../decision/desired-settings.ts";
+import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 type Addresses = ReadonlyMap<string, readonly string[]>;
 
-export interface NameWatchOptions extends OwnMember {
+export interface NameWatchOptions extends ThisMember {
   /**
    * Resolves a host name, as `postgres/resolve-name.ts` does. Returns null if the name is not found, and
    * never rejects.
@@ -38,7 +38,7 @@ const PAUSE_MS = { calm: 10_000, missing: 2_000 };
  * Two limits for a slow look-up. After the first, the pooler is given the remembered addresses. After the
  * second, the name is reported as unresolved.
  */
-const LATE_MS = { pooler: 1_000, reported: 3_000 };
+const LOOKUP_LIMITS_MS = { pooler: 1_000, reported: 3_000 };
 /**
  * How long the remembered addresses replace a name after a failed or slow look-up. PgBouncer caches its own
  * failed look-ups for 15 s.
@@ -48,7 +48,7 @@ const DISTRUST_MS = 30_000;
 export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
   readonly name = "host-names";
   #hosts: readonly string[] = [];
-  readonly #underWay = new Set<string>();
+  readonly #pendingLookups = new Set<string>();
   readonly #whyUnresolved = new Map<string, string>();
   readonly #distrustedUntilMs = new Map<string, number>();
 
@@ -59,12 +59,14 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
   get unresolved(): readonly UnresolvedName[] {
     if (this.#whyUnresolved.size === 0) return [];
     const { selfId, consensus, known, canUseAddresses } = this.options;
-    const others = consensus.state.members.filter(({ id }) => id !== selfId);
-    return namesIn(others.flatMap((each) => [each.peerAddress, each.postgresAddress])).flatMap((host) => {
-      const why = this.#whyUnresolved.get(host);
-      const isRemembered = known().has(host) && canUseAddresses();
-      return why === undefined ? [] : [{ host, why, ...(isRemembered ? { isRemembered } : {}) }];
-    });
+    const otherMembers = consensus.state.members.filter(({ id }) => id !== selfId);
+    return hostNamesIn(otherMembers.flatMap((each) => [each.peerAddress, each.postgresAddress])).flatMap(
+      (host) => {
+        const why = this.#whyUnresolved.get(host);
+        const isRemembered = known().has(host) && canUseAddresses();
+        return why === undefined ? [] : [{ host, why, ...(isRemembered ? { isRemembered } : {}) }];
+      },
+    );
   }
 
   addressesOf(host: string): readonly string[] | undefined {
@@ -75,7 +77,7 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
    * Like `addressesOf`, but only while a program that resolves this name by itself may fail or wait.
    * Otherwise it returns undefined.
    */
-  standInsFor(host: string): readonly string[] | undefined {
+  fallbackAddressesOf(host: string): readonly string[] | undefined {
     const isDistrusted = this.options.clock.nowMs() < (this.#distrustedUntilMs.get(host) ?? 0);
     return isDistrusted ? this.addressesOf(host) : undefined;
   }
@@ -87,7 +89,7 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
   wakesOn(): string {
     if (this.#hosts.length === 0) return "";
     const { reign } = this.options.consensus.state;
-    return `${reign?.epoch} ${reign?.fence === null} ${this.#missesServer()}`;
+    return `${reign?.epoch} ${reign?.fence === null} ${this.#isAnyServerMissing()}`;
   }
 
   /** Starts the look-ups without waiting for them, so a name that hangs delays no other. */
@@ -100,8 +102,9 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
       ...(sourceOf(consensus.state)?.hosts ?? []),
     ];
     const peers = members.flatMap(({ id, peerAddress }) => (id === selfId ? [] : [peerAddress]));
-    this.#hosts = namesIn(hasData ? [...peers, ...servers] : peers);
-    for (const host of this.#hosts) if (!this.#underWay.has(host)) void this.driver.guard(this.#lookUp(host));
+    this.#hosts = hostNamesIn(hasData ? [...peers, ...servers] : peers);
+    for (const host of this.#hosts)
+      if (!this.#pendingLookups.has(host)) void this.driver.guard(this.#lookUp(host));
     const stillUsed = [...known()].filter(([host]) => this.#hosts.includes(host));
     if (stillUsed.length < known().size) keep(new Map(stillUsed));
     const until = () => {
@@ -109,10 +112,10 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
       return state.members !== members || state.following !== following || state.link !== link;
     };
     if (this.#hosts.length === 0) return { until };
-    return { until, atMostMs: this.#missesServer() ? PAUSE_MS.missing : PAUSE_MS.calm };
+    return { until, atMostMs: this.#isAnyServerMissing() ? PAUSE_MS.missing : PAUSE_MS.calm };
   }
 
-  #missesServer(): boolean {
+  #isAnyServerMissing(): boolean {
     const { selfId, consensus, status } = this.options;
     const { state, observations } = consensus;
     const isMissing = state.members.some(({ id }) => id !== selfId && !observations.get(id)?.isConnected);
@@ -125,29 +128,29 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
    */
   async #lookUp(host: string): Promise<void> {
     const { resolveName, clock, known, keep } = this.options;
-    this.#underWay.add(host);
+    this.#pendingLookups.add(host);
     const answer = resolveName(host);
     const isLate = async (ms: number) => (await withinOr(answer, ms, clock, () => "late")) === "late";
-    const isSlow = await isLate(LATE_MS.pooler);
+    const isSlow = await isLate(LOOKUP_LIMITS_MS.pooler);
     if (isSlow) this.#distrustedUntilMs.set(host, Number.POSITIVE_INFINITY);
-    const isSilent = isSlow && (await isLate(LATE_MS.reported - LATE_MS.pooler));
-    if (isSilent) this.#whyUnresolved.set(host, `no answer within ${LATE_MS.reported / 1_000} s`);
+    const isTimedOut = isSlow && (await isLate(LOOKUP_LIMITS_MS.reported - LOOKUP_LIMITS_MS.pooler));
+    if (isTimedOut) this.#whyUnresolved.set(host, `no answer within ${LOOKUP_LIMITS_MS.reported / 1_000} s`);
     const addresses = await answer;
-    this.#underWay.delete(host);
+    this.#pendingLookups.delete(host);
     if (isSlow || addresses === null) this.#distrustedUntilMs.set(host, clock.nowMs() + DISTRUST_MS);
-    if (!isSilent && addresses === null) this.#whyUnresolved.set(host, "not found");
-    else if (!isSilent) this.#whyUnresolved.delete(host);
+    if (!isTimedOut && addresses === null) this.#whyUnresolved.set(host, "not found");
+    else if (!isTimedOut) this.#whyUnresolved.delete(host);
     // The addresses are compared without their order. Name servers rotate their answers, and another order
     // would change `primary_conninfo`.
     if (addresses === null || addresses.toSorted().join() === (known().get(host) ?? []).toSorted().join())
       return;
-    const others = [...known()].filter(([name]) => name !== host);
-    keep(new Map(addresses.length === 0 ? others : [...others, [host, addresses]]));
+    const otherEntries = [...known()].filter(([name]) => name !== host);
+    keep(new Map(addresses.length === 0 ? otherEntries : [...otherEntries, [host, addresses]]));
   }
 }
 
 /** Returns the distinct host names in a list of `host:port` addresses, without the IP addresses. */
-function namesIn(addresses: readonly string[]): readonly string[] {
-  const hosts = addresses.map((address) => placeOf(address).host);
+function hostNamesIn(addresses: readonly string[]): readonly string[] {
+  const hosts = addresses.map((address) => parseHostAndPort(address).host);
   return [...new Set(hosts)].filter((host) => !host.includes(":") && parseIpAddress(host) === null);
 }

@@ -17,7 +17,7 @@ export interface ObstacleWatchOptions extends HorizonWatchOptions {
   readonly names: NameWatch;
 }
 
-const TURN_MS = 2_000;
+const UPSTREAM_TEST_INTERVAL_MS = 2_000;
 
 export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   readonly #horizon = new HorizonWatch(this.options);
@@ -27,43 +27,44 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
    */
   readonly loops: readonly SideLoop[] = [
     this.options.names,
-    { name: "upstream-trial", atStop: "leave", turn: () => this.#tryUpstream() },
+    { name: "upstream-trial", atStop: "leave", turn: () => this.#testUpstream() },
     this.#horizon,
     { name: "obstacles", reports: () => ({ obstacles: this.status }) },
   ];
   /** The address of the primary that this standby failed to stream from in the last iteration. */
-  #missed: string | null = null;
-  #upstream: UpstreamRefusal | null = null;
+  #unreachedAddress: string | null = null;
+  #upstreamRefusal: UpstreamRefusal | null = null;
 
   /** The obstacles that were found, or null if there are none. */
   get status(): Obstacles | null {
-    const upstream = this.#upstream?.address === this.#missedPrimary()?.address ? this.#upstream : null;
+    const upstream =
+      this.#upstreamRefusal?.address === this.#unreachedUpstream()?.address ? this.#upstreamRefusal : null;
     const names = this.options.names.unresolved;
-    const found: Obstacles = {
+    const obstacles: Obstacles = {
       ...(names.length === 0 ? {} : { names }),
       ...(upstream === null ? {} : { upstream }),
-      ...this.#horizon.found,
+      ...this.#horizon.findings,
     };
-    return Object.keys(found).length === 0 ? null : found;
+    return Object.keys(obstacles).length === 0 ? null : obstacles;
   }
 
   /**
    * Returns the member that this standby should stream from but does not: the primary, or the standby leader
    * in a standby cluster. Returns null if there is no such member.
    */
-  #missedPrimary(): { readonly id: MemberId; readonly address: string } | null {
+  #unreachedUpstream(): { readonly id: MemberId; readonly address: string } | null {
     const { selfId, consensus, status } = this.options;
     const { reign, following } = consensus.state;
-    const own = status();
-    const feederId =
+    const ownStatus = status();
+    const upstreamId =
       reign?.fence === null ? reign.primaryId : following?.ending === null ? following.headId : null;
-    if (own === null || feederId === null || feederId === selfId) return null;
-    const { postgres, reason } = own;
+    if (ownStatus === null || upstreamId === null || upstreamId === selfId) return null;
+    const { postgres, reason } = ownStatus;
     const isWaiting =
       postgres.kind === "standby"
         ? reason === "connecting"
-        : postgres.kind === "starting" && own.work === null;
-    const primary = memberById(consensus.state, feederId);
+        : postgres.kind === "starting" && ownStatus.work === null;
+    const primary = memberById(consensus.state, upstreamId);
     return isWaiting && primary !== undefined ? { id: primary.id, address: primary.postgresAddress } : null;
   }
 
@@ -71,25 +72,27 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
    * Has the supervisor test a connection to the upstream. It does so only in the second consecutive iteration
    * without a stream, so that an ordinary failover starts no program.
    */
-  async #tryUpstream(): Promise<Pause> {
+  async #testUpstream(): Promise<Pause> {
     const { consensus, local, log } = this.options;
-    const missed = this.#missedPrimary();
-    const isLasting = missed?.address === this.#missed;
-    this.#missed = missed?.address ?? null;
-    if (missed === null || local === null || !isLasting) {
-      this.#upstream = null;
-      return missed === null ? { until: () => this.#missedPrimary() !== null } : TURN_MS;
+    const unreached = this.#unreachedUpstream();
+    const isLasting = unreached?.address === this.#unreachedAddress;
+    this.#unreachedAddress = unreached?.address ?? null;
+    if (unreached === null || local === null || !isLasting) {
+      this.#upstreamRefusal = null;
+      return unreached === null
+        ? { until: () => this.#unreachedUpstream() !== null }
+        : UPSTREAM_TEST_INTERVAL_MS;
     }
     try {
-      const request = { kind: "try-upstream", source: upstreamOf(consensus.state, missed.id) } as const;
+      const request = { kind: "try-upstream", source: upstreamOf(consensus.state, unreached.id) } as const;
       const answer = await local.supervisor.request(request);
       // A supervisor of an older release refuses the request.
       const why = answer.ok ? answer.upstreamProblem : undefined;
-      this.#upstream = why === undefined ? null : { address: missed.address, why };
+      this.#upstreamRefusal = why === undefined ? null : { address: unreached.address, why };
     } catch (error) {
-      this.#upstream = null;
+      this.#upstreamRefusal = null;
       log.info("obstacles.upstream-not-tried", { why: messageOf(error) });
     }
-    return TURN_MS;
+    return UPSTREAM_TEST_INTERVAL_MS;
   }
 }

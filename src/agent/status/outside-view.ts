@@ -6,21 +6,21 @@
 import type { MemberId } from "../../base/ids.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { isReceivingFrom, type Observation, type WalSender } from "../../cluster/observation.ts";
-import type { OutsideLook, ProbedServer } from "../../cluster/probed-server.ts";
+import type { ProbedServer, ReplicationProbeResult } from "../../cluster/probed-server.ts";
 import { type ClusterState, memberById, standbyNameOf } from "../../cluster/state.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 
 /** Returns the standbys that stream from this member's server, according to their own statuses. */
-export type Witnesses = () => readonly WalSender[];
+export type ReportedSenders = () => readonly WalSender[];
 
 /**
  * Builds a primary's probe result from the answers on a replication connection. The supervisor's report must
  * be newer than those answers.
  */
-export function primaryFromOutside(
-  { systemIdentifier, timeline, lsn, synchronousStandbyNames }: OutsideLook,
+export function primaryWithoutSession(
+  { systemIdentifier, timeline, lsn, synchronousStandbyNames }: ReplicationProbeResult,
   { dataDirectory }: SupervisorReport,
-  witnesses: Witnesses,
+  reportedSenders: ReportedSenders,
 ): ProbedServer {
   return {
     kind: "primary",
@@ -29,7 +29,7 @@ export function primaryFromOutside(
     writtenLsn: lsn,
     checkpointTimeline: dataDirectory.kind === "present" ? dataDirectory.timeline : timeline,
     synchronousStandbyNames,
-    standbys: witnesses(),
+    standbys: reportedSenders(),
     waitingCommits: [],
     // The member could not create the roles without a session, and a standby that streams shows that they
     // exist.
@@ -42,7 +42,7 @@ export function primaryFromOutside(
  * whether commits wait for them, so all are listed as `async`. This list therefore never settles a change of
  * the synchronous standbys.
  */
-export function witnessesOf(
+export function reportedSendersOf(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
   selfId: MemberId,

@@ -5,25 +5,29 @@
 import type { MemberStatus } from "../../cluster/observation.ts";
 
 /** The default interval, which catches a change that the indicator does not show. */
-const ANYWAY_MS = 60_000;
+const REREAD_INTERVAL_MS = 60_000;
 
-export class Reread {
-  #last: { readonly sign: string; readonly atMs: number } | null = null;
+export class RereadSchedule {
+  #lastRead: { readonly indicator: string; readonly atMs: number } | null = null;
 
   /**
    * Checks whether the data must be read again.
-   * @param sign the present indicator. If it is null, the reading is always due.
+   * @param indicator the present indicator. If it is null, the reading is always due.
    */
-  isDue(sign: string | null, nowMs: number, anywayMs = ANYWAY_MS): boolean {
-    return this.#last === null || this.#last.sign !== sign || nowMs - this.#last.atMs >= anywayMs;
+  isDue(indicator: string | null, nowMs: number, intervalMs = REREAD_INTERVAL_MS): boolean {
+    return (
+      this.#lastRead === null ||
+      this.#lastRead.indicator !== indicator ||
+      nowMs - this.#lastRead.atMs >= intervalMs
+    );
   }
 
   /**
    * Records a reading.
-   * @param sign the indicator from before the reading. If it is null, the reading stays due.
+   * @param indicator the indicator from before the reading. If it is null, the reading stays due.
    */
-  note(sign: string | null, nowMs: number): void {
-    this.#last = sign === null ? null : { sign, atMs: nowMs };
+  recordRead(indicator: string | null, nowMs: number): void {
+    this.#lastRead = indicator === null ? null : { indicator, atMs: nowMs };
   }
 }
 
@@ -31,7 +35,7 @@ export class Reread {
  * Returns a change indicator for the catalogs, which cannot change without WAL. Returns null if no server
  * reports its WAL position.
  */
-export function walSignOf(status: MemberStatus | null): string | null {
+export function walIndicatorOf(status: MemberStatus | null): string | null {
   const postgres = status?.postgres;
   if (postgres?.kind === "primary") return `${status?.instance} wrote ${postgres.writtenLsn}`;
   return postgres?.kind === "standby" ? `${status?.instance} replayed ${postgres.replayedLsn}` : null;

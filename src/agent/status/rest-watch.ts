@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { MemberId } from "../../base/ids.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import { calmMsOf } from "../../cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus, Observation, PostgresStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Plan } from "../../decision/plan.ts";
@@ -21,29 +21,29 @@ const SETTLED_MS = 5_000;
  * The primary's status arrives through the leader, and each of the two sends at the idle interval. This
  * margin is added to those two intervals.
  */
-const HEARSAY_MS = 500;
+const RELAY_MARGIN_MS = 500;
 /** A disk sync that has been pending for this long ends the idle state. */
 const SLOW_DISK_MS = 100;
 
 type Cluster = Pick<Consensus, "state" | "raft" | "observations">;
 
-export class RestWatch {
+export class IdleWatch {
   readonly #selfId: MemberId;
-  #stirredAtMs = Number.POSITIVE_INFINITY;
-  #own = "";
-  #others = "";
+  #lastEventAtMs = Number.POSITIVE_INFINITY;
+  #ownSummary = "";
+  #othersSummary = "";
 
   constructor(selfId: MemberId) {
     this.#selfId = selfId;
   }
 
   isAtRest(nowMs: number): boolean {
-    return nowMs - this.#stirredAtMs >= SETTLED_MS;
+    return nowMs - this.#lastEventAtMs >= SETTLED_MS;
   }
 
   /** Records an event, which ends the idle state. */
-  stir(nowMs: number): void {
-    this.#stirredAtMs = nowMs;
+  recordEvent(nowMs: number): void {
+    this.#lastEventAtMs = nowMs;
   }
 
   /**
@@ -52,7 +52,10 @@ export class RestWatch {
    */
   isEvent(before: ClusterState, after: ClusterState, nowMs: number): boolean {
     if (before === after) return false;
-    return !this.isAtRest(nowMs) || !isDeepStrictEqual(withoutNotes(before), withoutNotes(after));
+    return (
+      !this.isAtRest(nowMs) ||
+      !isDeepStrictEqual(withoutRecordedPositions(before), withoutRecordedPositions(after))
+    );
   }
 
   /**
@@ -60,61 +63,71 @@ export class RestWatch {
    * stream starts or stops.
    * @returns whether the change has ended the idle state.
    */
-  noteOthers({ observations }: Cluster, nowMs: number): boolean {
-    let others = "";
+  recordOtherMembers({ observations }: Cluster, nowMs: number): boolean {
+    let othersSummary = "";
     for (const [id, { status }] of observations)
-      if (id !== this.#selfId) others += `${status.reason} ${shapeOf(status.postgres)} ${isAiling(status)};`;
-    if (others === this.#others) return false;
-    const wasAtRest = this.isAtRest(nowMs);
-    this.#others = others;
-    this.stir(nowMs);
-    return wasAtRest;
+      if (id !== this.#selfId)
+        othersSummary += `${status.reason} ${summaryOf(status.postgres)} ${hasHealthProblem(status)};`;
+    if (othersSummary === this.#othersSummary) return false;
+    const wasIdle = this.isAtRest(nowMs);
+    this.#othersSummary = othersSummary;
+    this.recordEvent(nowMs);
+    return wasIdle;
   }
 
   /**
    * Records a probe and the plan that was decided from it.
    * @param isInDoubt true if the member must stay alert for a reason that the other arguments do not show.
    */
-  noteLook(status: LocalStatus, plan: Plan, cluster: Cluster, isInDoubt: boolean, nowMs: number): void {
+  recordProbe(status: LocalStatus, plan: Plan, cluster: Cluster, isInDoubt: boolean, nowMs: number): void {
     const { postgres, instance, settingsHash } = status;
-    const own = `${plan.reason} ${instance} ${settingsHash} ${shapeOf(postgres)}`;
-    const isWaiting = plan.pace === "calm" && plan.actions.length === 0 && status.work === null;
-    const isWell = isSteady(postgres) && status.refusal === undefined && !isAiling(status);
-    if (isInDoubt || own !== this.#own || !isWaiting || !isWell || !this.#isSettled(cluster, nowMs))
-      this.stir(nowMs);
-    this.#own = own;
+    const ownSummary = `${plan.reason} ${instance} ${settingsHash} ${summaryOf(postgres)}`;
+    const hasNothingToDo = plan.pace === "calm" && plan.actions.length === 0 && status.work === null;
+    const isHealthy = isSteady(postgres) && status.refusal === undefined && !hasHealthProblem(status);
+    if (
+      isInDoubt ||
+      ownSummary !== this.#ownSummary ||
+      !hasNothingToDo ||
+      !isHealthy ||
+      !this.#isClusterSettled(cluster, nowMs)
+    )
+      this.recordEvent(nowMs);
+    this.#ownSummary = ownSummary;
   }
 
-  #isSettled({ state, raft, observations }: Cluster, nowMs: number): boolean {
+  #isClusterSettled({ state, raft, observations }: Cluster, nowMs: number): boolean {
     const { reign, switchover, following, spec } = state;
     if (raft.leaderId === null || switchover !== null) return false;
     if (reign === null || following != null) return true;
     if (reign.fence !== null || reign.pendingCohort !== null) return false;
-    const unheardMs = 2 * calmMsOf(spec.timing) + HEARSAY_MS;
-    return reign.primaryId === this.#selfId || serves(observations.get(reign.primaryId), nowMs - unheardMs);
+    const contactAgeMsMax = 2 * idleCheckIntervalMsOf(spec.timing) + RELAY_MARGIN_MS;
+    return (
+      reign.primaryId === this.#selfId ||
+      isHealthyPrimary(observations.get(reign.primaryId), nowMs - contactAgeMsMax)
+    );
   }
 }
 
 /** Returns the cluster state without the members' positions that the leader records each minute. */
-function withoutNotes(state: ClusterState): object {
+function withoutRecordedPositions(state: ClusterState): object {
   const members = state.members.map((each) => ({ ...each, logIndex: 0, logNotedAtMs: 0, noted: null }));
   return { ...state, members };
 }
 
-function serves(primary: Observation | undefined, heardSinceMs: number): boolean {
-  if (primary?.isConnected !== true || primary.heardAtMs < heardSinceMs) return false;
-  return primary.status.postgres.kind === "primary" && !isAiling(primary.status);
+function isHealthyPrimary(primary: Observation | undefined, contactSinceMs: number): boolean {
+  if (primary?.isConnected !== true || primary.heardAtMs < contactSinceMs) return false;
+  return primary.status.postgres.kind === "primary" && !hasHealthProblem(primary.status);
 }
 
-function isAiling({
+function hasHealthProblem({
   checks,
   disks = [],
   postmasterState,
 }: Pick<MemberStatus, "checks" | "disks" | "postmasterState">): boolean {
   const failure =
     checks?.connectionFailingMs ?? checks?.writeFailingMs ?? checks?.refusal ?? checks?.lockWait;
-  const isDiskAiling = disks.some(({ isFull, pendingMs }) => isFull || (pendingMs ?? 0) >= SLOW_DISK_MS);
-  return failure != null || isDiskAiling || (postmasterState ?? "running") !== "running";
+  const hasDiskProblem = disks.some(({ isFull, pendingMs }) => isFull || (pendingMs ?? 0) >= SLOW_DISK_MS);
+  return failure != null || hasDiskProblem || (postmasterState ?? "running") !== "running";
 }
 
 /**
@@ -129,12 +142,12 @@ function isSteady(postgres: PostgresStatus): boolean {
     );
   if (postgres.kind !== "standby") return postgres.kind === "witness";
   const { walReceiver, late, whyShut, isHeldUp } = postgres;
-  const isFed = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
-  return (isFed || late !== undefined) && (whyShut ?? isHeldUp) === undefined;
+  const isStreaming = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
+  return (isStreaming || late !== undefined) && (whyShut ?? isHeldUp) === undefined;
 }
 
 /** Summarizes a status without its LSNs and times. */
-function shapeOf(postgres: PostgresStatus): string {
+function summaryOf(postgres: PostgresStatus): string {
   if (postgres.kind === "standby") {
     const { timeline, walReceiver, isPaused } = postgres;
     return `standby ${timeline} ${walReceiver?.upstream} ${walReceiver?.status} ${isPaused}`;

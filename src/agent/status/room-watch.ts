@@ -7,37 +7,43 @@ import { realpath, stat, statfs } from "node:fs/promises";
 import { messageOf } from "../../base/message-of.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import {
+  type DiskSpace,
+  diskShortageOf,
   type LowDisk,
-  lackOf,
-  type Room,
-  type SeenDisk,
-  type Taken,
+  type ObservedDisk,
+  type SpaceUsage,
 } from "../../cluster/status/disk-room.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import { ifVisible, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
-import { Reread, walSignOf } from "./reread.ts";
+import {
+  ifVisible,
+  localDirectories,
+  type MemberDirectory,
+  type MemberPaths,
+  measureSpaceUsage,
+} from "./disk-places.ts";
+import { RereadSchedule, walIndicatorOf } from "./reread.ts";
 
-export interface RoomWatchOptions extends OwnMember {
+export interface DiskSpaceWatchOptions extends ThisMember {
   readonly paths: MemberPaths;
 }
 
-const CALM_MS = 5_000;
-const LOW_MS = 1_000;
+const CHECK_INTERVAL_MS = 5_000;
+const LOW_DISK_INTERVAL_MS = 1_000;
 /**
  * The space usage of a low disk is measured again after this time, or when its used space has changed by a
  * twentieth.
  */
-const MEASURED_MS_MAX = 300_000;
+const MEASUREMENT_AGE_MS_MAX = 300_000;
 const CHANGED_SHARE = 1 / 20;
 /** After a measurement, the next one waits for this factor times the duration of the last. */
-const REST_FACTOR = 10;
+const PAUSE_FACTOR = 10;
 
-interface Seen {
-  readonly place: Place[0];
+interface ObservedDirectory {
+  readonly place: MemberDirectory[0];
   readonly path: string;
   readonly device: number;
-  readonly room: Room;
+  readonly room: DiskSpace;
 }
 
 /**
@@ -45,37 +51,37 @@ interface Seen {
  * thread.
  */
 interface Lane {
-  readonly places: () => Promise<readonly Place[]>;
+  readonly places: () => Promise<readonly MemberDirectory[]>;
   /**
    * Decides when to read again which directories exist, and on which devices. A new tablespace always comes
    * with WAL.
    */
-  readonly layout: Reread;
-  seen: readonly Seen[];
+  readonly layout: RereadSchedule;
+  seen: readonly ObservedDirectory[];
   isBusy: boolean;
 }
 
-interface Measured {
+interface UsageMeasurement {
   readonly disk: LowDisk;
   /** The space usage by category. Absent if the measurement failed. */
-  readonly takers?: readonly Taken[];
+  readonly takers?: readonly SpaceUsage[];
   readonly atMs: number;
 }
 
-export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
+export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements SideLoop {
   readonly name = "disk-room";
   readonly reports = () => this.status;
   readonly #lanes = lanesOf(this.options.paths);
   readonly #stop = new AbortController();
-  /** The disks that are low on space. Like `#measured`, the map is keyed by device. */
-  #low: ReadonlyMap<number, LowDisk> = new Map();
-  readonly #measured = new Map<number, Measured>();
-  #measuresFromMs = Number.NEGATIVE_INFINITY;
+  /** The disks that are low on space. Like `#measurements`, the map is keyed by device. */
+  #lowDisks: ReadonlyMap<number, LowDisk> = new Map();
+  readonly #measurements = new Map<number, UsageMeasurement>();
+  #nextMeasurementAtMs = Number.NEGATIVE_INFINITY;
 
   get status(): Pick<MemberStatus, "lowDisks"> {
-    if (this.#low.size === 0) return {};
-    const lowDisks = [...this.#low].map(([device, disk]) => {
-      const measured = this.#measured.get(device);
+    if (this.#lowDisks.size === 0) return {};
+    const lowDisks = [...this.#lowDisks].map(([device, disk]) => {
+      const measured = this.#measurements.get(device);
       const takers = measured?.disk.lacks === disk.lacks ? measured.takers : undefined;
       return takers === undefined ? disk : { ...disk, takers };
     });
@@ -83,16 +89,16 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
   }
 
   /** All of the member's disks, as of their last check. */
-  get disks(): readonly SeenDisk[] {
+  get disks(): readonly ObservedDisk[] {
     return [...this.#byDevice().values()];
   }
 
-  #byDevice(): ReadonlyMap<number, SeenDisk> {
-    const all = this.#lanes.flatMap(({ seen }) => seen);
+  #byDevice(): ReadonlyMap<number, ObservedDisk> {
+    const all = this.#lanes.flatMap(({ seen: observed }) => observed);
     return new Map(
-      all.filter(isFirstOnDevice).map(({ device, path, room }) => {
+      all.filter(isFirstOnDevice).map(({ device, path, room: space }) => {
         const places = [...new Set(all.filter((each) => each.device === device).map(({ place }) => place))];
-        return [device, { path, places, ...room }];
+        return [device, { path, places, ...space }];
       }),
     );
   }
@@ -106,71 +112,73 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
   }
 
   turn(): number {
-    for (const lane of this.#lanes) if (!lane.isBusy) void this.driver.guard(this.#look(lane));
-    return this.#low.size === 0 ? CALM_MS : LOW_MS;
+    for (const lane of this.#lanes) if (!lane.isBusy) void this.driver.guard(this.#checkLane(lane));
+    return this.#lowDisks.size === 0 ? CHECK_INTERVAL_MS : LOW_DISK_INTERVAL_MS;
   }
 
   close(): void {
     this.#stop.abort();
   }
 
-  async #look(lane: Lane): Promise<void> {
+  async #checkLane(lane: Lane): Promise<void> {
     lane.isBusy = true;
-    const unread = (error: unknown) => {
+    const logFailure = (error: unknown) => {
       this.options.log.debug("disk.not-looked", { problem: messageOf(error) });
       return null;
     };
-    const [sign, nowMs] = [walSignOf(this.options.status()), this.options.clock.nowMs()];
-    const isKnown = lane.seen.length > 0 && !lane.layout.isDue(sign, nowMs);
-    const again = isKnown ? await ifVisible(withRoomNow(lane.seen)).catch(unread) : null;
-    const seen = again ?? [];
-    if (again === null) {
-      for (const place of (await lane.places().catch(unread)) ?? []) {
-        const one = await ifVisible(readPlace(place, seen)).catch(unread);
-        if (one !== null) seen.push(one);
+    const [walIndicator, nowMs] = [walIndicatorOf(this.options.status()), this.options.clock.nowMs()];
+    const isLayoutKnown = lane.seen.length > 0 && !lane.layout.isDue(walIndicator, nowMs);
+    const refreshed = isLayoutKnown ? await ifVisible(withCurrentSpace(lane.seen)).catch(logFailure) : null;
+    const observed = refreshed ?? [];
+    if (refreshed === null) {
+      for (const place of (await lane.places().catch(logFailure)) ?? []) {
+        const directory = await ifVisible(readDirectorySpace(place, observed)).catch(logFailure);
+        if (directory !== null) observed.push(directory);
       }
-      lane.layout.note(sign, nowMs);
+      lane.layout.recordRead(walIndicator, nowMs);
     }
-    lane.seen = seen;
+    lane.seen = observed;
     lane.isBusy = false;
-    if (!this.#stop.signal.aborted) this.#judge();
+    if (!this.#stop.signal.aborted) this.#updateLowDisks();
   }
 
-  #judge(): void {
+  #updateLowDisks(): void {
     const low = new Map<number, LowDisk>();
-    for (const [device, { path, places, ...room }] of this.#byDevice()) {
-      const wasLow = this.#low.has(device);
-      const lacks = lackOf(room, wasLow);
+    for (const [device, { path, places, ...space }] of this.#byDevice()) {
+      const wasLow = this.#lowDisks.has(device);
+      const lacks = diskShortageOf(space, wasLow);
       if (lacks === null) {
         if (wasLow) this.options.log.info("disk.no-longer-low", { path });
-        this.#measured.delete(device);
+        this.#measurements.delete(device);
         continue;
       }
-      if (!wasLow) this.options.log.warn("disk.low", { path, lacks, ...room });
-      low.set(device, { path, places, lacks, ...room });
+      if (!wasLow) this.options.log.warn("disk.low", { path, lacks, ...space });
+      low.set(device, { path, places, lacks, ...space });
     }
-    this.#low = low;
+    this.#lowDisks = low;
     const nowMs = this.options.clock.nowMs();
-    if (nowMs < this.#measuresFromMs) return;
-    const due = [...low].filter(([device, disk]) => isDue(this.#measured.get(device), disk, nowMs));
+    if (nowMs < this.#nextMeasurementAtMs) return;
+    const due = [...low].filter(([device, disk]) =>
+      isMeasurementDue(this.#measurements.get(device), disk, nowMs),
+    );
     if (due.length > 0) void this.#measure(due);
   }
 
   /** Measures what uses the space of the given disks. Never rejects. */
   async #measure(due: readonly (readonly [device: number, disk: LowDisk])[]): Promise<void> {
     const beganMs = this.options.clock.nowMs();
-    this.#measuresFromMs = Number.POSITIVE_INFINITY;
+    this.#nextMeasurementAtMs = Number.POSITIVE_INFINITY;
     for (const [device, disk] of due) {
       try {
-        const takers = await measureTakers(this.options.paths, device, disk, this.#stop.signal);
-        this.#measured.set(device, { disk, takers, atMs: this.options.clock.nowMs() });
+        const takers = await measureSpaceUsage(this.options.paths, device, disk, this.#stop.signal);
+        this.#measurements.set(device, { disk, takers, atMs: this.options.clock.nowMs() });
       } catch (error) {
         this.options.log.warn("disk.not-measured", { path: disk.path, problem: messageOf(error) });
-        this.#measured.set(device, { disk, atMs: this.options.clock.nowMs() });
+        this.#measurements.set(device, { disk, atMs: this.options.clock.nowMs() });
       }
     }
     const endedMs = this.options.clock.nowMs();
-    this.#measuresFromMs = endedMs + REST_FACTOR * (endedMs - beganMs);
+    this.#nextMeasurementAtMs = endedMs + PAUSE_FACTOR * (endedMs - beganMs);
   }
 }
 
@@ -178,30 +186,34 @@ function lanesOf(paths: MemberPaths): readonly Lane[] {
   const { backups } = paths;
   // Backups get a separate lane. They are often on a network file system, whose outage must not hide the
   // other disks.
-  const places: Lane["places"][] = [() => localPlaces(paths)];
+  const places: Lane["places"][] = [() => localDirectories(paths)];
   if (backups !== null) places.push(async () => [["backups", backups]]);
-  return places.map((each) => ({ places: each, layout: new Reread(), seen: [], isBusy: false }));
+  return places.map((each) => ({ places: each, layout: new RereadSchedule(), seen: [], isBusy: false }));
 }
 
-async function readPlace([place, named]: Place, before: readonly Seen[]): Promise<Seen> {
-  const { dev: device } = await stat(named);
-  const same = before.find((each) => each.device === device);
-  if (same !== undefined) return { ...same, place };
-  return { place, path: await realpath(named), device, room: await roomOf(named) };
+async function readDirectorySpace(
+  [place, givenPath]: MemberDirectory,
+  known: readonly ObservedDirectory[],
+): Promise<ObservedDirectory> {
+  const { dev: device } = await stat(givenPath);
+  const onSameDevice = known.find((each) => each.device === device);
+  if (onSameDevice !== undefined) return { ...onSameDevice, place };
+  return { place, path: await realpath(givenPath), device, room: await diskSpaceOf(givenPath) };
 }
 
 /** Reads the free space of known directories again, with one `statfs` call for each device. */
-async function withRoomNow(before: readonly Seen[]): Promise<Seen[]> {
-  const seen: Seen[] = [];
-  for (const each of before) {
-    const room = seen.find(({ device }) => device === each.device)?.room ?? (await roomOf(each.path));
-    seen.push({ ...each, room });
+async function withCurrentSpace(known: readonly ObservedDirectory[]): Promise<ObservedDirectory[]> {
+  const observed: ObservedDirectory[] = [];
+  for (const each of known) {
+    const space =
+      observed.find(({ device }) => device === each.device)?.room ?? (await diskSpaceOf(each.path));
+    observed.push({ ...each, room: space });
   }
-  return seen;
+  return observed;
 }
 
 /** Reads the free and used space of a directory's file system. */
-export async function roomOf(directory: string): Promise<Room> {
+export async function diskSpaceOf(directory: string): Promise<DiskSpace> {
   const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(directory, { bigint: true });
   return {
     freeBytes: Number(bavail * bsize),
@@ -211,12 +223,16 @@ export async function roomOf(directory: string): Promise<Room> {
   };
 }
 
-function isFirstOnDevice({ device }: Seen, at: number, all: readonly Seen[]): boolean {
-  return all.findIndex((each) => each.device === device) === at;
+function isFirstOnDevice(
+  { device }: ObservedDirectory,
+  index: number,
+  all: readonly ObservedDirectory[],
+): boolean {
+  return all.findIndex((each) => each.device === device) === index;
 }
 
-function isDue(measured: Measured | undefined, disk: LowDisk, nowMs: number): boolean {
-  if (measured?.disk.lacks !== disk.lacks || nowMs - measured.atMs >= MEASURED_MS_MAX) return true;
+function isMeasurementDue(measured: UsageMeasurement | undefined, disk: LowDisk, nowMs: number): boolean {
+  if (measured?.disk.lacks !== disk.lacks || nowMs - measured.atMs >= MEASUREMENT_AGE_MS_MAX) return true;
   if (measured.disk.places.length !== disk.places.length) return true;
   return Math.abs(disk.usedBytes - measured.disk.usedBytes) > CHANGED_SHARE * disk.usedBytes;
 }

@@ -6,9 +6,9 @@ import type { LocalStatus } from "../local-status.ts";
  * Measures for how long the supervisor or PostgreSQL has been unresponsive, and for how long PostgreSQL has
  * been starting.
  */
-export class SilenceWatch {
+export class UnresponsiveWatch {
   /** The start of the first probe in the present series that the supervisor or PostgreSQL did not answer. */
-  #silentSinceMs: number | null = null;
+  #unresponsiveSinceMs: number | null = null;
   #hangingSinceMs: number | null = null;
   #startingSinceMs: number | null = null;
   #replayingLsn: LocalStatus["replayingLsn"];
@@ -16,17 +16,17 @@ export class SilenceWatch {
   /**
    * Records a probe that began at `beganAtMs`, and returns the durations that the member's decision needs.
    */
-  note(
+  recordProbe(
     { postgres: { kind }, replayingLsn }: LocalStatus,
     beganAtMs: number,
     nowMs: number,
   ): Pick<MemberView, "unansweredMs" | "startingMs"> {
-    const isSilent = kind === "unknown" || kind === "unresponsive";
-    this.#silentSinceMs = isSilent ? (this.#silentSinceMs ?? beganAtMs) : null;
+    const isUnresponsive = kind === "unknown" || kind === "unresponsive";
+    this.#unresponsiveSinceMs = isUnresponsive ? (this.#unresponsiveSinceMs ?? beganAtMs) : null;
     // A standby whose replay advances does not hang.
-    const hangs = kind === "unresponsive" && replayingLsn === this.#replayingLsn;
+    const isHanging = kind === "unresponsive" && replayingLsn === this.#replayingLsn;
     this.#replayingLsn = replayingLsn;
-    this.#hangingSinceMs = hangs ? (this.#hangingSinceMs ?? nowMs) : null;
+    this.#hangingSinceMs = isHanging ? (this.#hangingSinceMs ?? nowMs) : null;
     this.#startingSinceMs = kind === "starting" ? (this.#startingSinceMs ?? nowMs) : null;
     return {
       unansweredMs: this.#hangingSinceMs === null ? null : nowMs - this.#hangingSinceMs,
@@ -35,6 +35,8 @@ export class SilenceWatch {
   }
 
   status(nowMs: number): Pick<MemberStatus, "unansweredMs"> {
-    return this.#silentSinceMs === null ? {} : { unansweredMs: Math.round(nowMs - this.#silentSinceMs) };
+    return this.#unresponsiveSinceMs === null
+      ? {}
+      : { unansweredMs: Math.round(nowMs - this.#unresponsiveSinceMs) };
   }
 }

@@ -13,13 +13,13 @@
 import { messageOf } from "../../base/message-of.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
 import { judgeDisks } from "../../decision/failover/disk-trouble.ts";
-import { isLeasedReign } from "../../decision/failover/quorum.ts";
+import { isLeasedEpoch } from "../../decision/failover/quorum.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 
-export interface StrandedWatchOptions extends OwnMember {
+export interface StrandedWatchOptions extends ThisMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
 }
 
@@ -29,8 +29,8 @@ export interface StrandedWatchOptions extends OwnMember {
  */
 const SHARED_STALL_MS_MAX = 15_000;
 /** The stop request is repeated at this interval, because it may have failed. */
-const AGAIN_MS = 1_000;
-const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
+const STOP_RETRY_MS = 1_000;
+const STOP_REQUEST: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
 
 export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements SideLoop {
   readonly name = "stranded-primary";
@@ -38,9 +38,9 @@ export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements Sid
    * Since when a request to the Raft worker has been unanswered. The worker is asked only while the disk is
    * stalled.
    */
-  #askedAtMs: number | null = null;
-  #endedAtMs = Number.NEGATIVE_INFINITY;
-  #isAsking = false;
+  #workerAskedAtMs: number | null = null;
+  #stopRequestedAtMs = Number.NEGATIVE_INFINITY;
+  #isStopPending = false;
 
   /**
    * True if this primary's disk is stalled and its Raft worker hangs, so that it would not learn of a
@@ -48,40 +48,41 @@ export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements Sid
    */
   get isStranded(): boolean {
     const { consensus, clock } = this.options;
-    if (this.#askedAtMs === null || !this.#isDueForFailover()) return false;
+    if (this.#workerAskedAtMs === null || !this.#isDueForFailover()) return false;
     const { reign, spec } = consensus.state;
     // A primary under a lease does not wait for a shared stall to pass. Its lease is not renewed meanwhile,
     // so waiting would not save it.
-    const isLeased = reign !== null && isLeasedReign(reign);
-    const patienceMs = Math.max(spec.timing.suspectMs, isLeased ? 0 : SHARED_STALL_MS_MAX);
-    return clock.nowMs() - this.#askedAtMs >= patienceMs;
+    const isLeased = reign !== null && isLeasedEpoch(reign);
+    const timeoutMs = Math.max(spec.timing.suspectMs, isLeased ? 0 : SHARED_STALL_MS_MAX);
+    return clock.nowMs() - this.#workerAskedAtMs >= timeoutMs;
   }
 
   onChange(): void {
     const { consensus, supervisor, clock, log } = this.options;
     if (!this.#isDueForFailover()) return;
-    const failed = (error: unknown) => log.info("member.stranded.not-asked", { why: messageOf(error) });
-    if (this.#askedAtMs === null) {
-      this.#askedAtMs = clock.nowMs();
+    const logFailure = (error: unknown) => log.info("member.stranded.not-asked", { why: messageOf(error) });
+    if (this.#workerAskedAtMs === null) {
+      this.#workerAskedAtMs = clock.nowMs();
       consensus
         .readEvents(0, 1)
-        .catch(failed)
+        .catch(logFailure)
         .finally(() => {
-          this.#askedAtMs = null;
+          this.#workerAskedAtMs = null;
         });
     }
-    if (!this.isStranded || this.#isAsking || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
-    this.#endedAtMs = clock.nowMs();
-    this.#isAsking = true;
+    if (!this.isStranded || this.#isStopPending || clock.nowMs() - this.#stopRequestedAtMs < STOP_RETRY_MS)
+      return;
+    this.#stopRequestedAtMs = clock.nowMs();
+    this.#isStopPending = true;
     // The request is sent before anything is logged, because the log file may be on the hanging volume too.
     supervisor
-      .request(STOP)
+      .request(STOP_REQUEST)
       .then((response) => {
         if (response.ok) log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" });
-        else failed(response.message);
-      }, failed)
+        else logFailure(response.message);
+      }, logFailure)
       .finally(() => {
-        this.#isAsking = false;
+        this.#isStopPending = false;
       });
   }
 

@@ -23,7 +23,7 @@ const LOGIN_MS_MAX = 10_000;
  * Resolves to null if the supervisor does not answer, or if the server has been restarted or promoted
  * meanwhile.
  */
-export type ReadEnd = (knownLsn: Lsn) => Promise<SupervisorReport | null>;
+export type ReadWalEnd = (knownLsn: Lsn) => Promise<SupervisorReport | null>;
 
 export class UnopenedStandby {
   readonly #onAnswer: () => void;
@@ -34,8 +34,8 @@ export class UnopenedStandby {
    */
   #replayedLsn: Lsn | null = null;
   /** The result of the probe that got no answer. Null if the server is not known to be unresponsive. */
-  #unanswered: ProbedStatus | null = null;
-  #isAsking = false;
+  #unresponsiveStatus: ProbedStatus | null = null;
+  #isProbingInBackground = false;
 
   /** @param onAnswer is called when an unresponsive server answers again. */
   constructor(onAnswer: () => void) {
@@ -46,7 +46,7 @@ export class UnopenedStandby {
    * Records the replay position in `postgres`, if that is the status of the server instance that was probed
    * last.
    */
-  note(postgres: PostgresStatus, instance: string | null): void {
+  recordReplay(postgres: PostgresStatus, instance: string | null): void {
     if (postgres.kind === "standby" && postgres.isReplayingOwnWal !== true && instance === this.#instance)
       this.#replayedLsn = postgres.replayedLsn;
   }
@@ -55,28 +55,28 @@ export class UnopenedStandby {
    * Probes the standby by SQL. Once the standby has failed to answer, this returns the unresponsive status at
    * once and retries in the background, so that no step of a failover waits for a login.
    */
-  async look(
+  async probeStatus(
     probe: ProbePort,
     deadlineMs: number,
     instance: string | null,
-    isAtRest = false,
+    isIdle = false,
   ): Promise<ProbedStatus> {
     if (instance !== this.#instance)
-      [this.#instance, this.#replayedLsn, this.#unanswered] = [instance, null, null];
-    const seen = this.#unanswered ?? (await probe.look(deadlineMs, instance, isAtRest));
-    if (seen.kind !== "unresponsive") return seen;
-    this.#unanswered = seen;
-    if (this.#isAsking) return seen;
-    this.#isAsking = true;
+      [this.#instance, this.#replayedLsn, this.#unresponsiveStatus] = [instance, null, null];
+    const status = this.#unresponsiveStatus ?? (await probe.readStatus(deadlineMs, instance, isIdle));
+    if (status.kind !== "unresponsive") return status;
+    this.#unresponsiveStatus = status;
+    if (this.#isProbingInBackground) return status;
+    this.#isProbingInBackground = true;
     // The background probe may have read its answer before a pledge. So the answer is discarded, and only
     // lets the next iteration probe again.
-    void probe.look(LOGIN_MS_MAX, instance).then(({ kind }) => {
-      this.#isAsking = false;
+    void probe.readStatus(LOGIN_MS_MAX, instance).then(({ kind }) => {
+      this.#isProbingInBackground = false;
       if (kind === "unresponsive") return;
-      this.#unanswered = null;
+      this.#unresponsiveStatus = null;
       this.#onAnswer();
     });
-    return seen;
+    return status;
   }
 
   /**
@@ -86,17 +86,23 @@ export class UnopenedStandby {
    * receiver that had already exited cannot add WAL to them.
    * @returns null if the standby could not be promoted now, or if that is unknown.
    */
-  async read({ replay, postmaster }: SupervisorReport, readEnd: ReadEnd): Promise<StandbyStatus | null> {
+  async readFromFiles(
+    { replay, postmaster }: SupervisorReport,
+    readWalEnd: ReadWalEnd,
+  ): Promise<StandbyStatus | null> {
     const walReceiver = postmaster?.walReceiver;
     if (replay === undefined || replay.isLate || walReceiver === undefined) return null;
     // PostgreSQL starts a WAL receiver only after it has replayed all the WAL on its disk.
     if (this.#replayedLsn === null && walReceiver === null && !replay.isWaiting) return null;
-    const isPast = this.#replayedLsn !== null || walReceiver !== null;
-    const knownLsn = Math.max(this.#replayedLsn ?? 0, (isPast ? replay.segmentLsn : null) ?? LSN_ZERO) as Lsn;
-    const again = await readEnd(knownLsn);
-    if (again?.walEnd === undefined || again.dataDirectory.kind !== "present") return null;
-    const { systemIdentifier, consistentAt } = again.dataDirectory;
-    const { timeline, lsn } = again.walEnd;
+    const hasReplayedOwnWal = this.#replayedLsn !== null || walReceiver !== null;
+    const knownLsn = Math.max(
+      this.#replayedLsn ?? 0,
+      (hasReplayedOwnWal ? replay.segmentLsn : null) ?? LSN_ZERO,
+    ) as Lsn;
+    const endReport = await readWalEnd(knownLsn);
+    if (endReport?.walEnd === undefined || endReport.dataDirectory.kind !== "present") return null;
+    const { systemIdentifier, consistentAt } = endReport.dataDirectory;
+    const { timeline, lsn } = endReport.walEnd;
     if (consistentAt == null || lsn < consistentAt.lsn) return null;
     // The startup process closes its segment when it runs out of WAL. If it sleeps with a segment open,
     // replay is waiting for a query, or is paused.

@@ -1,6 +1,6 @@
 /** Checks the members' data directories before the cluster's data is created or adopted. */
 import type { MemberId } from "../../base/ids.ts";
-import { MAKE_ROOM } from "../../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../../cluster/adopt/make-room.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -11,7 +11,7 @@ import { readSnapshot } from "../http/read-snapshot.ts";
  * How long to wait for a member's first status. A member that has just started needs a moment to read its
  * data directory.
  */
-const FIRST_LOOK_MS_MAX = 5_000;
+const FIRST_STATUS_MS_MAX = 5_000;
 const POLL_MS = 20;
 
 /**
@@ -23,27 +23,31 @@ const POLL_MS = 20;
  * @throws {ApiProblem} 409 `data-directory-not-empty`, or 503 `member-not-ready` if the member does not
  * report.
  */
-export async function awaitRoom(ports: ApiPorts, memberId: MemberId, isExisting = false): Promise<void> {
-  const untilMs = ports.clock.nowMs() + FIRST_LOOK_MS_MAX;
+export async function requireUsableDataDirectories(
+  ports: ApiPorts,
+  memberId: MemberId,
+  isExisting = false,
+): Promise<void> {
+  const untilMs = ports.clock.nowMs() + FIRST_STATUS_MS_MAX;
   let snapshot = readSnapshot(ports);
-  while (isUnseen(snapshot, memberId) && ports.clock.nowMs() < untilMs) {
+  while (isStatusUnknown(snapshot, memberId) && ports.clock.nowMs() < untilMs) {
     await ports.clock.sleep(POLL_MS);
     snapshot = readSnapshot(ports);
   }
-  refuseUnseen(snapshot, memberId);
+  requireKnownStatus(snapshot, memberId);
   // In an adoption, what the other hosts may contain depends on the adopted server, so `existing-server.ts`
   // checks them.
   if (isExisting) return;
-  for (const { id } of snapshot.state.members) refuseOccupied(snapshot, id, id === memberId);
+  for (const { id } of snapshot.state.members) requireUnoccupied(snapshot, id, id === memberId);
 }
 
-function isUnseen(snapshot: ClusterSnapshot, id: MemberId): boolean {
+function isStatusUnknown(snapshot: ClusterSnapshot, id: MemberId): boolean {
   const kind = statusOf(snapshot, id)?.postgres.kind ?? "unknown";
   return kind === "unknown" || isUnreachable(snapshot, id);
 }
 
-function refuseUnseen(snapshot: ClusterSnapshot, id: MemberId): void {
-  if (!isUnseen(snapshot, id)) return;
+function requireKnownStatus(snapshot: ClusterSnapshot, id: MemberId): void {
+  if (!isStatusUnknown(snapshot, id)) return;
   const name = memberName(snapshot.state, id);
   const postgres = statusOf(snapshot, id)?.postgres;
   const why = isUnreachable(snapshot, id)
@@ -59,15 +63,19 @@ function refuseUnseen(snapshot: ClusterSnapshot, id: MemberId): void {
   });
 }
 
-function refuseOccupied(snapshot: ClusterSnapshot, id: MemberId, runsInitdb: boolean): void {
+function requireUnoccupied(snapshot: ClusterSnapshot, id: MemberId, isInitdbHost: boolean): void {
   const postgres = statusOf(snapshot, id)?.postgres;
   const name = memberName(snapshot.state, id);
   if (postgres?.kind === "foreign")
-    throw occupied(`PostgreSQL cannot be created on ${name}: ${postgres.detail}.`);
-  if (runsInitdb && postgres?.kind !== "absent")
-    throw occupied(`The data directory of ${name} already contains data.`);
+    throw occupiedProblem(`PostgreSQL cannot be created on ${name}: ${postgres.detail}.`);
+  if (isInitdbHost && postgres?.kind !== "absent")
+    throw occupiedProblem(`The data directory of ${name} already contains data.`);
 }
 
-function occupied(detail: string): ApiProblem {
-  return conflict("data-directory-not-empty", detail, `Nothing was changed. ${MAKE_ROOM}. Then try again.`);
+function occupiedProblem(detail: string): ApiProblem {
+  return conflict(
+    "data-directory-not-empty",
+    detail,
+    `Nothing was changed. ${OCCUPIED_DIRECTORY_REMEDY}. Then try again.`,
+  );
 }

@@ -3,12 +3,12 @@
  * release 0.3.0.
  */
 import { type Static, t } from "elysia";
-import { PriceSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/price-document.ts";
 import { orNull } from "../http/schema.ts";
 
-const setting = { name: t.String({ examples: ["work_mem"] }), value: t.String({ examples: ["64MB"] }) };
+const settingFields = { name: t.String({ examples: ["work_mem"] }), value: t.String({ examples: ["64MB"] }) };
 
-const changes = t.Array(
+const changesSchema = t.Array(
   t.Object({
     member: orNull(t.String({ description: "null: all members, or the cluster" })),
     subject: t.String({
@@ -29,7 +29,7 @@ export const ExistingServerSchema = t.Object(
       description: "The systemd service that started it; null: none, or that is not known",
       examples: ["postgresql@17-main.service"],
     }),
-    price: t.Optional(PriceSchema),
+    price: t.Optional(ImpactSchema),
     databases: t.Array(t.Object({ name: t.String(), bytes: t.Number() })),
     tablespaces: t.Array(t.String()),
     slots: t.Array(
@@ -56,12 +56,12 @@ export const ExistingServerSchema = t.Object(
         description: "The WAL file that its archive refuses; null: it takes all, or there is none",
       }),
     ),
-    kept: t.Array(t.Object(setting), { description: "Settings that are kept unchanged" }),
-    replaced: t.Array(t.Object({ ...setting, by: t.String() }), {
+    kept: t.Array(t.Object(settingFields), { description: "Settings that are kept unchanged" }),
+    replaced: t.Array(t.Object({ ...settingFields, by: t.String() }), {
       description: "Settings that guacamole sets itself; `by`: what decides them then",
     }),
     others: t.Array(t.String(), { description: "What becomes of the other members" }),
-    changes,
+    changes: changesSchema,
     warnings: t.Array(t.String(), { description: "What to know beforehand" }),
     toDo: t.Array(t.String(), { description: "What is left to do manually" }),
     obstacles: t.Array(t.String(), { description: "Why it cannot be taken over as it is; empty: it can" }),
@@ -71,13 +71,13 @@ export const ExistingServerSchema = t.Object(
 
 export type ExistingServerDocument = Static<typeof ExistingServerSchema>;
 
-export const TakeoverCompletionSchema = t.Object(
+export const AdoptionCompletionSchema = t.Object(
   {
-    changes,
+    changes: changesSchema,
     warnings: t.Array(t.String(), { description: "What guacamole cannot fix automatically" }),
     obstacles: t.Array(t.String(), { description: "What is in the way, or stays undone; empty: nothing" }),
   },
   { title: "TakeoverCompletion" },
 );
 
-export type TakeoverCompletionDocument = Static<typeof TakeoverCompletionSchema>;
+export type AdoptionCompletionDocument = Static<typeof AdoptionCompletionSchema>;

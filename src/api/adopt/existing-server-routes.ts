@@ -4,19 +4,19 @@
  */
 
 import { t } from "elysia";
-import { shownSetting } from "../../cluster/adopt/parameters.ts";
-import { fateOfOthers } from "../../cluster/adopt/servers.ts";
-import { keptSettings } from "../../cluster/adopt/settings.ts";
+import { displayedSetting } from "../../cluster/adopt/parameters.ts";
+import { describeOtherMembers } from "../../cluster/adopt/servers.ts";
+import { adoptedSettings } from "../../cluster/adopt/settings.ts";
 import { unloggedOf } from "../../cluster/adopt/unlogged.ts";
-import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
+import { whyManagedByGuacamole } from "../../cluster/parameters/parameter-rules.ts";
 import { viewOf } from "../../decision/cluster-snapshot.ts";
-import { priceOf } from "../../decision/failover/price-of.ts";
+import { impactOf } from "../../decision/failover/price-of.ts";
 import { read } from "../http/endpoint.ts";
-import { describePrice } from "../http/price-document.ts";
+import { impactDocumentOf } from "../http/price-document.ts";
 import { namedMember } from "../http/read-snapshot.ts";
 import { MEMBER_PARAM } from "../http/schema.ts";
 import { DurabilityChoiceSchema, EmptyUnloggedSchema } from "../status/cluster-documents.ts";
-import { lookAndPlan, type PlannedTakeover } from "./existing-server.ts";
+import { collectFactsAndPlan, type PlannedAdoption } from "./existing-server.ts";
 import { type ExistingServerDocument, ExistingServerSchema } from "./existing-server-documents.ts";
 
 export const existingServerRoutes = [
@@ -31,21 +31,21 @@ export const existingServerRoutes = [
     answers: { 200: ExistingServerSchema },
     async show({ ports, snapshot, state, params, query }) {
       const member = namedMember(state, params.name);
-      const planned = await lookAndPlan(ports, member, query);
-      const facts = { unlogged: unloggedOf(planned.takeover.server), users: {} };
-      const price = priceOf(viewOf(snapshot), { kind: "takeover", toId: member.id }, facts);
-      return { ...describeExisting(planned), price: describePrice(price) };
+      const plannedAdoption = await collectFactsAndPlan(ports, member, query);
+      const facts = { unlogged: unloggedOf(plannedAdoption.adoption.server), users: {} };
+      const impact = impactOf(viewOf(snapshot), { kind: "takeover", toId: member.id }, facts);
+      return { ...describeExisting(plannedAdoption), price: impactDocumentOf(impact) };
     },
   }),
 ];
 
-function describeExisting({ takeover, plan }: PlannedTakeover): ExistingServerDocument {
+function describeExisting({ adoption, plan }: PlannedAdoption): ExistingServerDocument {
   const { version, service, databases, tablespaces, slots, standbys, extensions, refusedWal } =
-    takeover.server;
+    adoption.server;
   const { changes, warnings, toDo, obstacles } = plan;
-  const settings = takeover.server.settings.map((each) => ({
+  const settings = adoption.server.settings.map((each) => ({
     ...each,
-    value: shownSetting(each.name, each.value),
+    value: displayedSetting(each.name, each.value),
   }));
   return {
     version,
@@ -56,12 +56,12 @@ function describeExisting({ takeover, plan }: PlannedTakeover): ExistingServerDo
     standbys: standbys.map(({ name, address, state }) => ({ name, address, state })),
     extensions: [...extensions],
     refusedWal,
-    kept: keptSettings(settings).map(({ name, value }) => ({ name, value })),
+    kept: adoptedSettings(settings).map(({ name, value }) => ({ name, value })),
     replaced: settings.flatMap(({ name, value }) => {
-      const by = ownerOf(name);
-      return by === null ? [] : [{ name, value, by }];
+      const managedBy = whyManagedByGuacamole(name);
+      return managedBy === null ? [] : [{ name, value, by: managedBy }];
     }),
-    others: [...fateOfOthers(takeover)],
+    others: [...describeOtherMembers(adoption)],
     changes: [...changes],
     warnings: [...warnings],
     toDo: [...toDo],

@@ -4,13 +4,13 @@
  */
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
-import { needsOf } from "../../cluster/adopt/equipment.ts";
-import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../../cluster/adopt/host.ts";
-import { planTakeover, type TakeoverPlan } from "../../cluster/adopt/plan.ts";
+import { dataRequirementsOf } from "../../cluster/adopt/equipment.ts";
+import type { Adoption, AdoptionChoices, AdoptionHost, HostFacts } from "../../cluster/adopt/host.ts";
+import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
 import type { Member } from "../../cluster/member.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
-import { trialOf } from "../../cluster/parameters/server-settings.ts";
+import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { changeSpec, toSpec } from "../http/change-spec.ts";
@@ -19,9 +19,9 @@ import { type ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { changeRequestOf, type RequestCaller, submit } from "../http/submit.ts";
 
-export interface PlannedTakeover {
-  readonly takeover: Takeover;
-  readonly plan: TakeoverPlan;
+export interface PlannedAdoption {
+  readonly adoption: Adoption;
+  readonly plan: AdoptionPlan;
 }
 
 /**
@@ -29,65 +29,68 @@ export interface PlannedTakeover {
  * returned as an obstacle.
  * @throws {ApiProblem} 409 with the reason, if the server on `member` cannot be read.
  */
-export async function lookAtHosts(
+export async function collectHostFacts(
   ports: ApiPorts,
   member: Member,
-  choices: TakeoverChoices,
-): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
-  const own = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
-  if (!own.ok) throw notTakenOver(member, own.error);
-  const { server } = own.value;
-  if (!server.ok) throw notTakenOver(member, server.error);
-  const needs = needsOf(server.value);
+  choices: AdoptionChoices,
+): Promise<{ readonly adoption: Adoption; readonly unansweredObstacles: readonly string[] }> {
+  const primaryAnswer = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
+  if (!primaryAnswer.ok) throw adoptionRefusal(member, primaryAnswer.error);
+  const { server } = primaryAnswer.value;
+  if (!server.ok) throw adoptionRefusal(member, server.error);
+  const requirements = dataRequirementsOf(server.value);
   const answers = await Promise.all(
     readSnapshot(ports)
       .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
-      .map(async (other) => ({ other, answer: await ports.ask(other.id, DESCRIBE_HOST, needs) })),
+      .map(async (other) => ({ other, answer: await ports.ask(other.id, DESCRIBE_HOST, requirements) })),
   );
   const snapshot = readSnapshot(ports);
-  const hostOf = (each: Member, facts: HostFacts): TakeoverHost => {
+  const hostOf = (each: Member, facts: HostFacts): AdoptionHost => {
     const postgres = statusOf(snapshot, each.id)?.postgres;
     return { member: each, data: postgres?.kind === "foreign" ? postgres.existing : null, facts };
   };
   const others = answers.flatMap(({ other, answer }) => (answer.ok ? [hostOf(other, answer.value)] : []));
-  const silent = answers.flatMap(({ other, answer }) =>
+  const unansweredObstacles = answers.flatMap(({ other, answer }) =>
     answer.ok
       ? []
       : [`${other.name} does not report what is on its host: ${answer.error}. Repair or remove that member.`],
   );
-  const primary = hostOf(member, own.value);
-  return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };
+  const primary = hostOf(member, primaryAnswer.value);
+  return {
+    adoption: { state: snapshot.state, primary, server: server.value, others, choices },
+    unansweredObstacles,
+  };
 }
 
 /**
  * Collects the hosts' facts, computes the plan, and tests its parameters on the hosts.
- * @throws {ApiProblem} as `lookAtHosts` does.
+ * @throws {ApiProblem} as `collectHostFacts` does.
  */
-export async function lookAndPlan(
+export async function collectFactsAndPlan(
   ports: ApiPorts,
   member: Member,
-  choices: TakeoverChoices,
-): Promise<PlannedTakeover> {
-  const { takeover, silent } = await lookAtHosts(ports, member, choices);
-  const plan = planTakeover(takeover, { obstacles: silent });
-  const unfit = await tryOnHosts(ports, takeover, plan.spec(takeover.state.spec));
-  return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
+  choices: AdoptionChoices,
+): Promise<PlannedAdoption> {
+  const { adoption, unansweredObstacles } = await collectHostFacts(ports, member, choices);
+  const plan = planAdoption(adoption, { obstacles: unansweredObstacles });
+  const parameterObstacles = await testParametersOnHosts(ports, adoption, plan.spec(adoption.state.spec));
+  return { adoption, plan: { ...plan, obstacles: [...plan.obstacles, ...parameterObstacles] } };
 }
 
 /**
  * Tests the planned parameters on each host, and returns the obstacles. Any host may run the primary later,
  * so each needs the libraries, locales, directories and memory that the parameters require.
  */
-async function tryOnHosts(
+async function testParametersOnHosts(
   ports: ApiPorts,
-  { primary, others, server }: Takeover,
+  { primary, others, server }: Adoption,
   { postgres }: ClusterSpec,
 ): Promise<readonly string[]> {
   const major = Number.parseInt(server.version, 10);
   const hosts = [primary, ...others].filter(({ facts }) => facts.equipment.whyNoPrograms === null);
-  const tried = hosts.map(async ({ member: { id, name } }) => {
+  const obstaclesByHost = hosts.map(async ({ member: { id, name } }) => {
     const parameters = parametersOf(postgres?.parameters, id, "primary") ?? {};
-    const result = trialOf(await ports.ask(id, TRY_PARAMETERS, { parameters, major }));
+    const result = testResultOf(await ports.ask(id, TRY_PARAMETERS, { parameters, major }));
     if (result.kind === "fits") return [];
     return result.kind === "refused"
       ? [
@@ -95,7 +98,7 @@ async function tryOnHosts(
         ]
       : [`These settings could not be tested with PostgreSQL on ${name}: ${result.why}. Try again.`];
   });
-  return (await Promise.all(tried)).flat();
+  return (await Promise.all(obstaclesByHost)).flat();
 }
 
 /**
@@ -103,14 +106,14 @@ async function tryOnHosts(
  *
  * @throws {ApiProblem} 409 with the plan's obstacles.
  */
-export async function prepareTakeover(
+export async function prepareAdoption(
   ports: ApiPorts,
   caller: RequestCaller,
   member: Member,
-  choices: TakeoverChoices,
-): Promise<TakeoverPlan> {
-  const { plan } = await lookAndPlan(ports, member, choices);
-  if (plan.obstacles.length > 0) throw notTakenOver(member, plan.obstacles.join(" "));
+  choices: AdoptionChoices,
+): Promise<AdoptionPlan> {
+  const { plan } = await collectFactsAndPlan(ports, member, choices);
+  if (plan.obstacles.length > 0) throw adoptionRefusal(member, plan.obstacles.join(" "));
   await changeSpec(ports, changeRequestOf(ports, caller), ({ state }) => {
     const spec = plan.spec(state.spec);
     return isSameJson(spec, state.spec) ? { change: null } : toSpec(state, spec);
@@ -120,7 +123,7 @@ export async function prepareTakeover(
   return plan;
 }
 
-function notTakenOver({ name }: Member, why: string): ApiProblem {
+function adoptionRefusal({ name }: Member, why: string): ApiProblem {
   return conflict(
     "existing-server-unsuitable",
     `The PostgreSQL on ${name} cannot be taken over: ${why}`,

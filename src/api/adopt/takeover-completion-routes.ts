@@ -1,7 +1,7 @@
 /** Completes an adoption that release 0.3.0 performed. */
 
-import { CLOSE_FORMER_WAYS } from "../../cluster/adopt/calls.ts";
-import { type Completion, planCompletion } from "../../cluster/adopt/completion.ts";
+import { DISABLE_FORMER_STARTS } from "../../cluster/adopt/calls.ts";
+import { type CompletionPlan, planCompletion } from "../../cluster/adopt/completion.ts";
 import { namesOf } from "../../cluster/parameters/parameters.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
@@ -14,19 +14,19 @@ import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { changeRequestOf, type RequestCaller } from "../http/submit.ts";
 import { validateParameters } from "../parameters/validate-parameters.ts";
-import { lookAtHosts } from "./existing-server.ts";
-import { type TakeoverCompletionDocument, TakeoverCompletionSchema } from "./existing-server-documents.ts";
+import { collectHostFacts } from "./existing-server.ts";
+import { type AdoptionCompletionDocument, AdoptionCompletionSchema } from "./existing-server-documents.ts";
 
 /** The endpoints that show the plan of the completion, and carry it out. */
-export const takeoverCompletionRoutes = [
+export const adoptionCompletionRoutes = [
   read("GET /v1/cluster/takeover", {
     scope: "admin",
     group: "cluster",
     summary: "Show what the takeover of this cluster's PostgreSQL has left undone",
     description:
       "Only reads. Release 0.3.0 left settings out of the spec, and the former ways to start the servers open.",
-    answers: { 200: TakeoverCompletionSchema },
-    show: async ({ ports }) => documentOf(await look(ports)),
+    answers: { 200: AdoptionCompletionSchema },
+    show: async ({ ports }) => documentOf(await readCompletionPlan(ports)),
   }),
   action("POST /v1/cluster/takeover", {
     scope: "admin",
@@ -35,48 +35,52 @@ export const takeoverCompletionRoutes = [
     description:
       "Restarts nothing, and can be repeated. `changes` are those that a second check confirms; `obstacles` is what stays undone.",
     body: EmptyRequestSchema,
-    answers: { 200: TakeoverCompletionSchema },
+    answers: { 200: AdoptionCompletionSchema },
     takesKey: false,
     run: ({ ports, caller }) => complete(ports, caller),
   }),
 ];
 
-async function look(ports: ApiPorts): Promise<Completion> {
+async function readCompletionPlan(ports: ApiPorts): Promise<CompletionPlan> {
   const { state } = readSnapshot(ports);
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   if (state.initialization?.options.isExisting !== true || primary === undefined)
-    throw refused("this cluster was not created with 'guacamole adopt'.");
-  const { takeover, silent } = await lookAtHosts(ports, primary, {});
-  const plan = planCompletion(takeover);
-  return { ...plan, obstacles: [...silent, ...plan.obstacles] };
+    throw completionRefusal("this cluster was not created with 'guacamole adopt'.");
+  const { adoption, unansweredObstacles } = await collectHostFacts(ports, primary, {});
+  const plan = planCompletion(adoption);
+  return { ...plan, obstacles: [...unansweredObstacles, ...plan.obstacles] };
 }
 
-async function complete(ports: ApiPorts, caller: RequestCaller): Promise<TakeoverCompletionDocument> {
-  const { result: made } = await changeSpec(ports, changeRequestOf(ports, caller), async (snapshot) => {
-    const plan = await look(ports);
-    if (plan.obstacles.length > 0) throw refused(plan.obstacles.join(" "));
-    if (namesOf(plan.parameters).length === 0) return { change: null, result: plan };
-    const { after } = await validateParameters(ports, snapshot, caller, plan.parameters, true);
-    const { spec } = snapshot.state;
-    const postgres = postgresWithoutDefaults(after, spec.postgres?.drift) ?? {};
-    return { ...toSpec(snapshot.state, { ...spec, postgres }), result: plan };
-  });
-  const closed = await Promise.all(
+async function complete(ports: ApiPorts, caller: RequestCaller): Promise<AdoptionCompletionDocument> {
+  const { result: appliedPlan } = await changeSpec(
+    ports,
+    changeRequestOf(ports, caller),
+    async (snapshot) => {
+      const plan = await readCompletionPlan(ports);
+      if (plan.obstacles.length > 0) throw completionRefusal(plan.obstacles.join(" "));
+      if (namesOf(plan.parameters).length === 0) return { change: null, result: plan };
+      const { after } = await validateParameters(ports, snapshot, caller, plan.parameters, true);
+      const { spec } = snapshot.state;
+      const postgres = postgresWithoutDefaults(after, spec.postgres?.drift) ?? {};
+      return { ...toSpec(snapshot.state, { ...spec, postgres }), result: plan };
+    },
+  );
+  const disableFailures = await Promise.all(
     stayingDataMembers(readSnapshot(ports).state).map(async ({ id, name }) => {
-      const answer = await ports.ask(id, CLOSE_FORMER_WAYS, null);
+      const answer = await ports.ask(id, DISABLE_FORMER_STARTS, null);
       return answer.ok ? [] : [`On ${name}: ${answer.error}`];
     }),
   );
-  const left = await look(ports);
-  const isLeft = ({ member, subject }: Completion["changes"][number]) =>
-    left.changes.some((each) => each.member === member && each.subject === subject);
+  const remainingPlan = await readCompletionPlan(ports);
+  const isStillPending = ({ member, subject }: CompletionPlan["changes"][number]) =>
+    remainingPlan.changes.some((each) => each.member === member && each.subject === subject);
   return documentOf({
-    changes: (made?.changes ?? []).filter((change) => !isLeft(change)),
-    warnings: made?.warnings ?? left.warnings,
+    changes: (appliedPlan?.changes ?? []).filter((change) => !isStillPending(change)),
+    warnings: appliedPlan?.warnings ?? remainingPlan.warnings,
     obstacles: [
-      ...closed.flat(),
-      ...left.obstacles,
-      ...left.changes.map(
+      ...disableFailures.flat(),
+      ...remainingPlan.obstacles,
+      ...remainingPlan.changes.map(
         ({ member, subject }) => `Not done${member === null ? "" : ` on ${member}`}: ${subject}.`,
       ),
     ],
@@ -87,11 +91,11 @@ function documentOf({
   changes,
   warnings,
   obstacles,
-}: Omit<Completion, "parameters">): TakeoverCompletionDocument {
+}: Omit<CompletionPlan, "parameters">): AdoptionCompletionDocument {
   return { changes: [...changes], warnings: [...warnings], obstacles: [...obstacles] };
 }
 
-function refused(why: string): ApiProblem {
+function completionRefusal(why: string): ApiProblem {
   return conflict(
     "existing-server-unsuitable",
     `The takeover cannot be completed: ${why}`,

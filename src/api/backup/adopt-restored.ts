@@ -6,26 +6,26 @@ import type { Position } from "../../base/lsn.ts";
 import { RESTORE } from "../../cluster/backup/calls.ts";
 import { highestTimeline } from "../../cluster/backup/histories.ts";
 import type { RestoreQuestion, RestoreReport } from "../../cluster/backup/restore.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { archiveNow } from "../../job-launch/archive-now.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { dispatcherOf, readSnapshot, requireReign } from "../http/read-snapshot.ts";
+import { dispatcherOf, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
 import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
 
 /**
  * The limit for each wait: for PostgreSQL to start with the restored data, and for the next epoch to begin.
  */
-const START_MS_MAX = 60_000;
+const WAIT_MS_MAX = 60_000;
 const POLL_MS = 100;
 /**
  * How long the accepted data loss remains valid, and so how long the leader may take to choose the restored
  * member as the successor.
  */
-const ACCEPTED_MS = 300_000;
+const ACCEPTED_LOSS_VALID_MS = 300_000;
 
 /**
  * Returns once the member is the primary of a new epoch, or once the data loss is accepted and the leader is
@@ -47,15 +47,15 @@ export async function adoptRestored(
       `PostgreSQL on ${member.name} is stopped, so it cannot become primary. Nothing was changed.`,
       `Run 'guacamole member start ${member.name}' first.`,
     );
-  const untilMs = ports.clock.nowMs() + ACCEPTED_MS;
+  const untilMs = ports.clock.nowMs() + ACCEPTED_LOSS_VALID_MS;
   while (true) {
     await requireMajority(ports);
     const snapshot = readSnapshot(ports);
-    const { epoch, primaryId } = requireReign(snapshot, "to replace");
-    const doubted = doubtOfMember(snapshot, member.id);
+    const { epoch, primaryId } = requireEpochState(snapshot, "to replace");
+    const dataDoubt = whyMemberDataUnknown(snapshot, member.id);
     // A doubt of the kind `restored` is not passed on, because the supervisor knows by itself whether
     // restored data is still in place.
-    const doubt = doubted?.kind === "restored" ? undefined : doubted?.why;
+    const doubt = dataDoubt?.kind === "restored" ? undefined : dataDoubt?.why;
     const { dataId } = statusOf(snapshot, member.id)?.promises ?? {};
     const question: RestoreQuestion = {
       kind: "adopt-restored",
@@ -75,12 +75,12 @@ export async function adoptRestored(
     // that is about to be replaced.
     if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(dispatcherOf(ports));
     const isAccepted = await acceptLoss(ports, caller, member, { epoch, position });
-    const next = await awaitSome(ports, () => reignAfter(ports, epoch));
-    if (next?.primaryId === member.id) {
-      await giveUpOthers(ports, caller, member);
+    const nextEpoch = await pollUntilNonNull(ports, () => epochStateAfter(ports, epoch));
+    if (nextEpoch?.primaryId === member.id) {
+      await reinitializeWaitingMembers(ports, caller, member);
       return report;
     }
-    if (next === null && isAccepted) return report;
+    if (nextEpoch === null && isAccepted) return report;
     if (ports.clock.nowMs() > untilMs)
       throw conflict(
         "restore-refused",
@@ -113,10 +113,10 @@ async function acceptLoss(
   ports: ApiPorts,
   caller: RequestCaller,
   { id: memberId, name }: Member,
-  shown: { readonly epoch: Reign["epoch"]; readonly position: Position },
+  restoredState: { readonly epoch: EpochState["epoch"]; readonly position: Position },
 ): Promise<boolean> {
-  const expiresAtMs = ports.clock.wallMs() + ACCEPTED_MS;
-  const change = { kind: "accept-loss", ...shown, memberId, expiresAtMs, isRestored: true } as const;
+  const expiresAtMs = ports.clock.wallMs() + ACCEPTED_LOSS_VALID_MS;
+  const change = { kind: "accept-loss", ...restoredState, memberId, expiresAtMs, isRestored: true } as const;
   try {
     await submit(ports, changeRequestOf(ports, caller), change);
     return true;
@@ -131,7 +131,7 @@ async function acceptLoss(
   }
 }
 
-function reignAfter(ports: ApiPorts, epoch: Reign["epoch"]): Reign | null {
+function epochStateAfter(ports: ApiPorts, epoch: EpochState["epoch"]): EpochState | null {
   const { reign } = readSnapshot(ports).state;
   return reign === null || reign.epoch === epoch ? null : reign;
 }
@@ -159,14 +159,14 @@ export async function askToRestore(
  * @returns the end of the restored WAL, as the member reports it.
  */
 async function awaitRestored(ports: ApiPorts, member: Member): Promise<Position> {
-  const isStarted = () => {
+  const positionIfStarted = () => {
     const status = statusOf(readSnapshot(ports), member.id);
     const postgres = status?.isRestored === true ? status.postgres : null;
     return postgres?.kind === "standby" && postgres.isReplayingOwnWal !== true
       ? { timeline: postgres.timeline, lsn: postgres.receivedLsn }
       : null;
   };
-  const position = await awaitSome(ports, isStarted);
+  const position = await pollUntilNonNull(ports, positionIfStarted);
   if (position !== null) return position;
   throw new ApiProblem({
     status: 504,
@@ -181,7 +181,11 @@ async function awaitRestored(ports: ApiPorts, member: Member): Promise<Position>
  * different data too, or have lost their data directory. Switching to this member's data settles those cases:
  * they are cloned like all other members.
  */
-async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Member): Promise<void> {
+async function reinitializeWaitingMembers(
+  ports: ApiPorts,
+  caller: RequestCaller,
+  member: Member,
+): Promise<void> {
   const snapshot = readSnapshot(ports);
   const others = snapshot.state.members.filter(
     ({ id, data }) =>
@@ -189,7 +193,7 @@ async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Memb
       data !== "replace" &&
       (statusOf(snapshot, id)?.reason === "data-directory-missing" ||
         statusOf(snapshot, id)?.foundRestore !== undefined ||
-        doubtOfMember(snapshot, id)?.kind === "other"),
+        whyMemberDataUnknown(snapshot, id)?.kind === "other"),
   );
   for (const { id } of others) {
     const changeRequest = changeRequestOf(ports, caller);
@@ -198,12 +202,12 @@ async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Memb
   }
 }
 
-/** Polls until the callback returns a value. Returns null after `START_MS_MAX`. */
-async function awaitSome<T>(ports: ApiPorts, look: () => T | null): Promise<T | null> {
-  const untilMs = ports.clock.nowMs() + START_MS_MAX;
+/** Polls until the callback returns a value. Returns null after `WAIT_MS_MAX`. */
+async function pollUntilNonNull<T>(ports: ApiPorts, read: () => T | null): Promise<T | null> {
+  const untilMs = ports.clock.nowMs() + WAIT_MS_MAX;
   while (ports.clock.nowMs() < untilMs) {
-    const seen = look();
-    if (seen !== null) return seen;
+    const value = read();
+    if (value !== null) return value;
     await ports.clock.sleep(POLL_MS);
   }
   return null;

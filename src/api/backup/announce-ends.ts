@@ -2,15 +2,15 @@
  * Describes which protections a change of the spec turns off. A protection is a setting that guards the data,
  * such as archiving or a backup schedule.
  */
-import { endedProtections, endingArchivers } from "../../cluster/backup/protections.ts";
+import { lostProtections, membersLosingArchiving } from "../../cluster/backup/protections.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
+import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { ApiProblem } from "../http/problem.ts";
 
 /** The name of each protection, and the consequence of turning it off. */
-export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: string, loss: string]>> = {
+export const PROTECTION_TEXTS: Readonly<Record<Protection, readonly [name: string, loss: string]>> = {
   archive: ["the archiving of WAL", "later commits cannot be restored from a backup"],
   "restore-command": ["the fetching of WAL (restore_command)", "no backup can be restored or tested"],
   "backup-schedule": ["the schedule of backups", "backups are made only on request"],
@@ -27,31 +27,36 @@ export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: strin
  * calls this before it commits.
  *
  * @param request null for a dry run.
- * @param putOut sentences about the roles that the change locks out of the poolers. They need confirmation in
+ * @param poolerLockouts sentences about the roles that the change locks out of the poolers. They need confirmation in
  * the same way.
- * @param ofPublications sentences about harm to the writers and subscribers of published tables. They need
+ * @param publicationWarnings sentences about harm to the writers and subscribers of published tables. They need
  * confirmation too.
- * @throws {ApiProblem} 409 if there is any sentence and the request has the header `KEEP_PROTECTIONS`.
+ * @throws {ApiProblem} 409 if there is any sentence and the request has the header `KEEP_PROTECTIONS_HEADER`.
  */
-export function announceEnds(
+export function announceEndedProtections(
   state: ClusterState,
   spec: ClusterSpec,
   request: Request | null,
-  putOut: readonly string[] = [],
-  ofPublications: readonly string[] = [],
+  poolerLockouts: readonly string[] = [],
+  publicationWarnings: readonly string[] = [],
 ): string[] {
-  const ends = endedProtections(state, spec);
+  const ends = lostProtections(state, spec);
   const sentences = ends.map((protection) => {
-    const [name, loss] = PROTECTION_WORDS[protection];
-    const where = protection === "archive" ? whilePrimary(state, endingArchivers(state, spec)) : "";
-    return `This ENDS ${name}${where}: ${loss}.`;
+    const [name, loss] = PROTECTION_TEXTS[protection];
+    const condition =
+      protection === "archive" ? whilePrimaryClause(state, membersLosingArchiving(state, spec)) : "";
+    return `This ENDS ${name}${condition}: ${loss}.`;
   });
-  sentences.push(...putOut, ...ofPublications);
-  if (sentences.length === 0 || request?.headers.get(KEEP_PROTECTIONS) !== "true") return sentences;
+  sentences.push(...poolerLockouts, ...publicationWarnings);
+  if (sentences.length === 0 || request?.headers.get(KEEP_PROTECTIONS_HEADER) !== "true") return sentences;
   throw new ApiProblem({
     status: 409,
     code:
-      ends.length > 0 ? "protection-ends" : putOut.length > 0 ? "puts-out-of-pooler" : "publication-harms",
+      ends.length > 0
+        ? "protection-ends"
+        : poolerLockouts.length > 0
+          ? "puts-out-of-pooler"
+          : "publication-harms",
     detail: sentences.join(" "),
     hint: "Nothing was changed. If that is meant, send the request without the header X-Keep-Protections.",
     ends,
@@ -62,7 +67,7 @@ export function announceEnds(
  * Returns a clause such as " while m1 or m2 is primary", or the empty string if the names are those of all
  * members with data.
  */
-export function whilePrimary({ members }: ClusterState, names: readonly string[]): string {
+export function whilePrimaryClause({ members }: ClusterState, names: readonly string[]): string {
   const isAll = names.length === members.filter(({ kind }) => kind === "data").length;
   return isAll ? "" : ` while ${names.join(" or ")} is primary`;
 }

@@ -11,14 +11,14 @@ import {
   type ArchiveSetting,
   archiveDirectoryOf,
   archiveSettingOf,
+  DEFAULT_PGBACKREST_CALL,
   directoryCommands,
   directoryInCommand,
   isArchiveModeOn,
-  PLAIN_PGBACKREST,
   stanzaCommands,
   withoutMajor,
 } from "../../cluster/backup/archive-setting.ts";
-import { STANZA } from "../../cluster/backup/backup-tool.ts";
+import { STANZA_NAME_PATTERN } from "../../cluster/backup/backup-tool.ts";
 import { TRY_ARCHIVE } from "../../cluster/backup/calls.ts";
 import { ARCHIVE_COMMANDS } from "../../cluster/parameters/parameter-rules.ts";
 import { changedLayers, namesOf, type ParameterChanges } from "../../cluster/parameters/parameters.ts";
@@ -32,16 +32,16 @@ import { contradiction, type SpecCall, withSections } from "../spec/section.ts";
 
 const FIELD = "backups.archive";
 /** The feature level from which no member can go back to a release without `guacamole wal`. */
-const LEVEL = 7;
-const NOT_SHARED =
+const WAL_COMMAND_FEATURE_LEVEL = 7;
+const NOT_SHARED_PROBLEM =
   "the directory is empty on this host but not on another, so it is not shared. Mount the same storage on every host";
 /** The parameters that say how WAL is archived and fetched. */
-const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
+const ARCHIVING_PARAMETERS = [...ARCHIVE_COMMANDS, "archive_library"];
 /**
  * The parameters that the setting adds unless they are set. `archive_timeout` makes a server with few writes
  * archive its WAL too.
  */
-const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
+const DEFAULT_PARAMETERS = { archive_mode: "on", archive_timeout: "1min" };
 
 export const archiveDirectorySchema = (description: string) =>
   t.String({ pattern: ONE_LINE, minLength: 1, maxLength: 500, description });
@@ -53,7 +53,10 @@ export const ArchiveSettingSchema = orNull(
         archiveDirectorySchema("Archive WAL to this directory, which must exist on every host"),
       ),
       stanza: t.Optional(
-        t.String({ pattern: STANZA.source, description: "Archive WAL to this pgBackRest stanza" }),
+        t.String({
+          pattern: STANZA_NAME_PATTERN.source,
+          description: "Archive WAL to this pgBackRest stanza",
+        }),
       ),
     },
     {
@@ -65,7 +68,7 @@ export const ArchiveSettingSchema = orNull(
 );
 
 type Call = SpecCall & { readonly isDryRun: boolean };
-type Sent = Static<typeof ArchiveSettingSchema> | undefined;
+type RequestedSetting = Static<typeof ArchiveSettingSchema> | undefined;
 
 /**
  * Returns the spec as clients see it: without the `archive_command` and `restore_command` that the setting
@@ -85,52 +88,64 @@ export function withoutArchiveCommands(spec: ClusterSpec): ClusterSpec {
 export async function withArchiveSetting(
   call: Call,
   target: ClusterSpec,
-  sent: Sent,
+  requested: RequestedSetting,
 ): Promise<{ readonly target: ClusterSpec; readonly notices: readonly string[] }> {
   const { spec } = call.state;
-  const present = archiveSettingOf(spec);
-  const had = spec.postgres?.parameters?.cluster ?? {};
+  const currentSetting = archiveSettingOf(spec);
+  const currentParameters = spec.postgres?.parameters?.cluster ?? {};
   const { cluster = {} } = target.postgres?.parameters ?? {};
   // The parameters can lack the commands, or contradict the setting, only if this request has replaced them.
-  const isReplaced = !isSameJson(target.postgres, spec.postgres);
-  const written = isReplaced ? ARCHIVERS.filter((name) => cluster[name] && cluster[name] !== had[name]) : [];
-  const kept: ParameterChanges =
-    present === null ? {} : Object.fromEntries(ARCHIVE_COMMANDS.map((name) => [name, had[name] ?? null]));
+  const areParametersReplaced = !isSameJson(target.postgres, spec.postgres);
+  const explicitlySet = areParametersReplaced
+    ? ARCHIVING_PARAMETERS.filter((name) => cluster[name] && cluster[name] !== currentParameters[name])
+    : [];
+  const currentCommands: ParameterChanges =
+    currentSetting === null
+      ? {}
+      : Object.fromEntries(ARCHIVE_COMMANDS.map((name) => [name, currentParameters[name] ?? null]));
   const result = (changes: ParameterChanges, notices: readonly string[] = []) => ({
     target: withParameters(target, changes),
     notices,
   });
   // Turning archiving off retains both commands. Without `archive_command`, PostgreSQL would accumulate all
   // WAL until its restart, and restores need `restore_command`.
-  if (sent === null)
-    return result({ ...kept, ...cluster, ...(isArchiveModeOn(had) ? { archive_mode: "off" } : {}) });
-  if (sent === undefined) {
-    if (present === null || !isReplaced) return result({});
-    const defaults = written.length > 0 ? {} : DEFAULTS;
-    const library = written.includes("archive_library") ? { archive_command: null } : {};
+  if (requested === null)
+    return result({
+      ...currentCommands,
+      ...cluster,
+      ...(isArchiveModeOn(currentParameters) ? { archive_mode: "off" } : {}),
+    });
+  if (requested === undefined) {
+    if (currentSetting === null || !areParametersReplaced) return result({});
+    const defaults = explicitlySet.length > 0 ? {} : DEFAULT_PARAMETERS;
+    const libraryChanges = explicitlySet.includes("archive_library") ? { archive_command: null } : {};
     return result({
       ...defaults,
-      archive_mode: had["archive_mode"] ?? null,
-      ...kept,
-      ...library,
+      archive_mode: currentParameters["archive_mode"] ?? null,
+      ...currentCommands,
+      ...libraryChanges,
       ...cluster,
     });
   }
-  const wanted = settingFrom(sent);
+  const wantedSetting = settingFrom(requested);
   const isOff = cluster["archive_mode"] !== undefined && !isArchiveModeOn(cluster);
-  const isTurnedOff = isOff && cluster["archive_mode"] !== had["archive_mode"];
-  const [other] = [...written, ...(isTurnedOff ? ["archive_mode"] : [])];
-  if (other !== undefined)
-    throw contradiction(FIELD, `it sets ${other}, which postgres.parameters sets too. Leave out one of them`);
-  const inUse = present === null ? [] : [present, { directory: archiveDirectoryOf(spec) }];
-  const isSame = inUse.some((each) => isSameJson(each, wanted));
-  const { commands, notices } = isSame
-    ? { commands: (await renewed(call, wanted)) ?? kept, notices: [] }
-    : await tried(call, target, wanted);
-  if (isSame && !isReplaced) return result(commands);
+  const isTurnedOff = isOff && cluster["archive_mode"] !== currentParameters["archive_mode"];
+  const [conflictingParameter] = [...explicitlySet, ...(isTurnedOff ? ["archive_mode"] : [])];
+  if (conflictingParameter !== undefined)
+    throw contradiction(
+      FIELD,
+      `it sets ${conflictingParameter}, which postgres.parameters sets too. Leave out one of them`,
+    );
+  const settingsInUse =
+    currentSetting === null ? [] : [currentSetting, { directory: archiveDirectoryOf(spec) }];
+  const isSettingUnchanged = settingsInUse.some((each) => isSameJson(each, wantedSetting));
+  const { commands, notices } = isSettingUnchanged
+    ? { commands: (await refreshedStanzaCommands(call, wantedSetting)) ?? currentCommands, notices: [] }
+    : await testNewSetting(call, target, wantedSetting);
+  if (isSettingUnchanged && !areParametersReplaced) return result(commands);
   const library = cluster["archive_library"] ? { archive_library: null } : {};
   return result(
-    { ...DEFAULTS, ...cluster, ...(isOff ? { archive_mode: "on" } : {}), ...library, ...commands },
+    { ...DEFAULT_PARAMETERS, ...cluster, ...(isOff ? { archive_mode: "on" } : {}), ...library, ...commands },
     notices,
   );
 }
@@ -139,14 +154,14 @@ export async function withArchiveSetting(
  * Validates and normalizes an archive directory. The result has no trailing slash.
  * @throws {ApiProblem} 422
  */
-export function archiveDirectoryFrom(field: string, sent: string): string {
-  if (!sent.startsWith("/")) throw contradiction(field, "it must be an absolute path");
-  return posix.resolve(sent);
+export function archiveDirectoryFrom(field: string, requested: string): string {
+  if (!requested.startsWith("/")) throw contradiction(field, "it must be an absolute path");
+  return posix.resolve(requested);
 }
 
 /** Checks that every member has the command `guacamole wal`. @throws {ApiProblem} 409 */
 export function requireWalCommand({ featureLevel }: SpecCall["state"]): void {
-  if (featureLevel >= LEVEL) return;
+  if (featureLevel >= WAL_COMMAND_FEATURE_LEVEL) return;
   throw conflict(
     "archive-refused",
     "Members of this cluster may still run a release that does not support this archive setting. Nothing was changed.",
@@ -154,7 +169,7 @@ export function requireWalCommand({ featureLevel }: SpecCall["state"]): void {
   );
 }
 
-function settingFrom({ directory, stanza }: NonNullable<Sent>): ArchiveSetting {
+function settingFrom({ directory, stanza }: NonNullable<RequestedSetting>): ArchiveSetting {
   if (stanza !== undefined && directory === undefined) return { stanza };
   if (directory === undefined || stanza !== undefined)
     throw contradiction(FIELD, "it needs either 'directory' or 'stanza'");
@@ -162,10 +177,10 @@ function settingFrom({ directory, stanza }: NonNullable<Sent>): ArchiveSetting {
 }
 
 /** Has every reachable host test a new archive setting, and returns the commands for that setting. */
-async function tried(
+async function testNewSetting(
   call: Call,
   target: ClusterSpec,
-  wanted: ArchiveSetting,
+  wantedSetting: ArchiveSetting,
 ): Promise<{ readonly commands: ArchiveCommands; readonly notices: readonly string[] }> {
   const { caller, state } = call;
   if (!mayDo(caller.scopes, "admin"))
@@ -176,7 +191,7 @@ async function tried(
   // A drill refuses the test, because the hosts would write to the archive.
   if (state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
   const { cluster: _cluster, ...others } = target.postgres?.parameters ?? {};
-  const overriding = namesOf(others).find((name) => [...ARCHIVERS, "archive_mode"].includes(name));
+  const overriding = namesOf(others).find((name) => [...ARCHIVING_PARAMETERS, "archive_mode"].includes(name));
   if (overriding !== undefined)
     throw contradiction(
       FIELD,
@@ -184,55 +199,62 @@ async function tried(
     );
   // If archiving was turned off or partly changed, it resumes in the subdirectory of the current major
   // version.
-  const had = state.spec.postgres?.parameters?.cluster ?? {};
-  const [last = null] = ARCHIVE_COMMANDS.flatMap((name) => directoryInCommand(had[name] ?? "") ?? []);
-  const place =
-    "directory" in wanted && last !== null && withoutMajor(last) === wanted.directory
-      ? { directory: last }
-      : wanted;
-  let answers = await askHosts(call, place);
-  const reached = answers.filter(({ answer }) => answer !== null);
-  const [marker] = reached;
-  const isNew = reached.every(({ answer }) => answer?.ok && answer.value.isEmpty);
+  const currentParameters = state.spec.postgres?.parameters?.cluster ?? {};
+  const [previousDirectory = null] = ARCHIVE_COMMANDS.flatMap(
+    (name) => directoryInCommand(currentParameters[name] ?? "") ?? [],
+  );
+  const location =
+    "directory" in wantedSetting &&
+    previousDirectory !== null &&
+    withoutMajor(previousDirectory) === wantedSetting.directory
+      ? { directory: previousDirectory }
+      : wantedSetting;
+  let answers = await askHosts(call, location);
+  const reachableHosts = answers.filter(({ answer }) => answer !== null);
+  const [markingHost] = reachableHosts;
+  const isEmptyEverywhere = reachableHosts.every(({ answer }) => answer?.ok && answer.value.isEmpty);
   // One host writes a marker file into the empty directory. The other hosts prove that they share the storage
   // by seeing that file. A dry run uses a separate marker file, which does not make the directory an archive.
-  if (isNew && marker !== undefined) {
-    const marked = call.isDryRun
-      ? { ...place, trial: Buffer.from(call.ports.newSalt(4)).readUInt32BE() }
-      : place;
-    await call.ports.ask(marker.id, TRY_ARCHIVE, { ...marked, marks: true });
-    answers = await askHosts(call, marked);
+  if (isEmptyEverywhere && markingHost !== undefined) {
+    const markerRequest = call.isDryRun
+      ? { ...location, trial: Buffer.from(call.ports.newSalt(4)).readUInt32BE() }
+      : location;
+    await call.ports.ask(markingHost.id, TRY_ARCHIVE, { ...markerRequest, marks: true });
+    answers = await askHosts(call, markerRequest);
     // After a dry run or a failed test, the marker file is removed. It may lie in that host's unmounted mount
     // point, which would then look like the archive whenever the disk is not mounted.
     if (
       call.isDryRun ||
       answers.some(({ answer }) => answer !== null && (!answer.ok || answer.value.isEmpty))
     )
-      await call.ports.ask(marker.id, TRY_ARCHIVE, { ...marked, unmarks: true });
+      await call.ports.ask(markingHost.id, TRY_ARCHIVE, { ...markerRequest, unmarks: true });
   }
   const problems = answers.flatMap(({ name, answer }) => {
-    if (answer?.ok && answer.value.isEmpty) return [{ name, problem: NOT_SHARED }];
+    if (answer?.ok && answer.value.isEmpty) return [{ name, problem: NOT_SHARED_PROBLEM }];
     const problem = answer?.ok === false ? `the test did not run (${answer.error})` : answer?.value.problem;
     return problem == null ? [] : [{ name, problem }];
   });
-  const told = [...Map.groupBy(problems, ({ problem }) => problem)].map(
+  const problemSentences = [...Map.groupBy(problems, ({ problem }) => problem)].map(
     ([problem, hosts]) => `On ${hosts.map(({ name }) => name).join(", ")}: ${problem}.`,
   );
-  if (told.length > 0) throw conflict("archive-refused", `${told.join(" ")} Nothing was changed.`);
+  if (problemSentences.length > 0)
+    throw conflict("archive-refused", `${problemSentences.join(" ")} Nothing was changed.`);
   const notices = answers.flatMap(({ name, answer }) =>
     answer === null ? `${name} cannot be reached, so it is not known whether it can archive there.` : [],
   );
-  if ("directory" in place) {
-    if (target.backups?.retention !== undefined && last !== place.directory)
+  if ("directory" in location) {
+    if (target.backups?.retention !== undefined && previousDirectory !== location.directory)
       notices.push(
-        `The retention removes the WAL in ${place.directory} that no backup in 'guacamole backup list' needs.`,
+        `The retention removes the WAL in ${location.directory} that no backup in 'guacamole backup list' needs.`,
       );
-    return { commands: directoryCommands(place.directory), notices };
+    return { commands: directoryCommands(location.directory), notices };
   }
-  const calls = answers.flatMap(({ answer }) => (answer?.ok ? (answer.value.pgbackrest ?? []) : []));
-  const [first = PLAIN_PGBACKREST] = calls;
-  if (calls.every((each) => isSameJson(each, first)))
-    return { commands: stanzaCommands(place.stanza, first), notices };
+  const pgBackRestCalls = answers.flatMap(({ answer }) =>
+    answer?.ok ? (answer.value.pgbackrest ?? []) : [],
+  );
+  const [first = DEFAULT_PGBACKREST_CALL] = pgBackRestCalls;
+  if (pgBackRestCalls.every((each) => isSameJson(each, first)))
+    return { commands: stanzaCommands(location.stanza, first), notices };
   throw conflict(
     "archive-refused",
     "The hosts differ in program or config-file under [backup] of guacamole.toml, but all must use the same archive_command. Nothing was changed.",
@@ -244,13 +266,16 @@ async function tried(
  * Rebuilds the commands of the current stanza from the hosts' configuration files, if all hosts agree on how
  * to call pgBackRest. Returns null if the commands stay as they are.
  */
-async function renewed(call: SpecCall, setting: ArchiveSetting): Promise<ArchiveCommands | null> {
+async function refreshedStanzaCommands(
+  call: SpecCall,
+  setting: ArchiveSetting,
+): Promise<ArchiveCommands | null> {
   if (!("stanza" in setting) || !mayDo(call.caller.scopes, "admin")) return null;
-  const calls = (await askHosts(call, setting)).map(({ answer }) =>
+  const pgBackRestCalls = (await askHosts(call, setting)).map(({ answer }) =>
     answer?.ok ? answer.value.pgbackrest : undefined,
   );
-  const [first] = calls;
-  return first !== undefined && calls.every((each) => isSameJson(each, first))
+  const [first] = pgBackRestCalls;
+  return first !== undefined && pgBackRestCalls.every((each) => isSameJson(each, first))
     ? stanzaCommands(setting.stanza, first)
     : null;
 }

@@ -1,11 +1,11 @@
-import { standingsOf } from "../../cluster/backup/faults.ts";
+import { assessBackups } from "../../cluster/backup/faults.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { planBackup } from "../../job-launch/plan-backup.ts";
 import { listBackups } from "../../job-launch/plan-rehearsal.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { conflict, granted } from "../http/problem.ts";
+import { conflict, requireGranted } from "../http/problem.ts";
 import { dispatcherOf, namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import {
   BackupRequestSchema,
@@ -41,12 +41,14 @@ export const backupRoutes = [
     answers: { 202: BegunBackupSchema },
     operationKind: "backup",
     plan({ ports, state, body }) {
-      const named = body.member === undefined ? undefined : namedMember(state, body.member);
-      const { member, begin } = granted(planBackup(dispatcherOf(ports), { ...body, member: named }));
+      const namedHost = body.member === undefined ? undefined : namedMember(state, body.member);
+      const { member, begin } = requireGranted(
+        planBackup(dispatcherOf(ports), { ...body, member: namedHost }),
+      );
       return {
         member,
         async run(operation): Promise<BegunBackupDocument> {
-          const name = granted(await begin(operation));
+          const name = requireGranted(await begin(operation));
           return {
             ...(await describeBackups(ports)),
             ...(name === undefined ? {} : { name }),
@@ -55,7 +57,7 @@ export const backupRoutes = [
         },
       };
     },
-    showAgain: async ({ ports }, { id }) => ({ ...(await describeBackups(ports)), operation: id }),
+    showRepeated: async ({ ports }, { id }) => ({ ...(await describeBackups(ports)), operation: id }),
   }),
 ];
 
@@ -72,22 +74,22 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
     ({ member: { name }, answer }) =>
       answer.ok ? { name, report: answer.value, error: null } : { name, report: null, error: answer.error },
   );
-  const all = answers.flatMap(({ name, report }) =>
+  const listedCopies = answers.flatMap(({ name, report }) =>
     (report?.backups ?? []).map((backup) => ({ backup, seenBy: name, directory: report?.directory ?? "" })),
   );
   // Members that share their storage list the same backups.
-  const groups = [...Map.groupBy(all, ({ backup }) => backup.name).values()];
+  const groups = [...Map.groupBy(listedCopies, ({ backup }) => backup.name).values()];
   const backups = groups
-    .flatMap((same) =>
-      same[0] === undefined ? [] : [{ ...same[0], seenBy: same.map(({ seenBy }) => seenBy) }],
+    .flatMap((copies) =>
+      copies[0] === undefined ? [] : [{ ...copies[0], seenBy: copies.map(({ seenBy }) => seenBy) }],
     )
     .sort((one, other) => one.backup.endedAtMs - other.backup.endedAtMs);
-  const standings = standingsOf(
+  const assessments = assessBackups(
     snapshot.state,
     backups.map(({ backup }) => backup),
   );
   return {
-    backups: backups.map(({ backup, seenBy, directory }, at) => ({
+    backups: backups.map(({ backup, seenBy, directory }, index) => ({
       name: backup.name,
       member: backup.member,
       type: backup.type ?? "full",
@@ -96,7 +98,7 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
       endedAt: toInstant(backup.endedAtMs),
       bytes: backup.bytes,
       isVerified: backup.isVerified,
-      failedRehearsal: standings[at]?.failedRehearsal ?? null,
+      failedRehearsal: assessments[index]?.failedRehearsal ?? null,
       stateKeys: [...(backup.stateKeys ?? [])],
       ...(snapshot.state.formerSystems?.includes(backup.systemIdentifier ?? "")
         ? { isOfOtherMajor: true }
@@ -120,7 +122,7 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
     ...describeRestorable(
       snapshot,
       // A storage that cannot be read must not be reported as empty.
-      all.length === 0 && answers.some(({ error }) => error !== null)
+      listedCopies.length === 0 && answers.some(({ error }) => error !== null)
         ? undefined
         : backups.map(({ backup }) => backup.name),
       answers.some(({ error }) => error !== null),

@@ -13,9 +13,9 @@ import { closed, ONE_LINE, orNull } from "../http/schema.ts";
 import { contradiction, type SpecCall, section } from "../spec/section.ts";
 import { ArchiveSettingSchema } from "./archive-setting.ts";
 
-const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
+const singleLine = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
 
-const CheckSchema = t.Object(
+const RestoreTestCheckSchema = t.Object(
   {
     database: t.String({
       pattern: ONE_LINE,
@@ -39,7 +39,9 @@ export const PublicKeySchema = t.String({
 
 export const RetentionSchema = t.Object(
   {
-    window: t.Optional(line("The recovery window to keep for point-in-time recovery (PITR), such as `14d`")),
+    window: t.Optional(
+      singleLine("The recovery window to keep for point-in-time recovery (PITR), such as `14d`"),
+    ),
     fullBackups: t.Optional(
       t.Integer({
         minimum: 1,
@@ -61,25 +63,30 @@ export const BackupPolicySchema = t.Object(
     schedule: t.Optional(
       t.Object(
         {
-          full: t.Optional(line("Schedule for full backups: a crontab expression, or `every 6h`")),
+          full: t.Optional(singleLine("Schedule for full backups: a crontab expression, or `every 6h`")),
           differential: t.Optional(
-            line("Schedule for differential backups, which hold the changes since the last full backup"),
+            singleLine(
+              "Schedule for differential backups, which hold the changes since the last full backup",
+            ),
           ),
           incremental: t.Optional(
-            line("Schedule for incremental backups, which hold the changes since the last backup"),
+            singleLine("Schedule for incremental backups, which hold the changes since the last backup"),
           ),
         },
         { ...closed, description: "The backup schedule. `pg_basebackup` takes only full backups" },
       ),
     ),
-    timeZone: t.Optional(line("Time zone of the schedules, such as `Europe/Berlin`. Default: UTC")),
+    timeZone: t.Optional(singleLine("Time zone of the schedules, such as `Europe/Berlin`. Default: UTC")),
     retention: t.Optional(RetentionSchema),
     rehearsal: t.Optional(
       t.Object(
         {
-          schedule: t.Optional(line("Schedule for restore tests of the newest backup")),
+          schedule: t.Optional(singleLine("Schedule for restore tests of the newest backup")),
           checks: t.Optional(
-            t.Array(CheckSchema, { maxItems: 32, description: "Queries to run on the restored copy" }),
+            t.Array(RestoreTestCheckSchema, {
+              maxItems: 32,
+              description: "Queries to run on the restored copy",
+            }),
           ),
         },
         { ...closed, description: "Restore tests" },
@@ -118,7 +125,7 @@ export const backups = section("backups", {
   show: describeBackupPolicy,
   read: backupsFrom,
   checkOnServers: async (target, call) => ({
-    notices: [...(await toolNotices(target, call)), ...noticesOf(target, call.snapshot)],
+    notices: [...(await toolNotices(target, call)), ...scheduleNotices(target, call.snapshot)],
   }),
 });
 
@@ -141,7 +148,8 @@ async function toolNotices(
     }),
   );
   return [...Map.groupBy(answers.flat(), ({ why }) => why)].map(
-    ([why, unable]) => `No backups can be made on ${unable.map(({ name }) => name).join(", ")}: ${why}.`,
+    ([why, unableHosts]) =>
+      `No backups can be made on ${unableHosts.map(({ name }) => name).join(", ")}: ${why}.`,
   );
 }
 
@@ -149,21 +157,21 @@ async function toolNotices(
  * Returns notices about a backup schedule that cannot work fully yet. They are not errors, because a spec may
  * be applied before the hosts are ready.
  */
-function noticesOf(target: ClusterSpec, snapshot: ClusterSnapshot): readonly string[] {
+function scheduleNotices(target: ClusterSpec, snapshot: ClusterSnapshot): readonly string[] {
   const { schedule } = target.backups ?? {};
   if (schedule === undefined) return [];
   const hostsWith = (tool: string) =>
     snapshot.state.members
       .flatMap(({ id, name }) => (statusOf(snapshot, id)?.backupTool === tool ? [name] : []))
       .join(", ");
-  const [none, plain] = [hostsWith("none"), hostsWith("pg_basebackup")];
+  const [hostsWithoutTool, baseBackupHosts] = [hostsWith("none"), hostsWith("pg_basebackup")];
   return [
-    none === ""
+    hostsWithoutTool === ""
       ? []
-      : `No backups can be made on ${none}: guacamole.toml there has neither postgres.backup-dir nor backup.tool.`,
-    plain === "" || Object.keys(schedule).length === 1
+      : `No backups can be made on ${hostsWithoutTool}: guacamole.toml there has neither postgres.backup-dir nor backup.tool.`,
+    baseBackupHosts === "" || Object.keys(schedule).length === 1
       ? []
-      : `Each backup on ${plain} is a full backup, because that host uses pg_basebackup.`,
+      : `Each backup on ${baseBackupHosts} is a full backup, because that host uses pg_basebackup.`,
     restoreCommandOf(target) === ""
       ? "No backup can be restored or tested until WAL is archived and restore_command is set."
       : [],
@@ -177,11 +185,11 @@ export function describeBackupPolicy({
   ...rest
 }: BackupsSpec): BackupPolicy {
   const { windowMs, ...count } = retention ?? {};
-  const { checks, ...when } = rehearsal ?? {};
+  const { checks, ...testSchedule } = rehearsal ?? {};
   return withoutEmpty({
     ...rest,
     retention: { ...(windowMs === undefined ? {} : { window: formatDuration(windowMs) }), ...count },
-    rehearsal: { ...when, ...(checks === undefined ? {} : { checks: [...checks] }) },
+    rehearsal: { ...testSchedule, ...(checks === undefined ? {} : { checks: [...checks] }) },
     publicKeys: [...publicKeys],
   });
 }

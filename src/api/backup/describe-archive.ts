@@ -48,30 +48,31 @@ export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocum
   if (reign === null || reign.fence !== null || snapshot.raft.leaderId === null) return [];
   const status = statusOf(snapshot, reign.primaryId);
   if (status?.postgres.kind !== "primary") return [];
-  const refused = status.archiveFailure?.isStalled === true ? undefined : status.archiveFailure?.wal;
+  const refusedWal = status.archiveFailure?.isStalled === true ? undefined : status.archiveFailure?.wal;
   // Without `restore_command` the archive cannot be checked, so a refused history file is only a suspicion
   // that the operator must verify.
-  const suspected = restoreCommandOf(spec) === "" && refused?.endsWith(".history") ? refused : undefined;
-  const wal = status.archive?.foreignFrom ?? suspected;
+  const suspectedWal =
+    restoreCommandOf(spec) === "" && refusedWal?.endsWith(".history") ? refusedWal : undefined;
+  const wal = status.archive?.foreignFrom ?? suspectedWal;
   if (wal === undefined) return [];
   const timeline = timelineOfWal(wal);
   if (timeline < status.postgres.timeline) return [];
   const isHistory = wal.endsWith(".history");
   const files = isHistory ? "all files" : `${wal} and all later segments`;
-  const move = `move ${files} whose names begin with ${wal.slice(0, 8)} out of the archive, and keep them.`;
+  const moveAdvice = `move ${files} whose names begin with ${wal.slice(0, 8)} out of the archive, and keep them.`;
   const warning = (text: string, hint: string) => [{ code: "archive-differs" as const, text, hint }];
   if (timeline > status.postgres.timeline)
     return warning(
       `The archive contains timeline ${timeline} from another server, which was promoted while the primary was running. A restore or a delayed standby may follow that timeline, and the next primary will use the same timeline number.`,
-      `Unless you want to keep that server's data instead of the cluster's, stop it, and ${move}`,
+      `Unless you want to keep that server's data instead of the cluster's, stop it, and ${moveAdvice}`,
     );
-  if (wal === suspected)
+  if (wal === suspectedWal)
     return warning(
       `The history file of timeline ${timeline} cannot be archived. A server that was promoted earlier may have used the same timeline number.`,
-      `Read the error in PostgreSQL's log first. Only if the archive has ${wal} already, ${move} The primary then archives its own files.`,
+      `Read the error in PostgreSQL's log first. Only if the archive has ${wal} already, ${moveAdvice} The primary then archives its own files.`,
     );
   return warning(
     `Archiving is stuck, because the archive already has a different file named ${wal}. A server that was promoted earlier also used timeline ${timeline}, or the file is incomplete. A restore cannot replay correctly past that file.`,
-    `If the archive belongs to this cluster alone, ${move} The primary then archives its own files.`,
+    `If the archive belongs to this cluster alone, ${moveAdvice} The primary then archives its own files.`,
   );
 }

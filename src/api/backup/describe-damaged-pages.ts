@@ -1,10 +1,12 @@
 /** Warns while the newest backup contains pages that were already damaged on the primary. */
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
-import { checksOf } from "./describe-restorable.ts";
+import { archiveChecksOf } from "./describe-restorable.ts";
 
 export function describeDamagedPages(snapshot: ClusterSnapshot): Warning[] {
-  const [newest] = checksOf(snapshot).sort((a, b) => (b.newestBackupAtMs ?? 0) - (a.newestBackupAtMs ?? 0));
+  const [newest] = archiveChecksOf(snapshot).sort(
+    (a, b) => (b.newestBackupAtMs ?? 0) - (a.newestBackupAtMs ?? 0),
+  );
   const name = newest?.withDamagedPages;
   if (name === undefined) return [];
   return [

@@ -3,12 +3,12 @@
  * for their operations.
  */
 import { formatDuration } from "../../base/duration.ts";
-import { nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
+import { nextDueOfAny, schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import { JOBS, type Job, type JobResult, retryAtMs } from "../../cluster/backup/job-records.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { isOwed } from "../../decision/backup/decide-job.ts";
+import { isJobPending } from "../../decision/backup/decide-job.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { toInstant, toSecond } from "../http/instant.ts";
+import { toInstant, toWholeSecondInstant } from "../http/instant.ts";
 import { lineText } from "../http/line-sentences.ts";
 import type { Warning } from "../status/warning.ts";
 import type { JobDocument } from "./job-documents.ts";
@@ -26,7 +26,7 @@ const COMMANDS = { backup: "guacamole backup create", rehearsal: "guacamole back
 export function describeJob(state: ClusterState, job: Job, nowWallMs: number): JobDocument | null {
   const { spec, jobs, following } = state;
   const { succeeded, failed } = jobs?.[job] ?? {};
-  const nextMs = following == null ? nextOf(schedulesOf(spec.backups, job), nowWallMs) : Infinity;
+  const nextMs = following == null ? nextDueOfAny(schedulesOf(spec.backups, job), nowWallMs) : Infinity;
   if (succeeded === undefined && failed === undefined && nextMs === Infinity) return null;
   return {
     succeeded: describeResult(succeeded),
@@ -49,7 +49,7 @@ export function tookMs({ startedAtMs, endedAtMs }: JobResult): number {
   return Math.max(0, endedAtMs - startedAtMs);
 }
 
-export function describeJobTroubles(state: ClusterState, nowWallMs: number): Warning[] {
+export function describeJobProblems(state: ClusterState, nowWallMs: number): Warning[] {
   return JOBS.flatMap((job) => [...describeFailure(state, job), ...describeOverdue(state, job, nowWallMs)]);
 }
 
@@ -65,12 +65,13 @@ function describeFailure({ spec, jobs, following }: ClusterState, job: Job): War
   if (record.failed === undefined || (job === "backup" && !isScheduled)) return [];
   const { endedAtMs, line, operationId } = record.failed;
   const retryMs = isScheduled ? retryAtMs(job, record) : Infinity;
-  const again = retryMs === Infinity ? "" : ` It will be retried by ${toSecond(retryMs)}.`;
+  const retrySentence =
+    retryMs === Infinity ? "" : ` It will be retried by ${toWholeSecondInstant(retryMs)}.`;
   return [
     {
       code: `${job}-failed`,
       reporters: [],
-      text: `The last ${JOB_NAMES[job]} failed at ${toSecond(endedAtMs)}: ${lineText(line).replace(/\.$/, "")}.${again}`,
+      text: `The last ${JOB_NAMES[job]} failed at ${toWholeSecondInstant(endedAtMs)}: ${lineText(line).replace(/\.$/, "")}.${retrySentence}`,
       hint: `'guacamole operation show ${operationId}' shows its log. Fix the cause, then run '${COMMANDS[job]}'${following == null ? "" : " once this site is the primary site again"}.`,
     },
   ];
@@ -89,22 +90,24 @@ function describeOverdue(
   if (schedules.length === 0 || reign === null) return [];
   const { sinceMs = nowWallMs, succeeded, failed } = jobs?.[job] ?? {};
   // A time in the future comes from a wrong clock, and must not postpone the warning.
-  const known = [sinceMs, succeeded?.startedAtMs ?? 0].filter((ms) => ms <= nowWallMs + GRACE_MS_MAX);
-  const dueMs = nextOf(schedules, Math.max(0, ...known));
-  const graceMs = Math.min(GRACE_MS_MAX, Math.max(GRACE_MS_MIN, nextOf(schedules, dueMs) - dueMs));
-  const runs = operations.some(({ kind, status }) => kind === job && status === "running");
+  const plausibleTimesMs = [sinceMs, succeeded?.startedAtMs ?? 0].filter(
+    (ms) => ms <= nowWallMs + GRACE_MS_MAX,
+  );
+  const dueMs = nextDueOfAny(schedules, Math.max(0, ...plausibleTimesMs));
+  const graceMs = Math.min(GRACE_MS_MAX, Math.max(GRACE_MS_MIN, nextDueOfAny(schedules, dueMs) - dueMs));
+  const isRunning = operations.some(({ kind, status }) => kind === job && status === "running");
   // The duration of the first run is unknown, so that run is not overdue while it lasts.
-  if (runs && succeeded === undefined && failed === undefined) return [];
+  if (isRunning && succeeded === undefined && failed === undefined) return [];
   if (nowWallMs < dueMs + graceMs + 2 * (succeeded === undefined ? 0 : tookMs(succeeded))) return [];
-  const last =
+  const lastSuccessText =
     succeeded === undefined
       ? "None has ever succeeded"
-      : `The last one succeeded at ${toSecond(succeeded.endedAtMs)}, and took ${formatDuration(tookMs(succeeded))}`;
+      : `The last one succeeded at ${toWholeSecondInstant(succeeded.endedAtMs)}, and took ${formatDuration(tookMs(succeeded))}`;
   return [
     {
       code: `${job}-overdue`,
       reporters: [],
-      text: `A ${JOB_NAMES[job]} was due at ${toSecond(dueMs)}, and ${runs ? "one is still running" : "none has succeeded since"}. ${last}.`,
+      text: `A ${JOB_NAMES[job]} was due at ${toWholeSecondInstant(dueMs)}, and ${isRunning ? "one is still running" : "none has succeeded since"}. ${lastSuccessText}.`,
       hint: `The schedule needs a Raft leader and a primary. 'guacamole operation list' shows the attempts, and '${COMMANDS[job]}' starts one now.`,
     },
   ];
@@ -114,12 +117,12 @@ function describeOverdue(
  * Warns while no backup can restore the current data, because the site was promoted or the major version
  * changed after the last backup.
  */
-export function describeOwedBackup(snapshot: ClusterSnapshot): Warning[] {
+export function describeOutdatedBackups(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const record = state.jobs?.backup;
   if (record?.isOwed !== true || state.reign === null || state.upgrade != null) return [];
   const statuses = state.members.flatMap(({ id }) => statusOf(snapshot, id) ?? []);
-  if (!isOwed({ state, statuses }, "backup")) return [];
+  if (!isJobPending({ state, statuses }, "backup")) return [];
   const since =
     record.isOwedToPromotion === true ? "this site was promoted" : "PostgreSQL's major version changed";
   const running = state.operations.find(({ kind, status }) => kind === "backup" && status === "running");

@@ -3,32 +3,36 @@
  * keys) that were turned off or are missing.
  */
 
-import { hasProtection, withArchivingOff } from "../../cluster/backup/protections.ts";
+import { hasProtection, membersWithArchivingOff } from "../../cluster/backup/protections.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, seenPrimary, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, reachablePrimaryOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { Warning } from "../status/warning.ts";
-import { PROTECTION_WORDS, whilePrimary } from "./announce-ends.ts";
-import { checksOf } from "./describe-restorable.ts";
+import { PROTECTION_TEXTS, whilePrimaryClause } from "./announce-ends.ts";
+import { archiveChecksOf } from "./describe-restorable.ts";
 
 /**
  * Returns the warning for a protection that was turned off, which nobody has confirmed yet.
  * @param origin a phrase that says when and by whom the change was made.
  */
-export function describeEnded(state: ClusterState, protection: Protection, origin: string): Warning {
-  const [name, loss] = PROTECTION_WORDS[protection];
-  const off = protection === "archive" ? withArchivingOff(state) : [];
+export function describeEndedProtection(
+  state: ClusterState,
+  protection: Protection,
+  origin: string,
+): Warning {
+  const [name, loss] = PROTECTION_TEXTS[protection];
+  const membersNotArchiving = protection === "archive" ? membersWithArchivingOff(state) : [];
   // After a major upgrade, earlier versions of the spec name the archive of another major version, so a
   // rollback to them is refused.
-  const needsNewPlace =
+  const needsNewArchive =
     state.formerArchives !== undefined && (protection === "archive" || protection === "restore-command");
-  const remedy = needsNewPlace
+  const remedy = needsNewArchive
     ? "Set archive_mode=on, archive_command and restore_command with 'guacamole config set', for an archive that has no WAL of another major version."
     : "Set the values again, or go back to the version before it with 'guacamole spec rollback GENERATION'.";
   return {
     code: "protection-ended",
-    text: `A change ${origin} ended ${name}${off.length === 0 ? "" : whilePrimary(state, off)}: ${loss}.`,
+    text: `A change ${origin} ended ${name}${membersNotArchiving.length === 0 ? "" : whilePrimaryClause(state, membersNotArchiving)}: ${loss}.`,
     hint: `'guacamole spec history' shows the change. ${remedy}`,
   };
 }
@@ -39,16 +43,16 @@ export function describeEnded(state: ClusterState, protection: Protection, origi
  */
 export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
   const { retention, rehearsal } = snapshot.state.spec.backups ?? {};
-  const needs = [
+  const dependentSettings = [
     retention?.windowMs === undefined ? [] : "retention window",
     rehearsal?.schedule === undefined ? [] : "restore test schedule",
   ].flat();
-  const why = needs.length === 0 ? null : whyNoArchive(snapshot);
+  const why = dependentSettings.length === 0 ? null : whyNoArchive(snapshot);
   if (why === null) return [];
   return [
     {
       code: "archive-missing",
-      text: `The ${needs.join(" and the ")} cannot work without a WAL archive: ${why}.`,
+      text: `The ${dependentSettings.join(" and the ")} cannot work without a WAL archive: ${why}.`,
       hint: "Set up archiving with 'guacamole backup set --archive-dir DIRECTORY --restart'. Or turn these settings off with 'guacamole backup set --keep off --rehearse off'.",
     },
   ];
@@ -61,9 +65,10 @@ export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
 function whyNoArchive(snapshot: ClusterSnapshot): string | null {
   const { state } = snapshot;
   if (state.reign === null) return null;
-  const off = withArchivingOff(state);
-  if (off.length > 0) return `the spec turns archiving off${whilePrimary(state, off)}`;
-  const primary = seenPrimary(snapshot) === null ? null : statusOf(snapshot, state.reign.primaryId);
+  const membersNotArchiving = membersWithArchivingOff(state);
+  if (membersNotArchiving.length > 0)
+    return `the spec turns archiving off${whilePrimaryClause(state, membersNotArchiving)}`;
+  const primary = reachablePrimaryOf(snapshot) === null ? null : statusOf(snapshot, state.reign.primaryId);
   if (primary !== null && primary.archive === undefined) {
     // A missing archive status is not enough, because a server that has just started archives before its
     // member reports that. So the spec is checked too.
@@ -79,14 +84,14 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
  */
 export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   const { reign, jobs, members, isDrill } = snapshot.state;
-  const counts = checksOf(snapshot).map(({ backupCount }) => backupCount);
+  const counts = archiveChecksOf(snapshot).map(({ backupCount }) => backupCount);
   if (reign === null || isDrill === true || counts.some((count) => count !== 0)) return [];
   // Hosts list their backups only while WAL is archived, and their lists lag some seconds behind the record
   // in the cluster state.
   const succeeded = jobs?.backup?.succeeded;
   const areAllGone =
     counts.length === members.filter(({ kind }) => kind === "data").length &&
-    snapshot.nowWallMs - (succeeded?.endedAtMs ?? 0) > LISTED_WITHIN_MS;
+    snapshot.nowWallMs - (succeeded?.endedAtMs ?? 0) > LISTING_LAG_MS_MAX;
   if (succeeded !== undefined && !areAllGone) return [];
   return [
     {
@@ -97,4 +102,4 @@ export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["adv
 }
 
 /** How long a new backup may take to appear in the hosts' lists. */
-const LISTED_WITHIN_MS = 60_000;
+const LISTING_LAG_MS_MAX = 60_000;

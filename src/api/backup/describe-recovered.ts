@@ -2,7 +2,7 @@
  * The refusals and warnings of a cluster that was recovered from a backup: what a drill must not change, and
  * what the operator still has to review.
  */
-import { liveIn } from "../../cluster/backup/drill.ts";
+import { partsForbiddenInDrill } from "../../cluster/backup/drill.ts";
 import { recoveredTokens } from "../../cluster/members/recover-group.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -10,19 +10,19 @@ import { conflict } from "../http/problem.ts";
 import { REFUSAL_SENTENCES } from "../http/refusal-sentences.ts";
 import type { Warning } from "../status/warning.ts";
 
-const NAMED_MAX = 20;
+const TOKENS_LISTED_MAX = 20;
 
 /**
  * Checks that a spec cannot make a drill affect the live cluster. It must be called before any host tests the
  * spec.
  * @throws {ApiProblem} 409 if this cluster is a drill, and the spec has such settings.
  */
-export function requireHarmless({ isDrill }: ClusterState, spec: ClusterSpec): void {
-  const live = isDrill === true ? liveIn(spec) : [];
-  if (live.length === 0) return;
+export function requireSafeForDrill({ isDrill }: ClusterState, spec: ClusterSpec): void {
+  const unsafeSettings = isDrill === true ? partsForbiddenInDrill(spec) : [];
+  if (unsafeSettings.length === 0) return;
   throw conflict(
     "drill",
-    `This cluster is a disaster recovery drill, and a change of ${live.join(", ")} could affect the live cluster. Nothing was changed.`,
+    `This cluster is a disaster recovery drill, and a change of ${unsafeSettings.join(", ")} could affect the live cluster. Nothing was changed.`,
     `Leave these as 'guacamole spec export' shows them. ${REFUSAL_SENTENCES.drill.hint}`,
   );
 }
@@ -31,15 +31,15 @@ export function requireHarmless({ isDrill }: ClusterState, spec: ClusterSpec): v
  * Lists the tokens that were restored from the backup and still work, with their scopes. Returns the empty
  * string if there is no such token.
  */
-export function nameRecoveredTokens(state: ClusterState, recoveredAtMs: number): string {
+export function listRecoveredTokens(state: ClusterState, recoveredAtMs: number): string {
   const names = recoveredTokens(state, recoveredAtMs).map(({ id, name = id, scope }) => `${name} (${scope})`);
-  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "";
-  return `${names.slice(0, NAMED_MAX).join(", ")}${more}`;
+  const more = names.length > TOKENS_LISTED_MAX ? ` and ${names.length - TOKENS_LISTED_MAX} more` : "";
+  return `${names.slice(0, TOKENS_LISTED_MAX).join(", ")}${more}`;
 }
 
 /** Warns about the tokens that were restored from the backup. Returns null if all of them are revoked. */
 export function describeRecoveredTokens(state: ClusterState, recoveredAtMs: number): Warning | null {
-  const tokens = nameRecoveredTokens(state, recoveredAtMs);
+  const tokens = listRecoveredTokens(state, recoveredAtMs);
   if (tokens === "") return null;
   return {
     code: "tokens-recovered",

@@ -11,10 +11,10 @@ const TEXTS = {
   "wal-dir-unset": "Old WAL is never removed",
 } as const;
 
-export function describeRetentionTroubles(snapshot: ClusterSnapshot): Warning[] {
+export function describeRetentionProblems(snapshot: ClusterSnapshot): Warning[] {
   const { leaderId } = snapshot.raft;
-  const troubles = leaderId === null ? [] : (statusOf(snapshot, leaderId)?.retention ?? []);
-  return troubles.map(({ code, why, remedy }) => ({
+  const problems = leaderId === null ? [] : (statusOf(snapshot, leaderId)?.retention ?? []);
+  return problems.map(({ code, why, remedy }) => ({
     code,
     reporters: [],
     text: `${TEXTS[code]}: ${why}.`,

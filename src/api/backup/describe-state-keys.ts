@@ -5,10 +5,10 @@
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
-import { checksOf } from "./describe-restorable.ts";
+import { archiveChecksOf } from "./describe-restorable.ts";
 
 const code = "backup-key-missing";
-const LOSS = "If all hosts are lost, so are the cluster's settings, API tokens and CA.";
+const LOSS_SENTENCE = "If all hosts are lost, so are the cluster's settings, API tokens and CA.";
 
 export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
   const { spec, jobs } = snapshot.state;
@@ -18,20 +18,23 @@ export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
     return [
       {
         code,
-        text: `Scheduled backups do not include guacamole's cluster state, because there is no key to encrypt it. ${LOSS}`,
+        text: `Scheduled backups do not include guacamole's cluster state, because there is no key to encrypt it. ${LOSS_SENTENCE}`,
         hint: "Run 'guacamole backup key create FILE', and keep that file away from the hosts and the backups.",
       },
     ];
   // The listing of the storage decides what a backup contains, because a backup tool may exclude the state
   // file.
-  const [newest] = checksOf(snapshot).sort((a, b) => (b.newestBackupAtMs ?? 0) - (a.newestBackupAtMs ?? 0));
-  const isListed = (newest?.newestBackupAtMs ?? -1) >= (jobs?.backup?.succeeded?.startedAtMs ?? 0);
-  if (newest === undefined || !isListed || newest.stateKeys?.some((id) => keyIds.includes(id))) return [];
+  const [newest] = archiveChecksOf(snapshot).sort(
+    (a, b) => (b.newestBackupAtMs ?? 0) - (a.newestBackupAtMs ?? 0),
+  );
+  const isLastBackupListed = (newest?.newestBackupAtMs ?? -1) >= (jobs?.backup?.succeeded?.startedAtMs ?? 0);
+  if (newest === undefined || !isLastBackupListed || newest.stateKeys?.some((id) => keyIds.includes(id)))
+    return [];
   return [
     {
       code,
       reporters: [],
-      text: `The newest backup has no cluster state that a configured backup key can decrypt. ${LOSS}`,
+      text: `The newest backup has no cluster state that a configured backup key can decrypt. ${LOSS_SENTENCE}`,
       hint: "Run 'guacamole backup create'. If the warning remains, check the log of the member that took the backup, and that pgBackRest's 'exclude' option does not skip the state file.",
     },
   ];

@@ -16,7 +16,7 @@ import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, instant, orNull } from "../http/schema.ts";
 import { RetentionSchema, retentionFrom } from "./backups-section.ts";
 
-const hindrances = (description: string) =>
+const problemListSchema = (description: string) =>
   t.Array(t.Object({ why: t.String(), remedy: t.String() }), { description });
 
 const ExpirySchema = t.Object(
@@ -37,8 +37,8 @@ const ExpirySchema = t.Object(
     ),
     walFrom: orNull(t.String({ description: "The archive is kept from this file on. Null: all of it is" })),
     hasOldWal: t.Boolean({ description: "The archive has older WAL, which will be removed" }),
-    holds: hindrances("What keeps more than the retention needs"),
-    failures: hindrances("Of the last removal"),
+    holds: problemListSchema("What keeps more than the retention needs"),
+    failures: problemListSchema("Of the last removal"),
     isComplete: t.Boolean({ description: "Every host has listed its backups" }),
     isRunning: t.Boolean({ description: "A removal is running" }),
   },
@@ -75,9 +75,9 @@ async function askLeader(
   isDryRun: boolean,
   retention: Retention = {},
 ): Promise<ExpiryDocument> {
-  const isTried = Object.keys(retention).length > 0;
+  const isPreview = Object.keys(retention).length > 0;
   const { state, raft } = readSnapshot(ports);
-  if (!isTried && state.spec.backups?.retention === undefined)
+  if (!isPreview && state.spec.backups?.retention === undefined)
     throw conflict(
       "retention-unset",
       "No retention is set, so all backups and all WAL are kept.",
@@ -86,7 +86,7 @@ async function askLeader(
   const answer =
     raft.leaderId === null
       ? null
-      : await ports.ask(raft.leaderId, EXPIRE, { isDryRun, ...(isTried ? { retention } : {}) });
+      : await ports.ask(raft.leaderId, EXPIRE, { isDryRun, ...(isPreview ? { retention } : {}) });
   if (raft.leaderId === null || answer === null || !answer.ok)
     throw new ApiProblem({
       status: 503,

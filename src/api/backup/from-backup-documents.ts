@@ -5,7 +5,7 @@ import { KEYS_MAX } from "../../cluster/backup/state-keys.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 import { RestoreRequestSchema } from "./restore-documents.ts";
 
-const line = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_LINE, description });
+const singleLine = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_LINE, description });
 
 export const FromBackupRequestSchema = t.Object(
   {
@@ -14,13 +14,13 @@ export const FromBackupRequestSchema = t.Object(
       maxItems: KEYS_MAX,
       description: "Secret keys of `guacamole backup key create`. They are not stored",
     }),
-    backup: t.Optional(line("Its name. Default: the newest that ended before the target")),
+    backup: t.Optional(singleLine("Its name. Default: the newest that ended before the target")),
     to: RestoreRequestSchema.properties.to,
     timeline: t.Optional(
       t.Integer({ minimum: 1, maximum: 2 ** 32 - 1, description: "Default: the newest of the archive" }),
     ),
-    restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
-    archiveDirectory: t.Optional(line("For this recovery, the archive is read from this directory")),
+    restoreCommand: t.Optional(singleLine("For this recovery, in place of the spec's `restore_command`")),
+    archiveDirectory: t.Optional(singleLine("For this recovery, the archive is read from this directory")),
     drill: t.Optional(
       t.Literal(true, {
         description: "A disaster recovery drill: the new cluster never touches the old one or its storage",
@@ -37,7 +37,7 @@ export const FromBackupRequestSchema = t.Object(
     ),
     skipVerify: RestoreRequestSchema.properties.skipVerify,
     ignoredAddresses: t.Optional(
-      t.Array(line("host:port"), {
+      t.Array(singleLine("host:port"), {
         maxItems: 64,
         description: "Addresses of former members at which something else now answers",
       }),

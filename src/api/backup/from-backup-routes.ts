@@ -4,11 +4,11 @@
  */
 import { t } from "elysia";
 import { action, plain } from "../http/endpoint.ts";
-import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
+import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { invalidInput, notFound, refusalProblem } from "../http/problem.ts";
 import { archiveDirectoryFrom } from "./archive-setting.ts";
 import { FromBackupRequestSchema, FromBackupSchema } from "./from-backup-documents.ts";
-import { aimOf } from "./restore-request.ts";
+import { parseRecoveryTarget } from "./restore-request.ts";
 
 export const fromBackupRoutes = [
   action("POST /v1/recover", {
@@ -21,7 +21,7 @@ export const fromBackupRoutes = [
     answers: { 202: FromBackupSchema },
     takesKey: false,
     headers: {
-      [KEEP_PROTECTIONS]: t.Optional(
+      [KEEP_PROTECTIONS_HEADER]: t.Optional(
         t.String({ description: "`true`: wait with a `question` if another server is seen to archive" }),
       ),
     },
@@ -32,10 +32,17 @@ export const fromBackupRoutes = [
         throw invalidInput("Give either archiveDirectory or restoreCommand, not both.");
       if (body.archiveDirectory !== undefined)
         archiveDirectoryFrom("archiveDirectory", body.archiveDirectory);
-      const aim = aimOf(body.to === undefined ? { latest: true } : { to: body.to }, ports.clock.wallMs());
-      const begun = ports.fromBackup.begin(body, aim, request.headers.get(KEEP_PROTECTIONS) === "true");
-      if (!begun.ok) throw refusalProblem(begun.error);
-      return begun.value;
+      const target = parseRecoveryTarget(
+        body.to === undefined ? { latest: true } : { to: body.to },
+        ports.clock.wallMs(),
+      );
+      const started = ports.fromBackup.begin(
+        body,
+        target,
+        request.headers.get(KEEP_PROTECTIONS_HEADER) === "true",
+      );
+      if (!started.ok) throw refusalProblem(started.error);
+      return started.value;
     },
   }),
   plain("GET /v1/recover", {
@@ -44,8 +51,8 @@ export const fromBackupRoutes = [
     summary: "Show the progress of the recovery from a backup",
     answers: { 200: FromBackupSchema },
     handle({ ports }) {
-      const shown = ports.fromBackup.show();
-      if (shown !== null) return shown;
+      const recovery = ports.fromBackup.show();
+      if (recovery !== null) return recovery;
       throw notFound(
         "operation-unknown",
         "No recovery from a backup has been started since guacamole started on this host.",

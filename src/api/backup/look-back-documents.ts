@@ -1,12 +1,12 @@
 /** The API's schemas for searches of the WAL, and for temporary copies of the data at an earlier time. */
 import { t } from "elysia";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
-import { line, RestoreRequestSchema } from "./restore-documents.ts";
+import { RestoreRequestSchema, singleLine } from "./restore-documents.ts";
 
 export const SearchRequestSchema = t.Object(
   {
-    since: line("The beginning of the period, like `2027-01-31 14:00`. Without a zone: UTC"),
-    until: t.Optional(line("Its end. Default: now")),
+    since: singleLine("The beginning of the period, like `2027-01-31 14:00`. Without a zone: UTC"),
+    until: t.Optional(singleLine("Its end. Default: now")),
     minRows: t.Optional(t.Integer({ minimum: 1, maximum: 2 ** 40, description: "Default: 1000" })),
     member: t.Optional(memberName),
   },
@@ -36,8 +36,10 @@ export const CopyRequestSchema = t.Object(
   {
     ...RestoreRequestSchema.properties,
     forSeconds: t.Optional(t.Integer({ minimum: 1, maximum: 7 * 86_400, description: "Default: 4 hours" })),
-    database: t.Optional(line("The name or OID of the database that is to come back, or has the table")),
-    table: t.Optional(line("A table's name, or the `relations` of a search with commas between them")),
+    database: t.Optional(
+      singleLine("The name or OID of the database that is to come back, or has the table"),
+    ),
+    table: t.Optional(singleLine("A table's name, or the `relations` of a search with commas between them")),
   },
   { ...closed, title: "CopyRequest", examples: [{ toLsn: "0/5000148", database: "shop", table: "items" }] },
 );

@@ -5,17 +5,17 @@
 
 import { t } from "elysia";
 import { isBackupOf } from "../../cluster/backup/backup.ts";
-import { LOOK_BACK } from "../../cluster/backup/calls.ts";
+import { SEARCH_OR_COPY } from "../../cluster/backup/calls.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
-import type { LookBackQuestion, LookBackWork } from "../../cluster/backup/look-back.ts";
+import type { SearchOrCopyQuestion, SearchOrCopyWork } from "../../cluster/backup/look-back.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import {
+  backupsInListings,
   checkNotExpiring,
-  copiesIn,
-  rehearsalHosts,
   restoreCommandIn,
+  restoreTestHosts,
 } from "../../decision/backup/choose-copy.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { listBackups } from "../../job-launch/plan-rehearsal.ts";
@@ -23,45 +23,46 @@ import { acceptedOperation, type Call, onHost, read } from "../http/endpoint.ts"
 import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { conflict, granted, invalidInput, notFound } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
+import { conflict, invalidInput, notFound, requireGranted } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { CopyRequestSchema, SearchRequestSchema, SearchSchema } from "./look-back-documents.ts";
 import { RestoreSchema } from "./restore-documents.ts";
 import { planRestore, withArchiveEnd } from "./restore-request.ts";
-import { describeAll, detailOf } from "./restore-routes.ts";
+import { describeRestoresAndCopies, restoreDetailOf } from "./restore-routes.ts";
 
-const ADMIN = { scope: "admin", group: "backups" } as const;
-const BEGINS = { ...ADMIN, needsBody: true, answers: { 202: OperationSchema } } as const;
+const ADMIN_ROUTE = { scope: "admin", group: "backups" } as const;
+const STARTS_OPERATION = { ...ADMIN_ROUTE, needsBody: true, answers: { 202: OperationSchema } } as const;
 
-export const lookBackRoutes = [
+export const searchAndCopyRoutes = [
   onHost("POST /v1/restore/searches", {
-    ...BEGINS,
+    ...STARTS_OPERATION,
     summary: "Search the WAL for transactions that dropped, truncated, deleted or updated much",
     body: SearchRequestSchema,
     operationKind: "restore-find",
     async plan({ ports, snapshot, state, body, reply }) {
-      const reign = requireReign(snapshot, "whose WAL could be searched");
-      const [sinceMs, nowMs] = [timeOf("since", body.since), ports.clock.wallMs()];
-      const untilMs = body.until === undefined ? Number.MAX_SAFE_INTEGER : timeOf("until", body.until);
+      const reign = requireEpochState(snapshot, "whose WAL could be searched");
+      const [sinceMs, nowMs] = [parseTimeField("since", body.since), ports.clock.wallMs()];
+      const untilMs =
+        body.until === undefined ? Number.MAX_SAFE_INTEGER : parseTimeField("until", body.until);
       if (sinceMs >= Math.min(untilMs, nowMs))
         throw invalidInput(`The period from ${toInstant(sinceMs)} on is empty.`);
-      const [history, restoreCommand] = [historyOf(reign), granted(restoreCommandIn(state))];
+      const [history, restoreCommand] = [historyOf(reign), requireGranted(restoreCommandIn(state))];
       if (history === null) throw conflict("member-not-ready", "The cluster has no WAL yet.");
       const member = namedMember(state, body.member ?? memberName(state, reign.primaryId));
-      const copies = copiesIn(await listBackups(ports, stayingDataMembers(state)));
+      const copies = backupsInListings(await listBackups(ports, stayingDataMembers(state)));
       const oldestWal = copies.find(({ backup }) => isBackupOf(state, backup))?.backup.startWal ?? null;
       const search = { restoreCommand, history, oldestWal, sinceMs, untilMs, minRows: body.minRows ?? 1_000 };
       return {
         member,
         detail: `since ${toInstant(sinceMs)}`,
-        run: begin({ ports, reply }, member, async () => ({ search })),
+        run: starterOnHost({ ports, reply }, member, async () => ({ search })),
       };
     },
-    showAgain: (call, { id }) => acceptedOperation(call, id),
+    showRepeated: (call, { id }) => acceptedOperation(call, id),
   }),
   read("GET /v1/restore/searches/:id", {
-    ...ADMIN,
+    ...ADMIN_ROUTE,
     summary: "Show the result of a search, which its host keeps until its next search or copy",
     params: { id: t.String({ description: "The id of the search's operation" }) },
     answers: { 200: SearchSchema },
@@ -74,21 +75,21 @@ export const lookBackRoutes = [
     },
   }),
   onHost("POST /v1/restore/copies", {
-    ...BEGINS,
+    ...STARTS_OPERATION,
     summary: "Open a temporary copy of the data at an earlier time, which `GET /v1/restore` then shows",
     body: CopyRequestSchema,
     operationKind: "restore-open",
     async plan({ ports, snapshot, state, body, reply }) {
       const { forSeconds = 4 * 3_600, database = "postgres", table = null } = body;
       if (body.database === undefined && table !== null) throw invalidInput("Name the table's database too.");
-      const [best, ...others] =
-        body.member === undefined ? rehearsalHosts(snapshot) : [namedMember(state, body.member)];
-      if (best === undefined)
+      const [bestHost, ...otherHosts] =
+        body.member === undefined ? restoreTestHosts(snapshot) : [namedMember(state, body.member)];
+      if (bestHost === undefined)
         throw conflict("member-unsuitable", "No standby is running.", "Name any host with --member.");
-      const { member, restore, bytes } = await planRestore(ports, body, [best, ...others]);
+      const { member, restore, bytes } = await planRestore(ports, body, [bestHost, ...otherHosts]);
       const isPrimary = ({ id }: Member) => Number(id === state.reign?.primaryId);
       const servers = stayingDataMembers(state).toSorted((one, other) => isPrimary(other) - isPrimary(one));
-      const wanted = {
+      const copyOptions = {
         bytes,
         forMs: forSeconds * 1_000,
         database,
@@ -96,15 +97,15 @@ export const lookBackRoutes = [
         addresses: servers.map((each) => each.postgresAddress),
       };
       const work = async () => {
-        granted(checkNotExpiring(readSnapshot(ports).state, restore.source));
-        return { copy: { ...(await withArchiveEnd(ports, restore)), ...wanted } };
+        requireGranted(checkNotExpiring(readSnapshot(ports).state, restore.source));
+        return { copy: { ...(await withArchiveEnd(ports, restore)), ...copyOptions } };
       };
-      return { member, detail: detailOf(restore), run: begin({ ports, reply }, member, work) };
+      return { member, detail: restoreDetailOf(restore), run: starterOnHost({ ports, reply }, member, work) };
     },
-    showAgain: (call, { id }) => acceptedOperation(call, id),
+    showRepeated: (call, { id }) => acceptedOperation(call, id),
   }),
   onHost("DELETE /v1/restore/copies/:member", {
-    ...ADMIN,
+    ...ADMIN_ROUTE,
     summary: "Stop and remove the temporary copy on a member's host",
     params: { member: MEMBER_PARAM.name },
     body: EmptyRequestSchema,
@@ -113,10 +114,12 @@ export const lookBackRoutes = [
     plan({ ports, state, params }) {
       const member = namedMember(state, params.member);
       const run = () =>
-        askHost(ports, member, { kind: "close-look-back" }).then(() => describeAll(ports, true));
+        askHost(ports, member, { kind: "close-look-back" }).then(() =>
+          describeRestoresAndCopies(ports, true),
+        );
       return { member, run, detail: "its temporary copy", ending: `${member.name} has no temporary copy` };
     },
-    showAgain: ({ ports }) => describeAll(ports, true),
+    showRepeated: ({ ports }) => describeRestoresAndCopies(ports, true),
   }),
 ];
 
@@ -124,10 +127,10 @@ export const lookBackRoutes = [
  * Returns the function that starts a search or a temporary copy on a member's host. That function refuses if
  * no operation was recorded, because the work could then be left behind unnoticed.
  */
-function begin(
+function starterOnHost(
   { ports, reply }: Pick<Call, "ports" | "reply">,
   member: Member,
-  work: () => Promise<LookBackWork>,
+  work: () => Promise<SearchOrCopyWork>,
 ) {
   return async ({ operationId }: { readonly operationId?: string }) => {
     if (operationId === undefined)
@@ -137,14 +140,14 @@ function begin(
   };
 }
 
-async function askHost(ports: ApiPorts, member: Member, question: LookBackQuestion) {
-  const answer = await ports.ask(member.id, LOOK_BACK, question);
+async function askHost(ports: ApiPorts, member: Member, question: SearchOrCopyQuestion) {
+  const answer = await ports.ask(member.id, SEARCH_OR_COPY, question);
   if (answer.ok) return answer.value;
   const hint = "'guacamole restore status' shows the open copies, and --member names another host.";
   throw conflict("member-unsuitable", `${member.name}: ${answer.error}.`, hint);
 }
 
-function timeOf(field: string, text: string): number {
+function parseTimeField(field: string, text: string): number {
   const at = parseInstant(withZone(text));
   if (at.ok) return Math.max(0, at.value);
   throw invalidInput(`${field} ${at.error}. Without a zone it is UTC.`);

@@ -3,16 +3,17 @@ import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, memberName, ONE_LINE, orNull } from "../http/schema.ts";
 
-export const line = (description: string) => t.String({ maxLength: 2_500, pattern: ONE_LINE, description });
+export const singleLine = (description: string) =>
+  t.String({ maxLength: 2_500, pattern: ONE_LINE, description });
 
 export const RestoreRequestSchema = t.Object(
   {
     member: t.Optional(memberName),
-    to: t.Optional(line("The recovery target time, like `2027-01-31 14:03`. Without a zone: UTC")),
+    to: t.Optional(singleLine("The recovery target time, like `2027-01-31 14:03`. Without a zone: UTC")),
     toLsn: t.Optional(
       t.String({ pattern: "^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$", description: "A WAL position" }),
     ),
-    toName: t.Optional(line("A restore point of `pg_create_restore_point()`")),
+    toName: t.Optional(singleLine("A restore point of `pg_create_restore_point()`")),
     latest: t.Optional(t.Literal(true, { description: "Recover to the end of the archive" })),
     timeline: t.Optional(
       t.Integer({
@@ -34,8 +35,10 @@ export const RestoreRequestSchema = t.Object(
           "Continue even if files differ from the manifest of `pg_basebackup`, or a restore test has failed",
       }),
     ),
-    from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),
-    command: t.Optional(line("A command that fetches a base backup into the directory %p")),
+    from: t.Optional(
+      singleLine("A base backup that `pg_basebackup` made: its directory on the member's host"),
+    ),
+    command: t.Optional(singleLine("A command that fetches a base backup into the directory %p")),
   },
   {
     ...closed,

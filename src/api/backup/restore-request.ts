@@ -8,14 +8,14 @@ import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
 import { type Backup, isBackupOf } from "../../cluster/backup/backup.ts";
 import { RESTORE } from "../../cluster/backup/calls.ts";
-import { historyOf, laterThan, replacedHistoryAt } from "../../cluster/backup/histories.ts";
+import { backupsAfterTimeline, historyOf, replacedHistoryAt } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
-import { type Aim, expectationOf } from "../../cluster/backup/restore-plan.ts";
+import { expectationOf, type ParsedTarget } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
 import {
+  backupsInListings,
   checkListed,
   chooseForRestore,
-  copiesIn,
   rankForRestore,
   restorableStandbys,
   restoreCommandIn,
@@ -25,20 +25,20 @@ import { archiveNow } from "../../job-launch/archive-now.ts";
 import { listBackups } from "../../job-launch/plan-rehearsal.ts";
 import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { conflict, granted, invalidInput } from "../http/problem.ts";
+import { conflict, invalidInput, requireGranted } from "../http/problem.ts";
 import {
   dispatcherOf,
   namedMember,
   readSnapshot,
-  refuseWhileFollowing,
-  requireReign,
+  refuseInStandbyCluster,
+  requireEpochState,
 } from "../http/read-snapshot.ts";
 import type { RestoreRequestSchema } from "./restore-documents.ts";
 
 type Body = Static<typeof RestoreRequestSchema>;
 
 /** The difference between the hosts' clocks that is tolerated when a target time lies in the future. */
-const SKEW_MS = 5_000;
+const CLOCK_SKEW_MS_MAX = 5_000;
 
 /**
  * Validates a restore request, and chooses the host and the backup. Planning changes nothing.
@@ -55,23 +55,23 @@ export async function planRestore(
   hosts?: readonly [Member, ...Member[]],
 ): Promise<{ readonly member: Member; readonly restore: RestoreRequest; readonly bytes: number }> {
   const snapshot = readSnapshot(ports);
-  refuseWhileFollowing(snapshot, "to restore");
-  const aim = aimOf(body, ports.clock.wallMs());
-  const restoreCommand = granted(restoreCommandIn(snapshot.state));
-  const replaced = aim.atMs === undefined ? null : replacedHistoryAt(snapshot.state, aim.atMs);
-  if (replaced?.givenUpTo !== undefined && body.timeline === undefined)
+  refuseInStandbyCluster(snapshot, "to restore");
+  const aim = parseRecoveryTarget(body, ports.clock.wallMs());
+  const restoreCommand = requireGranted(restoreCommandIn(snapshot.state));
+  const replacedHistory = aim.atMs === undefined ? null : replacedHistoryAt(snapshot.state, aim.atMs);
+  if (replacedHistory?.givenUpTo !== undefined && body.timeline === undefined)
     throw conflict(
       "history-given-up",
-      `The target is before ${toInstant(replaced.untilMs)}, when this site was demoted and discarded its diverged WAL. A restore here could replay that WAL. Nothing was changed.`,
-      `--timeline ${replaced.timeline} restores this site's old timeline anyway. For what the other site wrote in that period, restore on that site.`,
+      `The target is before ${toInstant(replacedHistory.untilMs)}, when this site was demoted and discarded its diverged WAL. A restore here could replay that WAL. Nothing was changed.`,
+      `--timeline ${replacedHistory.timeline} restores this site's old timeline anyway. For what the other site wrote in that period, restore on that site.`,
     );
   const expected = expectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
   const standbys = hosts ?? (await standbysFor(ports, snapshot, body.member));
-  const { member, source, backup } = await sourceOf(ports, body, standbys, { aim, expected });
+  const { member, source, backup } = await chooseBackupSource(ports, body, standbys, { aim, expected });
   const target = { kind: aim.kind, value: aim.value };
-  const accepted = body.acceptShorter === true ? ({ acceptsShorter: true } as const) : {};
-  const skipped = body.skipVerify === true ? ({ skipsVerify: true } as const) : {};
-  const restore = { target, source, restoreCommand, ...expected, ...accepted, ...skipped };
+  const shorterFlag = body.acceptShorter === true ? ({ acceptsShorter: true } as const) : {};
+  const skipVerifyFlag = body.skipVerify === true ? ({ skipsVerify: true } as const) : {};
+  const restore = { target, source, restoreCommand, ...expected, ...shorterFlag, ...skipVerifyFlag };
   return { member, restore, bytes: backup?.bytes ?? 0 };
 }
 
@@ -81,7 +81,7 @@ export async function planRestore(
  * @throws {ApiProblem} 409 if the target needs WAL that is not archived.
  */
 export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
-  const { lastWal, endLsn, lack, isEndUnknown } = await archiveNow(dispatcherOf(ports));
+  const { lastWal, endLsn, whyIncomplete: lack, isEndUnknown } = await archiveNow(dispatcherOf(ports));
   if (restore.target.kind !== "latest") return restore;
   const { reign } = readSnapshot(ports).state;
   if (reign === null || historyOf(reign)?.timeline !== restore.history?.timeline)
@@ -101,7 +101,10 @@ export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): 
 }
 
 /** Validates and parses the recovery target of a request. @throws {ApiProblem} 422 */
-export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs: number): Aim {
+export function parseRecoveryTarget(
+  { to, toLsn, toName, latest, from, command }: Body,
+  nowMs: number,
+): ParsedTarget {
   if ([to, toLsn, toName, latest].filter((each) => each !== undefined).length !== 1)
     throw invalidInput("Give exactly one recovery target: to, toLsn, toName or latest.");
   if (from !== undefined && command !== undefined)
@@ -117,7 +120,7 @@ export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs:
   const at = parseInstant(value);
   if (!at.ok) throw invalidInput(`The target ${at.error}. Without a zone it is UTC.`);
   if (at.value < 0) throw invalidInput("The target is before 1970.");
-  if (at.value > nowMs + SKEW_MS)
+  if (at.value > nowMs + CLOCK_SKEW_MS_MAX)
     throw invalidInput(
       `The target ${toInstant(at.value)} is in the future: it is ${toInstant(nowMs)} now. Without a zone it is UTC.`,
     );
@@ -130,15 +133,15 @@ async function standbysFor(
   snapshot: ClusterSnapshot,
   name: string | undefined,
 ): Promise<readonly [Member, ...Member[]]> {
-  if (name !== undefined) return [requireNoPrimary(snapshot, namedMember(snapshot.state, name))];
-  const standbys = restorableStandbys(snapshot, requireReign(snapshot, "to restore"));
-  const asked = await Promise.all(
+  if (name !== undefined) return [requireNotPrimary(snapshot, namedMember(snapshot.state, name))];
+  const standbys = restorableStandbys(snapshot, requireEpochState(snapshot, "to restore"));
+  const candidates = await Promise.all(
     standbys.map(async (member) => {
       const answer = await ports.ask(member.id, RESTORE, { kind: "describe-restore" });
       return { member, isFree: answer.ok && (answer.value?.keptIn ?? null) === null };
     }),
   );
-  const [best, ...others] = rankForRestore(snapshot, asked);
+  const [best, ...others] = rankForRestore(snapshot, candidates);
   if (best !== undefined) return [best, ...others];
   throw conflict(
     "member-unsuitable",
@@ -148,7 +151,7 @@ async function standbysFor(
 }
 
 /** Returns the member unless it is the primary. @throws {ApiProblem} 409 */
-export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Member {
+export function requireNotPrimary({ state }: ClusterSnapshot, member: Member): Member {
   if (state.reign?.primaryId !== member.id) return member;
   throw conflict(
     "member-is-primary",
@@ -157,18 +160,18 @@ export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Me
   );
 }
 
-async function sourceOf(
+async function chooseBackupSource(
   ports: ApiPorts,
   { from, command, skipVerify }: Body,
   standbys: readonly [Member, ...Member[]],
-  { aim, expected }: { readonly aim: Aim; readonly expected: RestoreExpectation },
+  { aim, expected }: { readonly aim: ParsedTarget; readonly expected: RestoreExpectation },
 ): Promise<{ readonly member: Member; readonly source: RestoreRequest["source"]; readonly backup?: Backup }> {
   if (from !== undefined) return { member: standbys[0], source: { kind: "directory", value: from } };
   if (command !== undefined) return { member: standbys[0], source: { kind: "command", value: command } };
   const snapshot = readSnapshot(ports);
   const listings = await listBackups(ports, standbys);
-  granted(checkListed(listings));
-  const copies = copiesIn(listings);
+  requireGranted(checkListed(listings));
+  const copies = backupsInListings(listings);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const chosen = chooseForRestore(snapshot.state, copies, { aim, expected }, fromWal);
   if (chosen !== null && (chosen.trust !== "damaged" || skipVerify === true)) return chosen;
@@ -178,17 +181,19 @@ async function sourceOf(
       `Every backup for this target has damaged pages, or is affected by damage that a restore test found; the newest is ${chosen.backup.name}. Nothing was changed.`,
       "'guacamole status' and 'guacamole backup list' show the details. --skip-verify uses that backup anyway: check the data afterwards.",
     );
-  const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(snapshot.state, each));
-  const [oldest] = all;
-  const known =
+  const clusterBackups = copies
+    .map(({ backup }) => backup)
+    .filter((each) => isBackupOf(snapshot.state, each));
+  const [oldest] = clusterBackups;
+  const whyNoBackup =
     oldest === undefined
       ? `No backup of this cluster was found on ${standbys.map((each) => each.name).join(" or ")}`
-      : laterThan(expected.givenUpTimeline, all).length === 0
+      : backupsAfterTimeline(expected.givenUpTimeline, clusterBackups).length === 0
         ? "No backup has been taken since this site was promoted again, and an earlier one could replay the diverged WAL that it discarded when it was demoted"
         : `No backup that leads to timeline ${expected.history?.timeline} ended before the target; the oldest backup ended at ${toInstant(oldest.endedAtMs)}`;
-  const isFormer = ({ systemIdentifier = "" }: Backup) =>
+  const isOfOtherMajor = ({ systemIdentifier = "" }: Backup) =>
     snapshot.state.formerSystems?.includes(systemIdentifier);
-  const others = copies.some(({ backup }) => isFormer(backup))
+  const otherMajorNote = copies.some(({ backup }) => isOfOtherMajor(backup))
     ? ". Backups of another major version can be restored only into a new cluster"
     : "";
   const errors = listings.flatMap(({ member, answer }) =>
@@ -196,7 +201,7 @@ async function sourceOf(
   );
   throw conflict(
     "backup-unknown",
-    `${known}${errors.join("")}${others}. Nothing was changed.`,
+    `${whyNoBackup}${errors.join("")}${otherMajorNote}. Nothing was changed.`,
     "'guacamole backup list' shows guacamole's backups. For another backup, give its directory with --from, or a command that fetches it with --command.",
   );
 }

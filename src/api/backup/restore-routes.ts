@@ -7,8 +7,8 @@
 
 import { t } from "elysia";
 import { formatPosition } from "../../base/lsn.ts";
-import { LOOK_BACK, RESTORE } from "../../cluster/backup/calls.ts";
-import type { LookBackReport } from "../../cluster/backup/look-back.ts";
+import { RESTORE, SEARCH_OR_COPY } from "../../cluster/backup/calls.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -17,8 +17,8 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import { mayDo } from "../http/access.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { conflict, granted } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
+import { conflict, requireGranted } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
 import {
@@ -27,11 +27,11 @@ import {
   RestoreRequestSchema,
   RestoreSchema,
 } from "./restore-documents.ts";
-import { planRestore, requireNoPrimary, withArchiveEnd } from "./restore-request.ts";
+import { planRestore, requireNotPrimary, withArchiveEnd } from "./restore-request.ts";
 
 /** The feature level from which every member can handle restored data. */
-const LEVEL = 5;
-const NOT_COMPARED =
+const RESTORE_FEATURE_LEVEL = 5;
+const TARGET_NOT_CHECKED =
   "guacamole 0.3.0 recovered this backup; that release follows the newest timeline, and does not check that the target was reached";
 
 export const restoreRoutes = [
@@ -40,7 +40,7 @@ export const restoreRoutes = [
     group: "backups",
     summary: "List restores and temporary copies, by member",
     answers: { 200: t.Array(RestoreSchema) },
-    show: ({ ports, caller }) => describeAll(ports, mayDo(caller.scopes, "admin")),
+    show: ({ ports, caller }) => describeRestoresAndCopies(ports, mayDo(caller.scopes, "admin")),
   }),
   onHost("POST /v1/restore", {
     scope: "admin",
@@ -53,22 +53,22 @@ export const restoreRoutes = [
     answers: { 202: RestoreSchema },
     operationKind: "restore",
     async plan({ ports, snapshot, body }) {
-      requireLevel(snapshot);
+      requireRestoreFeatureLevel(snapshot);
       const { member, restore } = await planRestore(ports, body);
       return {
         member,
-        detail: detailOf(restore),
+        detail: restoreDetailOf(restore),
         async run(operation) {
-          granted(checkNotExpiring(readSnapshot(ports).state, restore.source));
-          const asked = { ...(await withArchiveEnd(ports, restore)), ...operation };
+          requireGranted(checkNotExpiring(readSnapshot(ports).state, restore.source));
+          const request = { ...(await withArchiveEnd(ports, restore)), ...operation };
           return describeRestore(
             member,
-            await askToRestore(ports, member, { kind: "begin-restore", restore: asked }),
+            await askToRestore(ports, member, { kind: "begin-restore", restore: request }),
           );
         },
       };
     },
-    showAgain: ({ ports }, { memberId, id }) => describeAgain(ports, memberId, id),
+    showRepeated: ({ ports }, { memberId, id }) => describeForRepeatedRequest(ports, memberId, id),
   }),
   onHost("POST /v1/restore/adopt", {
     scope: "admin",
@@ -80,18 +80,18 @@ export const restoreRoutes = [
     answers: { 202: RestoreSchema },
     operationKind: "restore-adopt",
     plan({ ports, caller, snapshot, state, body, onChange }) {
-      requireLevel(snapshot);
+      requireRestoreFeatureLevel(snapshot);
       const member = namedMember(state, body.member);
       // Only a running primary is refused. The member that the cluster state names as primary may have
       // restored data, if somebody put it there by hand.
-      if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNoPrimary(snapshot, member);
-      requireReign(snapshot, "to replace");
+      if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNotPrimary(snapshot, member);
+      requireEpochState(snapshot, "to replace");
       return {
         member,
         run: async () => describeRestore(member, await adoptRestored(ports, caller, member, onChange)),
       };
     },
-    showAgain: ({ ports }, { memberId }) => describeAgain(ports, memberId, null),
+    showRepeated: ({ ports }, { memberId }) => describeForRepeatedRequest(ports, memberId, null),
   }),
   onHost("DELETE /v1/restore/:member", {
     scope: "admin",
@@ -107,11 +107,13 @@ export const restoreRoutes = [
       return {
         member,
         run: () =>
-          askToRestore(ports, member, { kind: "forget-restore" }).then(() => describeAll(ports, true)),
+          askToRestore(ports, member, { kind: "forget-restore" }).then(() =>
+            describeRestoresAndCopies(ports, true),
+          ),
         ending: `${member.name} has no data left from a restore`,
       };
     },
-    showAgain: ({ ports }) => describeAll(ports, true),
+    showRepeated: ({ ports }) => describeRestoresAndCopies(ports, true),
   }),
 ];
 
@@ -119,16 +121,22 @@ export const restoreRoutes = [
  * Describes the restore and the temporary copy of each member, in that order.
  * @param withOutput true if the caller is an `admin`, who may read the output of commands.
  */
-export async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<RestoreDocument[]> {
+export async function describeRestoresAndCopies(
+  ports: ApiPorts,
+  withOutput: boolean,
+): Promise<RestoreDocument[]> {
   const { state } = readSnapshot(ports);
   const members = state.members.filter(({ kind }) => kind === "data");
   const describe = async (member: Member) => {
     const [restore, copy] = await Promise.all([
       ports.ask(member.id, RESTORE, { kind: "describe-restore", ...(withOutput ? { withOutput } : {}) }),
-      ports.ask(member.id, LOOK_BACK, { kind: "describe-look-back" }),
+      ports.ask(member.id, SEARCH_OR_COPY, { kind: "describe-look-back" }),
     ]);
-    const own = restore.ok && restore.value !== null ? [describeRestore(member, restore.value)] : [];
-    return copy.ok && copy.value !== null ? [...own, ...describeCopy(member, copy.value, withOutput)] : own;
+    const restoreDocuments =
+      restore.ok && restore.value !== null ? [describeRestore(member, restore.value)] : [];
+    return copy.ok && copy.value !== null
+      ? [...restoreDocuments, ...describeCopy(member, copy.value, withOutput)]
+      : restoreDocuments;
   };
   return (await Promise.all(members.map(describe))).flat();
 }
@@ -137,10 +145,14 @@ export async function describeAll(ports: ApiPorts, withOutput: boolean): Promise
  * Describes a member's temporary copy. A closed copy has no entry, and neither has a search. Only an `admin`
  * gets the instructions, because they contain names of database objects.
  */
-function describeCopy({ name: member }: Member, report: LookBackReport, isAdmin: boolean): RestoreDocument[] {
+function describeCopy(
+  { name: member }: Member,
+  report: SearchOrCopyReport,
+  isAdmin: boolean,
+): RestoreDocument[] {
   const { operationId: operation, phase, message, target, instructions } = report;
   if (target === undefined || phase === "succeeded") return [];
-  const about = {
+  const commonFields = {
     member,
     operation,
     target,
@@ -149,12 +161,12 @@ function describeCopy({ name: member }: Member, report: LookBackReport, isAdmin:
     position: null,
     keptIn: null,
   } as const;
-  if (phase === "failed") return [{ ...about, phase, problem: message }];
-  const shown = phase === "open" || phase === "recovering" ? phase : "copying";
+  if (phase === "failed") return [{ ...commonFields, phase, problem: message }];
+  const shownPhase = phase === "open" || phase === "recovering" ? phase : "copying";
   return [
     {
-      ...about,
-      phase: shown,
+      ...commonFields,
+      phase: shownPhase,
       problem: null,
       progress: message,
       ...(isAdmin && instructions && { instructions }),
@@ -166,13 +178,13 @@ function describeCopy({ name: member }: Member, report: LookBackReport, isAdmin:
  * Returns the answer to a repeated request.
  * @param operationId the operation of the restore that is meant, or null for any restore on that member.
  */
-async function describeAgain(
+async function describeForRepeatedRequest(
   ports: ApiPorts,
   memberId: Member["id"],
   operationId: string | null,
 ): Promise<RestoreDocument> {
   const name = memberName(readSnapshot(ports).state, memberId);
-  const restore = (await describeAll(ports, true)).find(({ member }) => member === name);
+  const restore = (await describeRestoresAndCopies(ports, true)).find(({ member }) => member === name);
   if (restore !== undefined && (operationId === null || restore.operation === operationId)) return restore;
   throw conflict(
     "stale-operation",
@@ -185,10 +197,11 @@ async function describeAgain(
  * Summarizes a restore request for its operation. A fetch command may contain a secret key, so only the fact
  * that there is a command is recorded.
  */
-export function detailOf({ target, source, history }: RestoreRequest): string {
-  const to = target.kind === "latest" ? "to the end of the archive" : `to ${target.kind} ${target.value}`;
-  const on = history === undefined ? "" : ` on timeline ${history.timeline}`;
-  return `${source.kind === "directory" ? source.value : "from a shell command"}, ${to}${on}`;
+export function restoreDetailOf({ target, source, history }: RestoreRequest): string {
+  const targetText =
+    target.kind === "latest" ? "to the end of the archive" : `to ${target.kind} ${target.value}`;
+  const timelineText = history === undefined ? "" : ` on timeline ${history.timeline}`;
+  return `${source.kind === "directory" ? source.value : "from a shell command"}, ${targetText}${timelineText}`;
 }
 
 function describeRestore({ name }: Member, report: RestoreReport | null): RestoreDocument {
@@ -198,7 +211,7 @@ function describeRestore({ name }: Member, report: RestoreReport | null): Restor
     target !== null && report.phase === "ready" && report.timeline === undefined && lone === undefined;
   return {
     ...(operationId === undefined ? {} : { operation: operationId }),
-    ...(isUnchecked ? { missing: NOT_COMPARED } : {}),
+    ...(isUnchecked ? { missing: TARGET_NOT_CHECKED } : {}),
     ...others,
     member: name,
     target: target === null ? "by hand" : `${target.kind} ${target.value}`.trim(),
@@ -206,8 +219,8 @@ function describeRestore({ name }: Member, report: RestoreReport | null): Restor
   };
 }
 
-function requireLevel({ state }: ClusterSnapshot): void {
-  if (state.featureLevel >= LEVEL) return;
+function requireRestoreFeatureLevel({ state }: ClusterSnapshot): void {
+  if (state.featureLevel >= RESTORE_FEATURE_LEVEL) return;
   throw conflict(
     "feature-level-low",
     "Some members run a release that does not support restores. Nothing was changed.",

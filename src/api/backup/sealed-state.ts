@@ -18,7 +18,7 @@ export const SECRET_KEY = /^gcm_backup_secret\.([0-9a-f]{64})\.([0-9a-f]{64})$/;
 /** The limit on the decompressed state, so that a forged file cannot exhaust the memory. */
 const STATE_BYTES_MAX = 256 * 2 ** 20;
 
-export interface OpenedState {
+export interface DecryptedState {
   /** The cluster state, in the format that `guacamole backup-state` saves. */
   readonly snapshot: Uint8Array;
   /** When the state was encrypted, by the wall clock. */
@@ -41,28 +41,31 @@ export function publicKeyOf(secretKey: string): string {
  * Encrypts the state so that any one of the keys can decrypt it.
  * @throws {Error} for a key that is not a point on the curve.
  */
-export async function sealState(
-  { snapshot, sealedAtMs }: OpenedState,
+export async function encryptState(
+  { snapshot, sealedAtMs }: DecryptedState,
   publicKeys: readonly string[],
 ): Promise<SealedState> {
-  const sealing = new GeneralEncrypt(gzipSync(snapshot)).setProtectedHeader({ enc: ENCRYPTION, sealedAtMs });
+  const encryption = new GeneralEncrypt(gzipSync(snapshot)).setProtectedHeader({
+    enc: ENCRYPTION,
+    sealedAtMs,
+  });
   for (const publicKey of publicKeys) {
-    const x = base64Of(publicKey.slice(PUBLIC_KEY_PREFIX.length));
-    sealing
+    const x = hexToBase64Url(publicKey.slice(PUBLIC_KEY_PREFIX.length));
+    encryption
       .addRecipient(await importJWK({ ...CURVE, x }, ALGORITHM))
       .setUnprotectedHeader({ alg: ALGORITHM, kid: keyIdOf(publicKey) });
   }
-  return { keyIds: publicKeys.map(keyIdOf), text: JSON.stringify(await sealing.encrypt()) };
+  return { keyIds: publicKeys.map(keyIdOf), text: JSON.stringify(await encryption.encrypt()) };
 }
 
 /**
  * Decrypts the state. An error is the library's message, and means that the key is the wrong one or that the
  * file is damaged.
  */
-export async function openState(text: string, secretKey: string): Promise<Result<OpenedState, string>> {
+export async function decryptState(text: string, secretKey: string): Promise<Result<DecryptedState, string>> {
   const [, x = "", d = ""] = SECRET_KEY.exec(secretKey) ?? [];
   try {
-    const key = await importJWK({ ...CURVE, x: base64Of(x), d: base64Of(d) }, ALGORITHM);
+    const key = await importJWK({ ...CURVE, x: hexToBase64Url(x), d: hexToBase64Url(d) }, ALGORITHM);
     const { plaintext, protectedHeader } = await generalDecrypt(parseJson(text) as GeneralJWE, key, {
       keyManagementAlgorithms: [ALGORITHM],
       contentEncryptionAlgorithms: [ENCRYPTION],
@@ -78,13 +81,13 @@ export async function openState(text: string, secretKey: string): Promise<Result
  * Checks whether the public and the private half of a secret key belong together. A key that was typed in
  * from paper may have a wrong digit.
  */
-export async function isWholeKey(secretKey: string): Promise<boolean> {
-  const sealed = await sealState({ snapshot: new Uint8Array(), sealedAtMs: 0 }, [
+export async function isIntactKey(secretKey: string): Promise<boolean> {
+  const encrypted = await encryptState({ snapshot: new Uint8Array(), sealedAtMs: 0 }, [
     publicKeyOf(secretKey),
   ]).catch(() => null);
-  return sealed !== null && (await openState(sealed.text, secretKey)).ok;
+  return encrypted !== null && (await decryptState(encrypted.text, secretKey)).ok;
 }
 
-function base64Of(hex: string): string {
+function hexToBase64Url(hex: string): string {
   return Buffer.from(hex, "hex").toString("base64url");
 }

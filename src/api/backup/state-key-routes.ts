@@ -52,8 +52,8 @@ export const stateKeyRoutes = [
     answers: { 200: KeysSchema },
     change(call) {
       const keys = keysOf(call.state);
-      const left = keys.filter((each) => keyIdOf(each) !== call.params.id);
-      if (left.length < keys.length) return changeKeys(call, left);
+      const remainingKeys = keys.filter((each) => keyIdOf(each) !== call.params.id);
+      if (remainingKeys.length < keys.length) return changeKeys(call, remainingKeys);
       throw notFound(
         "backup-key-unknown",
         "The spec has no key with this id.",

@@ -6,11 +6,11 @@ import type { Grant } from "./session.ts";
  * How long a link is valid. It is several minutes because people first have to get past the browser's warning
  * about the certificate.
  */
-export const LINK_MS = 5 * 60_000;
+export const LINK_LIFETIME_MS = 5 * 60_000;
 export const LINKS_MAX = 1_000;
 export const LINKS_PER_CALLER_MAX = 20;
 
-const CODE = /^gcm_link\.([^.]+)\./;
+const CODE_PATTERN = /^gcm_link\.([^.]+)\./;
 
 export function formatCode(member: string, secret: string): string {
   return `gcm_link.${member}.${secret}`;
@@ -20,8 +20,8 @@ export function formatCode(member: string, secret: string): string {
  * Returns the name of the member that a code claims to come from, or null if the code is malformed. The code
  * is not verified.
  */
-export function makerOf(code: string): string | null {
-  return CODE.exec(code)?.[1] ?? null;
+export function issuerOfCode(code: string): string | null {
+  return CODE_PATTERN.exec(code)?.[1] ?? null;
 }
 
 /** The unused sign-in links that this member has created. All times are from the monotonic clock. */
@@ -35,11 +35,11 @@ export class OpenLinks {
    */
   add(code: string, grant: Grant, nowMs: number): boolean {
     for (const [hash, { untilMs }] of this.#links) if (nowMs >= untilMs) this.#links.delete(hash);
-    const own = [...this.#links].filter(([, link]) => link.grant.by === grant.by);
-    const [oldest] = own;
-    if (oldest !== undefined && own.length >= LINKS_PER_CALLER_MAX) this.#links.delete(oldest[0]);
+    const callerLinks = [...this.#links].filter(([, link]) => link.grant.by === grant.by);
+    const [oldest] = callerLinks;
+    if (oldest !== undefined && callerLinks.length >= LINKS_PER_CALLER_MAX) this.#links.delete(oldest[0]);
     if (this.#links.size >= LINKS_MAX) return false;
-    this.#links.set(hashSecret(code), { grant, untilMs: nowMs + LINK_MS });
+    this.#links.set(hashSecret(code), { grant, untilMs: nowMs + LINK_LIFETIME_MS });
     return true;
   }
 

@@ -6,13 +6,13 @@ import { strictPage } from "../http/page.ts";
  * token.
  */
 export const consolePageRoutes = [
-  file("/console", "PAGE", "text/html"),
-  file("/console/", "PAGE", "text/html"),
-  file("/console/console.js", "SCRIPT", "text/javascript"),
-  file("/console/console.css", "STYLE", "text/css"),
+  fileRoute("/console", "PAGE", "text/html"),
+  fileRoute("/console/", "PAGE", "text/html"),
+  fileRoute("/console/console.js", "SCRIPT", "text/javascript"),
+  fileRoute("/console/console.css", "STYLE", "text/css"),
 ];
 
-function file(path: string, name: keyof typeof import("./console-files.ts"), type: string) {
+function fileRoute(path: string, name: keyof typeof import("./console-files.ts"), type: string) {
   return plain(`GET ${path}`, {
     scope: "none",
     group: null,

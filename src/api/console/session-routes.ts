@@ -7,8 +7,8 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, outcomeProblem } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
-import { formatCode, LINK_MS, LINKS_MAX, makerOf, OpenLinks } from "./open-links.ts";
-import { authorityOf, beginSession, type Grant, type Session, whyEnded } from "./session.ts";
+import { formatCode, issuerOfCode, LINK_LIFETIME_MS, LINKS_MAX, OpenLinks } from "./open-links.ts";
+import { authorityHashOf, createSession, type Grant, type Session, whyGrantEnded } from "./session.ts";
 import {
   LinkRequestSchema,
   LinkSchema,
@@ -34,7 +34,7 @@ export function sessionRoutes(tickets: TicketGate) {
    * @throws {ApiProblem} 429 if a caller without the scope `operator` has exceeded the hourly limit.
    */
   function grantFor(caller: Caller, ports: ApiPorts, isReadOnly: boolean): Grant {
-    const waitMs = mayDo(caller.scopes, "operator") ? null : limit.note(caller.by, ports.clock.nowMs());
+    const waitMs = mayDo(caller.scopes, "operator") ? null : limit.count(caller.by, ports.clock.nowMs());
     if (waitMs !== null) throw tooManySignIns(waitMs);
     return grantOf(caller, readSnapshot(ports).state, isReadOnly);
   }
@@ -53,7 +53,10 @@ export function sessionRoutes(tickets: TicketGate) {
         const grant = requireValid(grantFor(caller, ports, body.isReadOnly === true), ports);
         const code = formatCode(name, ports.newSecret());
         if (!links.add(code, grant, ports.clock.nowMs())) throw tooManyLinks();
-        const untilMs = Math.min(ports.clock.wallMs() + LINK_MS, grant.endsAtMs ?? Number.POSITIVE_INFINITY);
+        const untilMs = Math.min(
+          ports.clock.wallMs() + LINK_LIFETIME_MS,
+          grant.endsAtMs ?? Number.POSITIVE_INFINITY,
+        );
         const url = `https://${apiAddress}/console#code=${code}`;
         return { url, member: name, scope: grant.scope, expiresAt: toInstant(untilMs) };
       },
@@ -105,7 +108,8 @@ export function sessionRoutes(tickets: TicketGate) {
         const session = sessionOf(caller);
         const change = { kind: "sign-out", sessionId: session.id, endsAtMs: session.endsAtMs } as const;
         const isKnownToAll = await record(caller, change, () => {
-          if (!tickets.signOutHere(session)) throw outcomeProblem({ ok: false, code: "too-many-sign-outs" });
+          if (!tickets.signOutLocally(session))
+            throw outcomeProblem({ ok: false, code: "too-many-sign-outs" });
         });
         return { isKnownToAll };
       },
@@ -123,7 +127,7 @@ export function sessionRoutes(tickets: TicketGate) {
 }
 
 function signIn(grant: Grant, ports: ApiPorts): Session {
-  return beginSession(requireValid(grant, ports), ports.newId(), ports.clock.wallMs());
+  return createSession(requireValid(grant, ports), ports.newId(), ports.clock.wallMs());
 }
 
 /**
@@ -131,7 +135,7 @@ function signIn(grant: Grant, ports: ApiPorts): Session {
  * @throws {ApiProblem} 401 if the credential behind the grant is no longer valid.
  */
 function requireValid(grant: Grant, ports: ApiPorts): Grant {
-  const why = whyEnded(grant, readSnapshot(ports).state, ports.clock.wallMs());
+  const why = whyGrantEnded(grant, readSnapshot(ports).state, ports.clock.wallMs());
   if (why === null) return grant;
   throw unauthorized("session-ended", `The session cannot begin: ${why}.`, SIGN_IN_HINT);
 }
@@ -165,17 +169,17 @@ function sessionOf({ session }: Caller): Session {
  * Returns the error for a code that this member does not know. The message quotes nothing from the code
  * except the name of an existing member.
  */
-function unknownLink(code: string, state: ClusterState, self: string): ApiProblem {
-  const maker = memberByName(state, makerOf(code) ?? self);
-  if (maker === undefined || maker.name === self) {
+function unknownLink(code: string, state: ClusterState, selfName: string): ApiProblem {
+  const issuer = memberByName(state, issuerOfCode(code) ?? selfName);
+  if (issuer === undefined || issuer.name === selfName) {
     const detail =
       "This link does not work: it was used before, is older than five minutes, or is incomplete.";
     return unauthorized("link-invalid", detail, SIGN_IN_HINT);
   }
   return unauthorized(
     "link-invalid",
-    `This link works only on ${maker.name}, and this is ${self}.`,
-    `Open it at the address of ${maker.name}, or run 'guacamole console' on ${self}.`,
+    `This link works only on ${issuer.name}, and this is ${selfName}.`,
+    `Open it at the address of ${issuer.name}, or run 'guacamole console' on ${selfName}.`,
   );
 }
 
@@ -209,7 +213,7 @@ export function grantOf(caller: Caller, state: ClusterState, isReadOnly: boolean
     name,
     scope,
     signOutAllCount: state.signOutAllCount ?? 0,
-    authority: authorityOf(state),
+    authority: authorityHashOf(state),
   } as const;
   if (vouched !== undefined) {
     const settings = hashJson(vouched.settings ?? null);
@@ -235,20 +239,20 @@ export function grantOf(caller: Caller, state: ClusterState, isReadOnly: boolean
  */
 class SignInLimit {
   /** The current one-hour window of each caller, oldest first. */
-  readonly #hours = new Map<string, { count: number; readonly untilMs: number }>();
+  readonly #windows = new Map<string, { count: number; readonly untilMs: number }>();
 
   /**
    * Counts one more link or sign-in. Times are from the monotonic clock.
    * @returns how long the caller has to wait, or null if the caller is within the limit.
    */
-  note(by: string, nowMs: number): number | null {
-    for (const [each, { untilMs }] of this.#hours) {
+  count(by: string, nowMs: number): number | null {
+    for (const [each, { untilMs }] of this.#windows) {
       if (nowMs < untilMs) break;
-      this.#hours.delete(each);
+      this.#windows.delete(each);
     }
-    const hour = this.#hours.get(by) ?? { count: 0, untilMs: nowMs + HOUR_MS };
-    this.#hours.set(by, hour);
-    hour.count += 1;
-    return hour.count > SIGN_INS_PER_HOUR_MAX ? hour.untilMs - nowMs : null;
+    const hourWindow = this.#windows.get(by) ?? { count: 0, untilMs: nowMs + HOUR_MS };
+    this.#windows.set(by, hourWindow);
+    hourWindow.count += 1;
+    return hourWindow.count > SIGN_INS_PER_HOUR_MAX ? hourWindow.untilMs - nowMs : null;
   }
 }

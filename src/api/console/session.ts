@@ -6,7 +6,7 @@ import { hashJson } from "../../base/json-hash.ts";
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
-export const SESSION_MS = 12 * 3_600_000;
+export const SESSION_LIFETIME_MS = 12 * 3_600_000;
 
 /**
  * The rights that a caller passes on to a sign-in link or a session, and the facts on which they stay valid.
@@ -32,11 +32,11 @@ export interface Session extends Grant {
   readonly endsAtMs: number;
 }
 
-export function beginSession(grant: Grant, id: string, wallMs: number): Session {
+export function createSession(grant: Grant, id: string, wallMs: number): Session {
   return {
     ...grant,
     id,
-    endsAtMs: Math.min(wallMs + SESSION_MS, grant.endsAtMs ?? Number.POSITIVE_INFINITY),
+    endsAtMs: Math.min(wallMs + SESSION_LIFETIME_MS, grant.endsAtMs ?? Number.POSITIVE_INFINITY),
   };
 }
 
@@ -44,7 +44,7 @@ export function beginSession(grant: Grant, id: string, wallMs: number): Session 
  * Returns why the grant is no longer valid, as a clause, or null if it is valid according to this cluster
  * state.
  */
-export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): string | null {
+export function whyGrantEnded(grant: Grant, state: ClusterState, wallMs: number): string | null {
   const { by, credential, endsAtMs, signOutAllCount } = grant;
   // A grant with a higher count is valid: it comes from a member whose state is ahead of this member's.
   if (signOutAllCount < (state.signOutAllCount ?? 0)) return "an administrator has signed everybody out";
@@ -53,7 +53,7 @@ export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): str
     if (token === undefined) return "its token was revoked, or this member does not know it yet";
     if (isExpired(token, wallMs)) return "its token has expired";
   }
-  if (grant.authority !== authorityOf(state)) return "the cluster's CA was replaced";
+  if (grant.authority !== authorityHashOf(state)) return "the cluster's CA was replaced";
   if (
     credential.kind === "identity" &&
     (credential.settings !== hashJson(state.spec.identity ?? null) ||
@@ -64,7 +64,7 @@ export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): str
 }
 
 /** Returns the hash of the cluster's CA certificate, as stored in `Grant.authority`. */
-export function authorityOf({ authority }: ClusterState): string {
+export function authorityHashOf({ authority }: ClusterState): string {
   return hashJson(authority.certificatePem);
 }
 
@@ -72,8 +72,9 @@ export function authorityOf({ authority }: ClusterState): string {
  * Checks whether the spec's `identity` section has changed since a generation. Even a change that was undone
  * afterwards ends the session.
  */
-function wasIdentityChanged({ specHistory = [] }: ClusterState, since: number): boolean {
+function wasIdentityChanged({ specHistory = [] }: ClusterState, sinceGeneration: number): boolean {
   return specHistory.some(
-    ({ generation, changes }) => generation > since && changes.some(({ path }) => path[0] === "identity"),
+    ({ generation, changes }) =>
+      generation > sinceGeneration && changes.some(({ path }) => path[0] === "identity"),
   );
 }

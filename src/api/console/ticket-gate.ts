@@ -1,11 +1,11 @@
-import { type SignedOut, withSignedOut } from "../../cluster/console/signed-out.ts";
+import { type SignedOutSession, withSignedOut } from "../../cluster/console/signed-out.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo, unauthorized } from "../http/access.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { CONSOLE_WRITES } from "./console-writes.ts";
-import { type Session, whyEnded } from "./session.ts";
+import { type Session, whyGrantEnded } from "./session.ts";
 import { parseTicket } from "./ticket.ts";
 
 export const SIGN_IN_HINT = "Run 'guacamole console' for a new link.";
@@ -16,7 +16,7 @@ const WRITES: ReadonlySet<string> = new Set(CONSOLE_WRITES);
 export class TicketGate {
   readonly #ports: ApiPorts;
   /** The sign-outs that this member has received, but that are not known to be committed to the Raft log. */
-  #signedOutHere: readonly SignedOut[] = [];
+  #localSignOuts: readonly SignedOutSession[] = [];
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
@@ -27,7 +27,7 @@ export class TicketGate {
    * @throws {ApiProblem} 401 if the ticket is not genuine, has expired, or belongs to a session that has
    * ended.
    */
-  callerBy(text: string): Caller {
+  authenticate(text: string): Caller {
     const state = this.#ports.consensus()?.state;
     const ticket = state === undefined ? null : parseTicket(text, state);
     if (state === undefined || ticket === null)
@@ -39,7 +39,9 @@ export class TicketGate {
     const { session, expiresAtMs } = ticket;
     const { by, name, scope } = session;
     const wallMs = this.#ports.clock.wallMs();
-    const why = this.#isSignedOut(session, state) ? "it was signed out" : whyEnded(session, state, wallMs);
+    const why = this.#isSignedOut(session, state)
+      ? "it was signed out"
+      : whyGrantEnded(session, state, wallMs);
     if (why !== null)
       throw unauthorized("session-ended", `The session has ended: ${why}.`, SIGN_IN_HINT, by, why);
     if (wallMs >= expiresAtMs)
@@ -56,14 +58,14 @@ export class TicketGate {
    * Makes this member refuse the session's tickets.
    * @returns false if the local list of sign-outs is full.
    */
-  signOutHere({ id, by, endsAtMs }: Session): boolean {
-    const list = withSignedOut(this.#signedOutHere, { id, by, endsAtMs }, this.#ports.clock.wallMs());
-    this.#signedOutHere = list ?? this.#signedOutHere;
+  signOutLocally({ id, by, endsAtMs }: Session): boolean {
+    const list = withSignedOut(this.#localSignOuts, { id, by, endsAtMs }, this.#ports.clock.wallMs());
+    this.#localSignOuts = list ?? this.#localSignOuts;
     return list !== null;
   }
 
   #isSignedOut({ id }: Session, { signedOut = [] }: ClusterState): boolean {
-    return [signedOut, this.#signedOutHere].some((list) => list.some((each) => each.id === id));
+    return [signedOut, this.#localSignOuts].some((list) => list.some((each) => each.id === id));
   }
 }
 
@@ -72,13 +74,13 @@ export class TicketGate {
  * @throws {ApiProblem} 403 if the endpoint is not open to tickets, or the session's scope is too low.
  */
 export function requireOpenToTicket({ by, scopes }: Caller, endpoint: Endpoint, { headers }: Request): void {
-  const { route, scope: need, produces } = endpoint;
-  if (need === "none" || need === "local") return;
+  const { route, scope: requiredScope, produces } = endpoint;
+  if (requiredScope === "none" || requiredScope === "local") return;
   // Event streams are refused, because a stream is authorized only when it is opened and would outlive a
   // revocation.
   const isStream = produces === "text/event-stream" && headers.get("accept")?.includes(produces) === true;
   const isListed = route.startsWith("GET ") ? !isStream : WRITES.has(route);
-  if (!isListed || !mayDo(["operator"], need)) {
+  if (!isListed || !mayDo(["operator"], requiredScope)) {
     throw new ApiProblem({
       status: 403,
       code: "terminal-only",
@@ -87,12 +89,12 @@ export function requireOpenToTicket({ by, scopes }: Caller, endpoint: Endpoint, 
       by,
     });
   }
-  if (mayDo(scopes, need)) return;
+  if (mayDo(scopes, requiredScope)) return;
   throw new ApiProblem({
     status: 403,
     code: "scope-insufficient",
     detail: "This session of the console may only read. Nothing was changed.",
-    hint: `Use the command line in a terminal, or sign in with the scope '${need}' and without --read-only.`,
+    hint: `Use the command line in a terminal, or sign in with the scope '${requiredScope}' and without --read-only.`,
     by,
   });
 }

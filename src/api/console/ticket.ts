@@ -4,10 +4,10 @@
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { hasSeal, sealOf } from "../http/seal.ts";
+import { hasValidSignature, textSignatureOf } from "../http/seal.ts";
 import type { Session } from "./session.ts";
 
-export const TICKET_MS = 15 * 60_000;
+export const TICKET_LIFETIME_MS = 15 * 60_000;
 
 export interface Ticket {
   readonly session: Session;
@@ -16,7 +16,7 @@ export interface Ticket {
 }
 
 const PREFIX = "gcm_ticket.";
-const TICKET = /^gcm_ticket\.([\w-]+)\.([0-9a-f]{32})$/;
+const TICKET_PATTERN = /^gcm_ticket\.([\w-]+)\.([0-9a-f]{32})$/;
 
 /** Checks whether a bearer token has the prefix of a ticket, without verifying it. */
 export function isTicket(bearer: string): boolean {
@@ -24,12 +24,12 @@ export function isTicket(bearer: string): boolean {
 }
 
 export function ticketOf(session: Session, wallMs: number): Ticket {
-  return { session, expiresAtMs: Math.min(wallMs + TICKET_MS, session.endsAtMs) };
+  return { session, expiresAtMs: Math.min(wallMs + TICKET_LIFETIME_MS, session.endsAtMs) };
 }
 
 export function formatTicket(ticket: Ticket, state: ClusterState): string {
   const content = Buffer.from(JSON.stringify(ticket)).toString("base64url");
-  return `${PREFIX}${content}.${sealOf("console-ticket", signed(content, state), state.authority.privateKeyPem)}`;
+  return `${PREFIX}${content}.${textSignatureOf("console-ticket", signedTextOf(content, state), state.authority.privateKeyPem)}`;
 }
 
 /**
@@ -37,8 +37,16 @@ export function formatTicket(ticket: Ticket, state: ClusterState): string {
  * CA.
  */
 export function parseTicket(text: string, state: ClusterState): Ticket | null {
-  const [, content = "", seal = ""] = TICKET.exec(text) ?? [];
-  if (!hasSeal(seal, "console-ticket", signed(content, state), state.authority.privateKeyPem)) return null;
+  const [, content = "", signature = ""] = TICKET_PATTERN.exec(text) ?? [];
+  if (
+    !hasValidSignature(
+      signature,
+      "console-ticket",
+      signedTextOf(content, state),
+      state.authority.privateKeyPem,
+    )
+  )
+    return null;
   return parseJson(Buffer.from(content, "base64url").toString()) as Ticket;
 }
 
@@ -47,6 +55,6 @@ export function parseTicket(text: string, state: ClusterState): Ticket | null {
  * invalidates all tickets: a recovered cluster keeps the CA and may have lost revocations, but it has a new
  * id.
  */
-function signed(content: string, { clusterId }: ClusterState): string {
+function signedTextOf(content: string, { clusterId }: ClusterState): string {
   return `${clusterId}\n${content}`;
 }

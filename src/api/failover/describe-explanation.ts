@@ -6,33 +6,33 @@
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
-import { wordForecast } from "../../cluster/failover/replay-forecast.ts";
-import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
+import { describeForecast } from "../../cluster/failover/replay-forecast.ts";
+import { commitRulesOf, type EpochState, memberName } from "../../cluster/state.ts";
 import {
+  adviceWithoutPrimary,
   type ClusterSnapshot,
-  firstStep,
-  leadingOf,
-  seenPrimary,
+  leaderActivityOf,
+  reachablePrimaryOf,
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
-import { unguardedLoss } from "../../decision/failover/choose-successor.ts";
-import { type ExplainedLoss, explain, REPLAY_TOLD_MS } from "../../decision/failover/explain.ts";
+import { describeAsyncCommitLoss } from "../../decision/failover/choose-successor.ts";
+import { type ExplainedLoss, explain, REPLAY_SHOWN_MS_MIN } from "../../decision/failover/explain.ts";
 import { lacksStandbys } from "../../decision/failover/failover-readiness.ts";
 import { REASONS } from "../../decision/reasons.ts";
-import { wayOutOf } from "../../decision/ways-out.ts";
+import { holdRemedyOf } from "../../decision/ways-out.ts";
 import { explainArchive } from "../backup/describe-archive.ts";
 import { toInstant } from "../http/instant.ts";
-import { describeStranded } from "../replication/describe-consumers.ts";
-import { describeCohort, presentWayOut } from "../status/describe-cluster.ts";
-import { wayPastObstacles } from "../status/describe-obstacles.ts";
+import { describeStrandedConsumers } from "../replication/describe-consumers.ts";
+import { describeSyncStandbys, remedyForHold } from "../status/describe-cluster.ts";
+import { remedyForObstacles } from "../status/describe-obstacles.ts";
 import { describeRecentFailover } from "../status/describe-recent-failover.ts";
 import { describeWarnings } from "../status/warnings.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 import { formatLossOffer } from "./loss-offer.ts";
 
 /** For how long an operator can accept a data loss after it was shown. */
-const OFFER_MS = 300_000;
+const OFFER_VALID_MS = 300_000;
 
 export function describeExplanation(
   snapshot: ClusterSnapshot,
@@ -40,28 +40,30 @@ export function describeExplanation(
 ): ExplanationDocument {
   const nameOf = (id: MemberId) => memberName(snapshot.state, id);
   const { reign } = snapshot.state;
-  const explained = explainOf(snapshot, lostIds);
+  const explained = explainWithCurrentState(snapshot, lostIds);
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
   // Without a Raft majority no setting can be changed, so the only remedy for waiting commits is to restore
   // the majority.
   const cause = outcome === "commits-wait" && !isMajorityLeft ? "majority-lost" : reason;
-  const usual = cause === null ? null : wayOutOf(cause, explained.offer !== null);
-  const isPresent = lostIds.length === 0;
-  const wayOut = isPresent && cause !== null ? wayPastObstacles(snapshot, cause, usual) : usual;
-  const now = writability(snapshot);
-  const isHeldNow = outcome === "held" && isPresent && reign?.fence === null && !now.isWritable;
-  const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
+  const usualRemedy = cause === null ? null : holdRemedyOf(cause, explained.offer !== null);
+  const isAboutPresentState = lostIds.length === 0;
+  const wayOut =
+    isAboutPresentState && cause !== null ? remedyForObstacles(snapshot, cause, usualRemedy) : usualRemedy;
+  const writabilityNow = writability(snapshot);
+  const isHeldNow =
+    outcome === "held" && isAboutPresentState && reign?.fence === null && !writabilityNow.isWritable;
+  const notWritablePrefix = isHeldNow ? `Not writable now: ${writabilityNow.reason}. ` : "";
   return {
     lost: lostIds.map(nameOf),
     outcome,
-    sentence: `${stopped}${sentenceOf(snapshot, explained)}`,
+    sentence: `${notWritablePrefix}${sentenceOf(snapshot, explained)}`,
     reason,
     reasonText: reason === null ? null : REASONS[reason],
-    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : wayOut,
+    wayOut: reason === "not-initialized" ? `${adviceWithoutPrimary(snapshot)}.` : wayOut,
     isMajorityLeft,
     primary: reign === null ? null : nameOf(reign.primaryId),
     successor: explained.successorId === null ? null : nameOf(explained.successorId),
-    cohort: explained.cohort === null ? null : describeCohort(snapshot, explained.cohort),
+    cohort: explained.cohort === null ? null : describeSyncStandbys(snapshot, explained.cohort),
     passedOver: explained.passedOver.map((each) => ({
       member: nameOf(each.memberId),
       reason: each.reason,
@@ -70,18 +72,18 @@ export function describeExplanation(
     writableAfterMs,
     replay: explained.replay.map(({ memberId, ...forecast }) => ({ member: nameOf(memberId), ...forecast })),
     loss,
-    lossOffer: isPresent ? describeOffer(snapshot, explained) : null,
+    lossOffer: isAboutPresentState ? describeLossOffer(snapshot, explained) : null,
     archive: explainArchive(snapshot),
-    consumersLost: describeStranded(snapshot),
+    consumersLost: describeStrandedConsumers(snapshot),
     leader: describeLeader(snapshot),
     recentFailover: describeRecentFailover(snapshot.state, snapshot.nowWallMs),
-    ...(isPresent ? { warnings: describeWarnings(snapshot, toInstant(snapshot.nowWallMs)) } : {}),
+    ...(isAboutPresentState ? { warnings: describeWarnings(snapshot, toInstant(snapshot.nowWallMs)) } : {}),
     ifLost:
       lostIds.length > 0
         ? []
         : snapshot.state.members.map(({ id, name }) => {
-            const alone = explainOf(snapshot, [id]);
-            return { member: name, outcome: alone.outcome, sentence: sentenceOf(snapshot, alone) };
+            const singleLoss = explainWithCurrentState(snapshot, [id]);
+            return { member: name, outcome: singleLoss.outcome, sentence: sentenceOf(snapshot, singleLoss) };
           }),
     seenAgoMs: Object.fromEntries(
       [...snapshot.observations].map(([id, { statusAtMs }]) => [
@@ -96,18 +98,18 @@ export function describeExplanation(
  * Predicts the effect of losing these members, and corrects the prediction if the cluster already accepts no
  * writes.
  */
-function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  const usual = withUnguarded(snapshot, explain(snapshot, lostIds));
-  const isBlocked = lostIds.length > 0 && lacksStandbys(snapshot, usual.cohort, lostIds);
-  const explained = isBlocked ? { ...usual, writableAfterMs: null } : usual;
+function explainWithCurrentState(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
+  const predicted = withAsyncCommitLoss(snapshot, explain(snapshot, lostIds));
+  const isBlocked = lostIds.length > 0 && lacksStandbys(snapshot, predicted.cohort, lostIds);
+  const explained = isBlocked ? { ...predicted, writableAfterMs: null } : predicted;
   const { isWritable, reason } = writability(snapshot);
   const { reign, switchover } = snapshot.state;
   if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
     return explained;
   // Writes have already stopped, so they do not continue, whichever other members are lost.
-  const isDown = switchover === null && seenPrimary(snapshot) === null;
-  const without = isDown ? explain(snapshot, [...lostIds, reign.primaryId]) : null;
-  if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
+  const isDown = switchover === null && reachablePrimaryOf(snapshot) === null;
+  const withoutPrimary = isDown ? explain(snapshot, [...lostIds, reign.primaryId]) : null;
+  if (withoutPrimary !== null && LASTING_HOLD_REASONS.has(withoutPrimary.reason)) return withoutPrimary;
   if (!isDown && explained.outcome === "commits-wait") return explained;
   return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
 }
@@ -116,25 +118,25 @@ function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): Exp
  * Adds the possible loss of commits for which `synchronous_commit` is lowered. They wait for no standby, so
  * the rules of a failover do not cover them.
  */
-function withUnguarded(snapshot: ClusterSnapshot, explained: ExplainedLoss): ExplainedLoss {
+function withAsyncCommitLoss(snapshot: ClusterSnapshot, explained: ExplainedLoss): ExplainedLoss {
   if (explained.outcome !== "failover" || explained.loss !== null) return explained;
-  return { ...explained, loss: unguardedLoss(seenPrimary(snapshot)) };
+  return { ...explained, loss: describeAsyncCommitLoss(reachablePrimaryOf(snapshot)) };
 }
 
 /** The reasons for which a primary that is down is not replaced, whatever WAL the standbys have. */
-const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
+const LASTING_HOLD_REASONS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
 function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
   const { outcome, reason, detail, successorId, detectionMs, writableAfterMs, loss } = explained;
-  const because = detail === null ? "" : ` (${detail})`;
-  const why = reason === null ? "" : `${REASONS[reason]}${because}`;
+  const detailSuffix = detail === null ? "" : ` (${detail})`;
+  const why = reason === null ? "" : `${REASONS[reason]}${detailSuffix}`;
   switch (outcome) {
     case "no-primary":
       return snapshot.state.following == null
         ? "There is no primary yet."
         : "This is a standby cluster: it replicates from a remote primary, and has no failover of its own.";
     case "goes-on":
-      return `Writes continue${because}.`;
+      return `Writes continue${detailSuffix}.`;
     case "commits-weaker":
       return "Writes continue with fewer copies of each commit.";
     case "commits-wait":
@@ -143,46 +145,46 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
       return `No automatic failover: ${why}`;
     case "failover": {
       const name = successorId === null ? "nobody" : memberName(snapshot.state, successorId);
-      const lost = loss === null ? "no acknowledged commit is lost" : loss;
+      const lossText = loss === null ? "no acknowledged commit is lost" : loss;
       if (writableAfterMs === null)
-        return `${name} takes over, but its commits are blocked until another standby is streaming; ${lost}.`;
-      const isDecided = snapshot.state.reign?.fence != null;
-      const waited = isDecided
+        return `${name} takes over, but its commits are blocked until another standby is streaming; ${lossText}.`;
+      const isFenced = snapshot.state.reign?.fence != null;
+      const detectionText = isFenced
         ? ""
         : ` That includes ${renderDuration(detectionMs ?? 0)} to detect an unresponsive host; a crash is detected immediately.`;
-      const replays = explained.replay
-        .filter(({ ms }) => ms >= REPLAY_TOLD_MS)
+      const replayTexts = explained.replay
+        .filter(({ ms }) => ms >= REPLAY_SHOWN_MS_MIN)
         .map((each) => {
           const role = each.memberId === successorId ? "" : ", which must acknowledge commits,";
-          return ` ${memberName(snapshot.state, each.memberId)}${role} ${wordForecast(each)}.`;
+          return ` ${memberName(snapshot.state, each.memberId)}${role} ${describeForecast(each)}.`;
         });
-      return `${name} takes over; writes stop for about ${renderDuration(writableAfterMs)}; ${lost}.${waited}${replays.join("")}`;
+      return `${name} takes over; writes stop for about ${renderDuration(writableAfterMs)}; ${lossText}.${detectionText}${replayTexts.join("")}`;
     }
   }
 }
 
 function describeLeader(snapshot: ClusterSnapshot): ExplanationDocument["leader"] {
   const { leaderId } = snapshot.raft;
-  const leading = leadingOf(snapshot);
+  const leading = leaderActivityOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { reason, text } = leading;
   return {
     by: memberName(snapshot.state, leaderId),
     reason,
     text,
-    wayOut: presentWayOut(snapshot, reason),
+    wayOut: remedyForHold(snapshot, reason),
   };
 }
 
 // ---- accepting a loss of commits ------------------------------------------------------------------------------
 
-function describeOffer(
+function describeLossOffer(
   snapshot: ClusterSnapshot,
   { offer, detail, reason }: ExplainedLoss,
 ): ExplanationDocument["lossOffer"] {
   const { reign } = snapshot.state;
   if (offer === null || reign === null || reign.fence === null) return null;
-  const expiresAtMs = snapshot.nowWallMs + OFFER_MS;
+  const expiresAtMs = snapshot.nowWallMs + OFFER_VALID_MS;
   const { timeline, lsn } = offer.position;
   const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
   return {
@@ -192,8 +194,8 @@ function describeOffer(
     position: formatPosition(offer.position),
     wouldLose:
       reason === "restored-data-missing"
-        ? `the restore, and all that was written since: ${memberName(snapshot.state, offer.memberId)} has the data that the restore replaced${mayGoOn(snapshot, reign)}`
-        : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
+        ? `the restore, and all that was written since: ${memberName(snapshot.state, offer.memberId)} has the data that the restore replaced${splitBrainWarning(snapshot, reign)}`
+        : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${splitBrainWarning(snapshot, reign)}`,
     expiresAt: toInstant(expiresAtMs),
   };
 }
@@ -202,10 +204,10 @@ function describeOffer(
  * Returns a warning if the old primary may still acknowledge writes, because it needs neither a standby nor a
  * lease for that, and has not pledged. Returns an empty string otherwise.
  */
-function mayGoOn(snapshot: ClusterSnapshot, reign: Reign): string {
-  const isAlone = rulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
+function splitBrainWarning(snapshot: ClusterSnapshot, reign: EpochState): string {
+  const commitsWithoutStandbys = commitRulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
   const hasPledged = (statusOf(snapshot, reign.primaryId)?.promises.pledgedEpoch ?? 0) >= reign.epoch;
-  if (!isAlone || hasPledged) return "";
+  if (!commitsWithoutStandbys || hasPledged) return "";
   const name = memberName(snapshot.state, reign.primaryId);
   return `; ${name} needs no standby to acknowledge commits, and accepts writes until it learns of the failover: make sure that its host is down, or that no client can reach it`;
 }

@@ -3,7 +3,7 @@
 import { formatDuration } from "../../base/duration.ts";
 import type { PlacementSpec } from "../../cluster/failover/placement.ts";
 import { memberById } from "../../cluster/state.ts";
-import { type ClusterSnapshot, leadingOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderActivityOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { lineText } from "../http/line-sentences.ts";
 import type { Warning } from "../status/warning.ts";
@@ -16,34 +16,34 @@ export function describePlacement(snapshot: ClusterSnapshot): Warning[] {
   const zone = placement.preferredZone;
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   if (primary?.tags.zone === zone) return [];
-  const never = whyNoPrimaryIn(state, zone);
-  if (never !== null)
+  const whyImpossible = whyNoPrimaryIn(state, zone);
+  if (whyImpossible !== null)
     return [
       {
         code: "preferred-zone-empty",
         reporters: [],
-        text: `The preferred zone has no effect: ${never}.`,
+        text: `The preferred zone has no effect: ${whyImpossible}.`,
         hint: `'guacamole member set NAME --zone ${zone}' puts a member there. "guacamole topology set --preferred-zone ''" removes the preference.`,
       },
     ];
   if (primary === undefined) return [];
-  const where = primary.tags.zone === undefined ? "has no zone" : `is in zone ${primary.tags.zone}`;
+  const zoneText = primary.tags.zone === undefined ? "has no zone" : `is in zone ${primary.tags.zone}`;
   return [
     {
       code: "outside-preferred-zone",
       reporters: [],
-      text: `The primary ${primary.name} ${where}, and the preferred zone is ${zone}. ${whatNext(snapshot, placement)}`,
+      text: `The primary ${primary.name} ${zoneText}, and the preferred zone is ${zone}. ${formatFailbackState(snapshot, placement)}`,
       hint:
         placement.returnAfterMs === undefined
           ? "'guacamole switchover --preferred-zone' moves the primary there. 'guacamole topology set --return-after 5m' turns on automatic failback."
           : "'guacamole switchover --preferred-zone' moves the primary there now. 'guacamole topology set --return-after never' turns off automatic failback.",
     },
-    ...describeCostlyReturn(snapshot, zone),
+    ...describeLossyFailback(snapshot, zone),
   ];
 }
 
-function describeCostlyReturn(snapshot: ClusterSnapshot, zone: string): Warning[] {
-  const losses = leadingOf(snapshot)?.returnWaits?.losses;
+function describeLossyFailback(snapshot: ClusterSnapshot, zone: string): Warning[] {
+  const losses = leaderActivityOf(snapshot)?.returnWaits?.losses;
   if (losses === undefined) return [];
   return [
     {
@@ -55,20 +55,20 @@ function describeCostlyReturn(snapshot: ClusterSnapshot, zone: string): Warning[
   ];
 }
 
-function whatNext(snapshot: ClusterSnapshot, { returnAfterMs }: PlacementSpec): string {
+function formatFailbackState(snapshot: ClusterSnapshot, { returnAfterMs }: PlacementSpec): string {
   if (returnAfterMs === undefined) return "Automatic failback is off.";
   const { zoneReturn, operations, scheduledSwitchover } = snapshot.state;
-  const last = operations.find(({ id }) => id === zoneReturn?.operationId);
+  const lastFailback = operations.find(({ id }) => id === zoneReturn?.operationId);
   const isDue = zoneReturn !== undefined && scheduledSwitchover?.id === zoneReturn.operationId;
-  if (isDue || last?.status === "running") return "The failback is in progress.";
-  const { why, untilMs } = leadingOf(snapshot)?.returnWaits ?? {};
+  if (isDue || lastFailback?.status === "running") return "The failback is in progress.";
+  const { why, untilMs } = leaderActivityOf(snapshot)?.returnWaits ?? {};
   const when = untilMs === undefined ? "yet" : `before ${toInstant(untilMs)}`;
-  const next =
+  const outlook =
     why === undefined
       ? `The primary fails back once a member there has been healthy for ${formatDuration(returnAfterMs)}.`
       : `The primary fails back automatically, but not ${when}: ${why.replace(/\.$/, "")}.`;
-  const failure = last?.status === "failed" ? last.log.at(-1) : undefined;
+  const failure = lastFailback?.status === "failed" ? lastFailback.log.at(-1) : undefined;
   return failure === undefined
-    ? next
-    : `${next} The last failback failed: ${lineText(failure).replace(/\.$/, "")}.`;
+    ? outlook
+    : `${outlook} The last failback failed: ${lineText(failure).replace(/\.$/, "")}.`;
 }

@@ -5,10 +5,10 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { PriceSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/price-document.ts";
 import { closed, instant, orNull } from "../http/schema.ts";
 import { ClusterSchema, WarningSchema } from "../status/cluster-documents.ts";
-import { CohortSchema } from "./policy-documents.ts";
+import { SyncStandbysSchema } from "./policy-documents.ts";
 
 export const FailoverSchema = t.Object(
   {
@@ -126,7 +126,7 @@ export const ExplanationSchema = t.Object(
     isMajorityLeft: t.Boolean({ description: "Enough voters are left for a quorum" }),
     primary: orNull(t.String()),
     successor: orNull(t.String()),
-    cohort: orNull(CohortSchema),
+    cohort: orNull(SyncStandbysSchema),
     passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
     detectionMs: orNull(
       t.Number({
@@ -184,7 +184,7 @@ export const ExplanationSchema = t.Object(
         ),
       ),
     ),
-    price: t.Optional(PriceSchema),
+    price: t.Optional(ImpactSchema),
     leader: orNull(
       t.Object({ by: t.String(), reason: t.String(), text: t.String(), wayOut: orNull(t.String()) }),
     ),

@@ -2,21 +2,21 @@ import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import type { Change } from "../../cluster/command.ts";
-import { basisOf } from "../../cluster/failover/patience.ts";
-import { pauseOf } from "../../cluster/failover/write-pause.ts";
+import { failoverBasisOf } from "../../cluster/failover/patience.ts";
+import { writeDowntimeMsOf } from "../../cluster/failover/write-pause.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, type FailoverRecord, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
 import { manualFailover } from "../../decision/failover/manual-failover.ts";
-import { priceOf } from "../../decision/failover/price-of.ts";
+import { impactOf } from "../../decision/failover/price-of.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { describePrice } from "../http/price-document.ts";
+import { impactDocumentOf } from "../http/price-document.ts";
 import { ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
+import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
 import { describeExplanation } from "./describe-explanation.ts";
 import {
   type ExplanationDocument,
@@ -71,7 +71,7 @@ export function failoverRoutes() {
       answers: { 200: ExplanationSchema },
       show: async ({ ports, snapshot, query }) => ({
         ...describeExplanation(snapshot, lostMembers(snapshot, query)),
-        ...(await describeSwitchover(ports, snapshot)),
+        ...(await describeSwitchoverImpact(ports, snapshot)),
       }),
     }),
     command("POST /v1/failover", {
@@ -83,7 +83,7 @@ export function failoverRoutes() {
       body: FailoverRequestSchema,
       answers: { 202: ExplanationSchema },
       repeatAs: "failover",
-      change: ({ snapshot, body }) => endEpoch(snapshot, body),
+      change: ({ snapshot, body }) => manualFailoverCommand(snapshot, body),
       explainRefusal: withLossOffer,
       show: ({ snapshot }) => describeExplanation(snapshot, []),
     }),
@@ -94,18 +94,18 @@ export function failoverRoutes() {
  * How long the facts about a switchover's impact are cached, so that a program that polls does not cause new
  * queries each time.
  */
-const FACTS_KEPT_MS = 3_000;
+const FACTS_CACHE_MS = 3_000;
 
-async function describeSwitchover(
+async function describeSwitchoverImpact(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
 ): Promise<Pick<ExplanationDocument, "unlogged" | "price">> {
   if (snapshot.state.reign === null) return {};
   const change = { kind: "switchover" } as const;
-  const facts = await lookUpFacts(ports, snapshot, change, FACTS_KEPT_MS);
+  const facts = await lookUpFacts(ports, snapshot, change, FACTS_CACHE_MS);
   const { unlogged } = facts;
   return {
-    price: describePrice(priceOf(viewOf(snapshot), change, facts)),
+    price: impactDocumentOf(impactOf(viewOf(snapshot), change, facts)),
     unlogged: unlogged && {
       count: unlogged.count,
       first: [...unlogged.first],
@@ -118,28 +118,28 @@ async function describeSwitchover(
  * Returns the command for a manual failover: a fence, or the acceptance of a data loss that was offered.
  * @throws {ApiProblem} if the failover would be unsafe or useless.
  */
-function endEpoch(
+function manualFailoverCommand(
   snapshot: ClusterSnapshot,
   { to, acceptLoss }: Static<typeof FailoverRequestSchema>,
 ): Change {
-  const reign = requireReign(snapshot, "to replace");
+  const reign = requireEpochState(snapshot, "to replace");
   const preferred = to === undefined ? null : namedMember(snapshot.state, to);
   if (acceptLoss !== undefined) {
-    const taken = readOffer(snapshot.state, acceptLoss);
-    if (preferred !== null && preferred.id !== taken.memberId)
+    const acceptedLoss = requireLossOffer(snapshot.state, acceptLoss);
+    if (preferred !== null && preferred.id !== acceptedLoss.memberId)
       throw conflict(
         "member-unsuitable",
         "The token that accepts the loss is for a different member from the one that you named. Nothing was changed.",
         "Leave `to` out, or check 'guacamole explain' again.",
       );
-    return { kind: "accept-loss", ...taken };
+    return { kind: "accept-loss", ...acceptedLoss };
   }
-  if (reign.fence !== null) throw alreadyEnding(snapshot);
-  const decided = manualFailover(snapshot, reign, preferred);
-  if (decided.ok) return decided.value;
-  throw decided.error.kind === "unsuitable"
-    ? unsuitable(decided.error.why)
-    : stillRuns(memberName(snapshot.state, reign.primaryId), decided.error.streaming);
+  if (reign.fence !== null) throw alreadyFencedProblem(snapshot);
+  const decision = manualFailover(snapshot, reign, preferred);
+  if (decision.ok) return decision.value;
+  throw decision.error.kind === "unsuitable"
+    ? unsuitableProblem(decision.error.why)
+    : stillRunsProblem(memberName(snapshot.state, reign.primaryId), decision.error.streaming);
 }
 
 /** Adds to a refusal the data loss that an operator could accept to get the failover anyway. */
@@ -155,9 +155,9 @@ export function describeFailover(state: ClusterState, record: FailoverRecord): F
     ...rest,
     ...describeAuthor(state, record.by),
     at: toInstant(atMs),
-    pauseMs: pauseOf(state.failovers ?? [], record),
+    pauseMs: writeDowntimeMsOf(state.failovers ?? [], record),
     reasonText: isReason(record.reason) ? REASONS[record.reason] : record.reason,
-    basis: basisOf(record),
+    basis: failoverBasisOf(record),
     evidence: [...evidence],
     ...(lost && {
       lost: {
@@ -180,30 +180,30 @@ function lostMembers(
   { lost, zone }: { readonly lost?: string | undefined; readonly zone?: string | undefined },
 ): readonly MemberId[] {
   const names = (lost ?? "").split(",").map((name) => name.trim());
-  const named = names.filter((name) => name !== "").map((name) => namedMember(snapshot.state, name).id);
-  if (zone === undefined) return named;
-  const inZone = snapshot.state.members.filter(({ tags }) => tags.zone === zone).map(({ id }) => id);
-  if (inZone.length === 0) {
+  const namedIds = names.filter((name) => name !== "").map((name) => namedMember(snapshot.state, name).id);
+  if (zone === undefined) return namedIds;
+  const idsInZone = snapshot.state.members.filter(({ tags }) => tags.zone === zone).map(({ id }) => id);
+  if (idsInZone.length === 0) {
     throw conflict(
       "zone-unknown",
       "No member is in this zone.",
       "The tag `zone` sets where a member is: 'guacamole topology show'.",
     );
   }
-  return [...new Set([...named, ...inZone])];
+  return [...new Set([...namedIds, ...idsInZone])];
 }
 
 /** Parses and verifies the token of a loss offer. @throws {ApiProblem} 422 if the token is not valid. */
-function readOffer({ authority }: ClusterState, token: string): OfferedLoss {
-  const read = parseLossOffer(token, authority.privateKeyPem);
-  if (read.ok) return read.value;
+function requireLossOffer({ authority }: ClusterState, token: string): OfferedLoss {
+  const parsed = parseLossOffer(token, authority.privateKeyPem);
+  if (parsed.ok) return parsed.value;
   throw invalidInput(
-    `acceptLoss ${read.error}.`,
+    `acceptLoss ${parsed.error}.`,
     "'guacamole explain' shows a valid token if a loss can be accepted.",
   );
 }
 
-function unsuitable(why: string): ApiProblem {
+function unsuitableProblem(why: string): ApiProblem {
   return conflict(
     "member-unsuitable",
     `${why}, so it cannot take over. Nothing was changed.`,
@@ -211,7 +211,7 @@ function unsuitable(why: string): ApiProblem {
   );
 }
 
-function stillRuns(name: string, streaming: readonly Member[]): ApiProblem {
+function stillRunsProblem(name: string, streaming: readonly Member[]): ApiProblem {
   const names = streaming.map((member) => member.name).join(", ");
   return conflict(
     "primary-still-runs",
@@ -220,7 +220,7 @@ function stillRuns(name: string, streaming: readonly Member[]): ApiProblem {
   );
 }
 
-function alreadyEnding(snapshot: ClusterSnapshot): ApiProblem {
+function alreadyFencedProblem(snapshot: ClusterSnapshot): ApiProblem {
   const { sentence, wayOut } = describeExplanation(snapshot, []);
   return conflict("stale-epoch", `The primary is being replaced already. ${sentence}`, wayOut);
 }

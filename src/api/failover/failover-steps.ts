@@ -7,9 +7,9 @@ import type { FailoverDocument } from "./failover-documents.ts";
  * result is only a lower bound. Members of older releases send no `pauseMs`, so the time is then taken from
  * the phases.
  */
-export function renderPause(failover: FailoverDocument): string {
+export function renderDowntime(failover: FailoverDocument): string {
   const { pauseMs } = failover;
-  const knownMs = pauseMs ?? sinceFirstSign(failover, "writable");
+  const knownMs = pauseMs ?? elapsedMsAtPhaseEnd(failover, "writable");
   return `${pauseMs === null && knownMs !== null ? "over " : ""}${renderMs(knownMs)}`;
 }
 
@@ -17,15 +17,15 @@ export function renderPause(failover: FailoverDocument): string {
  * Lists what a change of primary has lost besides commits, in one sentence each.
  * @returns an empty list if nothing else is known to be lost or in doubt, or if no successor is chosen yet.
  */
-export function renderLost({ lost, to }: FailoverDocument): readonly string[] {
+export function renderOtherLosses({ lost, to }: FailoverDocument): readonly string[] {
   if (to === null) return [];
   if (lost === undefined) return ["It is not known whether unlogged tables were emptied, or slots lost."];
   const { count, first, unreadDatabases } = lost.emptied;
-  const more = count > first.length ? `, and ${count - first.length} more` : "";
+  const moreSuffix = count > first.length ? `, and ${count - first.length} more` : "";
   return [
     ...(count === 0
       ? []
-      : [`These unlogged tables lost any rows that they had: ${first.join(", ")}${more}.`]),
+      : [`These unlogged tables lost any rows that they had: ${first.join(", ")}${moreSuffix}.`]),
     ...(unreadDatabases === 0
       ? []
       : [`Databases that were not searched for unlogged tables: ${unreadDatabases}.`]),
@@ -50,12 +50,12 @@ export function kindsOfLoss({ loss, lost }: FailoverDocument): readonly string[]
  * Returns the milliseconds from the first evidence of the failure to the end of a phase, or null if the phase
  * has not ended.
  */
-export function sinceFirstSign(failover: FailoverDocument, phase: string): number | null {
+export function elapsedMsAtPhaseEnd(failover: FailoverDocument, phase: string): number | null {
   const step = failover.phases.find((each) => each.phase === phase);
   return step === undefined ? null : step.afterMs + (failover.detectionMs ?? 0);
 }
 
-const LABELS: Readonly<Record<string, string>> = {
+const PHASE_LABELS: Readonly<Record<string, string>> = {
   detected: "failure detected",
   stopped: "old primary shut down",
   revoked: "old primary fenced",
@@ -75,18 +75,18 @@ export interface Step {
 
 /** Returns the steps of a failover. Their times are measured from the first evidence of the failure. */
 export function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readonly Step[] {
-  const beforeMs = detectionMs ?? 0;
-  const ends = [
+  const detectionDelayMs = detectionMs ?? 0;
+  const phaseEnds = [
     ...(detectionMs === null
       ? []
-      : [{ phase: kind === "switchover" ? "stopped" : "detected", atMs: beforeMs }]),
-    ...phases.map(({ phase, afterMs }) => ({ phase, atMs: beforeMs + afterMs })),
+      : [{ phase: kind === "switchover" ? "stopped" : "detected", atMs: detectionDelayMs }]),
+    ...phases.map(({ phase, afterMs }) => ({ phase, atMs: detectionDelayMs + afterMs })),
   ];
-  return ends.map(({ phase, atMs }, index) => ({
-    label: LABELS[phase] ?? phase,
+  return phaseEnds.map(({ phase, atMs }, index) => ({
+    label: PHASE_LABELS[phase] ?? phase,
     isLate: phase === "rejoined",
-    fromMs: index === 0 ? 0 : (ends[index - 1]?.atMs ?? 0),
-    toMs: Math.max(atMs, index === 0 ? 0 : (ends[index - 1]?.atMs ?? 0)),
+    fromMs: index === 0 ? 0 : (phaseEnds[index - 1]?.atMs ?? 0),
+    toMs: Math.max(atMs, index === 0 ? 0 : (phaseEnds[index - 1]?.atMs ?? 0)),
   }));
 }
 
@@ -101,8 +101,9 @@ export function renderMs(durationMs: number | null): string {
  */
 export function renderBasis({ basis, detectionMs }: FailoverDocument): string | null {
   if (basis == null) return null;
-  const after = detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign of trouble`;
+  const delayClause =
+    detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign of trouble`;
   return basis === "proof"
-    ? `The primary's host confirmed the failure${after}.`
-    : `The failure was detected by a timeout${after}.`;
+    ? `The primary's host confirmed the failure${delayClause}.`
+    : `The failure was detected by a timeout${delayClause}.`;
 }

@@ -6,7 +6,7 @@
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { hasSeal, sealOf } from "../http/seal.ts";
+import { hasValidSignature, textSignatureOf } from "../http/seal.ts";
 
 export interface OfferedLoss {
   readonly epoch: Epoch;
@@ -15,28 +15,28 @@ export interface OfferedLoss {
   readonly expiresAtMs: number;
 }
 
-const TOKEN = /^((\d{1,15}):([0-9a-f-]{36}):(\d{1,10}):(\d{1,16}):(\d{1,16})):([0-9a-f]{32})$/;
+const TOKEN_PATTERN = /^((\d{1,15}):([0-9a-f-]{36}):(\d{1,10}):(\d{1,16}):(\d{1,16})):([0-9a-f]{32})$/;
 
 /**
  * Creates the signed token for an offered loss.
- * @param key the private key of the cluster's CA, as for `sealOf`.
+ * @param key the private key of the cluster's CA, as for `textSignatureOf`.
  */
 export function formatLossOffer(
   { epoch, memberId, position, expiresAtMs }: OfferedLoss,
   key: string,
 ): string {
   const fields = [epoch, memberId, position.timeline, position.lsn, expiresAtMs].join(":");
-  return `${fields}:${sealOf("loss-offer", fields, key)}`;
+  return `${fields}:${textSignatureOf("loss-offer", fields, key)}`;
 }
 
 /**
  * Parses a token and verifies its signature. An error is the rest of a sentence whose subject is the token.
  */
 export function parseLossOffer(token: string, key: string): Result<OfferedLoss, string> {
-  const match = TOKEN.exec(token);
+  const match = TOKEN_PATTERN.exec(token);
   if (match === null) return err("is not a token from 'guacamole explain'");
-  const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, given = ""] = match;
-  if (!hasSeal(given, "loss-offer", fields, key))
+  const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, signature = ""] = match;
+  if (!hasValidSignature(signature, "loss-offer", fields, key))
     return err("was not created by this cluster, or was changed");
   return ok({
     epoch: Number(epoch) as Epoch,

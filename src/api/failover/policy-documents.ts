@@ -9,7 +9,7 @@ import type { AsyncDurability, FailoverSpec, QuorumDurability, Timing } from "..
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 import { BALANCING_TAGS } from "../members/member-documents.ts";
 
-export const CohortSchema = t.Object(
+export const SyncStandbysSchema = t.Object(
   { standbys: t.Array(t.String(), { description: "Names of members" }), k: t.Number() },
   { title: "Cohort", description: "The synchronous standbys: `k` of them must acknowledge each commit" },
 );
@@ -46,12 +46,12 @@ export const asyncFields = {
   }),
 } satisfies Record<Exclude<keyof AsyncDurability, "mode">, TSchema>;
 
-export const ofQuorum = {
+export const quorumAnnotations = {
   title: "QuorumDurability",
   description: "With the mode `quorum` (synchronous replication), a failover loses no acknowledged commit",
 };
 
-export const ofAsync = {
+export const asyncAnnotations = {
   title: "AsyncDurability",
   description:
     "With the mode `async`, the primary acknowledges commits alone, under a lease. A failover may lose commits that were not replicated",
@@ -59,8 +59,8 @@ export const ofAsync = {
 
 export const DurabilitySchema = t.Union(
   [
-    t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...ofQuorum }),
-    t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...ofAsync }),
+    t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...quorumAnnotations }),
+    t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...asyncAnnotations }),
   ],
   {
     title: "Durability",
@@ -77,11 +77,11 @@ export const DurabilityChangeSchema = t.Union(
   [
     t.Object(
       { mode: t.Literal("quorum"), ...t.Partial(t.Object(quorumFields)).properties },
-      { ...closed, ...ofQuorum, title: "QuorumDurabilityChange" },
+      { ...closed, ...quorumAnnotations, title: "QuorumDurabilityChange" },
     ),
     t.Object(
       { mode: t.Literal("async"), ...t.Partial(t.Object(asyncFields)).properties },
-      { ...closed, ...ofAsync, title: "AsyncDurabilityChange" },
+      { ...closed, ...asyncAnnotations, title: "AsyncDurabilityChange" },
     ),
   ],
   { title: "DurabilityChange" },
@@ -220,7 +220,7 @@ export const DelaySchema = t.Object(
   { ...closed, title: "Delay", description: "A delayed standby, which is never promoted" },
 );
 
-export const delaysOf = <S extends TSchema>(delay: S) =>
+export const delaysSchemaOf = <S extends TSchema>(delay: S) =>
   t.Record(t.String({ maxLength: 100 }), delay, {
     maxProperties: 1_000,
     description: "Delayed standbys, by member name",
@@ -245,7 +245,7 @@ export const TopologySchema = t.Object(
     ),
     notice: orNull(t.String({ description: "The disadvantages of these settings. Null: none" })),
     primary: orNull(t.String()),
-    cohort: orNull(CohortSchema),
+    cohort: orNull(SyncStandbysSchema),
     isChanging: t.Optional(
       t.Boolean({
         description:
@@ -276,7 +276,7 @@ export const TopologySchema = t.Object(
 export type TopologyDocument = Static<typeof TopologySchema>;
 
 /** Builds the schema of a map from a standby's name to its upstream. */
-export const upstreamsOf = <S extends TSchema>(upstream: S) =>
+export const upstreamsSchemaOf = <S extends TSchema>(upstream: S) =>
   t.Record(t.String({ maxLength: 100 }), upstream, {
     maxProperties: 1_000,
     description:
@@ -287,8 +287,8 @@ export const upstreamName = t.String({ minLength: 1, maxLength: 100 });
 
 export const TopologyChangeSchema = t.Object(
   {
-    upstreams: t.Optional(upstreamsOf(orNull(upstreamName))),
-    delays: t.Optional(delaysOf(orNull(DelaySchema))),
+    upstreams: t.Optional(upstreamsSchemaOf(orNull(upstreamName))),
+    delays: t.Optional(delaysSchemaOf(orNull(DelaySchema))),
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
     memberSlots: t.Optional(orNull(memberSlots)),
     warmStandbys: t.Optional(warmStandbys),

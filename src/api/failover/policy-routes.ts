@@ -1,10 +1,10 @@
 import { t } from "elysia";
 import { renderDuration } from "../../base/duration.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import type { Member } from "../../cluster/member.ts";
-import { keepsWalForMembers } from "../../cluster/replication/kept-wal.ts";
-import { upstreamChoice } from "../../cluster/replication/upstreams.ts";
+import { retainsWalForMembers } from "../../cluster/replication/kept-wal.ts";
+import { configuredUpstreamOf } from "../../cluster/replication/upstreams.ts";
 import {
   type ClusterSpec,
   DEFAULT_ASYNC,
@@ -25,7 +25,7 @@ import { describeMember, describeTags, roleOf } from "../members/describe-member
 import { changedReplication, describeDelays } from "../replication/replication-section.ts";
 import { contradiction, type SectionValues } from "../spec/section.ts";
 import { changeSections } from "../spec/validate-spec.ts";
-import { describeCohort } from "../status/describe-cluster.ts";
+import { describeSyncStandbys } from "../status/describe-cluster.ts";
 import {
   PauseRequestSchema,
   type PausesDocument,
@@ -90,9 +90,11 @@ export const policyRoutes = [
 
 function changedTopology(state: ClusterState, change: TopologyChange): SectionValues {
   const { spec } = state;
-  const { timing: sent = {}, warmStandbys = spec.cache?.warmStandbys } = change;
+  const { timing: timingChange = {}, warmStandbys = spec.cache?.warmStandbys } = change;
   const timing =
-    "profile" in sent ? TIMING_PROFILES[sent.profile] : storedTiming({ ...spec.timing, ...sent });
+    "profile" in timingChange
+      ? TIMING_PROFILES[timingChange.profile]
+      : storedTiming({ ...spec.timing, ...timingChange });
   return {
     durability: changedDurability(spec.durability, change.durability),
     failover: changedFailover(spec, timing, change.failover),
@@ -114,8 +116,8 @@ function changedFailover(
 ): ClusterSpec["failover"] {
   if (spec.failover === undefined && change === undefined) return undefined;
   const present = failoverOf(spec);
-  const isFollowing = present.diskStallMs === defaultFailover(spec.timing).diskStallMs;
-  const { diskStallMs } = isFollowing ? defaultFailover(timing) : present;
+  const hasDefaultDiskStall = present.diskStallMs === defaultFailover(spec.timing).diskStallMs;
+  const { diskStallMs } = hasDefaultDiskStall ? defaultFailover(timing) : present;
   return { ...present, diskStallMs, ...change };
 }
 
@@ -154,10 +156,10 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     cloneRateMax: spec.replication?.cloneRateMax ?? null,
     memberSlots: spec.replication?.memberSlots ?? false,
     ...(spec.cache?.warmStandbys && { warmStandbys: true }),
-    ...(snapshot.state.featureLevel < 7 ? {} : { keepsWal: keepsWalForMembers(snapshot.state) }),
-    notice: noticeOf(spec, members),
+    ...(snapshot.state.featureLevel < 7 ? {} : { keepsWal: retainsWalForMembers(snapshot.state) }),
+    notice: durabilityNoticeOf(spec, members),
     primary: reign === null ? null : memberName(snapshot.state, reign.primaryId),
-    cohort: reign === null ? null : describeCohort(snapshot, reign.cohort),
+    cohort: reign === null ? null : describeSyncStandbys(snapshot, reign.cohort),
     isChanging:
       reign !== null &&
       (reign.pendingCohort !== null ||
@@ -169,7 +171,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
         role: roleOf(snapshot, member),
         upstream,
         follows,
-        configuredUpstream: upstreamChoice(spec, member.name) ?? "primary",
+        configuredUpstream: configuredUpstreamOf(spec, member.name) ?? "primary",
         delay: describeDelays(spec.replication?.delays)[member.name] ?? null,
         isInCohort,
         ...describeTags(member.tags),
@@ -179,24 +181,24 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
 }
 
 /** Describes the disadvantages of the durability settings, or returns null if there are none. */
-function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null {
+function durabilityNoticeOf(spec: ClusterSpec, members: readonly Member[]): string | null {
   const { durability } = spec;
   if (durability.mode === "async") {
-    return `A failover may lose acknowledged commits that the new primary has not received. A standby that is known to lack more than ${durability.maxLagBytes} bytes of WAL is not promoted automatically.${shortLease(spec)}`;
+    return `A failover may lose acknowledged commits that the new primary has not received. A standby that is known to lack more than ${durability.maxLagBytes} bytes of WAL is not promoted automatically.${shortLeaseNoticeOf(spec)}`;
   }
   // One of the counted members is the primary, so it is subtracted.
-  const standbys =
+  const standbyCount =
     members.filter((each) => each.kind === "data" && !isNeverSynchronous({ spec }, each)).length - 1;
-  const isNoneSpare = standbys > 0 && durability.synchronousStandbys >= standbys;
+  const needsEveryStandby = standbyCount > 0 && durability.synchronousStandbys >= standbyCount;
   const notices = [
-    durability.onQuorumLoss === "block" && isNoneSpare
-      ? `Each commit waits for ${standbys === 1 ? "the only standby" : `all ${standbys} standbys`}: if one fails, writes stop until it is back. 'guacamole topology set --on-quorum-loss degrade' lets them continue with fewer copies.`
+    durability.onQuorumLoss === "block" && needsEveryStandby
+      ? `Each commit waits for ${standbyCount === 1 ? "the only standby" : `all ${standbyCount} standbys`}: if one fails, writes stop until it is back. 'guacamole topology set --on-quorum-loss degrade' lets them continue with fewer copies.`
       : "",
     durability.onQuorumLoss === "degrade"
       ? "With too few standbys left, commits are acknowledged with fewer copies, and only a member that has such a copy can take over."
       : "",
     durability.staleReads === "refuse"
-      ? `A primary that cannot reach a Raft majority stops, so it does not answer reads either.${shortLease(spec)}`
+      ? `A primary that cannot reach a Raft majority stops, so it does not answer reads either.${shortLeaseNoticeOf(spec)}`
       : "",
   ].filter((notice) => notice !== "");
   return notices.length === 0 ? null : notices.join(" ");
@@ -206,15 +208,15 @@ function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null 
  * Returns a warning to append if the lease expires before the timeout for an unresponsive host or disk, and
  * otherwise an empty string.
  */
-function shortLease(spec: ClusterSpec): string {
-  const { leaseMs, hostMs, diskMs } = patienceOf(spec);
-  const borneMs = Math.max(
+function shortLeaseNoticeOf(spec: ClusterSpec): string {
+  const { leaseMs, hostMs, diskMs } = failureTimeoutsOf(spec);
+  const toleratedMs = Math.max(
     hostMs,
     spec.failover === undefined && spec.timing.isPatient !== true ? 0 : diskMs,
   );
-  return leaseMs > borneMs
+  return leaseMs > toleratedMs
     ? ""
-    : ` The lease (${renderDuration(leaseMs)}) stops the primary before the timeout for an unresponsive host or disk (${renderDuration(borneMs)}) has passed: 'guacamole topology set --lease' makes it longer.`;
+    : ` The lease (${renderDuration(leaseMs)}) stops the primary before the timeout for an unresponsive host or disk (${renderDuration(toleratedMs)}) has passed: 'guacamole topology set --lease' makes it longer.`;
 }
 
 function describePauses({ pauses = [] }: ClusterState): PausesDocument {

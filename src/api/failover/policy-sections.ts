@@ -14,7 +14,7 @@ import {
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { requireRaisedQuorum } from "../replication/replication-section.ts";
+import { requireStandbysForRaisedQuorum } from "../replication/replication-section.ts";
 import { contradiction, section } from "../spec/section.ts";
 import { DurabilitySchema, FailoverPolicySchema, PlacementSchema, TimingSchema } from "./policy-documents.ts";
 
@@ -25,7 +25,7 @@ export const durability = section("durability", {
   read: (sent) => (sent.mode === "async" ? sent : quorumWithoutDefaults(sent)),
   check(target, { state }) {
     requireEnoughStandbys(state, target.durability);
-    requireRaisedQuorum(state, target);
+    requireStandbysForRaisedQuorum(state, target);
   },
 });
 
@@ -55,12 +55,12 @@ export const placement = section("placement", {
 
 /** Returns a clause that says why no member of the zone can ever become primary, or null if a member can. */
 export function whyNoPrimaryIn({ members, spec }: ClusterState, zone: string): string | null {
-  const staying = members.filter(({ kind, isLeaving }) => kind === "data" && !isLeaving);
-  const inside = staying.filter(({ tags }) => tags.zone === zone);
-  if (inside.some((member) => whyNeverPrimary(spec, member) === null)) return null;
-  if (inside.length > 0)
-    return `in zone ${zone}, ${inside.map((member) => `${member.name} ${whyNeverPrimary(spec, member)}`).join(", and ")}`;
-  const zones = [...new Set(staying.flatMap(({ tags }) => tags.zone ?? []))].sort();
+  const stayingMembers = members.filter(({ kind, isLeaving }) => kind === "data" && !isLeaving);
+  const membersInZone = stayingMembers.filter(({ tags }) => tags.zone === zone);
+  if (membersInZone.some((member) => whyNeverPrimary(spec, member) === null)) return null;
+  if (membersInZone.length > 0)
+    return `in zone ${zone}, ${membersInZone.map((member) => `${member.name} ${whyNeverPrimary(spec, member)}`).join(", and ")}`;
+  const zones = [...new Set(stayingMembers.flatMap(({ tags }) => tags.zone ?? []))].sort();
   return `no member with PostgreSQL is in zone ${zone}${zones.length === 0 ? "" : `, only in ${zones.join(", ")}`}`;
 }
 
@@ -76,14 +76,14 @@ export const timing = section("timing", {
   ),
   show: (_stored, state) => effectiveTiming(state),
   read({ leaseMs, ...sent }, { state }) {
-    const rest = storedTiming(sent);
-    const follows = leaseMsOf({ ...state, spec: { ...state.spec, timing: rest } });
-    const isShownOnly = state.spec.timing.leaseMs === undefined && leaseMs === follows;
-    return leaseMs === undefined || isShownOnly ? rest : { ...rest, leaseMs };
+    const timingWithoutLease = storedTiming(sent);
+    const derivedLeaseMs = leaseMsOf({ ...state, spec: { ...state.spec, timing: timingWithoutLease } });
+    const isLeaseDerived = state.spec.timing.leaseMs === undefined && leaseMs === derivedLeaseMs;
+    return leaseMs === undefined || isLeaseDerived ? timingWithoutLease : { ...timingWithoutLease, leaseMs };
   },
   check(target) {
-    const valid = validateTiming(target.timing);
-    if (!valid.ok) throw contradiction("timing", valid.error);
+    const validation = validateTiming(target.timing);
+    if (!validation.ok) throw contradiction("timing", validation.error);
   },
 });
 
@@ -94,26 +94,33 @@ export const timing = section("timing", {
  */
 function requireEnoughStandbys({ members }: ClusterState, durability: Durability): void {
   if (durability.mode !== "quorum") return;
-  const staying = members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
-  const zones = new Set(staying.flatMap(({ tags }) => tags.zone ?? []));
+  const stayingMembers = members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
+  const zones = new Set(stayingMembers.flatMap(({ tags }) => tags.zone ?? []));
   if (durability.acrossZones === true && zones.size < 2)
     throw contradiction(
       "durability.acrossZones",
       "all members are in one zone ('guacamole member set NAME --zone ZONE' sets it)",
     );
-  const others = staying.length - 1;
-  if (durability.synchronousStandbys <= Math.max(1, others)) return;
+  const standbyCount = stayingMembers.length - 1;
+  if (durability.synchronousStandbys <= Math.max(1, standbyCount)) return;
   throw contradiction(
     "durability.synchronousStandbys",
-    `${durability.synchronousStandbys} is more than the number of standbys (${others})`,
+    `${durability.synchronousStandbys} is more than the number of standbys (${standbyCount})`,
   );
 }
 
 /** Returns the timing settings with the lease that is in effect, even if no lease is configured. */
 export function effectiveTiming(state: Pick<ClusterState, "spec" | "featureLevel">) {
   const { heartbeatMs, electionMsMin, electionMsMax, suspectMs, isPatient } = state.spec.timing;
-  const patient = isPatient === true ? { isPatient } : {};
-  return { heartbeatMs, electionMsMin, electionMsMax, suspectMs, ...patient, leaseMs: leaseMsOf(state) };
+  const isPatientField = isPatient === true ? { isPatient } : {};
+  return {
+    heartbeatMs,
+    electionMsMin,
+    electionMsMax,
+    suspectMs,
+    ...isPatientField,
+    leaseMs: leaseMsOf(state),
+  };
 }
 
 /** Returns the timing settings in their stored form, which omits `isPatient` unless it is true. */

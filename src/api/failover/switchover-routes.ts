@@ -1,18 +1,18 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
-import { isSpare } from "../../cluster/failover/spare.ts";
-import { memberName, type Reign } from "../../cluster/state.ts";
+import { isExcludedOnlyAsUnfit } from "../../cluster/failover/spare.ts";
+import { type EpochState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf, viewOf } from "../../decision/cluster-snapshot.ts";
 import { chooseTarget } from "../../decision/failover/choose-target.ts";
-import { ASKED_KINDS } from "../../decision/members/asked-change.ts";
+import { REQUESTED_CHANGE_KINDS } from "../../decision/members/asked-change.ts";
 import { acceptedOperation, command, read } from "../http/endpoint.ts";
 import { parseInstant } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN, PriceSchema } from "../http/price-document.ts";
+import { DRY_RUN_QUERY, ImpactSchema } from "../http/price-document.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, requireReign } from "../http/read-snapshot.ts";
+import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeAllHooks } from "../members/describe-member.ts";
 import { HooksSchema } from "../members/member-documents.ts";
@@ -22,9 +22,9 @@ import {
   ScheduledSwitchoverSchema,
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
-import { describeScheduled } from "../status/describe-cluster.ts";
-import { lookUpPrice } from "./look-up-price.ts";
-import { awaitTarget, unsuitable } from "./switchover-target.ts";
+import { describeScheduledSwitchover } from "../status/describe-cluster.ts";
+import { lookUpImpact } from "./look-up-price.ts";
+import { awaitTarget, unsuitableProblem } from "./switchover-target.ts";
 
 /**
  * The endpoints for immediate and scheduled switchovers, for the impact of a planned change, and for the list
@@ -37,7 +37,7 @@ export const switchoverRoutes = [
     summary: "Switch over to another member, now or at a scheduled time",
     description:
       "No acknowledged commit is lost. If the primary's guacamole.toml names a hook `before-switchover`, it runs first and can refuse. With `at` the switchover is scheduled (201): at that time it is checked again and run once, or cancelled as a failed operation with the reason.",
-    query: DRY_RUN,
+    query: DRY_RUN_QUERY,
     body: SwitchoverRequestSchema,
     answers: { 201: ScheduledSwitchoverSchema, 202: OperationSchema },
     repeatAs: "switchover",
@@ -49,17 +49,17 @@ export const switchoverRoutes = [
       if (zone !== undefined && to !== undefined)
         throw contradiction("zone", "name a member or a zone, not both");
       if (at === undefined)
-        return beginNow(ports, id, { to, zone }, { interrupt, isDryRun: query.dryRun === "true" });
+        return startSwitchoverNow(ports, id, { to, zone }, { interrupt, isDryRun: query.dryRun === "true" });
       if (zone !== undefined)
         throw contradiction(
           "zone",
           "a scheduled switchover goes to a named member, or else to the preferred zone if it can",
         );
       if (interrupt) throw contradiction("interrupt", "a scheduled switchover cannot interrupt transactions");
-      return schedule(snapshot, id, { to, at });
+      return scheduleSwitchover(snapshot, id, { to, at });
     },
     show(call, id) {
-      const scheduled = describeScheduled(call.state);
+      const scheduled = describeScheduledSwitchover(call.state);
       // A repeated request whose scheduled switchover has started in the meantime is also answered with the
       // operation.
       if (scheduled?.id !== id) return acceptedOperation(call, id);
@@ -76,7 +76,7 @@ export const switchoverRoutes = [
       "Which tables it empties, which sessions it ends, which slots it loses, and the downtime. It does not check whether the change is possible now; `?dryRun=true` on the change's route does that.",
     query: {
       change: t.Optional(
-        t.UnionEnum(ASKED_KINDS, {
+        t.UnionEnum(REQUESTED_CHANGE_KINDS, {
           description: "Absent: `switchover`. `stop` is also maintenance",
         }),
       ),
@@ -90,9 +90,9 @@ export const switchoverRoutes = [
       strategy: t.Optional(t.UnionEnum(["auto", "in-place", "switchover"], { description: "Of a restart" })),
       onlyIfPending: queryFlag("Of a restart"),
     },
-    answers: { 200: PriceSchema },
+    answers: { 200: ImpactSchema },
     show: ({ ports, snapshot, state, query: { change = "switchover", members, strategy, onlyIfPending } }) =>
-      lookUpPrice(ports, snapshot, {
+      lookUpImpact(ports, snapshot, {
         change,
         memberIds:
           members === undefined
@@ -138,7 +138,7 @@ export const switchoverRoutes = [
 // ---- scheduled ------------------------------------------------------------------------------------------------
 
 function listScheduled({ state }: ClusterSnapshot): ScheduledSwitchoverDocument[] {
-  const scheduled = describeScheduled(state);
+  const scheduled = describeScheduledSwitchover(state);
   return scheduled === null ? [] : [scheduled];
 }
 
@@ -147,19 +147,19 @@ function listScheduled({ state }: ClusterSnapshot): ScheduledSwitchoverDocument[
  * time.
  * @returns null if an earlier attempt of the same request has already scheduled the switchover.
  */
-function schedule(
+function scheduleSwitchover(
   snapshot: ClusterSnapshot,
   scheduleId: string,
   { to, at }: { readonly to: string | undefined; readonly at: string },
 ): Change | null {
   if (snapshot.state.scheduledSwitchover?.id === scheduleId) return null;
-  const reign = requireReign(snapshot, "to change");
+  const reign = requireEpochState(snapshot, "to change");
   const dueAtMs = requireInstant(at);
-  if (dueAtMs <= snapshot.nowWallMs) throw timePassed();
+  if (dueAtMs <= snapshot.nowWallMs) throw timePassedProblem();
   const target = to === undefined ? null : namedMember(snapshot.state, to);
   if (target !== null) {
     const choice = chooseTarget(viewOf(snapshot), reign, { occasion: "later", among: [target] });
-    if (choice.target === null) throw unsuitable(target, reign, choice.why);
+    if (choice.target === null) throw unsuitableProblem(target, reign, choice.why);
   }
   return {
     kind: "schedule-switchover",
@@ -185,7 +185,7 @@ function requireInstant(text: string): number {
   });
 }
 
-function timePassed(): ApiProblem {
+function timePassedProblem(): ApiProblem {
   return new ApiProblem({
     status: 422,
     code: "time-passed",
@@ -197,7 +197,7 @@ function timePassed(): ApiProblem {
 
 // ---- now ------------------------------------------------------------------------------------------------------
 
-async function beginNow(
+async function startSwitchoverNow(
   ports: ApiPorts,
   operationId: string,
   { to, zone }: { readonly to: string | undefined; readonly zone: string | undefined },
@@ -205,11 +205,21 @@ async function beginNow(
 ): Promise<Change> {
   const { snapshot, reign, targetId } = await awaitTarget(ports, "optional", { to, zone });
   // A dry run skips the hook, because a hook may have side effects such as draining an application.
-  if (!isDryRun) await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
+  if (!isDryRun) await runBeforeSwitchoverHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below feature level 6 no pooler runs, so there are no pooled transactions to interrupt.
-  const interrupts = interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
-  const outside = isSpare(snapshot, reign, targetId) ? ({ isOutside: true } as const) : {};
-  return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch, ...interrupts, ...outside };
+  const interruptsField =
+    interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
+  const isOutsideField = isExcludedOnlyAsUnfit(snapshot, reign, targetId)
+    ? ({ isOutside: true } as const)
+    : {};
+  return {
+    kind: "begin-switchover",
+    targetId,
+    operationId,
+    epoch: reign.epoch,
+    ...interruptsField,
+    ...isOutsideField,
+  };
 }
 
 /**
@@ -217,16 +227,16 @@ async function beginNow(
  * switchover before anything starts.
  * @throws {ApiProblem} 409 `hook-refused`.
  */
-export async function askHook(
+export async function runBeforeSwitchoverHook(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
-  { primaryId }: Reign,
+  { primaryId }: EpochState,
   to: string,
 ): Promise<void> {
-  const guards = statusOf(snapshot, primaryId)?.hooks?.guardsSwitchover ?? false;
-  if (!guards) return;
-  const asked = await ports.ask(primaryId, BEFORE_SWITCHOVER, { to });
-  const why = asked.ok ? asked.value : asked.error;
+  const hasHook = statusOf(snapshot, primaryId)?.hooks?.guardsSwitchover ?? false;
+  if (!hasHook) return;
+  const hookResult = await ports.ask(primaryId, BEFORE_SWITCHOVER, { to });
+  const why = hookResult.ok ? hookResult.value : hookResult.error;
   if (why === null) return;
   throw conflict(
     "hook-refused",

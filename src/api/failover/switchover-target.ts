@@ -1,28 +1,28 @@
 /** Chooses the target of a switchover that starts immediately, and explains a refusal. */
 import type { MemberId } from "../../base/ids.ts";
-import { wantedSwitchover } from "../../cluster/failover/apply-switchover.ts";
+import { switchoverRequestOf } from "../../cluster/failover/apply-switchover.ts";
 import type { Member } from "../../cluster/member.ts";
-import { type ClusterState, memberById, type Reign } from "../../cluster/state.ts";
+import { type ClusterState, type EpochState, memberById } from "../../cluster/state.ts";
 import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { chooseTarget, type TargetRequest } from "../../decision/failover/choose-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
-import { requireAdmitted } from "../http/submit.ts";
+import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
+import { requireNoConflictingOperation } from "../http/submit.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
 
 /**
  * How long a request waits for obstacles that disappear by themselves, such as a standby that is just
  * reconnecting.
  */
-export const PATIENCE_MS = 2_000;
-export const POLL_MS = 20;
+export const OBSTACLE_WAIT_MS_MAX = 2_000;
+export const OBSTACLE_POLL_MS = 20;
 
-export interface Target {
+export interface SwitchoverTarget {
   /** The snapshot from which the target was chosen. `reign` is the epoch that the switchover will end. */
   readonly snapshot: ClusterSnapshot;
-  readonly reign: Reign;
+  readonly reign: EpochState;
   readonly targetId: MemberId;
 }
 
@@ -37,29 +37,35 @@ export async function awaitTarget(
   ports: ApiPorts,
   occasion: "optional" | "needed",
   { to, zone }: { readonly to?: string | undefined; readonly zone?: string | undefined } = {},
-): Promise<Target> {
-  const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+): Promise<SwitchoverTarget> {
+  const untilMs = ports.clock.nowMs() + OBSTACLE_WAIT_MS_MAX;
   // The barrier makes a tag visible that was just set through another member. If there is no leader, the next
   // step reports that.
-  await ports.consensus()?.barrier(PATIENCE_MS);
+  await ports.consensus()?.barrier(OBSTACLE_WAIT_MS_MAX);
   for (;;) {
     const snapshot = readSnapshot(ports);
-    const reign = requireReign(snapshot, "to change");
-    const named = to === undefined ? null : namedMember(snapshot.state, to);
+    const reign = requireEpochState(snapshot, "to change");
+    const requestedMember = to === undefined ? null : namedMember(snapshot.state, to);
     // A conflicting operation is refused immediately: a request that waited for another switchover would move
     // the primary twice.
-    if (named?.isLeaving !== true)
-      requireAdmitted(snapshot.state, wantedSwitchover("", named?.id ?? reign.primaryId));
-    const among = named === null ? standbysIn(snapshot.state, reign, zone) : [named];
-    const request: TargetRequest = { occasion: named === null ? occasion : "named", among };
+    if (requestedMember?.isLeaving !== true)
+      requireNoConflictingOperation(
+        snapshot.state,
+        switchoverRequestOf("", requestedMember?.id ?? reign.primaryId),
+      );
+    const candidates = requestedMember === null ? standbysIn(snapshot.state, reign, zone) : [requestedMember];
+    const request: TargetRequest = {
+      occasion: requestedMember === null ? occasion : "named",
+      among: candidates,
+    };
     const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, request);
     if (!mayImprove || ports.clock.nowMs() >= untilMs) {
       if (target !== null) return { snapshot, reign, targetId: target.id };
-      if (named !== null) throw unsuitable(named, reign, why);
-      const hint = among.length === 0 ? "There is no other member with PostgreSQL." : `${why}.`;
+      if (requestedMember !== null) throw unsuitableProblem(requestedMember, reign, why);
+      const hint = candidates.length === 0 ? "There is no other member with PostgreSQL." : `${why}.`;
       throw conflict("member-unsuitable", "No standby can take over now.", hint);
     }
-    await ports.clock.sleep(POLL_MS);
+    await ports.clock.sleep(OBSTACLE_POLL_MS);
   }
 }
 
@@ -67,7 +73,7 @@ export async function awaitTarget(
  * Returns the refusal for a member that cannot become primary.
  * @param why a clause that starts with the member's name.
  */
-export function unsuitable({ id, kind }: Member, { primaryId }: Reign, why: string): ApiProblem {
+export function unsuitableProblem({ id, kind }: Member, { primaryId }: EpochState, why: string): ApiProblem {
   return conflict(
     "member-unsuitable",
     `${why}, so it cannot take over now.`,
@@ -82,7 +88,7 @@ export function unsuitable({ id, kind }: Member, { primaryId }: Reign, why: stri
  * @throws {ApiProblem} 409 if the primary is already in the zone, or no member of the zone can become
  * primary.
  */
-function standbysIn(state: ClusterState, { primaryId }: Reign, zone?: string): readonly Member[] {
+function standbysIn(state: ClusterState, { primaryId }: EpochState, zone?: string): readonly Member[] {
   const others = dataMembers(state).filter(({ id }) => id !== primaryId);
   if (zone === undefined) return others;
   const primary = memberById(state, primaryId);

@@ -12,7 +12,7 @@ import { closed, memberName, orNull } from "../http/schema.ts";
 
 /** Builds the schema of a rule's list of databases or users. */
 
-const names = (description: string) =>
+const nameListSchema = (description: string) =>
   t.Array(t.String({ minLength: 1, maxLength: 1_000 }), { minItems: 1, maxItems: 200, description });
 
 const itemName = t.String({
@@ -37,8 +37,10 @@ const ruleFields = {
     ],
     { description: "The type of the connection" },
   ),
-  databases: names("As in pg_hba.conf: a name, all, sameuser, samerole, replication, /regular expression"),
-  users: names("As in pg_hba.conf: a name, all, +role, /regular expression"),
+  databases: nameListSchema(
+    "As in pg_hba.conf: a name, all, sameuser, samerole, replication, /regular expression",
+  ),
+  users: nameListSchema("As in pg_hba.conf: a name, all, +role, /regular expression"),
   address: t.Optional(
     t.String({
       maxLength: 300,
@@ -126,21 +128,21 @@ export type HbaRequest = Static<typeof HbaRequestSchema>;
 
 const itemReference = t.Union([itemName, t.Integer({ minimum: 1, maximum: RULES_MAX })]);
 /** The fields that give a rule or map entry its position in the list. */
-const placeFields = {
+const positionFields = {
   at: t.Optional(t.Integer({ minimum: 1, maximum: RULES_MAX, description: "The number of its new place" })),
   before: t.Optional(itemReference),
   after: t.Optional(itemReference),
 };
-const PLACES = "Send at most one place: `at`, `before` or `after`, with a name or number";
-const ITS_CHANGE =
+const POSITION_DESCRIPTION = "Send at most one place: `at`, `before` or `after`, with a name or number";
+const CHANGE_DESCRIPTION =
   "Fields that are not sent stay, and null removes a field. A place (`at`, `before` or `after`, with a name or number) moves the entry";
 
 export const HbaRuleAdditionSchema = t.Object(
-  { ...ruleFields, ...placeFields },
+  { ...ruleFields, ...positionFields },
   {
     ...closed,
     title: "HbaRuleAddition",
-    description: `${PLACES}. Default: before the first rule that would hide it, or last if there is none or that rule rejects`,
+    description: `${POSITION_DESCRIPTION}. Default: before the first rule that would hide it, or last if there is none or that rule rejects`,
     examples: [
       {
         name: "sales-app",
@@ -156,41 +158,41 @@ export const HbaRuleAdditionSchema = t.Object(
 export type HbaRuleAddition = Static<typeof HbaRuleAdditionSchema>;
 
 const { type, databases, users, method } = ruleFields;
-const orRemoved = <T extends Parameters<typeof t.Union>[0][number]>(schema: T) =>
+const optionalOrNull = <T extends Parameters<typeof t.Union>[0][number]>(schema: T) =>
   t.Optional(t.Union([schema, t.Null()]));
 
 export const HbaRuleChangeSchema = t.Object(
   {
-    name: orRemoved(itemName),
+    name: optionalOrNull(itemName),
     type: t.Optional(type),
     databases: t.Optional(databases),
     users: t.Optional(users),
-    address: orRemoved(t.String({ maxLength: 300 })),
+    address: optionalOrNull(t.String({ maxLength: 300 })),
     method: t.Optional(method),
-    options: orRemoved(t.Record(t.String(), t.String())),
-    comment: orRemoved(t.String({ maxLength: 2_000 })),
-    roles: orRemoved(
+    options: optionalOrNull(t.Record(t.String(), t.String())),
+    comment: optionalOrNull(t.String({ maxLength: 2_000 })),
+    roles: optionalOrNull(
       t.Array(t.Union([t.Literal("primary"), t.Literal("standby")]), { minItems: 1, maxItems: 2 }),
     ),
-    members: orRemoved(t.Array(ruleMember, { minItems: 1, maxItems: 100 })),
-    ...placeFields,
+    members: optionalOrNull(t.Array(ruleMember, { minItems: 1, maxItems: 100 })),
+    ...positionFields,
   },
   {
     ...closed,
     minProperties: 1,
     title: "HbaRuleChange",
-    description: ITS_CHANGE,
+    description: CHANGE_DESCRIPTION,
     examples: [{ address: "10.1.0.0/16", comment: "the new office" }, { at: 1 }],
   },
 );
 export type HbaRuleChange = Static<typeof HbaRuleChangeSchema>;
 
 export const IdentMapAdditionSchema = t.Object(
-  { ...entryFields, ...placeFields },
+  { ...entryFields, ...positionFields },
   {
     ...closed,
     title: "IdentMapAddition",
-    description: `${PLACES}. Default: last`,
+    description: `${POSITION_DESCRIPTION}. Default: last`,
     examples: [
       { name: "staff", map: "krb", systemUser: "/^(.*)@EXAMPLE\\.COM$", databaseUser: "\\1" },
       { map: "krb", systemUser: "root@EXAMPLE.COM", databaseUser: "postgres", before: "staff" },
@@ -201,17 +203,17 @@ export type IdentMapAddition = Static<typeof IdentMapAdditionSchema>;
 
 export const IdentMapChangeSchema = t.Object(
   {
-    name: orRemoved(itemName),
+    name: optionalOrNull(itemName),
     map: t.Optional(entryFields.map),
     systemUser: t.Optional(entryFields.systemUser),
     databaseUser: t.Optional(entryFields.databaseUser),
-    ...placeFields,
+    ...positionFields,
   },
   {
     ...closed,
     minProperties: 1,
     title: "IdentMapChange",
-    description: ITS_CHANGE,
+    description: CHANGE_DESCRIPTION,
     examples: [{ databaseUser: "reports" }, { at: 1 }],
   },
 );
@@ -322,7 +324,7 @@ export const HbaExplainRequestSchema = t.Object(
 );
 export type HbaExplainRequest = Static<typeof HbaExplainRequestSchema>;
 
-const MetRuleSchema = t.Object({
+const MatchedRuleSchema = t.Object({
   number: t.Number({ description: "Its number in the list" }),
   origin: t.Union([t.Literal("guacamole"), t.Literal("cluster")]),
   method: t.String(),
@@ -335,8 +337,8 @@ export const HbaExplanationSchema = t.Object(
       description: "`no-rule`: refused, because no rule matches. `depends`: only the server can decide",
     }),
     sentence: t.String(),
-    rule: orNull(MetRuleSchema),
-    open: t.Array(t.Object({ rule: MetRuleSchema, unknown: t.String() }), {
+    rule: orNull(MatchedRuleSchema),
+    open: t.Array(t.Object({ rule: MatchedRuleSchema, unknown: t.String() }), {
       description: "Earlier rules that may also match, and which fact is missing",
     }),
     member: orNull(t.String()),

@@ -5,18 +5,28 @@ import type { TSchema, TString } from "@sinclair/typebox";
 import type { ListItem } from "../../cluster/hba/list-edit.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { HbaSchema } from "./access-documents.ts";
-import { ACCESS_CHANGE, changeAccess, type TryRules } from "./change-access.ts";
+import { ACCESS_CHANGE, changeAccess, type TestRules } from "./change-access.ts";
 import { describeHba } from "./describe-hba.ts";
-import { type AccessList, AccessListEditor, itemReference, type RequestedPlace } from "./edit-access-list.ts";
+import {
+  type AccessList,
+  AccessListEditor,
+  itemReference,
+  type RequestedPosition,
+} from "./edit-access-list.ts";
 
-const CHECKED =
+const VALIDATION_DESCRIPTION =
   "Every PostgreSQL that answers reads the whole list before it changes, and `warnings` lists likely mistakes. Without If-Match the change is made again if somebody else was faster; a number keeps meaning the item that it stood for when the request came.";
 
-type Text = readonly [summary: string, description?: string];
+type RouteText = readonly [summary: string, description?: string];
 
 type Schemas = Readonly<Record<"shown" | "addition" | "change", TSchema>>;
 
-interface AccessItems<Item extends ListItem, Path extends string, Noun extends string, S extends Schemas> {
+interface ItemRouteOptions<
+  Item extends ListItem,
+  Path extends string,
+  Noun extends string,
+  S extends Schemas,
+> {
   readonly list: AccessList<Item> & { readonly noun: Noun };
   /** The path segment of the list, below `/v1/access/hba/`. */
   readonly path: Path;
@@ -25,7 +35,7 @@ interface AccessItems<Item extends ListItem, Path extends string, Noun extends s
   /** An item name to use in the examples of the API reference. */
   readonly example: string;
   readonly schemas: S;
-  readonly texts: Readonly<Record<"show" | "add" | "change" | "remove", Text>>;
+  readonly texts: Readonly<Record<"show" | "add" | "change" | "remove", RouteText>>;
 }
 
 export function accessItemRoutes<
@@ -33,28 +43,32 @@ export function accessItemRoutes<
   Path extends string,
   Noun extends string,
   S extends Schemas,
->(items: AccessItems<Item, Path, Noun, S>) {
-  const { list, texts } = items;
-  const schemas: { readonly [Name in keyof Schemas]: S[Name] } = items.schemas;
-  const path = `/v1/access/hba/${items.path}` as const;
+>(options: ItemRouteOptions<Item, Path, Noun, S>) {
+  const { list, texts } = options;
+  const schemas: { readonly [Name in keyof Schemas]: S[Name] } = options.schemas;
+  const path = `/v1/access/hba/${options.path}` as const;
   const noun: Noun = list.noun;
-  const params = { [noun]: itemReference(noun, items.example) } as Record<Noun, TString>;
+  const params = { [noun]: itemReference(noun, options.example) } as Record<Noun, TString>;
   const referenceIn = (call: { readonly params: object }) => String(Reflect.get(call.params, noun));
   type Edit = (
     editor: AccessListEditor<Item>,
-    present: readonly Item[],
+    currentItems: readonly Item[],
     call: ClusterCall,
   ) => readonly Item[];
-  const editing = ([summary, description]: Text, edit: Edit) => ({
+  const editEndpoint = ([summary, description]: RouteText, edit: Edit) => ({
     ...ACCESS_CHANGE,
     scope: "access" as const,
     group: "connections" as const,
     summary,
-    description: description === undefined ? CHECKED : `${description} ${CHECKED}`,
+    description:
+      description === undefined ? VALIDATION_DESCRIPTION : `${description} ${VALIDATION_DESCRIPTION}`,
     memory: (call: Call) => ({ tryRules: ACCESS_CHANGE.memory(call), editor: new AccessListEditor(list) }),
-    change(call: ClusterCall, { tryRules, editor }: { tryRules: TryRules; editor: AccessListEditor<Item> }) {
-      const edited = edit(editor, list.itemsOf(call.state), call);
-      return changeAccess(call, tryRules, list.accessWith(call.state, edited));
+    change(
+      call: ClusterCall,
+      { tryRules: testRules, editor }: { tryRules: TestRules; editor: AccessListEditor<Item> },
+    ) {
+      const editedItems = edit(editor, list.itemsOf(call.state), call);
+      return changeAccess(call, testRules, list.accessWith(call.state, editedItems));
     },
   });
   return [
@@ -67,11 +81,13 @@ export function accessItemRoutes<
       show(call) {
         const index = new AccessListEditor(list).indexOf(list.itemsOf(call.state), referenceIn(call));
         const hba = describeHba(call.snapshot, call.caller);
-        return { generation: hba.generation, [items.itemKey]: hba[items.listKey][index] };
+        return { generation: hba.generation, [options.itemKey]: hba[options.listKey][index] };
       },
     }),
     specChange(`POST ${path}`, {
-      ...editing(texts.add, (editor, present, { body }) => editor.add(present, body as RequestedPlace)),
+      ...editEndpoint(texts.add, (editor, currentItems, { body }) =>
+        editor.add(currentItems, body as RequestedPosition),
+      ),
       body: schemas.addition,
       answers: { 200: HbaSchema, 201: HbaSchema },
       repeatAs: `hba-${list.word} add`,
@@ -81,16 +97,16 @@ export function accessItemRoutes<
       },
     }),
     specChange(`PATCH ${path}/:${noun}`, {
-      ...editing(texts.change, (editor, present, call) =>
-        editor.change(present, referenceIn(call), call.body as RequestedPlace),
+      ...editEndpoint(texts.change, (editor, currentItems, call) =>
+        editor.change(currentItems, referenceIn(call), call.body as RequestedPosition),
       ),
       params,
       body: schemas.change,
       repeatAs: (call) => `hba-${list.word} ${referenceIn(call)}`,
     }),
     specChange(`DELETE ${path}/:${noun}`, {
-      ...editing(texts.remove, (editor, present, call) =>
-        present.toSpliced(editor.indexOf(present, referenceIn(call)), 1),
+      ...editEndpoint(texts.remove, (editor, currentItems, call) =>
+        currentItems.toSpliced(editor.indexOf(currentItems, referenceIn(call)), 1),
       ),
       params,
       repeatAs: (call) => `hba-${list.word} delete ${referenceIn(call)}`,

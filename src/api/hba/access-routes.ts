@@ -30,7 +30,7 @@ export const accessRoutes = [
     body: HbaRequestSchema,
     takes: "text",
     repeatAs: "hba",
-    change: (call, tryRules) => changeAccess(call, tryRules, requestedAccess(call.state, call.body)),
+    change: (call, testRules) => changeAccess(call, testRules, requestedAccess(call.state, call.body)),
   }),
   specChange("DELETE /v1/access/hba", {
     scope: "access",
@@ -39,7 +39,7 @@ export const accessRoutes = [
     description: "Applications connect with a password, only members replicate, and all maps are removed.",
     ...ACCESS_CHANGE,
     repeatAs: "hba-default",
-    change: (call, tryRules) => changeAccess(call, tryRules, null),
+    change: (call, testRules) => changeAccess(call, testRules, null),
   }),
   read("POST /v1/access/hba/explain", {
     scope: "viewer",

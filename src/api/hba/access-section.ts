@@ -5,12 +5,12 @@ import { type HbaRule, IDENT_MAPS_MAX, OTHER_SITE_PREFIX, RULES_MAX } from "../.
 import { hasMask, MASK, maskedText, unmasked } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { maskOfNothing } from "../spec/masked-values.ts";
+import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { HbaRuleSchema, IdentMapSchema } from "./access-documents.ts";
 import { maskedRule } from "./describe-hba.ts";
 import { canonicalMaps, canonicalRules } from "./requested-rules.ts";
-import { withAuthor } from "./trusted-access.ts";
+import { withCallerTrust } from "./trusted-access.ts";
 import { accessOf, validateRules } from "./validate-rules.ts";
 
 export const access = section("access", {
@@ -35,7 +35,7 @@ export const access = section("access", {
     identMaps: [...identMaps],
   }),
   read({ rules, identMaps = [] }, { state }) {
-    const sent = canonicalRules(withOtherSite(state, rules), "access.rules");
+    const sent = canonicalRules(withOtherSitePrefixes(state, rules), "access.rules");
     const hba = unmaskedRules(sent, state.spec.access?.hba ?? []);
     return accessOf(state, hba, canonicalMaps(identMaps, "access.identMaps"));
   },
@@ -44,7 +44,7 @@ export const access = section("access", {
   isSame: (a, b) => isSameJson(a && [a.hba, a.identMaps ?? []], b && [b.hba, b.identMaps ?? []]),
   async checkOnServers(target, { ports, snapshot, state, caller }) {
     if (target.access === undefined) return {};
-    const stored = withAuthor(state, caller, { ...target.access, revision: state.generation + 1 });
+    const stored = withCallerTrust(state, caller, { ...target.access, revision: state.generation + 1 });
     return { stored, tried: await validateRules(ports, snapshot, stored) };
   },
 });
@@ -54,17 +54,17 @@ export const access = section("access", {
  * applied to both sites. A name gets the prefix if this site has no such member, and the current rules
  * already list the name with the prefix.
  */
-function withOtherSite<Rule extends { readonly members?: readonly string[] }>(
+function withOtherSitePrefixes<Rule extends { readonly members?: readonly string[] }>(
   { members, spec }: ClusterState,
   rules: readonly Rule[],
 ): readonly Rule[] {
-  const named = new Set(spec.access?.hba.flatMap((rule) => rule.members ?? []));
-  const meant = (name: string) =>
-    named.has(`${OTHER_SITE_PREFIX}${name}`) && !members.some((member) => member.name === name)
+  const namesInCurrentRules = new Set(spec.access?.hba.flatMap((rule) => rule.members ?? []));
+  const qualifyName = (name: string) =>
+    namesInCurrentRules.has(`${OTHER_SITE_PREFIX}${name}`) && !members.some((member) => member.name === name)
       ? `${OTHER_SITE_PREFIX}${name}`
       : name;
   return rules.map((rule) =>
-    rule.members === undefined ? rule : { ...rule, members: rule.members.map(meant) },
+    rule.members === undefined ? rule : { ...rule, members: rule.members.map(qualifyName) },
   );
 }
 
@@ -73,21 +73,27 @@ function withOtherSite<Rule extends { readonly members?: readonly string[] }>(
  * that equals it apart from name and comment, at any position in the list.
  * @throws {ApiProblem} if there is no such rule, or several with different secrets.
  */
-function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): readonly HbaRule[] {
-  const shown = present.map((rule) => ({ rule, key: keyOf(rule) }));
+function unmaskedRules(rules: readonly HbaRule[], currentRules: readonly HbaRule[]): readonly HbaRule[] {
+  const keyedRules = currentRules.map((rule) => ({ rule, key: keyOf(rule) }));
   return rules.map((rule, index) => {
-    const hidden = Object.entries({ ...rule.options, comment: rule.comment ?? "" }).find(([name, value]) =>
-      value === MASK ? name !== "comment" : hasMask(value),
+    const maskedField = Object.entries({ ...rule.options, comment: rule.comment ?? "" }).find(
+      ([name, value]) => (value === MASK ? name !== "comment" : hasMask(value)),
     );
-    if (hidden === undefined) return rule;
+    if (maskedField === undefined) return rule;
     const key = keyOf(rule);
-    const found = shown.filter((each) => each.key === key && fits(rule, each.rule)).map((each) => each.rule);
-    const [first] = found;
-    const isUnambiguous = found.every(({ options }) => hashJson(options) === hashJson(first?.options));
-    if (first === undefined || !isUnambiguous) throw maskOfNothing(`access.rules.${index + 1}.${hidden[0]}`);
-    const sameComment = found.find(({ comment = "" }) => maskedText(comment) === (rule.comment ?? ""));
-    const comment = sameComment?.comment ?? rule.comment;
-    if (comment !== undefined && hasMask(comment)) throw maskOfNothing(`access.rules.${index + 1}.comment`);
+    const candidates = keyedRules
+      .filter((each) => each.key === key && haveMatchingOptions(rule, each.rule))
+      .map((each) => each.rule);
+    const [first] = candidates;
+    const isUnambiguous = candidates.every(({ options }) => hashJson(options) === hashJson(first?.options));
+    if (first === undefined || !isUnambiguous)
+      throw maskWithoutValueProblem(`access.rules.${index + 1}.${maskedField[0]}`);
+    const ruleWithSameComment = candidates.find(
+      ({ comment = "" }) => maskedText(comment) === (rule.comment ?? ""),
+    );
+    const comment = ruleWithSameComment?.comment ?? rule.comment;
+    if (comment !== undefined && hasMask(comment))
+      throw maskWithoutValueProblem(`access.rules.${index + 1}.comment`);
     return {
       ...rule,
       ...(first.options === undefined ? {} : { options: first.options }),
@@ -99,7 +105,7 @@ function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): 
 /**
  * Checks whether each sent option equals the option of the current rule, either literally or in masked form.
  */
-function fits({ options: sent = {} }: HbaRule, { options = {} }: HbaRule): boolean {
+function haveMatchingOptions({ options: sent = {} }: HbaRule, { options = {} }: HbaRule): boolean {
   return Object.entries(sent).every(([name, value]) => unmasked(value, options[name]) === options[name]);
 }
 

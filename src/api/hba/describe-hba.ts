@@ -1,14 +1,14 @@
 /** Builds the API document of the `pg_hba.conf` rules. */
 
-import { letInOtherwise } from "../../cluster/hba/access-trust.ts";
+import { passwordlessPrivilegedRules } from "../../cluster/hba/access-trust.ts";
 import { lintRules } from "../../cluster/hba/hba-lint.ts";
-import { accessInForce, givenAccess, ownRules } from "../../cluster/hba/hba-own.ts";
+import { accessForMembers, accessInForce, ownRules } from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import type { Member } from "../../cluster/member.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { type Hides, hiddenIn, masked, RULE_PLACE } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule, HBA_RULE_LAYOUT, type HidingRule, masked } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
@@ -23,14 +23,16 @@ import type { HbaDocument } from "./access-documents.ts";
 export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocument {
   const { state } = snapshot;
   const { access } = state.spec;
-  const maySee = mayDo(caller.scopes, "access");
-  const agreed = accessInForce(state).hba;
-  const rules = maySee ? agreed : agreed.map((rule) => maskedRule(rule, hiddenIn(state)));
+  const maySeeSecrets = mayDo(caller.scopes, "access");
+  const committedRules = accessInForce(state).hba;
+  const rules = maySeeSecrets
+    ? committedRules
+    : committedRules.map((rule) => maskedRule(rule, defaultHidingRule(state)));
   return {
     generation: state.generation,
     isDefault: access === undefined,
-    ownRules: numbered(ownRules(isPasswordAsked(state), hasPoolers(state), state.link != null)),
-    rules: numbered(rules),
+    ownRules: describeNumberedRules(ownRules(isPasswordAsked(state), hasPoolers(state), state.link != null)),
+    rules: describeNumberedRules(rules),
     identMaps: (access?.identMaps ?? []).map((entry, index) => ({
       number: index + 1,
       ...entry,
@@ -38,7 +40,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
     })),
     text: renderHbaText(rules),
     warnings: [
-      ...lintRules(agreed, oldestMajor(snapshot)),
+      ...lintRules(committedRules, oldestMajor(snapshot)),
       ...trustWarnings(state),
       ...poolerRuleWarnings(state),
     ].map((warning) => ({
@@ -46,7 +48,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
     })),
     members: state.members
       .filter(({ kind }) => kind === "data")
-      .map((member) => ({ name: member.name, ...whereInForce(snapshot, member) })),
+      .map((member) => ({ name: member.name, ...describeStateOnMember(snapshot, member) })),
     tried: [],
   };
 }
@@ -54,19 +56,19 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
 /** Returns a warning for each rule that matches privileged roles and does not check a PostgreSQL password. */
 function trustWarnings({ spec, powerfulRoles = null }: ClusterState): HbaDocument["warnings"] {
   if (spec.access === undefined || powerfulRoles === null) return [];
-  return letInOtherwise(spec.access, powerfulRoles).map(({ index, names, isApart }) => {
-    const who = `${names.slice(0, 3).join(", ")}${names.length > 3 ? ", …" : ""}`;
+  return passwordlessPrivilegedRules(spec.access, powerfulRoles).map(({ index, names, isApart }) => {
+    const roleList = `${names.slice(0, 3).join(", ")}${names.length > 3 ? ", …" : ""}`;
     return {
       rule: index + 1,
       code: isApart ? "password-for-superusers" : "open-to-superusers",
       message: isApart
-        ? `superusers and similar roles (${who}) need their PostgreSQL password here, because the rule was set without the scope 'admin'. To change that, remove the rule and add it again with that scope`
-        : `superusers or similar roles (${who}) can log in here without their PostgreSQL password`,
+        ? `superusers and similar roles (${roleList}) need their PostgreSQL password here, because the rule was set without the scope 'admin'. To change that, remove the rule and add it again with that scope`
+        : `superusers or similar roles (${roleList}) can log in here without their PostgreSQL password`,
     };
   });
 }
 
-function whereInForce(
+function describeStateOnMember(
   snapshot: ClusterSnapshot,
   { id }: Member,
 ): Pick<HbaDocument["members"][number], "state" | "problem"> {
@@ -74,18 +76,18 @@ function whereInForce(
   if (status === null || isUnreachable(snapshot, id))
     return { state: "unknown", problem: "the member is not responding" };
   if (status.postgres.kind === "unknown") return { state: "unknown", problem: status.postgres.detail };
-  const wanted = givenAccess(snapshot.state)?.revision ?? null;
-  const { revision = null, problem = null, askedRevision = wanted } = status.access ?? {};
+  const wantedRevision = accessForMembers(snapshot.state)?.revision ?? null;
+  const { revision = null, problem = null, askedRevision = wantedRevision } = status.access ?? {};
   // The supervisor has not received the current rules yet, so any problem that it reports is about earlier
   // rules.
-  if (askedRevision !== wanted) return { state: "pending", problem: null };
+  if (askedRevision !== wantedRevision) return { state: "pending", problem: null };
   if (problem !== null) return { state: "refused", problem };
-  if (revision !== wanted) return { state: "pending", problem: null };
+  if (revision !== wantedRevision) return { state: "pending", problem: null };
   // The member's pooler admits clients by its own copy of the rules, so that copy must be current too. A
   // pooler that is not running admits nobody.
   const { pooler } = status;
   if (pooler?.state === "unknown") return { state: "unknown", problem: "its pooler's rules are not known" };
-  if (pooler?.version === undefined || pooler.rulesRevision === wanted)
+  if (pooler?.version === undefined || pooler.rulesRevision === wantedRevision)
     return { state: "in-force", problem: null };
   const why = pooler.problem === undefined ? null : `its pooler has the old rules: ${pooler.problem}`;
   return { state: "pending", problem: why };
@@ -97,7 +99,7 @@ function oldestMajor(snapshot: ClusterSnapshot): number | null {
   return majors.length === 0 ? null : Math.min(...majors);
 }
 
-function numbered(rules: readonly HbaRule[]): HbaDocument["rules"] {
+function describeNumberedRules(rules: readonly HbaRule[]): HbaDocument["rules"] {
   return rules.map(({ databases, users, roles, members, options, ...rest }, index) => ({
     number: index + 1,
     ...rest,
@@ -111,6 +113,6 @@ function numbered(rules: readonly HbaRule[]): HbaDocument["rules"] {
 }
 
 /** Returns the rule with its secrets masked. */
-export function maskedRule(rule: HbaRule, hides: Hides): HbaRule {
-  return masked(rule, RULE_PLACE, hides) as HbaRule;
+export function maskedRule(rule: HbaRule, hides: HidingRule): HbaRule {
+  return masked(rule, HBA_RULE_LAYOUT, hides) as HbaRule;
 }

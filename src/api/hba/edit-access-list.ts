@@ -7,12 +7,12 @@ import type { Result } from "../../base/result.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import {
   ItemFinder,
-  type ItemPlace,
+  type ItemPosition,
   type ItemProblem,
   type ItemReference,
-  itemAdded,
-  itemChanged,
   type ListItem,
+  withItemAdded,
+  withItemChanged,
 } from "../../cluster/hba/list-edit.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { ApiProblem } from "../http/problem.ts";
@@ -33,10 +33,10 @@ export interface AccessList<Item extends ListItem> {
   /** Validates an item and returns it in canonical form. The error is a sentence for the user. */
   readonly check: (item: Item) => Result<Item, string>;
   /** Returns the index for a new item whose request gives no position. */
-  readonly indexFor: (items: readonly Item[], item: Item) => number;
+  readonly defaultIndexFor: (items: readonly Item[], item: Item) => number;
 }
 
-export interface RequestedPlace {
+export interface RequestedPosition {
   readonly at?: number | undefined;
   readonly before?: ItemReference | undefined;
   readonly after?: ItemReference | undefined;
@@ -68,15 +68,15 @@ export class AccessListEditor<Item extends ListItem> {
    * @throws {ApiProblem} 404 for an unknown item, 409 if the item was changed or removed concurrently.
    */
   indexOf(items: readonly Item[], reference: string): number {
-    return this.#found(this.#finder.find(items, referenceOf(reference)));
+    return this.#unwrap(this.#finder.find(items, referenceOf(reference)));
   }
 
   /** Returns the list with a new item. @throws {ApiProblem} 422 for an invalid item or position. */
-  add(items: readonly Item[], { at, before, after, ...fields }: RequestedPlace): readonly Item[] {
-    const requested = placeOf({ at, before, after });
-    const added = this.#checked(fields as Item);
-    const place = requested ?? { kind: "at", number: this.#list.indexFor(items, added) + 1 };
-    return this.#found(itemAdded(items, added, { place, finder: this.#finder }));
+  add(items: readonly Item[], { at, before, after, ...fields }: RequestedPosition): readonly Item[] {
+    const requestedPosition = requestedPositionOf({ at, before, after });
+    const newItem = this.#requireValid(fields as Item);
+    const place = requestedPosition ?? { kind: "at", number: this.#list.defaultIndexFor(items, newItem) + 1 };
+    return this.#unwrap(withItemAdded(items, newItem, { place, finder: this.#finder }));
   }
 
   /**
@@ -87,22 +87,22 @@ export class AccessListEditor<Item extends ListItem> {
   change(
     items: readonly Item[],
     reference: string,
-    { at, before, after, ...fields }: RequestedPlace,
+    { at, before, after, ...fields }: RequestedPosition,
   ): readonly Item[] {
-    const place = placeOf({ at, before, after });
+    const place = requestedPositionOf({ at, before, after });
     const index = this.indexOf(items, reference);
-    const merged = Object.entries({ ...items[index], ...fields }).filter(([, value]) => value != null);
-    const item = this.#checked(Object.fromEntries(merged) as unknown as Item);
-    return this.#found(
-      itemChanged(items, { index, item }, place === null ? null : { place, finder: this.#finder }),
+    const mergedFields = Object.entries({ ...items[index], ...fields }).filter(([, value]) => value != null);
+    const item = this.#requireValid(Object.fromEntries(mergedFields) as unknown as Item);
+    return this.#unwrap(
+      withItemChanged(items, { index, item }, place === null ? null : { place, finder: this.#finder }),
     );
   }
 
-  #checked(item: Item): Item {
-    const { word, check } = this.#list;
+  #requireValid(item: Item): Item {
+    const { word: codeName, check } = this.#list;
     const checked = check(item);
     if (checked.ok) return checked.value;
-    throw invalidRules([{ field: word, message: checked.error }]);
+    throw invalidRules([{ field: codeName, message: checked.error }]);
   }
 
   /**
@@ -110,15 +110,15 @@ export class AccessListEditor<Item extends ListItem> {
    * @throws {ApiProblem} 404 for an unknown item, 422 for an invalid position, 409 if the item was changed or
    * removed concurrently.
    */
-  #found<T>(result: Result<T, ItemProblem>): T {
+  #unwrap<T>(result: Result<T, ItemProblem>): T {
     if (result.ok) return result.value;
     const { kind, message } = result.error;
     if (kind === "no-place") throw invalidRules([{ field: "place", message }]);
     const isUnknown = kind === "unknown";
-    const { word } = this.#list;
+    const { word: codeName } = this.#list;
     throw new ApiProblem({
       status: isUnknown ? 404 : 409,
-      code: isUnknown ? `${word}-unknown` : `stale-${word}`,
+      code: isUnknown ? `${codeName}-unknown` : `stale-${codeName}`,
       detail: `${message[0]?.toUpperCase()}${message.slice(1)}. Nothing was changed.`,
       hint: "'guacamole hba show' lists them with their numbers and names.",
     });
@@ -129,16 +129,16 @@ export class AccessListEditor<Item extends ListItem> {
  * Returns the requested position, or null if the request gives none.
  * @throws {ApiProblem} 422 for more than one position.
  */
-function placeOf({ at, before, after }: RequestedPlace): ItemPlace | null {
-  const places: ItemPlace[] = [
+function requestedPositionOf({ at, before, after }: RequestedPosition): ItemPosition | null {
+  const positions: ItemPosition[] = [
     ...(at === undefined ? [] : [{ kind: "at", number: at } as const]),
     ...(before === undefined ? [] : [{ kind: "before", item: before } as const]),
     ...(after === undefined ? [] : [{ kind: "after", item: after } as const]),
   ];
-  const [place, second] = places;
+  const [position, second] = positions;
   if (second !== undefined)
-    throw invalidRules([{ field: second.kind, message: `cannot be combined with '${place?.kind}'` }]);
-  return place ?? null;
+    throw invalidRules([{ field: second.kind, message: `cannot be combined with '${position?.kind}'` }]);
+  return position ?? null;
 }
 
 function referenceOf(text: string): ItemReference {

@@ -1,17 +1,17 @@
 import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
-import { matchRule, mayBeUser } from "../../cluster/hba/hba-match.ts";
+import { matchRule, mayMatchUser } from "../../cluster/hba/hba-match.ts";
 import { accessInForce, ownRules, rulesFor } from "../../cluster/hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { hiddenIn } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
 import type { HbaExplainRequest, HbaExplanationDocument } from "./access-documents.ts";
 import { maskedRule } from "./describe-hba.ts";
 
-type Placed = NonNullable<HbaExplanationDocument["rule"]>;
+type NumberedRule = NonNullable<HbaExplanationDocument["rule"]>;
 
 /**
  * Explains which rule a connection would match on a member, by default on the primary.
@@ -26,44 +26,46 @@ export function explainHba(
   const { user, database = user, isReplication = false, encryption = "none", memberOf } = request;
   const address = request.address === undefined ? undefined : addressOf(request.address);
   if (address === undefined && encryption !== "none")
-    throw invalid("encryption", "the Unix socket is never encrypted: give the client's address");
-  const { member, role, major } = placeOf(snapshot, request.member);
-  const powerful = snapshot.state.powerfulRoles ?? null;
-  const said = requested === null ? accessInForce(snapshot.state) : { revision: 0, hba: requested };
+    throw invalidField("encryption", "the Unix socket is never encrypted: give the client's address");
+  const { member, role, major } = targetServerOf(snapshot, request.member);
+  const privilegedRoles = snapshot.state.powerfulRoles ?? null;
+  const access = requested === null ? accessInForce(snapshot.state) : { revision: 0, hba: requested };
   // The cluster state records the memberships of privileged roles, so they are known even if the request
   // omits them.
-  const groups = memberOf ?? powerful?.[user] ?? [];
-  const inForce = rulesFor(said, { role, name: member ?? "" }, powerful).flatMap((each) => {
+  const memberships = memberOf ?? privilegedRoles?.[user] ?? [];
+  const effectiveRules = rulesFor(access, { role, name: member ?? "" }, privilegedRoles).flatMap((each) => {
     if (!each.isApart) return [each];
-    return mayBeUser(each.rule, user, groups) ? [{ ...each, rule: { ...each.rule, users: [user] } }] : [];
+    return mayMatchUser(each.rule, user, memberships)
+      ? [{ ...each, rule: { ...each.rule, users: [user] } }]
+      : [];
   });
-  const own = ownRules(
+  const guacamoleRules = ownRules(
     snapshot.state.members.some(({ name, asksPassword }) => name === member && asksPassword === true),
     hasPoolers(snapshot.state),
     snapshot.state.link != null,
   );
-  const place = (rule: HbaRule, number: number, origin: Placed["origin"]): Placed => {
-    const text = renderRuleLine(maskedRule(rule, hiddenIn(snapshot.state)));
+  const describeRule = (rule: HbaRule, number: number, origin: NumberedRule["origin"]): NumberedRule => {
+    const text = renderRuleLine(maskedRule(rule, defaultHidingRule(snapshot.state)));
     return { number, origin, method: rule.method, text };
   };
-  const placed: readonly Placed[] = [
-    ...own.map((rule, index) => place(rule, index + 1, "guacamole")),
-    ...inForce.map(({ rule, index }) => place(rule, index + 1, "cluster")),
+  const numberedRules: readonly NumberedRule[] = [
+    ...guacamoleRules.map((rule, index) => describeRule(rule, index + 1, "guacamole")),
+    ...effectiveRules.map(({ rule, index }) => describeRule(rule, index + 1, "cluster")),
   ];
   const network = address === undefined ? null : { address, encryption };
   const match = matchRule(
-    [...own, ...inForce.map(({ rule }) => rule)],
+    [...guacamoleRules, ...effectiveRules.map(({ rule }) => rule)],
     { user, database, isReplication, network },
     { major, memberOf: memberOf ?? null },
   );
-  const rule = match.index === null ? null : (placed[match.index] ?? null);
+  const rule = match.index === null ? null : (numberedRules[match.index] ?? null);
   const open = match.open.flatMap(({ index, unknown }) => {
-    const each = placed[index];
+    const each = numberedRules[index];
     return each === undefined ? [] : [{ rule: each, unknown }];
   });
   const outcome = open.length > 0 ? "depends" : rule === null ? "no-rule" : "rule";
-  const isInClear = network?.encryption === "none" && !isLoopback(network.address);
-  const sentence = `${sentenceOf(rule, open)}${isInClear && open.length === 0 ? tlsAdvice(rule) : ""}`;
+  const isUnencryptedRemote = network?.encryption === "none" && !isLoopback(network.address);
+  const sentence = `${sentenceOf(rule, open)}${isUnencryptedRemote && open.length === 0 ? tlsAdvice(rule) : ""}`;
   return { outcome, sentence, rule, open, member, role };
 }
 
@@ -73,7 +75,7 @@ export function explainHba(
  */
 function addressOf(text: string): string {
   const address = parseClientAddress(text);
-  if (address === null) throw invalid("address", "must be an IP address");
+  if (address === null) throw invalidField("address", "must be an IP address");
   return formatIpNetwork(address).replace(/\/.*/, "");
 }
 
@@ -81,7 +83,7 @@ function addressOf(text: string): string {
  * Returns the name, role and PostgreSQL major version of the named member, or of the primary if no member is
  * named.
  */
-function placeOf(
+function targetServerOf(
   snapshot: ClusterSnapshot,
   name: string | undefined,
 ): { readonly member: string | null; readonly role: HbaRole; readonly major: number | null } {
@@ -104,24 +106,24 @@ function placeOf(
   };
 }
 
-function sentenceOf(rule: Placed | null, open: HbaExplanationDocument["open"]): string {
-  const otherwise =
+function sentenceOf(rule: NumberedRule | null, open: HbaExplanationDocument["open"]): string {
+  const certainOutcome =
     rule === null
       ? "No rule matches: the connection is refused"
       : `It matches ${nameOf(rule)}: ${outcomeOf(rule)}`;
-  if (open.length === 0) return `${otherwise}.`;
-  const may = open
+  if (open.length === 0) return `${certainOutcome}.`;
+  const possibleOutcomes = open
     .map((each) => `${nameOf(each.rule)} (${outcomeOf(each.rule)}), depending on ${each.unknown}`)
     .join("; ");
-  return `Only the server can decide. The connection may match ${may}. Otherwise: ${otherwise}.`;
+  return `Only the server can decide. The connection may match ${possibleOutcomes}. Otherwise: ${certainOutcome}.`;
 }
 
 /** Returns advice on how to require TLS, for a rule that admits an unencrypted connection. */
-function tlsAdvice(rule: Placed | null): string {
+function tlsAdvice(rule: NumberedRule | null): string {
   if (rule === null || rule.origin === "guacamole" || rule.method === "reject") return "";
   const line = rule.text.replace(/^\S+/, "hostssl").replace(/\s+/g, " ");
-  const isPlain = /^[\w ,.:/-]+$/.test(line) && !rule.text.startsWith("hostnossl");
-  const command = isPlain
+  const isSafeToPaste = /^[\w ,.:/-]+$/.test(line) && !rule.text.startsWith("hostnossl");
+  const command = isSafeToPaste
     ? `'guacamole hba change ${rule.number} ${line}'`
     : "the type hostssl for this rule";
   return ` The connection is not encrypted; ${command} requires TLS.`;
@@ -131,16 +133,16 @@ function isLoopback(address: string): boolean {
   return address === "::1" || address.startsWith("127.");
 }
 
-function nameOf({ number, origin }: Placed): string {
+function nameOf({ number, origin }: NumberedRule): string {
   return origin === "guacamole" ? `guacamole's own rule ${number}` : `rule ${number}`;
 }
 
-function outcomeOf({ method }: Placed): string {
+function outcomeOf({ method }: NumberedRule): string {
   if (method === "reject") return "it is refused";
   if (method === "trust") return "everybody can connect without authentication";
   return `the client must authenticate with ${method}`;
 }
 
-function invalid(field: string, message: string): ApiProblem {
+function invalidField(field: string, message: string): ApiProblem {
   return invalidInput(`${field}: ${message}.`);
 }

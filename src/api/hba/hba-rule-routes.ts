@@ -12,7 +12,7 @@ export const hbaRuleRoutes = accessItemRoutes({
     itemsOf: (state) => accessInForce(state).hba,
     accessWith: (state, rules) => accessOf(state, rules, state.spec.access?.identMaps ?? []),
     check: checkUnmasked,
-    indexFor: defaultPosition,
+    defaultIndexFor: defaultPosition,
   },
   path: "rules",
   listKey: "rules",

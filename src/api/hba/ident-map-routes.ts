@@ -11,7 +11,7 @@ export const identMapRoutes = accessItemRoutes({
     itemsOf: ({ spec }) => spec.access?.identMaps ?? [],
     accessWith: (state, entries) => accessOf(state, accessInForce(state).hba, entries),
     check: checkIdentMap,
-    indexFor: (entries) => entries.length,
+    defaultIndexFor: (entries) => entries.length,
   },
   path: "ident-maps",
   listKey: "identMaps",

@@ -22,11 +22,13 @@ import { accessOf, type FieldError, invalidRules } from "./validate-rules.ts";
  */
 export function requestedAccess(state: ClusterState, request: HbaRequest): AccessSpec {
   const { rules, text, identMaps, identText } = request;
-  const before = state.spec.access;
-  const isSame = rules === undefined && text === undefined;
-  const hba = isSame ? accessInForce(state).hba : requestedRules(request);
+  const currentAccess = state.spec.access;
+  const keepsRules = rules === undefined && text === undefined;
+  const hba = keepsRules ? accessInForce(state).hba : requestedRules(request);
   const maps =
-    identMaps === undefined && identText === undefined ? (before?.identMaps ?? []) : requestedMaps(request);
+    identMaps === undefined && identText === undefined
+      ? (currentAccess?.identMaps ?? [])
+      : requestedMaps(request);
   return accessOf(state, hba, maps);
 }
 
@@ -37,7 +39,7 @@ export function requestedAccess(state: ClusterState, request: HbaRequest): Acces
 export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text">): readonly HbaRule[] {
   if (rules !== undefined && text !== undefined)
     throw invalidRules([{ field: "text", message: "cannot be combined with rules" }]);
-  if (text !== undefined) return requireSome(fromText(parseHba(text), "text"), text);
+  if (text !== undefined) return requireAnyRule(requireParsed(parseHba(text), "text"), text);
   return canonicalRules(rules ?? [], "rules", checkUnmasked);
 }
 
@@ -45,22 +47,22 @@ export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text
  * Refuses a file without rules, because that is usually the output of a command that failed.
  * @throws {ApiProblem} 422
  */
-function requireSome(rules: readonly HbaRule[], text: string): readonly HbaRule[] {
+function requireAnyRule(rules: readonly HbaRule[], text: string): readonly HbaRule[] {
   if (rules.length > 0) return rules;
-  const what = text.trim() === "" ? "it is empty" : "it contains only comments";
+  const reason = text.trim() === "" ? "it is empty" : "it contains only comments";
   throw invalidRules([
-    { field: "text", message: `${what}. To let no application connect, send an empty list of rules` },
+    { field: "text", message: `${reason}. To let no application connect, send an empty list of rules` },
   ]);
 }
 
 /** Validates a rule like `checkRule`, and also refuses a rule whose secret is masked. */
 export function checkUnmasked(rule: HbaRule): Result<HbaRule, string> {
-  const masked = Object.entries(rule.options ?? {}).find(
+  const maskedOption = Object.entries(rule.options ?? {}).find(
     ([name, value]) => SECRET_OPTIONS.has(name) && value === MASK,
   );
-  return masked === undefined
+  return maskedOption === undefined
     ? checkRule(rule)
-    : err(`the value of ${masked[0]} is masked; send the secret itself`);
+    : err(`the value of ${maskedOption[0]} is masked; send the secret itself`);
 }
 
 /**
@@ -72,7 +74,7 @@ export function canonicalRules(
   field: string,
   check: (rule: HbaRule) => Result<HbaRule, string> = checkRule,
 ): readonly HbaRule[] {
-  return fromList(rules, field, check);
+  return requireValidItems(rules, field, check);
 }
 
 /**
@@ -80,7 +82,7 @@ export function canonicalRules(
  * @throws {ApiProblem} 422 that lists all errors, each under `field` and the entry's number.
  */
 export function canonicalMaps(maps: readonly IdentMap[], field: string): readonly IdentMap[] {
-  return fromList(maps, field, checkIdentMap);
+  return requireValidItems(maps, field, checkIdentMap);
 }
 
 function requestedMaps({ identMaps, identText }: HbaRequest): readonly IdentMap[] {
@@ -93,10 +95,10 @@ function requestedMaps({ identMaps, identText }: HbaRequest): readonly IdentMap[
     throw invalidRules([
       { field: "identText", message: "it is empty. To remove all maps, send an empty list" },
     ]);
-  return fromText(parseIdent(identText), "identText");
+  return requireParsed(parseIdent(identText), "identText");
 }
 
-function fromText<T>(
+function requireParsed<T>(
   parsed: Result<readonly T[], readonly { readonly line: number; readonly message: string }[]>,
   field: string,
 ): readonly T[] {
@@ -104,7 +106,7 @@ function fromText<T>(
   throw invalidRules(parsed.error.map(({ line, message }) => ({ field: `${field}:${line}`, message })));
 }
 
-function fromList<I, O>(
+function requireValidItems<I, O>(
   items: readonly I[],
   field: string,
   check: (item: I) => Result<O, string>,

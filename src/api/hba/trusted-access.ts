@@ -2,7 +2,7 @@
  * Records which `pg_hba.conf` rules were set without the scope `admin`. Such rules cannot admit superusers
  * without a password.
  */
-import { checkExposure, withTrust } from "../../cluster/hba/access-trust.ts";
+import { checkExposure, withUntrustedIndices } from "../../cluster/hba/access-trust.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -10,20 +10,22 @@ import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import { lacksScope } from "../http/problem.ts";
 
 /** The feature level from which members know the field `untrusted` of `AccessSpec`. */
-const LEVEL = 5;
+const UNTRUSTED_RULES_FEATURE_LEVEL = 5;
 
 /**
  * Returns `access` with the new rules and map entries recorded as untrusted if the caller lacks `admin`.
  * @throws {ApiProblem} 403 if the caller lacks `admin` and the change would admit more privileged roles than
  * before.
  */
-export function withAuthor(state: ClusterState, caller: Caller, access: AccessSpec): AccessSpec {
-  if (state.featureLevel < LEVEL) return access;
-  const present = accessInForce(state);
+export function withCallerTrust(state: ClusterState, caller: Caller, access: AccessSpec): AccessSpec {
+  if (state.featureLevel < UNTRUSTED_RULES_FEATURE_LEVEL) return access;
+  const currentAccess = accessInForce(state);
   const isTrusted = mayDo(caller.scopes, "admin");
-  const marked = withTrust(present, access, isTrusted);
-  const exposure = isTrusted ? null : checkExposure(present, marked, state.powerfulRoles ?? null);
-  if (exposure === null || exposure.ok) return marked;
+  const recordedAccess = withUntrustedIndices(currentAccess, access, isTrusted);
+  const exposure = isTrusted
+    ? null
+    : checkExposure(currentAccess, recordedAccess, state.powerfulRoles ?? null);
+  if (exposure === null || exposure.ok) return recordedAccess;
   const { rule, cause } = exposure.error;
   throw lacksScope(
     `Rule ${rule} would let in superusers or similar roles that are refused now: ${cause}. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,

@@ -3,7 +3,7 @@
  * PostgreSQL.
  */
 
-import { type AccessTrial, describeFault } from "../../cluster/hba/access-trial.ts";
+import { type AccessTestResult, describeFault } from "../../cluster/hba/access-trial.ts";
 import { TRY_ACCESS } from "../../cluster/hba/calls.ts";
 import {
   type AccessSpec,
@@ -14,7 +14,7 @@ import {
   RULES_MAX,
 } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
-import { type ListItem, sameName } from "../../cluster/hba/list-edit.ts";
+import { findDuplicateName, type ListItem } from "../../cluster/hba/list-edit.ts";
 import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -33,26 +33,26 @@ export function accessOf(
   hba: readonly HbaRule[],
   maps: readonly IdentMap[],
 ): AccessSpec {
-  const known = new Set(state.members.map(({ name }) => name));
+  const memberNames = new Set(state.members.map(({ name }) => name));
   const unknownMembers = hba.flatMap((rule, index) =>
     (rule.members ?? [])
-      .filter((name) => !known.has(name) && !name.startsWith(OTHER_SITE_PREFIX))
+      .filter((name) => !memberNames.has(name) && !name.startsWith(OTHER_SITE_PREFIX))
       .map((name) => ({ field: `rules.${index + 1}`, message: `there is no member '${name}'` })),
   );
   if (unknownMembers.length > 0) throw invalidRules(unknownMembers);
-  requireList("rules", hba, RULES_MAX);
-  requireList("identMaps", maps, IDENT_MAPS_MAX);
+  requireValidList("rules", hba, RULES_MAX);
+  requireValidList("identMaps", maps, IDENT_MAPS_MAX);
   return { revision: state.generation + 1, hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
 }
 
 /** @throws {ApiProblem} 422 if the list has too many items, or two items with the same name. */
-function requireList(field: string, items: readonly ListItem[], countMax: number): void {
-  const same = sameName(items);
-  if (same !== null)
+function requireValidList(field: string, items: readonly ListItem[], countMax: number): void {
+  const duplicate = findDuplicateName(items);
+  if (duplicate !== null)
     throw invalidRules([
       {
-        field: `${field}.${same.second}`,
-        message: `number ${same.first} already has the name '${same.name}'`,
+        field: `${field}.${duplicate.second}`,
+        message: `number ${duplicate.first} already has the name '${duplicate.name}'`,
       },
     ]);
   if (items.length > countMax) throw invalidRules([{ field, message: `there are more than ${countMax}` }]);
@@ -75,11 +75,14 @@ export async function validateRules(
     hba: access.hba.map(renderRuleLine),
     identMaps: (access.identMaps ?? []).map(renderIdentLine),
   };
-  const asked = state.members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
-  const trials = await Promise.all(
-    asked.map(async (member) => ({ member, trial: await tryOn(ports, snapshot, member, lines) })),
+  const dataMembers = state.members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
+  const results = await Promise.all(
+    dataMembers.map(async (member) => ({
+      member,
+      trial: await testOnMember(ports, snapshot, member, lines),
+    })),
   );
-  const errors = trials.flatMap(({ member, trial }) => refusals(member, trial, lines));
+  const errors = results.flatMap(({ member, trial }) => fieldErrorsOf(member, trial, lines));
   if (errors.length > 0) {
     const [first] = errors;
     throw new ApiProblem({
@@ -90,7 +93,7 @@ export async function validateRules(
       errors,
     });
   }
-  const tried = trials.map(({ member, trial }) => ({
+  const tried = results.map(({ member, trial }) => ({
     member: member.name,
     isGood: trial.kind === "good",
     detail: trial.kind === "untried" ? trial.why : `PostgreSQL ${trial.version} accepts them`,
@@ -105,28 +108,33 @@ export async function validateRules(
   });
 }
 
-async function tryOn(
+async function testOnMember(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   member: Member,
   lines: AccessLines,
-): Promise<AccessTrial> {
+): Promise<AccessTestResult> {
   if (isUnreachable(snapshot, member.id)) return { kind: "untried", why: "it cannot be reached" };
-  const tried = await ports.ask(member.id, TRY_ACCESS, { lines });
-  return tried.ok ? tried.value : { kind: "untried", why: tried.error };
+  const answer = await ports.ask(member.id, TRY_ACCESS, { lines });
+  return answer.ok ? answer.value : { kind: "untried", why: answer.error };
 }
 
-function refusals(
+function fieldErrorsOf(
   member: Member,
-  trial: AccessTrial,
+  result: AccessTestResult,
   { hba, identMaps }: AccessLines,
 ): readonly FieldError[] {
-  if (trial.kind !== "bad") return [];
-  return trial.faults.map((fault) => {
-    const rule = hba.indexOf(fault.line ?? "");
-    const map = identMaps.indexOf(fault.line ?? "");
-    const field = rule !== -1 ? `rules.${rule + 1}` : map !== -1 ? `identMaps.${map + 1}` : "rules";
-    return { field, message: `PostgreSQL ${trial.version} on ${member.name} says: ${describeFault(fault)}` };
+  if (result.kind !== "bad") return [];
+  return result.faults.map((fault) => {
+    const ruleIndex = hba.indexOf(fault.line ?? "");
+    const entryIndex = identMaps.indexOf(fault.line ?? "");
+    const field =
+      ruleIndex !== -1
+        ? `rules.${ruleIndex + 1}`
+        : entryIndex !== -1
+          ? `identMaps.${entryIndex + 1}`
+          : "rules";
+    return { field, message: `PostgreSQL ${result.version} on ${member.name} says: ${describeFault(fault)}` };
   });
 }
 

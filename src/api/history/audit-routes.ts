@@ -7,13 +7,13 @@ import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
 import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
 import { AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
-import { readWanted } from "./event-pages.ts";
+import { readMatchingEvents } from "./event-pages.ts";
 import type { RememberedAttempt, RememberedAttempts } from "./remembered-attempts.ts";
 
 const RECORDS_PER_PAGE_MAX = 1000;
 
 /** Creates the endpoint of the audit trail, which lists committed changes and refused requests. */
-export function auditRoutes(remembered: RememberedAttempts) {
+export function auditRoutes(rememberedAttempts: RememberedAttempts) {
   return [
     read("GET /v1/audit", {
       scope: "admin",
@@ -42,15 +42,15 @@ export function auditRoutes(remembered: RememberedAttempts) {
         const { after = "0.0", limit = 100, by, since } = query;
         const filter = filterOf(by, since);
         const [changedAfter = 0, refusedAfter = 0] = after.split(".").map(Number);
-        const changed = await readWanted(
+        const changePage = await readMatchingEvents(
           consensus,
           changedAfter,
           limit,
           (event) => event.audit !== undefined && filter(authorOf(event), event.atMs),
         );
-        const attempts = remembered.after(refusedAfter);
+        const attempts = rememberedAttempts.after(refusedAfter);
         const { records, nextChanged, nextRefused } = merge(
-          changed.events,
+          changePage.events,
           attempts.filter((attempt) => filter(attempt, attempt.atMs)),
           limit,
           { state: consensus.state, answeredBy: ports.name },
@@ -59,7 +59,7 @@ export function auditRoutes(remembered: RememberedAttempts) {
           records,
           // The cursor also skips the entries that the filter has excluded, so the next page does not scan
           // them again.
-          next: `${nextChanged ?? changed.next}.${nextRefused ?? attempts.at(-1)?.id ?? refusedAfter}`,
+          next: `${nextChanged ?? changePage.next}.${nextRefused ?? attempts.at(-1)?.id ?? refusedAfter}`,
           answeredBy: ports.name,
         };
       },
@@ -75,7 +75,7 @@ function filterOf(
   by: string | undefined,
   since: string | undefined,
 ): (author: Author, atMs: number) => boolean {
-  const sinceMs = since === undefined ? 0 : startOf(since);
+  const sinceMs = since === undefined ? 0 : parseSince(since);
   return (author, atMs) => atMs >= sinceMs && (by === undefined || author.by === by || author.byName === by);
 }
 
@@ -84,7 +84,7 @@ function filterOf(
  * answers.
  * @throws {ApiProblem} 422 for an invalid time.
  */
-function startOf(since: string): number {
+function parseSince(since: string): number {
   const at = parseInstantOrDay(withZone(since));
   if (at.ok) return at.value;
   throw invalidInput(`since (query): ${at.error}`);
@@ -95,7 +95,7 @@ function startOf(since: string): number {
  * cursors of the two lists. Each is null if all entries of its list are on the page.
  */
 function merge(
-  changed: readonly StoredEvent[],
+  changeEvents: readonly StoredEvent[],
   attempts: readonly RememberedAttempt[],
   limit: number,
   { state, answeredBy }: { readonly state: ClusterState; readonly answeredBy: string },
@@ -105,22 +105,22 @@ function merge(
   readonly nextRefused: number | null;
 } {
   const records: AuditRecordDocument[] = [];
-  let [atChanged, atRefused] = [0, 0];
+  let [changeIndex, attemptIndex] = [0, 0];
   while (records.length < limit) {
-    const [event, attempt] = [changed[atChanged], attempts[atRefused]];
+    const [event, attempt] = [changeEvents[changeIndex], attempts[attemptIndex]];
     if (event === undefined && attempt === undefined) break;
     if (attempt === undefined || (event !== undefined && event.atMs <= attempt.atMs)) {
       if (event !== undefined) records.push(describeChange(event, state));
-      atChanged += 1;
+      changeIndex += 1;
     } else {
       records.push(describeAttempt(attempt, answeredBy));
-      atRefused += 1;
+      attemptIndex += 1;
     }
   }
   return {
     records,
-    nextChanged: atChanged === changed.length ? null : lastBefore(changed, atChanged),
-    nextRefused: atRefused === attempts.length ? null : lastBefore(attempts, atRefused),
+    nextChanged: changeIndex === changeEvents.length ? null : cursorBefore(changeEvents, changeIndex),
+    nextRefused: attemptIndex === attempts.length ? null : cursorBefore(attempts, attemptIndex),
   };
 }
 
@@ -128,6 +128,6 @@ function merge(
  * Returns the cursor just before the entry at index `at`, which is the first entry that is not on the page.
  * The ids that this cursor skips belong to entries that the filter has excluded.
  */
-function lastBefore(list: readonly { readonly id: number }[], at: number): number {
+function cursorBefore(list: readonly { readonly id: number }[], at: number): number {
   return (list[at]?.id ?? 1) - 1;
 }

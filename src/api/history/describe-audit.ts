@@ -2,7 +2,7 @@
 
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import { maskAudited } from "../../cluster/history/mask-audited.ts";
-import { hiddenIn } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { toInstant } from "../http/instant.ts";
 import type { AuditRecordDocument } from "./event-documents.ts";
@@ -35,7 +35,7 @@ export function describeChange(event: StoredEvent, state: ClusterState): AuditRe
     code: null,
     why: null,
     kind: audit?.kind ?? null,
-    values: (audit?.values ?? []).map((value) => maskAudited(value, hiddenIn(state))),
+    values: (audit?.values ?? []).map((value) => maskAudited(value, defaultHidingRule(state))),
     untold: audit?.untold ?? 0,
   };
 }

@@ -1,5 +1,5 @@
 /** Builds the sentence that the API and the log show for each event. */
-import type { CohortFields, EventFields, EventName } from "../../cluster/history/event-fields.ts";
+import type { EventFields, EventName, SyncStandbysFields } from "../../cluster/history/event-fields.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { LINE_SENTENCES } from "../http/line-sentences.ts";
 import { authorityText, listText, targetText } from "../http/words.ts";
@@ -55,13 +55,14 @@ export const EVENT_SENTENCES: Sentences = {
   "primary.promoted": ({ member, timeline }) => `${member} was promoted to primary, on timeline ${timeline}`,
   "primary.resumed": ({ member }) =>
     `${member} runs again as primary after a clean stop, and has kept its unlogged tables`,
-  "cohort.changing": (cohort) => `commits will ${waitText(cohort)}`,
-  "cohort.changed": (cohort) => `commits ${waitText(cohort)}`,
+  "cohort.changing": (syncStandbys) => `commits will ${commitWaitText(syncStandbys)}`,
+  "cohort.changed": (syncStandbys) => `commits ${commitWaitText(syncStandbys)}`,
   "member.data-ready": ({ member }) => `${member} has a complete copy of the data`,
   "member.reinitialize": ({ member, by }) => `${by} asked to reinitialize ${member}`,
   "member.joined": ({ member, replaces }) =>
     `${member} joined the cluster${replaces === undefined ? "" : ", and replaces a former member"}`,
-  "member.voting": ({ member, voting, by }) => `${by} set the Raft vote of ${member}: ${VOTING[voting]}`,
+  "member.voting": ({ member, voting, by }) =>
+    `${by} set the Raft vote of ${member}: ${VOTING_TEXTS[voting]}`,
   "member.moved": ({ member, apiAddress, postgresAddress }) =>
     `${member} has new addresses: API ${apiAddress}, PostgreSQL ${postgresAddress}`,
   "member.tags": ({ member, by }) => `${by} changed the tags of ${member}`,
@@ -129,13 +130,14 @@ export const EVENT_SENTENCES: Sentences = {
   "role.certificate": ({ role, by }) => `${by} issued a certificate for the role ${role}`,
   "role.certificate-revoked": ({ role, unnamed, count, by }) =>
     `${by} revoked ${count === 1 ? "a certificate" : `${count} certificates`} of ${listText(role, unnamed)}`,
-  "replay.freed": (fields) => `commits waited for the replay on ${fields.member}, so ${freedText(fields)}`,
+  "replay.freed": (fields) =>
+    `commits waited for the replay on ${fields.member}, so ${unblockedReplayText(fields)}`,
   "pooler.deallocate-failed": ({ member, role, statement, isMoved }) =>
     `DEALLOCATE ${statement} of ${role === null ? "an unknown role" : `the pooled role ${role}`} has failed on ${member}, so commits may be lost${isMoved ? ": the role is moved to session pooling" : ""}`,
   "backup.expired": ({ backups, count, walBefore }) => {
-    const named = count === 0 ? [] : [`the ${count === 1 ? "backup" : "backups"} ${backups}`];
-    const wal = walBefore === null ? [] : [`the WAL before ${walBefore}`];
-    return `the retention has removed ${[...named, ...wal].join(", and ")}`;
+    const backupTexts = count === 0 ? [] : [`the ${count === 1 ? "backup" : "backups"} ${backups}`];
+    const walTexts = walBefore === null ? [] : [`the WAL before ${walBefore}`];
+    return `the retention has removed ${[...backupTexts, ...walTexts].join(", and ")}`;
   },
   "warning.begun": ({ text }) => text,
   "warning.ended": ({ text }) => `Resolved: ${text}`,
@@ -146,7 +148,7 @@ export const EVENT_SENTENCES: Sentences = {
 };
 
 /** Describes what commits wait for, such as `wait for any 1 of the synchronous standbys m2, m3`. */
-function waitText({ standbys, k, isLeased }: CohortFields): string {
+function commitWaitText({ standbys, k, isLeased }: SyncStandbysFields): string {
   if (isLeased) return "wait for no standby: replication is asynchronous";
   if (k === 0)
     return `wait for no standby${standbys && ` (candidates for synchronous standby: ${standbys})`}`;
@@ -154,13 +156,13 @@ function waitText({ standbys, k, isLeased }: CohortFields): string {
   return `wait for ${k === 1 && !standbys.includes(",") ? `the synchronous standby ${standbys}` : `any ${k} of the synchronous standbys ${standbys}`}`;
 }
 
-const VOTING = {
+const VOTING_TEXTS = {
   auto: "it votes if that makes the quorum safer",
   voter: "it votes",
   learner: "it does not vote",
 } as const;
 
-function freedText({ how, sessions, count }: EventFields["replay.freed"]): string {
+function unblockedReplayText({ how, sessions, count }: EventFields["replay.freed"]): string {
   if (how === "resume") return "guacamole ended its pause";
   if (how === "restart")
     return "guacamole stopped PostgreSQL there to start it again: nothing else unblocked the replay";

@@ -9,7 +9,7 @@ import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
 import { describeEvent } from "./describe-event.ts";
 import { type EventPageDocument, EventPageSchema } from "./event-documents.ts";
-import { isForEverybody, readWanted } from "./event-pages.ts";
+import { isVisibleToViewers, readMatchingEvents } from "./event-pages.ts";
 
 const EVENTS_PER_PAGE_MAX = 1000;
 /** After this time without an event, the stream sends a comment line, so that proxies keep it open. */
@@ -55,7 +55,12 @@ export const historyRoutes = [
           headers: { "content-type": "text/event-stream", "x-accel-buffering": "no" },
         });
       }
-      const { events, next } = await readWanted(consensus, after, query.limit ?? 100, isForEverybody);
+      const { events, next } = await readMatchingEvents(
+        consensus,
+        after,
+        query.limit ?? 100,
+        isVisibleToViewers,
+      );
       return Response.json({ events: events.map(describeEvent), next } satisfies EventPageDocument);
     },
   }),
@@ -65,32 +70,32 @@ export const historyRoutes = [
 export function streamEvents(consensus: Consensus, clock: Clock, after: number): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stopped = new AbortController();
-  let last = after;
-  let isGreeted = false;
+  let lastEventId = after;
+  let hasSentRetryHint = false;
   return new ReadableStream<Uint8Array>({
     async pull(controller) {
-      if (!isGreeted) {
-        isGreeted = true;
+      if (!hasSentRetryHint) {
+        hasSentRetryHint = true;
         controller.enqueue(encoder.encode("retry: 1000\n\n"));
         return;
       }
       while (!stopped.signal.aborted) {
         // The subscription starts before the read, so that an event that is stored in between is not missed.
-        const change = awaitApplied(consensus, stopped.signal);
-        const events = await consensus.readEvents(last, EVENTS_PER_PAGE_MAX);
+        const nextApplied = awaitApplied(consensus, stopped.signal);
+        const events = await consensus.readEvents(lastEventId, EVENTS_PER_PAGE_MAX);
         const newest = events.at(-1);
         if (newest !== undefined) {
-          change.cancel();
-          last = newest.id;
-          const shown = events.filter(isForEverybody);
+          nextApplied.cancel();
+          lastEventId = newest.id;
+          const shown = events.filter(isVisibleToViewers);
           if (shown.length === 0) continue;
           if (!stopped.signal.aborted)
             controller.enqueue(encoder.encode(shown.map(describeEvent).map(formatEvent).join("")));
           return;
         }
-        const woke = await raceKeepAlive(change.promise, clock, stopped.signal);
-        change.cancel();
-        if (woke === "keep-alive" && !stopped.signal.aborted) {
+        const wakeReason = await raceKeepAlive(nextApplied.promise, clock, stopped.signal);
+        nextApplied.cancel();
+        if (wakeReason === "keep-alive" && !stopped.signal.aborted) {
           controller.enqueue(encoder.encode(": keep-alive\n\n"));
           return;
         }
@@ -129,7 +134,7 @@ function awaitApplied(
 }
 
 async function raceKeepAlive(
-  change: Promise<void>,
+  nextApplied: Promise<void>,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<"change" | "keep-alive"> {
@@ -139,7 +144,7 @@ async function raceKeepAlive(
     // The sleep rejects only if it was aborted, because the race is decided or the stream has ended.
     () => "change" as const,
   );
-  const woke = await Promise.race([change.then(() => "change" as const), sleep]);
+  const wakeReason = await Promise.race([nextApplied.then(() => "change" as const), sleep]);
   timer.abort();
-  return woke;
+  return wakeReason;
 }

@@ -6,7 +6,7 @@ import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
 import { describeFailover } from "../failover/failover-routes.ts";
-import { renderLost, renderPause } from "../failover/failover-steps.ts";
+import { renderDowntime, renderOtherLosses } from "../failover/failover-steps.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { notificationOf } from "../monitoring/notification.ts";
 import { isFailover } from "../status/describe-recent-failover.ts";
@@ -14,15 +14,21 @@ import { describeService } from "../status/describe-service.ts";
 import { describeLostMajority } from "../status/warnings.ts";
 
 /** Matches the events that are logged as warnings, although no notification is sent for them by default. */
-const TROUBLING = /^(site\.(halted|reclaimed|refusing)|config\.drift|replay\.freed|pooler\.deallocate)/;
+const WARNING_LEVEL_EVENTS =
+  /^(site\.(halted|reclaimed|refusing)|config\.drift|replay\.freed|pooler\.deallocate)/;
 
 /** Returns the log line for an event. Its level is derived from the severity of the event's notification. */
 export function lineOfEvent(view: Parameters<typeof notificationOf>[1], event: StoredEvent): LogLine {
   const { byName } = describeAuthor(view.state, String(event.fields["by"]));
-  const named = byName === undefined ? event : { ...event, fields: { ...event.fields, by: byName } };
-  const { name, severity, message, hint } = notificationOf("", view, named);
-  const isCalm = severity === "info" && !TROUBLING.test(name);
-  const level = isCalm ? "info" : severity === "critical" && name === "warning.begun" ? "error" : "warn";
+  const eventWithAuthorName =
+    byName === undefined ? event : { ...event, fields: { ...event.fields, by: byName } };
+  const { name, severity, message, hint } = notificationOf("", view, eventWithAuthorName);
+  const isInformational = severity === "info" && !WARNING_LEVEL_EVENTS.test(name);
+  const level = isInformational
+    ? "info"
+    : severity === "critical" && name === "warning.begun"
+      ? "error"
+      : "warn";
   return { level, event: "cluster.event", text: message, hint: hint ?? undefined, name };
 }
 
@@ -44,20 +50,20 @@ export function linesOfChange(state: ClusterState, record: FailoverRecord) {
   const change = describeFailover(state, record);
   const { number, kind, from, to, loss, reasonText } = change;
   const isPlanned = kind === "switchover";
-  const what = isPlanned ? "Switchover" : isFailover(record) ? "Failover" : "Change of the primary";
-  const title = from === to ? `Restart of the primary ${to}` : `${what} from ${from} to ${to}`;
-  const commits = loss === null ? "No synchronous commit was lost." : `Possible data loss: ${loss}.`;
+  const changeName = isPlanned ? "Switchover" : isFailover(record) ? "Failover" : "Change of the primary";
+  const title = from === to ? `Restart of the primary ${to}` : `${changeName} from ${from} to ${to}`;
+  const commitsText = loss === null ? "No synchronous commit was lost." : `Possible data loss: ${loss}.`;
   const cause = isPlanned ? "" : ` Cause: ${reasonText}`;
-  const text = `${title}: ${to} is primary and accepts writes.${cause} Downtime: ${renderPause(change)}. ${commits}`;
+  const text = `${title}: ${to} is primary and accepts writes.${cause} Downtime: ${renderDowntime(change)}. ${commitsText}`;
   const fields = { from, to, hint: `'guacamole history show ${number}' has the details.` };
   const level = isPlanned && loss === null ? "info" : "warn";
   const downtime: LogLine = { level, event: "cluster.primary-changed", text, ...fields };
-  const lost = renderLost(change).join(" ");
+  const lossText = renderOtherLosses(change).join(" ");
   const losses: LogLine = {
     level: "warn",
     event: "cluster.change-losses",
-    text: `${title}: ${lost}`,
+    text: `${title}: ${lossText}`,
     ...fields,
   };
-  return { downtime, losses: lost === "" ? null : losses };
+  return { downtime, losses: lossText === "" ? null : losses };
 }

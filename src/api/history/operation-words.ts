@@ -7,7 +7,7 @@ import { formatDuration } from "../../base/duration.ts";
 import { OPERATIONS } from "../../cluster/history/operation-table.ts";
 import type { OperationDocument } from "../http/operation-document.ts";
 
-const RESULTS: ReadonlyMap<string, (member: string) => string> = new Map([
+const RESULT_SENTENCES: ReadonlyMap<string, (member: string) => string> = new Map([
   ["initialize", (member: string) => `PostgreSQL runs, and ${member} is primary.`],
   ["reinitialize", (member: string) => `${member} has a new copy of the data.`],
   ["remove", (member: string) => `${member} is removed.`],
@@ -29,12 +29,12 @@ export function nameOfOperation({ kind }: { readonly kind: string }): string {
 export function resultOfOperation(operation: OperationDocument): string {
   // For the kinds below, the last line of the operation's log is the result, because it names the site or the
   // member that accepts writes.
-  const last = operation.log.at(-1)?.message;
-  const isTold =
+  const lastLine = operation.log.at(-1)?.message;
+  const isLastLineResult =
     ["handover", "promotion", "upgrade", "rollback"].includes(operation.kind) ||
-    (operation.kind === "initialize" && last?.includes(" follow "));
-  if (isTold && last !== undefined) return `${last}.`;
-  const result = RESULTS.get(operation.kind);
+    (operation.kind === "initialize" && lastLine?.includes(" follow "));
+  if (isLastLineResult && lastLine !== undefined) return `${lastLine}.`;
+  const result = RESULT_SENTENCES.get(operation.kind);
   return result === undefined ? `The ${nameOfOperation(operation)} succeeded.` : result(operation.member);
 }
 
@@ -45,16 +45,16 @@ export function renderProgress({ doneBytes, totalBytes, copyingMs = 0 }: Work): 
   if (doneBytes === null) return "";
   if (totalBytes === null || totalBytes <= 0) return renderBytes(doneBytes);
   const share = `${Math.min(100, Math.floor((100 * doneBytes) / totalBytes))} % of ${renderBytes(totalBytes)}`;
-  if (copyingMs < RATE_MS_MIN || doneBytes <= 0) return share;
+  if (copyingMs < RATE_SAMPLE_MS_MIN || doneBytes <= 0) return share;
   const bytesPerSecond = (1_000 * doneBytes) / copyingMs;
-  const leftSeconds = Math.ceil(Math.max(0, totalBytes - doneBytes) / bytesPerSecond);
-  return `${share}, ${renderBytes(bytesPerSecond)}/s, ${formatDuration(1_000 * roughly(leftSeconds))} left`;
+  const remainingSeconds = Math.ceil(Math.max(0, totalBytes - doneBytes) / bytesPerSecond);
+  return `${share}, ${renderBytes(bytesPerSecond)}/s, ${formatDuration(1_000 * roundLongDuration(remainingSeconds))} left`;
 }
 
 /** The rate is shown only after copying has run for this long, because an earlier rate is unreliable. */
-const RATE_MS_MIN = 2_000;
+const RATE_SAMPLE_MS_MIN = 2_000;
 
 /** Rounds a duration to whole minutes if it is at least one minute. */
-function roughly(seconds: number): number {
+function roundLongDuration(seconds: number): number {
   return seconds < 60 ? seconds : 60 * Math.round(seconds / 60);
 }

@@ -35,13 +35,13 @@ export interface Caller {
 }
 
 /** What a route requires: nothing, the Unix socket, or a token whose scopes include this one. */
-export type Need = "none" | "local" | Scope;
+export type AccessRequirement = "none" | "local" | Scope;
 
 /**
  * The scopes that each scope includes. `operator` (the cluster) and `access` (who may connect to PostgreSQL,
  * and as whom) do not include each other.
  */
-const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
+const INCLUDED_SCOPES: Readonly<Record<Scope, readonly Scope[]>> = {
   health: ["health"],
   viewer: ["health", "viewer"],
   operator: ["health", "viewer", "operator"],
@@ -51,9 +51,9 @@ const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
 };
 
 /** Checks whether one of the scopes includes the required one. */
-export function mayDo(scopes: readonly Scope[], need: Scope): boolean {
+export function mayDo(scopes: readonly Scope[], requirement: Scope): boolean {
   // A scope that a later release has added is missing from the table, and allows nothing on this member.
-  return scopes.some((scope) => (INCLUDED[scope] ?? []).includes(need));
+  return scopes.some((scope) => (INCLUDED_SCOPES[scope] ?? []).includes(requirement));
 }
 
 /** Formats the caller's scopes for the message of a refusal. */
@@ -62,9 +62,9 @@ export function scopesText({ scopes }: Caller): string {
 }
 
 /** The caller of routes that need no token. */
-export const NOBODY: Caller = { by: "anonymous", scopes: [] };
+export const ANONYMOUS_CALLER: Caller = { by: "anonymous", scopes: [] };
 
-const LOCAL: Caller = { by: "local", scopes: ["admin"] };
+const LOCAL_CALLER: Caller = { by: "local", scopes: ["admin"] };
 
 /**
  * Authenticates and authorizes a request.
@@ -72,21 +72,21 @@ const LOCAL: Caller = { by: "local", scopes: ["admin"] };
  * @param tokens the cluster's tokens. Null before the cluster is formed, when only the Unix socket is
  * accepted.
  * @param wallMs this member's wall clock, for the expiry of tokens.
- * @param known the caller that an identity provider, a client certificate or a console ticket has
+ * @param authenticatedCaller the caller that an identity provider, a client certificate or a console ticket has
  * authenticated. If null, the request needs one of guacamole's tokens.
- * @throws {ApiProblem} 401 without a valid token, 403 if the caller's scopes do not include `need`.
+ * @throws {ApiProblem} 401 without a valid token, 403 if the caller's scopes do not include `requirement`.
  */
 export function authorize(
-  need: Need,
+  requirement: AccessRequirement,
   origin: Origin,
   authorization: string | null,
   tokens: readonly ApiToken[] | null,
   wallMs: number,
-  known: Caller | null = null,
+  authenticatedCaller: Caller | null = null,
 ): Caller {
-  if (origin === "local") return LOCAL;
-  if (need === "none") return NOBODY;
-  if (need === "local") {
+  if (origin === "local") return LOCAL_CALLER;
+  if (requirement === "none") return ANONYMOUS_CALLER;
+  if (requirement === "local") {
     throw new ApiProblem({
       status: 403,
       code: "local-only",
@@ -94,12 +94,12 @@ export function authorize(
       hint: "Run the command there, as the user that runs guacamole.",
     });
   }
-  const caller = known ?? identify(authorization, tokens, wallMs);
-  if (!mayDo(caller.scopes, need)) {
+  const caller = authenticatedCaller ?? identify(authorization, tokens, wallMs);
+  if (!mayDo(caller.scopes, requirement)) {
     throw new ApiProblem({
       status: 403,
       code: "scope-insufficient",
-      detail: `This needs ${isCertificateAuthor(caller.by) ? "a certificate" : "a token"} of scope '${need}'; this one has ${scopesText(caller)}.`,
+      detail: `This needs ${isCertificateAuthor(caller.by) ? "a certificate" : "a token"} of scope '${requirement}'; this one has ${scopesText(caller)}.`,
       by: caller.by,
     });
   }

@@ -4,7 +4,11 @@ import type { HostMethod } from "../../cluster/host-calls.ts";
 import { JUDGE_ROLES } from "../../cluster/pooler/calls.ts";
 import type { RolesQuestion } from "../../cluster/pooler/refusals.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
+import {
+  adviceWithoutPrimary,
+  type ClusterSnapshot,
+  isUnreachable,
+} from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
 /** Sends a host call to the member that runs the primary. The error says why there is no answer. */
@@ -16,7 +20,7 @@ export async function askPrimary<Request, Answer>(
 ): Promise<Result<Answer, string>> {
   const { state } = snapshot;
   const { reign } = state;
-  if (reign === null) return err(`there is no primary: ${firstStep(snapshot)}`);
+  if (reign === null) return err(`there is no primary: ${adviceWithoutPrimary(snapshot)}`);
   const { primaryId } = reign;
   const name = memberName(state, primaryId);
   if (isUnreachable(snapshot, primaryId)) return err(`the primary ${name} cannot be reached`);
@@ -25,6 +29,6 @@ export async function askPrimary<Request, Answer>(
 }
 
 /** Asks the primary whether the poolers admit or refuse the roles in the question. */
-export function askStandings(ports: ApiPorts, snapshot: ClusterSnapshot, question: RolesQuestion) {
+export function askPoolerAdmission(ports: ApiPorts, snapshot: ClusterSnapshot, question: RolesQuestion) {
   return askPrimary(ports, snapshot, JUDGE_ROLES, question);
 }

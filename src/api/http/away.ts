@@ -6,10 +6,10 @@
 import { setTimeout } from "node:timers/promises";
 import type { HttpAnswer } from "../../system/http.ts";
 
-const AGAIN_MS = 200;
+const RETRY_INTERVAL_MS = 200;
 
 /** The period during which a request is retried. */
-export class Patience {
+export class RetryWindow {
   readonly #untilMs: number;
 
   constructor(durationMs: number) {
@@ -19,12 +19,12 @@ export class Patience {
   /** Waits until the next retry is due. Returns false at once if the period is over. */
   async wait(): Promise<boolean> {
     if (performance.now() >= this.#untilMs) return false;
-    await setTimeout(AGAIN_MS);
+    await setTimeout(RETRY_INTERVAL_MS);
     return true;
   }
 }
 
 /** Checks whether the answer is the temporary refusal with the code `starting`. */
-export function isAway({ status, text }: HttpAnswer): boolean {
+export function isTemporaryRefusal({ status, text }: HttpAnswer): boolean {
   return status === 503 && /"code":\s*"starting"/.test(text);
 }

@@ -23,9 +23,9 @@ export interface BodyLimits {
  * The limits for a caller without a token. Only requests to join arrive without one, and they need less than
  * a quarter of the limits.
  */
-export const STRANGER_LIMITS: BodyLimits = { bytes: 32 * 1024, entries: 10_000 };
+export const UNAUTHENTICATED_LIMITS: BodyLimits = { bytes: 32 * 1024, entries: 10_000 };
 /** The default limits for a caller with a token. */
-export const USUAL_LIMITS: BodyLimits = { bytes: 1024 * 1024, entries: 10_000 };
+export const DEFAULT_BODY_LIMITS: BodyLimits = { bytes: 1024 * 1024, entries: 10_000 };
 /** The limits that allow the largest change that fits into one Raft log entry. */
 export const BULK_LIMITS: BodyLimits = { bytes: 1024 * 1024, entries: 200_000 };
 

@@ -13,15 +13,15 @@ import { readSnapshot } from "./read-snapshot.ts";
 import { requireMatch } from "./spec-version.ts";
 import {
   type ChangeRequest,
-  outcomeBefore,
+  dryRunChange,
+  earlierOutcomeOf,
   PROPOSE_DEADLINE_MS,
   submit,
-  tryChange,
   withoutUnchangedRoles,
 } from "./submit.ts";
 
 /** A validated change that is based on one generation of the spec. */
-export interface Prepared<Result = undefined> {
+export interface PreparedChange<Result = undefined> {
   /** Null if the request would change nothing. */
   readonly change: Change | null;
   /** Data that the endpoint needs for its answer to the client. */
@@ -35,7 +35,9 @@ export function toSpec({ generation }: ClusterState, spec: ClusterSpec): { reado
   return { change: { kind: "change-spec", generation, spec } };
 }
 
-type Prepare<Result> = (snapshot: ClusterSnapshot) => Prepared<Result> | Promise<Prepared<Result>>;
+type Prepare<Result> = (
+  snapshot: ClusterSnapshot,
+) => PreparedChange<Result> | Promise<PreparedChange<Result>>;
 
 interface Conditions {
   readonly ifMatch?: string | null;
@@ -43,7 +45,7 @@ interface Conditions {
   readonly isDryRun?: boolean;
 }
 
-interface Changed<Result> {
+interface SpecChangeOutcome<Result> {
   /** The cluster after the change. For a dry run, the cluster on which the change is based. */
   readonly snapshot: ClusterSnapshot;
   /** The state that the change would produce. It is set only for a dry run. */
@@ -61,7 +63,7 @@ const ATTEMPTS_MAX = 200;
  * The longest time for which a change holds up the next one in the queue, for example while a slow server
  * validates it.
  */
-const TURN_MS_MAX = 1_000;
+const QUEUE_HOLD_MS_MAX = 1_000;
 
 /**
  * Commits the change that `prepare` derives from the current spec. If another change is committed first, a
@@ -81,25 +83,25 @@ export function changeSpec<Result>(
   request: ChangeRequest,
   prepare: Prepare<Result>,
   conditions: Conditions = {},
-): Promise<Changed<Result>> {
-  const change = () => changeNow(ports, request, prepare, conditions);
-  return conditions.isDryRun === true ? change() : inTurn(ports, change);
+): Promise<SpecChangeOutcome<Result>> {
+  const change = () => changeWithRetries(ports, request, prepare, conditions);
+  return conditions.isDryRun === true ? change() : runQueued(ports, change);
 }
 
 /** For each member's API, the promise that resolves when the next queued change may start. */
-const turns = new WeakMap<ApiPorts, Promise<void>>();
+const queueTails = new WeakMap<ApiPorts, Promise<void>>();
 
 /**
- * Runs the change after the previous one has finished, or has run for `TURN_MS_MAX`. The queue only provides
+ * Runs the change after the previous one has finished, or has run for `QUEUE_HOLD_MS_MAX`. The queue only provides
  * fairness. Correctness rests on the generation on which each change is based.
  */
-async function inTurn<T>(ports: ApiPorts, change: () => Promise<T>): Promise<T> {
-  const before = turns.get(ports);
-  const next = Promise.withResolvers<void>();
-  turns.set(ports, next.promise);
-  await before;
+async function runQueued<T>(ports: ApiPorts, change: () => Promise<T>): Promise<T> {
+  const previousDone = queueTails.get(ports);
+  const thisDone = Promise.withResolvers<void>();
+  queueTails.set(ports, thisDone.promise);
+  await previousDone;
   const timer = new AbortController();
-  ports.clock.sleep(TURN_MS_MAX, timer.signal).then(next.resolve, next.resolve);
+  ports.clock.sleep(QUEUE_HOLD_MS_MAX, timer.signal).then(thisDone.resolve, thisDone.resolve);
   try {
     return await change();
   } finally {
@@ -107,43 +109,44 @@ async function inTurn<T>(ports: ApiPorts, change: () => Promise<T>): Promise<T> 
   }
 }
 
-async function changeNow<Result>(
+async function changeWithRetries<Result>(
   ports: ApiPorts,
   request: ChangeRequest,
   prepare: Prepare<Result>,
   { ifMatch = null, isDryRun = false }: Conditions,
-): Promise<Changed<Result>> {
-  const isForAny = ifMatch === null || ifMatch === "*";
-  const first = await nextAttempt(ports, request, isForAny);
-  if (first === null) return { snapshot: readSnapshot(ports) };
+): Promise<SpecChangeOutcome<Result>> {
+  const isUnconditional = ifMatch === null || ifMatch === "*";
+  const firstAttempt = await nextAttempt(ports, request, isUnconditional);
+  if (firstAttempt === null) return { snapshot: readSnapshot(ports) };
   const untilMs = ports.clock.nowMs() + PROPOSE_DEADLINE_MS;
-  for (let attempt = first; ; attempt += 1) {
+  for (let attempt = firstAttempt; ; attempt += 1) {
     const snapshot = readSnapshot(ports);
     requireMatch(snapshot.state, ifMatch);
     const { change, result, reason } = await prepare(snapshot);
     if (change !== null) requireOneCommand(withoutUnchangedRoles(snapshot.state, change));
-    const attempted = withReason(attemptOf(request, attempt), reason);
+    const attemptRequest = withReason(attemptOf(request, attempt), reason);
     try {
       if (isDryRun) {
-        const tried = change === null ? snapshot.state : await tryChange(ports, attempted, change);
-        return { snapshot, tried, result };
+        const dryRunState =
+          change === null ? snapshot.state : await dryRunChange(ports, attemptRequest, change);
+        return { snapshot, tried: dryRunState, result };
       }
-      if (change !== null) await submit(ports, attempted, change);
+      if (change !== null) await submit(ports, attemptRequest, change);
       return { snapshot: readSnapshot(ports), result };
     } catch (error) {
-      const isOver = attempt - first >= ATTEMPTS_MAX || ports.clock.nowMs() >= untilMs;
-      if (!isForAny || isOver || !wasOvertaken(error)) throw error;
+      const isExhausted = attempt - firstAttempt >= ATTEMPTS_MAX || ports.clock.nowMs() >= untilMs;
+      if (!isUnconditional || isExhausted || !wasOvertaken(error)) throw error;
     }
   }
 }
 
 /** The space in a command that is reserved for its author and reason. */
-const COMMAND_HEAD_BYTES = 8 * 1024;
+const COMMAND_METADATA_BYTES = 8 * 1024;
 
 /** @throws {ApiProblem} 413 if the change is too large for one Raft log entry. */
 function requireOneCommand(change: Change): void {
   const bytes = Buffer.byteLength(JSON.stringify(change));
-  if (bytes <= COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES) return;
+  if (bytes <= COMMAND_BYTES_MAX - COMMAND_METADATA_BYTES) return;
   throw new ApiProblem({
     status: 413,
     code: "change-too-large",
@@ -177,12 +180,12 @@ function attemptOf(changeRequest: ChangeRequest, attempt: number): ChangeRequest
 async function nextAttempt(
   ports: ApiPorts,
   changeRequest: ChangeRequest,
-  isForAny: boolean,
+  isUnconditional: boolean,
 ): Promise<number | null> {
   for (let attempt = 1; ; attempt += 1) {
-    const outcome = await outcomeBefore(ports, attemptOf(changeRequest, attempt));
+    const outcome = await earlierOutcomeOf(ports, attemptOf(changeRequest, attempt));
     if (outcome === null) return attempt;
     if (outcome.ok) return null;
-    if (!isForAny || outcome.code !== "stale-generation") throw outcomeProblem(outcome);
+    if (!isUnconditional || outcome.code !== "stale-generation") throw outcomeProblem(outcome);
   }
 }

@@ -28,12 +28,12 @@ export async function readSnapshotWith(
   { consistency }: { readonly consistency?: unknown },
 ): Promise<ClusterSnapshot> {
   if (consistency === "linearizable") {
-    const reached = await requireConsensus(ports).barrier(PROPOSE_DEADLINE_MS);
-    if (reached.kind === "unknown") {
+    const barrierResult = await requireConsensus(ports).barrier(PROPOSE_DEADLINE_MS);
+    if (barrierResult.kind === "unknown") {
       throw new ApiProblem({
         status: 503,
         code: "no-leader",
-        detail: `No member can confirm the current state (${reached.reason}).`,
+        detail: `No member can confirm the current state (${barrierResult.reason}).`,
         hint: "A majority of the Raft voters must be up and reach each other. Without ?consistency=linearizable the answer is what this member knows.",
         headers: { "retry-after": "1" },
       });

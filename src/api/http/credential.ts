@@ -54,9 +54,9 @@ export function hashSecret(secret: string): string {
 
 /** Compares the secret's hash with the stored hash in constant time. */
 export function secretMatches(secret: string, secretHash: string): boolean {
-  const given = Bun.SHA256.hash(secret, new Uint8Array(32));
-  const kept = Buffer.from(secretHash, "hex");
-  return given.length === kept.length && timingSafeEqual(given, kept);
+  const givenHash = Bun.SHA256.hash(secret, new Uint8Array(32));
+  const storedHash = Buffer.from(secretHash, "hex");
+  return givenHash.length === storedHash.length && timingSafeEqual(givenHash, storedHash);
 }
 
 /**

@@ -34,9 +34,9 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
 }
 
 function describeErasure({ removed, featureLevel }: ClusterState, { kind, memberId }: Operation) {
-  const gone =
+  const removedMember =
     kind === "remove" && featureLevel >= 7 ? removed?.find(({ id }) => id === memberId) : undefined;
-  return gone === undefined ? {} : { isErased: gone.isErased === true };
+  return removedMember === undefined ? {} : { isErased: removedMember.isErased === true };
 }
 
 /**
@@ -82,8 +82,8 @@ function describeRestart(snapshot: ClusterSnapshot, { id }: Operation): Pick<Ope
       strategy,
       isPaused,
       members: targets.map(({ memberId, instance, restarts }) => {
-        const runs = statusOf(snapshot, memberId)?.instance;
-        const isDone = restarts > 0 || (runs !== undefined && runs !== instance);
+        const runningInstance = statusOf(snapshot, memberId)?.instance;
+        const isDone = restarts > 0 || (runningInstance !== undefined && runningInstance !== instance);
         const state = step?.memberId === memberId ? "restarting" : isDone ? "restarted" : "waiting";
         return { member: memberName(snapshot.state, memberId), state };
       }),

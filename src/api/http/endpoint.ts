@@ -22,28 +22,28 @@ import type { HostOperationKind } from "../../cluster/history/operation-kind.ts"
 import { operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import type { AskedChange } from "../../decision/members/asked-change.ts";
-import type { Caller, Need } from "./access.ts";
+import type { RequestedChange } from "../../decision/members/asked-change.ts";
+import type { AccessRequirement, Caller } from "./access.ts";
 import type { BodyLimits } from "./body-limits.ts";
-import { changeSpec, type Prepared } from "./change-spec.ts";
+import { changeSpec, type PreparedChange } from "./change-spec.ts";
 import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";
 import { describeOperation } from "./describe-operation.ts";
 import type { Group } from "./groups.ts";
-import { begunEarlier, type HostWork, runOnHost } from "./host-operation.ts";
+import { findEarlierOperation, type HostWork, runOnHost } from "./host-operation.ts";
 import { type OperationDocument, OperationSchema } from "./operation-document.ts";
 import type { ApiPorts } from "./ports.ts";
-import type { PriceDocument } from "./price-document.ts";
+import type { ImpactDocument } from "./price-document.ts";
 import { ApiProblem, conflict } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
 import { etagOf } from "./spec-version.ts";
 import {
   type Author,
+  auditRequest,
   type ChangeRequest,
   changeRequestOf,
-  noteRequest,
+  dryRunChange,
   type RequestCaller,
   submit,
-  tryChange,
   wasCommitted,
 } from "./submit.ts";
 
@@ -63,7 +63,7 @@ type None = Record<never, never>;
 
 /** The fields that every kind of endpoint declares. */
 interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B extends TSchema = TSchema> {
-  readonly scope: Need;
+  readonly scope: AccessRequirement;
   /** The endpoint's group in the OpenAPI document. If null, the document omits the endpoint. */
   readonly group: Group | null;
   readonly summary: string;
@@ -106,14 +106,22 @@ export interface Reply {
  * The functions that describe the impact of a change. The router supplies them, because they belong to
  * subjects such as failover and backup, which this folder must not import.
  */
-export interface Impact {
+export interface ImpactPorts {
   /** Queries the members, and returns the impact that the change would have. */
-  lookUpPrice(ports: ApiPorts, snapshot: ClusterSnapshot, asked: AskedChange): Promise<PriceDocument>;
+  lookUpImpact(
+    ports: ApiPorts,
+    snapshot: ClusterSnapshot,
+    requestedChange: RequestedChange,
+  ): Promise<ImpactDocument>;
   /**
    * Starts the same lookup without holding up the change. The returned function gives the impact for the
    * answer.
    */
-  beginPrice(ports: ApiPorts, snapshot: ClusterSnapshot, asked: AskedChange): () => Promise<PriceDocument>;
+  startImpactLookup(
+    ports: ApiPorts,
+    snapshot: ClusterSnapshot,
+    requestedChange: RequestedChange,
+  ): () => Promise<ImpactDocument>;
   /**
    * Returns notices on the harmful effects of a change of the spec. It runs before the commit, and may refuse
    * the change by throwing.
@@ -139,7 +147,7 @@ export interface Impact {
 /** A request that is authorized, and matches its schemas. */
 export interface Call<P extends Fields = Fields, Q extends Fields = Fields, B extends TSchema = TSchema> {
   readonly ports: ApiPorts;
-  readonly impact: Impact;
+  readonly impact: ImpactPorts;
   readonly caller: RequestCaller;
   readonly params: Static<TObject<P>>;
   readonly query: Static<TObject<Q>>;
@@ -197,7 +205,7 @@ export interface Endpoint<R extends string = string, C extends Contract = Contra
   readonly contract?: C;
 }
 
-type Declared<
+type DeclaredEndpoint<
   R extends string,
   P extends Fields,
   Q extends Fields,
@@ -206,7 +214,8 @@ type Declared<
   Key extends boolean,
 > = Endpoint<R, Contract<Static<TObject<P>>, Static<TObject<Q>>, Static<B>, Result, Key>>;
 
-interface Repeatable<P extends Fields, Q extends Fields, B extends TSchema> extends Declaration<P, Q, B> {
+interface IdempotentDeclaration<P extends Fields, Q extends Fields, B extends TSchema>
+  extends Declaration<P, Q, B> {
   /**
    * The text that replaces the method and URL in the command's id. An Idempotency-Key is valid for one
    * caller, method and URL. A released endpoint keeps its text, so that members of that release recognize a
@@ -227,25 +236,26 @@ export function read<
   B extends TSchema = TSchema,
 >(
   route: R,
-  declared: Declaration<P, Q, B> & {
+  declaration: Declaration<P, Q, B> & {
     readonly answers: A;
     show(call: NoInfer<ClusterCall<P, Q & typeof CONSISTENCY, B>>): Awaitable<NoInfer<Answer<A>> | Response>;
   },
-): Declared<R, P, Q & typeof CONSISTENCY, B, Answer<A>, false> {
+): DeclaredEndpoint<R, P, Q & typeof CONSISTENCY, B, Answer<A>, false> {
   return {
-    ...declared,
+    ...declaration,
     kind: "read",
     route,
-    query: { ...CONSISTENCY, ...declared.query },
+    query: { ...CONSISTENCY, ...declaration.query },
     async handle(call: Call<P, Q & typeof CONSISTENCY, B>) {
       const snapshot = await readSnapshotWith(call.ports, call.query);
       call.reply.etag = etagOf(snapshot.state);
-      return declared.show(at(snapshot, call));
+      return declaration.show(withSnapshot(snapshot, call));
     },
   };
 }
 
-interface Changing<P extends Fields, Q extends Fields, B extends TSchema> extends Repeatable<P, Q, B> {
+interface ChangeDeclaration<P extends Fields, Q extends Fields, B extends TSchema>
+  extends IdempotentDeclaration<P, Q, B> {
   /**
    * Validates the request, and returns the change to commit, or null if there is nothing to commit. It does
    * not run for a repeated request.
@@ -258,7 +268,7 @@ interface Changing<P extends Fields, Q extends Fields, B extends TSchema> extend
    * reports no impact. If `query` declares `dryRun`, a request with that parameter is validated and answered,
    * and commits nothing.
    */
-  price?(call: NoInfer<ClusterCall<P, Q, B>>): AskedChange | null;
+  price?(call: NoInfer<ClusterCall<P, Q, B>>): RequestedChange | null;
   /** Adds an explanation to each refusal, including a refusal by the state machine. */
   explainRefusal?(problem: ApiProblem, ports: ApiPorts): ApiProblem;
 }
@@ -272,47 +282,54 @@ export function command<
   B extends TSchema = TSchema,
 >(
   route: R,
-  declared: Changing<P, Q, B> & {
+  declaration: ChangeDeclaration<P, Q, B> & {
     readonly answers: A;
     show(call: NoInfer<ClusterCall<P, Q, B>>, id: string): Awaitable<NoInfer<Answer<A>>>;
   },
-): Declared<R, P, Q, B, Answer<A>, true> {
+): DeclaredEndpoint<R, P, Q, B, Answer<A>, true> {
   return {
-    ...declared,
+    ...declaration,
     kind: "command",
     route,
     takesKey: true,
     async handle(call: Call<P, Q, B>) {
       const { ports, impact } = call;
-      const request = changeRequestFor(call, declared.repeatAs);
-      const isDryRun = asksDryRun(declared, call);
-      let price: (() => Promise<PriceDocument>) | null = null;
-      let tried: ClusterSnapshot | null = null;
+      const request = changeRequestFor(call, declaration.repeatAs);
+      const isDryRun = asksDryRun(declaration, call);
+      let getImpact: (() => Promise<ImpactDocument>) | null = null;
+      let dryRunSnapshot: ClusterSnapshot | null = null;
       try {
         if (isDryRun || !(await wasCommitted(ports, request))) {
-          const change = await declared.change(now(call), request.commandId);
-          const before = now(call);
-          const asked = declared.price?.(before) ?? null;
+          const change = await declaration.change(withCurrentSnapshot(call), request.commandId);
+          const callBeforeChange = withCurrentSnapshot(call);
+          const requestedChange = declaration.price?.(callBeforeChange) ?? null;
           if (isDryRun) {
-            const state = change === null ? before.state : await tryChange(ports, request, change);
-            tried = { ...before.snapshot, state };
-            price = asked && (() => impact.lookUpPrice(ports, before.snapshot, asked));
+            const state =
+              change === null ? callBeforeChange.state : await dryRunChange(ports, request, change);
+            dryRunSnapshot = { ...callBeforeChange.snapshot, state };
+            getImpact =
+              requestedChange &&
+              (() => impact.lookUpImpact(ports, callBeforeChange.snapshot, requestedChange));
           } else {
-            price = asked && impact.beginPrice(ports, before.snapshot, asked);
+            getImpact =
+              requestedChange && impact.startImpactLookup(ports, callBeforeChange.snapshot, requestedChange);
             if (change !== null) await submit(ports, request, change);
           }
         }
       } catch (error) {
-        throw error instanceof ApiProblem ? (declared.explainRefusal?.(error, ports) ?? error) : error;
+        throw error instanceof ApiProblem ? (declaration.explainRefusal?.(error, ports) ?? error) : error;
       }
-      const answer = await declared.show(tried === null ? now(call) : at(tried, call), request.commandId);
-      return price !== null && isRecord(answer) ? { ...answer, price: await price() } : answer;
+      const answer = await declaration.show(
+        dryRunSnapshot === null ? withCurrentSnapshot(call) : withSnapshot(dryRunSnapshot, call),
+        request.commandId,
+      );
+      return getImpact !== null && isRecord(answer) ? { ...answer, price: await getImpact() } : answer;
     },
   };
 }
 
-function asksDryRun(declared: Pick<Declaration, "query">, { query }: { readonly query: object }): boolean {
-  return declared.query?.["dryRun"] !== undefined && Reflect.get(query, "dryRun") === "true";
+function asksDryRun(declaration: Pick<Declaration, "query">, { query }: { readonly query: object }): boolean {
+  return declaration.query?.["dryRun"] !== undefined && Reflect.get(query, "dryRun") === "true";
 }
 
 /**
@@ -323,9 +340,9 @@ export function operation<
   P extends Fields = None,
   Q extends Fields = None,
   B extends TSchema = TSchema,
->(route: R, declared: Changing<P, Q, B>): Declared<R, P, Q, B, OperationDocument, true> {
+>(route: R, declaration: ChangeDeclaration<P, Q, B>): DeclaredEndpoint<R, P, Q, B, OperationDocument, true> {
   const answers = { 202: OperationSchema };
-  return { ...command(route, { ...declared, answers, show: acceptedOperation }), kind: "operation" };
+  return { ...command(route, { ...declaration, answers, show: acceptedOperation }), kind: "operation" };
 }
 
 /**
@@ -336,8 +353,8 @@ export function acceptedOperation(
   { snapshot, reply }: Pick<ClusterCall, "snapshot" | "reply">,
   id: string,
 ): OperationDocument {
-  const begun = operationById(snapshot.state, id);
-  if (begun === undefined)
+  const startedOperation = operationById(snapshot.state, id);
+  if (startedOperation === undefined)
     throw conflict(
       "stale-operation",
       "This request was made before, and its operation is no longer stored.",
@@ -345,7 +362,7 @@ export function acceptedOperation(
     );
   reply.status = 202;
   reply.headers["location"] = `/v1/operations/${id}`;
-  return describeOperation(snapshot, begun);
+  return describeOperation(snapshot, startedOperation);
 }
 
 /**
@@ -360,49 +377,64 @@ export function specChange<
   Q extends Fields = None,
   B extends TSchema = TSchema,
   Result = undefined,
-  Memory = undefined,
+  SharedState = undefined,
 >(
   route: R,
-  declared: Repeatable<P, Q, B> & {
+  declaration: IdempotentDeclaration<P, Q, B> & {
     readonly answers: A;
     /** Creates a value that all attempts of one request share. */
-    memory?(call: NoInfer<Call<P, Q, B>>): Memory;
+    memory?(call: NoInfer<Call<P, Q, B>>): SharedState;
     /**
      * Prepares the change for the call's cluster state. It runs again if another change was committed first.
      */
-    change(call: NoInfer<ClusterCall<P, Q, B>>, memory: NoInfer<Memory>): Awaitable<Prepared<Result>>;
+    change(
+      call: NoInfer<ClusterCall<P, Q, B>>,
+      sharedState: NoInfer<SharedState>,
+    ): Awaitable<PreparedChange<Result>>;
     /** Builds the answer. @param result the result of `change`, which is undefined for a repeated request. */
     show(
       call: NoInfer<ClusterCall<P, Q, B>>,
       result: NoInfer<Result> | undefined,
     ): Awaitable<NoInfer<Answer<A>>>;
   },
-): Declared<R, P, Q, B, Answer<A>, true> {
+): DeclaredEndpoint<R, P, Q, B, Answer<A>, true> {
   return {
-    ...declared,
+    ...declaration,
     kind: "specChange",
     route,
     takesKey: true,
     async handle(call: Call<P, Q, B>) {
       const { ports, impact, request, reply } = call;
-      const isDryRun = asksDryRun(declared, call);
-      const memory = declared.memory?.(call) as Memory;
-      let ends: readonly string[] = [];
-      let before: ClusterState | undefined;
+      const isDryRun = asksDryRun(declaration, call);
+      const sharedState = declaration.memory?.(call) as SharedState;
+      let changeNotices: readonly string[] = [];
+      let stateBefore: ClusterState | undefined;
       const prepare = async (snapshot: ClusterSnapshot) => {
-        const prepared = await declared.change(at(snapshot, call), memory);
-        before = snapshot.state;
-        ends = await impact.announceChange(ports, snapshot, prepared.change, isDryRun ? null : request);
+        const prepared = await declaration.change(withSnapshot(snapshot, call), sharedState);
+        stateBefore = snapshot.state;
+        changeNotices = await impact.announceChange(
+          ports,
+          snapshot,
+          prepared.change,
+          isDryRun ? null : request,
+        );
         return prepared;
       };
-      const changed = await changeSpec(ports, changeRequestFor(call, declared.repeatAs), prepare, {
+      const outcome = await changeSpec(ports, changeRequestFor(call, declaration.repeatAs), prepare, {
         isDryRun,
         ifMatch: request.headers.get("if-match"),
       });
-      reply.etag = etagOf(changed.snapshot.state);
-      const { snapshot, tried = snapshot.state, result } = changed;
-      const prices = await impact.announceUnattended(ports, before ?? tried, { ...snapshot, state: tried });
-      return withNotices(await declared.show(at(snapshot, call), result), [...ends, ...prices], reply);
+      reply.etag = etagOf(outcome.snapshot.state);
+      const { snapshot, tried: dryRunState = snapshot.state, result } = outcome;
+      const unattendedNotices = await impact.announceUnattended(ports, stateBefore ?? dryRunState, {
+        ...snapshot,
+        state: dryRunState,
+      });
+      return withNotices(
+        await declaration.show(withSnapshot(snapshot, call), result),
+        [...changeNotices, ...unattendedNotices],
+        reply,
+      );
     },
   };
 }
@@ -411,7 +443,11 @@ export function specChange<
  * Prepends the sentences to an answer's `notices`, or puts them into the header `x-notice` if the answer has
  * no such field.
  */
-export function withNotices<Shown>(answer: Shown, sentences: readonly string[], reply: Reply): Shown {
+export function withNotices<AnswerBody>(
+  answer: AnswerBody,
+  sentences: readonly string[],
+  reply: Reply,
+): AnswerBody {
   if (sentences.length === 0) return answer;
   if (isRecord(answer) && Array.isArray(answer["notices"]))
     return { ...answer, notices: [...sentences, ...answer["notices"]] };
@@ -433,25 +469,34 @@ export function onHost<
   B extends TSchema = TSchema,
 >(
   route: R,
-  declared: Declaration<P, Q, B> & {
+  declaration: Declaration<P, Q, B> & {
     readonly answers: A;
     readonly operationKind: HostOperationKind;
     /** Validates the request and returns the work to run, without changing anything. */
     plan(call: NoInfer<ClusterCall<P, Q, B>>): Awaitable<HostWork<NoInfer<Answer<A>>>>;
     /** Builds the answer to a repeated request, from the operation that the first request started. */
-    showAgain(call: NoInfer<ClusterCall<P, Q, B>>, earlier: Operation): Awaitable<NoInfer<Answer<A>>>;
+    showRepeated(
+      call: NoInfer<ClusterCall<P, Q, B>>,
+      earlierOperation: Operation,
+    ): Awaitable<NoInfer<Answer<A>>>;
   },
-): Declared<R, P, Q, B, Answer<A>, true> {
+): DeclaredEndpoint<R, P, Q, B, Answer<A>, true> {
   return {
-    ...declared,
+    ...declaration,
     kind: "onHost",
     route,
     takesKey: true,
     async handle(call: Call<P, Q, B>) {
       const request = changeRequestFor(call);
-      const earlier = await begunEarlier(call.ports, request);
-      if (earlier !== null) return declared.showAgain(now(call), earlier);
-      return runOnHost(call.ports, request, declared.operationKind, await declared.plan(now(call)));
+      const earlierOperation = await findEarlierOperation(call.ports, request);
+      if (earlierOperation !== null)
+        return declaration.showRepeated(withCurrentSnapshot(call), earlierOperation);
+      return runOnHost(
+        call.ports,
+        request,
+        declaration.operationKind,
+        await declaration.plan(withCurrentSnapshot(call)),
+      );
     },
   };
 }
@@ -459,7 +504,7 @@ export function onHost<
 /**
  * Commits a change for an `action`.
  *
- * @param repeatAs as in `Repeatable`, for each command of an action that takes an Idempotency-Key.
+ * @param repeatAs as in `IdempotentDeclaration`, for each command of an action that takes an Idempotency-Key.
  */
 type Commit = (change: Change, repeatAs?: string) => Promise<void>;
 
@@ -468,10 +513,10 @@ type Commit = (change: Change, repeatAs?: string) => Promise<void>;
  * committed soon, this member stores it locally.
  *
  * @param change a change that is committed with the entry.
- * @param instead a fallback that runs if the commit fails. If the fallback throws, no entry is recorded.
+ * @param fallback a fallback that runs if the commit fails. If the fallback throws, no entry is recorded.
  * @returns whether the entry was committed.
  */
-type Recorder = (author: Author, change?: Change, instead?: () => void) => Promise<boolean>;
+type AuditRecorder = (author: Author, change?: Change, fallback?: () => void) => Promise<boolean>;
 
 /**
  * Declares a write that fits no other kind, above all one whose answer contains a new secret. Such a secret
@@ -487,39 +532,40 @@ export function action<
   B extends TSchema = TSchema,
 >(
   route: R,
-  declared: Declaration<P, Q, B> & {
+  declaration: Declaration<P, Q, B> & {
     readonly answers: A;
     readonly takesKey: Key;
-    run(call: NoInfer<Call<P, Q, B>>, commit: Commit, record: Recorder): Promise<NoInfer<Answer<A>>>;
+    run(call: NoInfer<Call<P, Q, B>>, commit: Commit, record: AuditRecorder): Promise<NoInfer<Answer<A>>>;
   },
-): Declared<R, P, Q, B, Answer<A>, Key> {
+): DeclaredEndpoint<R, P, Q, B, Answer<A>, Key> {
   return {
-    ...declared,
+    ...declaration,
     kind: "action",
     route,
     async handle(call: Call<P, Q, B>) {
       const { ports, caller } = call;
-      let hasEntry = false;
+      let hasAuditEntry = false;
       const commit: Commit = (change, repeatAs) => {
-        hasEntry = true;
+        hasAuditEntry = true;
         return submit(
           ports,
-          declared.takesKey ? changeRequestFor(call, repeatAs) : changeRequestOf(ports, caller),
+          declaration.takesKey ? changeRequestFor(call, repeatAs) : changeRequestOf(ports, caller),
           change,
         );
       };
-      const record: Recorder = async (author, change, instead) => {
-        hasEntry = true;
-        const why = await noteRequest(ports, author, change);
-        if (why === null) return true;
-        instead?.();
-        call.onUncommitted(author, why);
+      const record: AuditRecorder = async (author, change, fallback) => {
+        hasAuditEntry = true;
+        const whyNotCommitted = await auditRequest(ports, author, change);
+        if (whyNotCommitted === null) return true;
+        fallback?.();
+        call.onUncommitted(author, whyNotCommitted);
         return false;
       };
-      const answer = await declared.run(call, commit, record);
+      const answer = await declaration.run(call, commit, record);
       // An action that has committed nothing still gets an audit entry. Actions that need no token are
       // exempt, because they form or join a cluster, which makes its own commits.
-      if (!hasEntry && declared.scope !== "none" && declared.scope !== "local") await record(caller);
+      if (!hasAuditEntry && declaration.scope !== "none" && declaration.scope !== "local")
+        await record(caller);
       return answer;
     },
   };
@@ -534,10 +580,10 @@ type PlainEndpoint = Endpoint & { readonly kind: "plain" };
  */
 export function plain<Q extends Fields = None>(
   route: `${"GET" | "HEAD" | "OPTIONS"} ${string}`,
-  declared: Declaration<None, Q> &
+  declaration: Declaration<None, Q> &
     Pick<Endpoint, "answers" | "isSecret"> & { handle(call: NoInfer<Call<None, Q>>): unknown },
 ): PlainEndpoint {
-  return { ...declared, kind: "plain", route };
+  return { ...declaration, kind: "plain", route };
 }
 
 function changeRequestFor<C extends Pick<Call, "ports" | "caller" | "request">>(
@@ -552,11 +598,13 @@ function changeRequestFor<C extends Pick<Call, "ports" | "caller" | "request">>(
   return changeRequestOf(ports, caller, { key, route: route ?? `${request.method} ${pathname}${search}` });
 }
 
-function at<C>(snapshot: ClusterSnapshot, call: C): C & Pick<ClusterCall, "snapshot" | "state"> {
+function withSnapshot<C>(snapshot: ClusterSnapshot, call: C): C & Pick<ClusterCall, "snapshot" | "state"> {
   return { ...call, snapshot, state: snapshot.state };
 }
 
 /** Adds the current snapshot of the cluster to a call. @throws {ApiProblem} the errors of `readSnapshot`. */
-function now<C extends Pick<Call, "ports">>(call: C): C & Pick<ClusterCall, "snapshot" | "state"> {
-  return at(readSnapshot(call.ports), call);
+function withCurrentSnapshot<C extends Pick<Call, "ports">>(
+  call: C,
+): C & Pick<ClusterCall, "snapshot" | "state"> {
+  return withSnapshot(readSnapshot(call.ports), call);
 }

@@ -15,7 +15,7 @@ import { readSnapshot } from "./read-snapshot.ts";
 import { type ChangeRequest, PROPOSE_DEADLINE_MS, submit, wasCommitted } from "./submit.ts";
 
 /** The feature level from which every member supports operations for work on a host. */
-const LEVEL = 6;
+const HOST_OPERATION_FEATURE_LEVEL = 6;
 
 /** The id of the recorded operation. The object is empty if the operation could not be recorded. */
 export interface OperationId {
@@ -43,14 +43,17 @@ export interface HostWork<Answer> {
  * request.
  * @throws {ApiProblem} 409 if that operation has failed, or is not stored any more.
  */
-export async function begunEarlier(ports: ApiPorts, request: ChangeRequest): Promise<Operation | null> {
+export async function findEarlierOperation(
+  ports: ApiPorts,
+  request: ChangeRequest,
+): Promise<Operation | null> {
   if (!(await wasCommitted(ports, request))) return null;
   const operation = operationById(readSnapshot(ports).state, request.commandId);
   if (operation !== undefined && operation.status !== "failed") return operation;
-  const last = operation?.log.at(-1);
+  const lastLine = operation?.log.at(-1);
   throw conflict(
     "stale-operation",
-    `This request was made before, and ${last === undefined ? "its operation is no longer stored" : `failed: ${lineText(last)}`}.`,
+    `This request was made before, and ${lastLine === undefined ? "its operation is no longer stored" : `failed: ${lineText(lastLine)}`}.`,
     "To run it again, use another Idempotency-Key.",
   );
 }
@@ -62,13 +65,13 @@ export async function runOnHost<Answer>(
   kind: HostOperationKind,
   work: HostWork<Answer>,
 ): Promise<Answer> {
-  if (!(await record(ports, request, kind, work))) return work.run({});
+  if (!(await recordStart(ports, request, kind, work))) return work.run({});
   try {
     const answer = await work.run({ operationId: request.commandId });
-    if (work.ending !== undefined) await finish(ports, request, "succeeded", work.ending);
+    if (work.ending !== undefined) await recordResult(ports, request, "succeeded", work.ending);
     return answer;
   } catch (error) {
-    await finish(
+    await recordResult(
       ports,
       request,
       "failed",
@@ -83,18 +86,18 @@ export async function runOnHost<Answer>(
  * @returns false if the cluster cannot record it now, because its feature level is too low or it has no Raft
  * leader.
  */
-async function record(
+async function recordStart(
   ports: ApiPorts,
   request: ChangeRequest,
   operationKind: HostOperationKind,
   { member, detail = "" }: HostWork<unknown>,
 ): Promise<boolean> {
-  if (readSnapshot(ports).state.featureLevel < LEVEL) return false;
+  if (readSnapshot(ports).state.featureLevel < HOST_OPERATION_FEATURE_LEVEL) return false;
   const { commandId: operationId, caller } = request;
   const attempt = ports.newId();
   try {
-    const begun = { operationId, operationKind, memberId: member.id, detail, attempt };
-    await submit(ports, request, { kind: "begin-host-operation", ...begun });
+    const startFields = { operationId, operationKind, memberId: member.id, detail, attempt };
+    await submit(ports, request, { kind: "begin-host-operation", ...startFields });
   } catch (error) {
     // The work runs even without a Raft leader, because a cluster that has lost its majority needs its
     // backups most.
@@ -120,7 +123,7 @@ async function record(
  * Commits the result of the operation. If the commit fails, the member that ran the work finishes the
  * operation later.
  */
-async function finish(
+async function recordResult(
   ports: ApiPorts,
   { commandId: operationId, caller }: ChangeRequest,
   status: "succeeded" | "failed",

@@ -9,7 +9,7 @@ const INSTANT =
   /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)| ?([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
 /** Matches a leading weekday, with which guacamole lists maintenance windows. */
 const WEEKDAY = /^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) /;
-const EXAMPLE = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z";
+const FORMAT_HINT = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z";
 
 /**
  * Parses a time with a time zone, which means the same on every host. Seconds are optional. The error
@@ -18,15 +18,15 @@ const EXAMPLE = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z
  * @returns milliseconds since the Unix epoch.
  */
 export function parseInstant(text: string): Result<number, string> {
-  const plain = text.trim().replace(WEEKDAY, "");
-  const [, date, minutes, seconds = ":00", fraction = "", zulu, hours, zoneMinutes = "00"] =
-    INSTANT.exec(plain) ?? [];
-  if (date === undefined || minutes === undefined) return err(whyNone(plain));
-  if (zulu === undefined && hours === undefined)
-    return err(`has no time zone, so hosts could read it differently: ${EXAMPLE}`);
-  const zone = hours === undefined ? "Z" : `${hours}:${zoneMinutes}`;
-  const wallMs = Date.parse(`${date}T${minutes}${seconds}${fraction.slice(0, 4)}${zone}`);
-  return isDay(date) && !Number.isNaN(wallMs) ? ok(wallMs) : err(`is not a valid time: ${EXAMPLE}`);
+  const trimmed = text.trim().replace(WEEKDAY, "");
+  const [, date, hoursAndMinutes, seconds = ":00", fraction = "", zulu, zoneHours, zoneMinutes = "00"] =
+    INSTANT.exec(trimmed) ?? [];
+  if (date === undefined || hoursAndMinutes === undefined) return err(whyNotInstant(trimmed));
+  if (zulu === undefined && zoneHours === undefined)
+    return err(`has no time zone, so hosts could read it differently: ${FORMAT_HINT}`);
+  const zone = zoneHours === undefined ? "Z" : `${zoneHours}:${zoneMinutes}`;
+  const wallMs = Date.parse(`${date}T${hoursAndMinutes}${seconds}${fraction.slice(0, 4)}${zone}`);
+  return isValidDate(date) && !Number.isNaN(wallMs) ? ok(wallMs) : err(`is not a valid time: ${FORMAT_HINT}`);
 }
 
 /**
@@ -34,18 +34,20 @@ export function parseInstant(text: string): Result<number, string> {
  * reads a recovery target to the microsecond.
  */
 export function withZone(text: string): string {
-  const plain = text.trim().replace(WEEKDAY, "");
-  return /[T ]\d{2}:\d{2}[:.\d]*$/i.test(plain) ? `${plain}+00:00` : plain;
+  const trimmed = text.trim().replace(WEEKDAY, "");
+  return /[T ]\d{2}:\d{2}[:.\d]*$/i.test(trimmed) ? `${trimmed}+00:00` : trimmed;
 }
 
 /** Like `parseInstant`, but also accepts a date, which means 00:00 UTC on that day. */
 export function parseInstantOrDay(text: string): Result<number, string> {
-  const plain = text.trim();
-  return DAY.test(plain) && isDay(plain) ? ok(Date.parse(`${plain}T00:00:00Z`)) : parseInstant(plain);
+  const trimmed = text.trim();
+  return DAY.test(trimmed) && isValidDate(trimmed)
+    ? ok(Date.parse(`${trimmed}T00:00:00Z`))
+    : parseInstant(trimmed);
 }
 
 /** Checks whether a date exists. JavaScript would move a date such as 31 February into the next month. */
-function isDay(date: string): boolean {
+function isValidDate(date: string): boolean {
   const day = new Date(`${date}T00:00:00Z`);
   return !Number.isNaN(day.getTime()) && day.toISOString().startsWith(date);
 }
@@ -59,17 +61,17 @@ const MONTHS = [
  * Explains why the text is not a time. For an ambiguous date like 01/03/2027 the explanation names both
  * readings.
  */
-function whyNone(text: string): string {
+function whyNotInstant(text: string): string {
   const [, first = "", second = "", year = ""] = /^(\d{1,2})[./-](\d{1,2})[./-](\d{4})/.exec(text) ?? [];
   const [dayFirst, monthFirst] = [
     { day: Number(first), month: MONTHS[Number(second) - 1] },
     { day: Number(second), month: MONTHS[Number(first) - 1] },
   ];
-  const isBoth = dayFirst.month !== undefined && monthFirst.month !== undefined && first !== second;
-  if (isBoth)
-    return `could be ${dayFirst.day} ${dayFirst.month} or ${monthFirst.day} ${monthFirst.month} ${year}: ${EXAMPLE}`;
-  if (!DAY.test(text)) return `is not a time: ${EXAMPLE}`;
-  return isDay(text) ? `has no time of day: ${EXAMPLE}` : "is not a valid date";
+  const isAmbiguous = dayFirst.month !== undefined && monthFirst.month !== undefined && first !== second;
+  if (isAmbiguous)
+    return `could be ${dayFirst.day} ${dayFirst.month} or ${monthFirst.day} ${monthFirst.month} ${year}: ${FORMAT_HINT}`;
+  if (!DAY.test(text)) return `is not a time: ${FORMAT_HINT}`;
+  return isValidDate(text) ? `has no time of day: ${FORMAT_HINT}` : "is not a valid date";
 }
 
 export function toInstant(wallMs: number): string {
@@ -80,7 +82,7 @@ export function toInstant(wallMs: number): string {
  * Formats a time as `2027-01-31T03:00:00Z`, without milliseconds, for use in sentences. Fields of documents
  * keep their milliseconds.
  */
-export function toSecond(at: number | string): string {
+export function toWholeSecondInstant(at: number | string): string {
   return new Date(at).toISOString().replace(/\.\d+Z$/, "Z");
 }
 

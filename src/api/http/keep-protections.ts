@@ -3,4 +3,4 @@
  * refuses a change that would turn off a protection, lock a role out of the poolers, or harm the users of a
  * published table.
  */
-export const KEEP_PROTECTIONS = "x-keep-protections";
+export const KEEP_PROTECTIONS_HEADER = "x-keep-protections";

@@ -1,6 +1,6 @@
 /** The sentence for each code that can appear in an operation's log. */
 import type { LineCode, LineFields, OperationLine } from "../../cluster/history/operation-lines.ts";
-import { authorityText, codeText, lookUp, targetText } from "./words.ts";
+import { authorityText, codeText, formatByCode, targetText } from "./words.ts";
 
 const HOST_WORK = {
   backup: "makes a backup",
@@ -69,14 +69,14 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "authority.replacing": ({ fingerprint, isHeld }) =>
     `CA ${authorityText(fingerprint)} was created: every member will trust it beside the old one${isHeld ? ", and members do not use it before 'guacamole certificates resume'" : ""}`,
   "authority.signing": ({ fingerprint, endedJoinTokens }) =>
-    `every member trusts both CAs: ${authorityText(fingerprint)} signs certificates from now on${endedTokens(endedJoinTokens)}`,
+    `every member trusts both CAs: ${authorityText(fingerprint)} signs certificates from now on${describeExpiredJoinTokens(endedJoinTokens)}`,
   "authority.replaced": ({ fingerprint, cancelledBy }) =>
     `${cancelledBy === null ? "" : `${cancelledBy} cancelled the replacement; `}no certificate of CA ${authorityText(fingerprint)} is in use: it is not trusted from now on`,
   "authority.held": ({ by }) => `${by} paused the replacement of the CA: no further step begins`,
   "authority.resumed": ({ by }) => `${by} resumed the replacement of the CA`,
   "authority.cancelled": ({ by, wasSigning, endedJoinTokens }) =>
     wasSigning
-      ? `${by} cancelled the replacement of the CA: the old one signs certificates again${endedTokens(endedJoinTokens)}`
+      ? `${by} cancelled the replacement of the CA: the old one signs certificates again${describeExpiredJoinTokens(endedJoinTokens)}`
       : `${by} cancelled the replacement of the CA: the new one has signed nothing`,
   "cluster.recovering": ({ member, clusterId, was }) =>
     `${member} continues alone as cluster ${clusterId}, formerly ${was}`,
@@ -91,7 +91,7 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
     "this operation is still running; an earlier release has dropped the beginning of its log",
 };
 
-function endedTokens(count: number): string {
+function describeExpiredJoinTokens(count: number): string {
   if (count === 0) return "";
   const expired = count === 1 ? "a join token has" : `${count} join tokens have`;
   return `; ${expired} expired with the old CA: 'guacamole member add' creates another`;
@@ -103,5 +103,5 @@ function endedTokens(count: number): string {
  */
 export function lineText(line: OperationLine): string {
   if (line.message !== undefined) return line.message;
-  return lookUp<string>(LINE_SENTENCES, line.code, line.fields) ?? codeText(line.code, line.fields);
+  return formatByCode<string>(LINE_SENTENCES, line.code, line.fields) ?? codeText(line.code, line.fields);
 }

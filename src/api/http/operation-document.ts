@@ -5,7 +5,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { PriceSchema } from "./price-document.ts";
+import { ImpactSchema } from "./price-document.ts";
 import { instant, orNull } from "./schema.ts";
 
 export const WorkSchema = t.Object(
@@ -47,7 +47,7 @@ export const OperationSchema = t.Object(
         { description: "Of a rolling restart: the progress of each member" },
       ),
     ),
-    price: t.Optional(PriceSchema),
+    price: t.Optional(ImpactSchema),
     isErased: t.Optional(
       t.Boolean({
         description:

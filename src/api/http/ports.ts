@@ -3,12 +3,12 @@ import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
-import type { Aim } from "../../cluster/backup/restore-plan.ts";
+import type { ParsedTarget } from "../../cluster/backup/restore-plan.ts";
 import type { RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import type { Ask } from "../../cluster/host-calls.ts";
+import type { CallHost } from "../../cluster/host-calls.ts";
 import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
-import type { WantedPods } from "../../cluster/kubernetes/pod.ts";
+import type { DesiredPods } from "../../cluster/kubernetes/pod.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { WalTimes } from "../../cluster/monitoring/wal-times.ts";
@@ -58,25 +58,29 @@ export interface ApiPorts {
    * With `init = "auto"`, returns a clause that says what this host's bootstrap waits for. Returns null if
    * the cluster is formed and initialized manually.
    */
-  founding(): string | null;
+  bootstrapWait(): string | null;
   /**
    * Returns the hashes of the secrets for site links that are currently in this host's spec file. The list is
    * empty if the file cannot be read.
    */
-  sharedHashes(): Promise<readonly string[]>;
+  linkSecretHashes(): Promise<readonly string[]>;
   /**
    * Starts a new cluster with this member as its first voter. The API accepts this request only over the Unix
    * socket.
    */
-  form(request: FormRequest): Promise<Result<Formed, Refusal>>;
+  form(request: FormRequest): Promise<Result<FormedCluster, Refusal>>;
   /** Joins an existing cluster. The API accepts this request only over the Unix socket. */
-  join(request: JoinRequest): Promise<Result<Joined, Refusal>>;
+  join(request: JoinRequest): Promise<Result<JoinedCluster, Refusal>>;
   /**
    * Creates a new cluster from a backup. The API accepts these requests only over the Unix socket. `show`
    * returns null if no recovery from a backup was started.
    */
   readonly fromBackup: {
-    begin(body: FromBackupBody, aim: Aim, canAsk: boolean): Result<FromBackupDocument, Refusal>;
+    begin(
+      body: FromBackupBody,
+      target: ParsedTarget,
+      canPrompt: boolean,
+    ): Result<FromBackupDocument, Refusal>;
     show(): FromBackupDocument | null;
   };
   /**
@@ -90,7 +94,7 @@ export interface ApiPorts {
    */
   answerDiscovery(question: string): Promise<string | null>;
   /** Creates a CA that can replace the current CA. */
-  succeedAuthority(state: ClusterState): Promise<CertificateAuthority>;
+  createNextAuthority(state: ClusterState): Promise<CertificateAuthority>;
   /** Returns the LSN up to which this member, as leader, saw the primary write. See `ClusterSnapshot`. */
   seenLsn(): Lsn | null;
   /** Returns the times at which this member saw the primary at each WAL position. See `ClusterSnapshot`. */
@@ -106,12 +110,12 @@ export interface ApiPorts {
    */
   outage(): Outage | null;
   /** Makes a call to a member's host. */
-  readonly ask: Ask;
+  readonly ask: CallHost;
   /**
    * Asks Kubernetes which pods the Helm chart specifies. The value is null if no chart specifies pods. The
    * error is a clause.
    */
-  wantedPods(): Promise<Result<WantedPods | null, string>>;
+  wantedPods(): Promise<Result<DesiredPods | null, string>>;
   /**
    * Returns this host's measurements within a second, or null until this member has formed or joined a
    * cluster.
@@ -130,7 +134,10 @@ export interface ApiPorts {
    */
   certificateListener(): { readonly port: number | null; readonly problem: string | null };
   /** Signs a client certificate for a PostgreSQL role. The error says what is wrong with the request. */
-  signRole(authority: CertificateAuthority, request: SignRoleRequest): Promise<Result<SignedRole, string>>;
+  signRole(
+    authority: CertificateAuthority,
+    request: SignRoleRequest,
+  ): Promise<Result<SignedRoleCertificate, string>>;
   /** Returns a new UUID. */
   newId(): string;
   /** Returns a new secret of at least 128 random bits. Its characters are A-Z, a-z, 0-9 and `-`. */
@@ -148,7 +155,7 @@ export interface FormRequest {
   readonly asked: RequestOrigin;
 }
 
-export interface Formed {
+export interface FormedCluster {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   /** The first admin token (`gcm_<id>_<secret>`). It is shown once and not stored. */
@@ -165,7 +172,7 @@ export interface JoinRequest {
   readonly expectedName: string | null;
 }
 
-export interface Joined {
+export interface JoinedCluster {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
   readonly memberId: MemberId;
@@ -193,7 +200,7 @@ export interface SignRoleRequest {
   readonly expiresAtMs: number;
 }
 
-export interface SignedRole {
+export interface SignedRoleCertificate {
   readonly certificatePem: string;
   /** The certificate's serial number, in hexadecimal. */
   readonly serial: string;

@@ -7,15 +7,15 @@ import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import {
   CHANGE_KINDS,
-  PAUSE_BASES,
-  type Price,
-  wordLosses,
-  wordPrice,
-  wordUnknown,
+  type ChangeImpact,
+  DOWNTIME_BASES,
+  describeImpact,
+  describeKnownLosses,
+  describeUnknownLosses,
 } from "../../cluster/failover/price.ts";
 import { orNull, queryFlag } from "./schema.ts";
 
-export const PriceSchema = t.Object(
+export const ImpactSchema = t.Object(
   {
     kind: t.UnionEnum(CHANGE_KINDS, {
       description: "`standbys`: the primary is not touched. `in-place`: it restarts, and stays primary",
@@ -49,7 +49,7 @@ export const PriceSchema = t.Object(
     pause: t.Object(
       {
         ms: orNull(t.Number()),
-        basis: t.UnionEnum(PAUSE_BASES, { description: "`measured`: at the last switchover" }),
+        basis: t.UnionEnum(DOWNTIME_BASES, { description: "`measured`: at the last switchover" }),
         replay: orNull(
           t.Object(
             { member: t.String(), leftBytes: t.Number(), bytesPerSecond: orNull(t.Number()), ms: t.Number() },
@@ -85,15 +85,19 @@ export const PriceSchema = t.Object(
   },
 );
 
-export type PriceDocument = Static<typeof PriceSchema>;
+export type ImpactDocument = Static<typeof ImpactSchema>;
 
 /** The query parameter of a route whose change has an impact that can be previewed. */
-export const DRY_RUN = {
+export const DRY_RUN_QUERY = {
   dryRun: queryFlag(
     "Check it, and answer as the change would, with its `price`. Nothing is changed, and no operation begins",
   ),
 };
 
-export function describePrice(price: Price): PriceDocument {
-  return { ...price, sentences: wordPrice(price), losses: [...wordLosses(price), ...wordUnknown(price)] };
+export function impactDocumentOf(impact: ChangeImpact): ImpactDocument {
+  return {
+    ...impact,
+    sentences: describeImpact(impact),
+    losses: [...describeKnownLosses(impact), ...describeUnknownLosses(impact)],
+  };
 }

@@ -166,9 +166,9 @@ export function refusalProblem({ status, code, message, hint }: Refusal): ApiPro
 }
 
 /** Returns the value of a decision. @throws {ApiProblem} 409 if the decision is a refusal. */
-export function granted<Value>(decided: Decided<Value>): Value {
-  if (decided.ok) return decided.value;
-  throw new ApiProblem({ status: 409, ...decided.error });
+export function requireGranted<Value>(decision: Decided<Value>): Value {
+  if (decision.ok) return decision.value;
+  throw new ApiProblem({ status: 409, ...decision.error });
 }
 
 /**
@@ -181,21 +181,23 @@ export function outcomeProblem(outcome: RefusedOutcome): ApiProblem {
   return new ApiProblem({ status, code: outcome.code, detail: message, hint });
 }
 
-function notFormedProblem(founding: string | null): ApiProblem {
+function notFormedProblem(bootstrapWait: string | null): ApiProblem {
   return conflict(
     "not-formed",
     "This member belongs to no cluster yet.",
-    founding !== null
-      ? `With init = "auto", this member forms or joins a cluster automatically: ${founding}.`
+    bootstrapWait !== null
+      ? `With init = "auto", this member forms or joins a cluster automatically: ${bootstrapWait}.`
       : "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
   );
 }
 
 /** Returns the problem for a member that belongs to no cluster yet, is still starting, or could not start. */
-export function notReadyProblem(ports: Pick<ApiPorts, "memberId" | "startFailure" | "founding">): ApiProblem {
+export function notReadyProblem(
+  ports: Pick<ApiPorts, "memberId" | "startFailure" | "bootstrapWait">,
+): ApiProblem {
   const failure = ports.startFailure();
   if (failure !== null) return refusalProblem({ ...failure, status: 503 });
-  return ports.memberId() === null ? notFormedProblem(ports.founding()) : startingProblem();
+  return ports.memberId() === null ? notFormedProblem(ports.bootstrapWait()) : startingProblem();
 }
 
 /**

@@ -4,22 +4,22 @@
  */
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { Member } from "../../cluster/member.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
-import { type ClusterState, memberByName, type Reign } from "../../cluster/state.ts";
+import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { type ClusterState, type EpochState, memberByName } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { noPrimary } from "../../decision/refused.ts";
+import { refusedWithoutPrimary } from "../../decision/refused.ts";
 import type { Dispatcher } from "../../job-launch/dispatcher.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem, granted, notReadyProblem } from "./problem.ts";
+import { ApiProblem, notReadyProblem, requireGranted } from "./problem.ts";
 
 /** Returns null until this member has formed or joined a cluster. */
 export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
   const consensus = ports.consensus();
   const selfId = ports.memberId();
   if (consensus === null || selfId === null) return null;
-  const founding = ports.founding();
+  const bootstrapWait = ports.bootstrapWait();
   return {
-    ...(founding === null ? {} : { founding }),
+    ...(bootstrapWait === null ? {} : { founding: bootstrapWait }),
     selfId,
     selfStatus: ports.localStatus(),
     state: consensus.state,
@@ -61,18 +61,18 @@ export function requireConsensus(ports: ApiPorts): Consensus {
  * @param purpose completes the refusal "There is no primary …".
  * @throws {ApiProblem} 409 `not-initialized`, or 409 `following` in a standby cluster.
  */
-export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
-  return snapshot.state.reign ?? granted(noPrimary(snapshot, purpose));
+export function requireEpochState(snapshot: ClusterSnapshot, purpose: string): EpochState {
+  return snapshot.state.reign ?? requireGranted(refusedWithoutPrimary(snapshot, purpose));
 }
 
 /**
- * Refuses a request in a standby cluster. Unlike `requireReign`, this check lets a new cluster make the
+ * Refuses a request in a standby cluster. Unlike `requireEpochState`, this check lets a new cluster make the
  * request before it has a primary.
  * @param purpose completes the refusal "There is no primary …".
  * @throws {ApiProblem} 409 `following`.
  */
-export function refuseWhileFollowing(snapshot: ClusterSnapshot, purpose: string): void {
-  if (snapshot.state.following != null) granted(noPrimary(snapshot, purpose));
+export function refuseInStandbyCluster(snapshot: ClusterSnapshot, purpose: string): void {
+  if (snapshot.state.following != null) requireGranted(refusedWithoutPrimary(snapshot, purpose));
 }
 
 /**
@@ -80,8 +80,8 @@ export function refuseWhileFollowing(snapshot: ClusterSnapshot, purpose: string)
  * for requests that a standby cluster can serve too.
  * @throws {ApiProblem} 409 `not-initialized`.
  */
-export function requireFollowedReign(snapshot: ClusterSnapshot, purpose: string): Reign {
-  return reignFollowedBy(snapshot.state) ?? requireReign(snapshot, purpose);
+export function requireFollowedEpochState(snapshot: ClusterSnapshot, purpose: string): EpochState {
+  return followedEpochStateOf(snapshot.state) ?? requireEpochState(snapshot, purpose);
 }
 
 /**

@@ -1,16 +1,16 @@
 /** The message and the hint for each code with which `apply()` can refuse a command. */
-import type { Holder, Outcome, RefusalCode } from "../../cluster/command.ts";
-import { holderRuns } from "../../cluster/history/admit.ts";
+import type { BlockingOperation, Outcome, RefusalCode } from "../../cluster/command.ts";
+import { describeBlockingOperation } from "../../cluster/history/admit.ts";
 import { OPERATIONS } from "../../cluster/history/operation-table.ts";
 
-interface Said {
+interface MessageAndHint {
   readonly message: string;
   readonly hint: string | null;
 }
 
 export type RefusedOutcome = Extract<Outcome, { ok: false }>;
 
-export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
+export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, MessageAndHint>> = {
   "already-formed": {
     message: "This member belongs to a cluster already.",
     hint: "To start a new cluster, use a member with an empty data-dir.",
@@ -268,21 +268,21 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
  * Returns the message and the hint for a refused command. A refusal that an older release stored carries its
  * own text. A refusal with a code of a newer release is shown by that code alone.
  */
-export function refusalText({ code, message, hint, holder }: RefusedOutcome): Said {
-  if (holder !== undefined) return heldText(holder);
+export function refusalText({ code, message, hint, holder }: RefusedOutcome): MessageAndHint {
+  if (holder !== undefined) return blockedByOperationText(holder);
   if (message !== undefined) return { message, hint: hint ?? null };
   if (Object.hasOwn(REFUSAL_SENTENCES, code)) return REFUSAL_SENTENCES[code];
   return { message: `It was refused: ${code}.`, hint: null };
 }
 
 /** Returns the text for a command that was refused because a conflicting operation is running. */
-function heldText(holder: Holder): Said {
+function blockedByOperationText(holder: BlockingOperation): MessageAndHint {
   const { id, kind, member } = holder;
-  const wayOut = (OPERATIONS[kind].wayOut ?? "It ends automatically.")
+  const remedy = (OPERATIONS[kind].wayOut ?? "It ends automatically.")
     .replace("MEMBER", member)
     .replace(/\bID\b/, id);
   return {
-    message: `Nothing was changed: ${holderRuns(holder)}.`,
-    hint: `Wait for it: 'guacamole operation show ${id}'. ${wayOut}`,
+    message: `Nothing was changed: ${describeBlockingOperation(holder)}.`,
+    hint: `Wait for it: 'guacamole operation show ${id}'. ${remedy}`,
   };
 }

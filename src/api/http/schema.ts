@@ -14,7 +14,7 @@ export const instant = t.String({ format: "date-time", description: "ISO 8601, U
 
 export const memberName = t.String({ pattern: "^[a-z][a-z0-9_-]{0,39}$", description: "Name of a member" });
 
-const scopes = (options: { readonly description: string }) =>
+const scopeUnion = (options: { readonly description: string }) =>
   t.Union(
     [
       t.Literal("health"),
@@ -27,9 +27,9 @@ const scopes = (options: { readonly description: string }) =>
     options,
   );
 
-export const ScopeWord = scopes({ description: "The scope that the rule gives" });
+export const GrantedScopeSchema = scopeUnion({ description: "The scope that the rule gives" });
 
-export const ScopeSchema = scopes({
+export const ScopeSchema = scopeUnion({
   description:
     "health: metrics. viewer: all reads except secrets and permissions. operator: the cluster. access: who may connect to PostgreSQL. dba: operator and access. admin: everything",
 });

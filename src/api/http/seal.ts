@@ -15,17 +15,17 @@ type Purpose = "loss-offer" | "site-loss" | "console-ticket";
  *
  * @param key the private key of the cluster's CA, which every member has and no client has.
  */
-export function sealOf(purpose: Purpose, text: string, key: string): string {
+export function textSignatureOf(purpose: Purpose, text: string, key: string): string {
   return createHmac("sha256", key).update(`${purpose}\n${text}`).digest("hex").slice(0, 32);
 }
 
 /** Checks whether `given` is the signature of the text. The comparison takes constant time. */
-export function hasSeal(given: string, purpose: Purpose, text: string, key: string): boolean {
-  return isSameText(given, sealOf(purpose, text, key));
+export function hasValidSignature(given: string, purpose: Purpose, text: string, key: string): boolean {
+  return isSameText(given, textSignatureOf(purpose, text, key));
 }
 
 /** Compares two texts in constant time. */
-export function isSameText(given: string, kept: string): boolean {
-  const [one, other] = [Buffer.from(given), Buffer.from(kept)];
-  return one.length === other.length && timingSafeEqual(one, other);
+export function isSameText(given: string, expected: string): boolean {
+  const [givenBytes, expectedBytes] = [Buffer.from(given), Buffer.from(expected)];
+  return givenBytes.length === expectedBytes.length && timingSafeEqual(givenBytes, expectedBytes);
 }

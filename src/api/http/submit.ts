@@ -10,7 +10,7 @@ import { apply } from "../../cluster/apply.ts";
 import type { Change, Command, Outcome, RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import { holderOf, type Wanted } from "../../cluster/history/admit.ts";
+import { holderOf, type RequestedOperation } from "../../cluster/history/admit.ts";
 import { CLAIMS_LEVEL, operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "./access.ts";
@@ -40,7 +40,7 @@ export interface ChangeRequest {
   readonly isRepeatable: boolean;
 }
 
-const KEY = /^[\x21-\x7e]{1,200}$/;
+const IDEMPOTENCY_KEY_PATTERN = /^[\x21-\x7e]{1,200}$/;
 
 /**
  * @param idempotency the Idempotency-Key, and the route to which the key applies. If absent, the command gets
@@ -50,11 +50,11 @@ const KEY = /^[\x21-\x7e]{1,200}$/;
 export function changeRequestOf(
   ports: ApiPorts,
   caller: RequestCaller,
-  repeat?: { readonly key: string; readonly route: string },
+  idempotency?: { readonly key: string; readonly route: string },
 ): ChangeRequest {
-  if (repeat === undefined) return { commandId: ports.newId(), caller, isRepeatable: false };
-  const { key, route } = repeat;
-  if (!KEY.test(key)) {
+  if (idempotency === undefined) return { commandId: ports.newId(), caller, isRepeatable: false };
+  const { key, route } = idempotency;
+  if (!IDEMPOTENCY_KEY_PATTERN.test(key)) {
     throw invalidInput("The header Idempotency-Key must be 1 to 200 printable characters without spaces.");
   }
   return {
@@ -68,7 +68,7 @@ export function changeRequestOf(
  * How long this member waits to catch up with the leader before it checks its state again, for example for an
  * earlier request with the same Idempotency-Key.
  */
-const REPEAT_DEADLINE_MS = 2_000;
+const CATCH_UP_DEADLINE_MS = 2_000;
 
 /**
  * Checks whether a request with the same Idempotency-Key was committed before. A repeated request gets the
@@ -79,7 +79,7 @@ const REPEAT_DEADLINE_MS = 2_000;
 export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest): Promise<boolean> {
   // An operation may be stored for longer than the result of its command.
   if (operationById(readSnapshot(ports).state, changeRequest.commandId) !== undefined) return true;
-  const outcome = await outcomeBefore(ports, changeRequest);
+  const outcome = await earlierOutcomeOf(ports, changeRequest);
   if (outcome?.ok === false) throw outcomeProblem(outcome);
   return outcome !== null;
 }
@@ -88,17 +88,17 @@ export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest
  * Returns the result of an earlier request with the same Idempotency-Key, or null if no earlier request is
  * known.
  */
-export async function outcomeBefore(
+export async function earlierOutcomeOf(
   ports: ApiPorts,
   { commandId, isRepeatable }: ChangeRequest,
 ): Promise<Outcome | null> {
   const consensus = ports.consensus();
   if (consensus === null || !isRepeatable) return null;
-  const known = await consensus.outcomeOf(commandId);
-  if (known !== null) return known;
+  const localOutcome = await consensus.outcomeOf(commandId);
+  if (localOutcome !== null) return localOutcome;
   // Another member may have received the first request, so this member must catch up with the leader first.
   // If catching up fails, the request's next step reports that there is no leader.
-  const { kind } = await consensus.barrier(REPEAT_DEADLINE_MS);
+  const { kind } = await consensus.barrier(CATCH_UP_DEADLINE_MS);
   return kind === "reached" ? await consensus.outcomeOf(commandId) : null;
 }
 
@@ -109,7 +109,7 @@ export async function outcomeBefore(
  * `no-leader` or `overloaded`, or 504 `unknown-outcome`.
  */
 export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): Promise<void> {
-  await propose(requireConsensus(ports), await admittedCommand(ports, changeRequest, change));
+  await propose(requireConsensus(ports), await checkedCommandOf(ports, changeRequest, change));
 }
 
 /**
@@ -119,12 +119,12 @@ export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, chan
  * @returns the cluster state as it would be after the change.
  * @throws {ApiProblem} 409 wherever `submit` would.
  */
-export async function tryChange(
+export async function dryRunChange(
   ports: ApiPorts,
   changeRequest: ChangeRequest,
   change: Change,
 ): Promise<ClusterState> {
-  const command = await admittedCommand(ports, changeRequest, change);
+  const command = await checkedCommandOf(ports, changeRequest, change);
   const { state } = requireConsensus(ports);
   const { outcome, state: after } = apply(state, command);
   if (!outcome.ok) throw outcomeProblem(outcome);
@@ -135,7 +135,7 @@ export async function tryChange(
  * Builds the command for a change, and runs the checks that come before the Raft log.
  * @throws {ApiProblem} 409 if one of these checks refuses the change.
  */
-async function admittedCommand(
+async function checkedCommandOf(
   ports: ApiPorts,
   { commandId, caller }: ChangeRequest,
   change: Change,
@@ -148,7 +148,7 @@ async function admittedCommand(
     change: withoutUnchangedRoles(consensus.state, change),
     asked: caller.asked,
   };
-  requireUnderstood(consensus.state, change);
+  requireSupportedByAll(consensus.state, change);
   await requireNewerRules(consensus, command);
   return command;
 }
@@ -160,16 +160,16 @@ async function admittedCommand(
  * @throws {ApiProblem} 409
  */
 async function requireNewerRules(consensus: Consensus, command: Command): Promise<void> {
-  const refusal = () => {
+  const findRefusal = () => {
     const { outcome } = apply({ ...consensus.state, featureLevel: CLAIMS_LEVEL }, command);
     if (outcome.ok) return null;
-    const isHeld = outcome.holder !== undefined && outcome.holder.id !== command.id;
-    return isHeld || outcome.code === "password-unshared" ? outcome : null;
+    const isBlocked = outcome.holder !== undefined && outcome.holder.id !== command.id;
+    return isBlocked || outcome.code === "password-unshared" ? outcome : null;
   };
-  if (consensus.state.featureLevel >= CLAIMS_LEVEL || refusal() === null) return;
+  if (consensus.state.featureLevel >= CLAIMS_LEVEL || findRefusal() === null) return;
   // This member may not have learned yet that the conflicting operation has finished.
-  await consensus.barrier(REPEAT_DEADLINE_MS);
-  const refused = refusal();
+  await consensus.barrier(CATCH_UP_DEADLINE_MS);
+  const refused = findRefusal();
   if (refused !== null) throw outcomeProblem(refused);
 }
 
@@ -178,8 +178,8 @@ async function requireNewerRules(consensus: Consensus, command: Command): Promis
  * hook or a host in vain.
  * @throws {ApiProblem} 409 `operation-running`
  */
-export function requireAdmitted(state: ClusterState, wanted: Wanted): void {
-  const holder = holderOf(state, wanted);
+export function requireNoConflictingOperation(state: ClusterState, requested: RequestedOperation): void {
+  const holder = holderOf(state, requested);
   if (holder !== null) throw outcomeProblem({ ok: false, code: "operation-running", holder });
 }
 
@@ -187,7 +187,7 @@ export function requireAdmitted(state: ClusterState, wanted: Wanted): void {
  * How long a request waits for its audit entry to be committed. The wait is short, because a remedy such as a
  * reload is needed most when the cluster is unhealthy.
  */
-const NOTE_DEADLINE_MS = 1_000;
+const AUDIT_DEADLINE_MS = 1_000;
 
 /** Who made a request, for the audit trail. */
 export type Author = Pick<RequestCaller, "by" | "asked">;
@@ -199,7 +199,7 @@ export type Author = Pick<RequestCaller, "by" | "asked">;
  * @returns null if the command was committed. Otherwise a clause that says why the command is not known to be
  * committed.
  */
-export async function noteRequest(
+export async function auditRequest(
   ports: ApiPorts,
   { by, asked }: Author,
   change: Change = { kind: "note-request" },
@@ -207,7 +207,7 @@ export async function noteRequest(
   const consensus = requireConsensus(ports);
   if (!isUnderstoodByAll(consensus.state, change)) return "the cluster's feature level is too low";
   const command = { id: ports.newId(), atMs: ports.clock.wallMs(), by, change, asked };
-  const result = await consensus.propose(command, NOTE_DEADLINE_MS);
+  const result = await consensus.propose(command, AUDIT_DEADLINE_MS);
   if (result.kind !== "applied") return "no Raft majority has confirmed it in time";
   return result.outcome.ok ? null : `the cluster has refused it with ${result.outcome.code}`;
 }
@@ -216,10 +216,10 @@ export async function noteRequest(
  * Leaves the declared roles and databases out of a spec change if they are unchanged, because there may be
  * thousands of roles.
  */
-export function withoutUnchangedRoles({ spec: present }: ClusterState, change: Change): Change {
-  if (change.kind !== "change-spec" || present.declared === undefined) return change;
+export function withoutUnchangedRoles({ spec: currentSpec }: ClusterState, change: Change): Change {
+  if (change.kind !== "change-spec" || currentSpec.declared === undefined) return change;
   const { declared, ...spec } = change.spec;
-  return declared === present.declared ? { ...change, spec, keepsDeclared: true } : change;
+  return declared === currentSpec.declared ? { ...change, spec, keepsDeclared: true } : change;
 }
 
 /**
@@ -227,7 +227,7 @@ export function withoutUnchangedRoles({ spec: present }: ClusterState, change: C
  * the Raft log.
  * @throws {ApiProblem} 409 `feature-level-low`.
  */
-export function requireUnderstood(state: ClusterState, change: Change): void {
+export function requireSupportedByAll(state: ClusterState, change: Change): void {
   if (isUnderstoodByAll(state, change)) return;
   throw outcomeProblem({ ok: false, code: "feature-level-low" });
 }

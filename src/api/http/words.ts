@@ -1,5 +1,5 @@
 /** Phrases that several of the API's sentences share. */
-import type { CohortFields } from "../../cluster/history/event-fields.ts";
+import type { SyncStandbysFields } from "../../cluster/history/event-fields.ts";
 
 type Fields = Readonly<Record<string, string | number | boolean | null>>;
 
@@ -7,25 +7,25 @@ type Fields = Readonly<Record<string, string | number | boolean | null>>;
  * Looks up a code in a table of formatting functions, and calls that function with the fields. Returns
  * undefined if the table lacks the code, which means that a newer release wrote the code.
  */
-export function lookUp<Made>(
+export function formatByCode<Formatted>(
   table: Readonly<Record<string, unknown>>,
   code: string,
   fields: Fields,
-): Made | undefined {
+): Formatted | undefined {
   if (!Object.hasOwn(table, code)) return undefined;
-  return (table[code] as (fields: Fields) => Made)(fields);
+  return (table[code] as (fields: Fields) => Formatted)(fields);
 }
 
 /** Formats the synchronous standbys, for example as `any 1 of m2, m3` or `none`. */
-export function cohortText({ standbys, k, isLeased }: CohortFields): string {
+export function syncStandbysText({ standbys, k, isLeased }: SyncStandbysFields): string {
   if (isLeased) return "none, under a lease";
   if (standbys === "") return k === 0 ? "none" : `any ${k} of nobody yet`;
   return k === 0 ? `none of ${standbys}` : `any ${k} of ${standbys}`;
 }
 
 /** Formats the first names of a longer list, followed by the number of names that are left out. */
-export function listText(names: string, unnamed: number): string {
-  return unnamed === 0 ? names : `${names} and ${unnamed} more`;
+export function listText(names: string, omittedCount: number): string {
+  return omittedCount === 0 ? names : `${names} and ${omittedCount} more`;
 }
 
 /** Formats the target of a switchover. A null target means the best standby at the time of the switchover. */
@@ -43,6 +43,6 @@ export function authorityText(fingerprint: string): string {
  * epoch: 3)`.
  */
 export function codeText(code: string, fields: Fields): string {
-  const told = Object.entries(fields).map(([name, value]) => `${name}: ${value}`);
-  return told.length === 0 ? code : `${code} (${told.join(", ")})`;
+  const pairs = Object.entries(fields).map(([name, value]) => `${name}: ${value}`);
+  return pairs.length === 0 ? code : `${code} (${pairs.join(", ")})`;
 }

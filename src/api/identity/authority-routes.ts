@@ -24,23 +24,26 @@ export const authorityRoutes = [
     body: AuthorityRequestSchema,
     repeatAs: "authority replace",
     async change({ ports, snapshot, state, body }, operationId) {
-      const authority = await ports.succeedAuthority(state);
-      const presentPem = state.authority.certificatePem;
+      const authority = await ports.createNextAuthority(state);
+      const currentPem = state.authority.certificatePem;
       return {
         kind: "replace-authority",
         operationId,
         memberId: snapshot.selfId,
-        presentPem,
-        presentFingerprint: certificateFingerprint(presentPem),
+        presentPem: currentPem,
+        presentFingerprint: certificateFingerprint(currentPem),
         authority,
         fingerprint: certificateFingerprint(authority.certificatePem),
         isHeld: body.hold ?? false,
       };
     },
   }),
-  steeringRoute("hold", "Hold the replacement of the certificate authority: no further step begins"),
-  steeringRoute("resume", "Resume the replacement of the certificate authority"),
-  steeringRoute(
+  replacementControlRoute(
+    "hold",
+    "Hold the replacement of the certificate authority: no further step begins",
+  ),
+  replacementControlRoute("resume", "Resume the replacement of the certificate authority"),
+  replacementControlRoute(
     "cancel",
     "Cancel the replacement of the certificate authority",
     "If the new authority has signed nothing yet, the old one simply stays. Otherwise members get certificates of the old one again, and the new one is removed once no member uses it; that cannot be cancelled.",
@@ -48,29 +51,29 @@ export const authorityRoutes = [
 ];
 
 /** Builds the route that holds, resumes or cancels the running replacement of the certificate authority. */
-function steeringRoute<Word extends "hold" | "resume" | "cancel">(
-  wish: Word,
+function replacementControlRoute<Verb extends "hold" | "resume" | "cancel">(
+  verb: Verb,
   summary: string,
   description?: string,
 ) {
-  return command(`POST /v1/certificates/authority/${wish}`, {
+  return command(`POST /v1/certificates/authority/${verb}`, {
     scope: "admin",
     group: "certificates",
     summary,
     description,
     body: EmptyRequestSchema,
     answers: { 200: AuthoritySchema },
-    repeatAs: `authority ${wish}`,
+    repeatAs: `authority ${verb}`,
     change({ state }) {
       const operationId = state.authorityChange?.operationId;
-      if (operationId === undefined) throw nothingUnderWay();
-      return { kind: "steer-authority", operationId, wish };
+      if (operationId === undefined) throw noReplacementProblem();
+      return { kind: "steer-authority", operationId, wish: verb };
     },
     show: ({ ports, snapshot }) => describeAuthority(snapshot, ports.clock.wallMs()),
   });
 }
 
-function nothingUnderWay(): ApiProblem {
+function noReplacementProblem(): ApiProblem {
   return conflict(
     "stale-operation",
     "The cluster's certificate authority is not being replaced.",

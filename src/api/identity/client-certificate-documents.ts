@@ -1,13 +1,13 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { CERTIFICATE_ATTRIBUTES, type ClientCertificates } from "../../cluster/identity/identity.ts";
-import { closed, ScopeWord } from "../http/schema.ts";
+import { closed, GrantedScopeSchema } from "../http/schema.ts";
 
 /** The API's schemas for the client certificates that it accepts in place of a token. */
 
 const [CN, O, OU, EMAIL, DNS, URI, SHA256] = CERTIFICATE_ATTRIBUTES;
 const RULES_MAX = 100;
-const BLOCKED_MAX = 1_000;
+const BLOCKED_CERTIFICATES_MAX = 1_000;
 
 const RuleSchema = t.Object(
   {
@@ -27,12 +27,12 @@ const RuleSchema = t.Object(
       },
     ),
     value: t.String({ minLength: 1, maxLength: 300, description: "The exact value" }),
-    scope: ScopeWord,
+    scope: GrantedScopeSchema,
   },
   closed,
 );
 
-const fields = {
+const settingsFields = {
   authorities: t.String({
     minLength: 1,
     maxLength: 32_000,
@@ -44,7 +44,7 @@ const fields = {
   }),
   blocked: t.Optional(
     t.Array(t.String({ pattern: "^[0-9a-f]{64}$" }), {
-      maxItems: BLOCKED_MAX,
+      maxItems: BLOCKED_CERTIFICATES_MAX,
       description: "SHA-256 of valid certificates that are refused (DER, hexadecimal)",
     }),
   ),
@@ -58,7 +58,7 @@ export const CLIENT_CERTIFICATES_EXAMPLE = {
   ],
 };
 
-export const ClientCertificatesRequestSchema = t.Object(fields, {
+export const ClientCertificatesRequestSchema = t.Object(settingsFields, {
   ...closed,
   title: "ClientCertificatesRequest",
   description: "The client certificates that the API accepts in place of a token",
@@ -75,7 +75,7 @@ export const ClientCertificatesSchema = t.Object(
         "The port on which that member accepts client certificates (`[api] certificate-listen`). Null: none",
     }),
     problem: t.Union([t.String(), t.Null()], { description: "Why it does not listen" }),
-    wanted: t.Union([t.Object(fields), t.Null()], {
+    wanted: t.Union([t.Object(settingsFields), t.Null()], {
       description: "Null: no client certificates are accepted",
     }),
     authorities: t.Array(

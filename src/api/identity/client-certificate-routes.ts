@@ -23,7 +23,7 @@ export const clientCertificateRoutes = [
     group: "api-access",
     summary: "Show which client certificates are accepted, and their scopes",
     answers: { 200: ClientCertificatesSchema },
-    show: describe,
+    show: describeAcceptedCertificates,
   }),
   specChange("PUT /v1/access/client-certificates", {
     scope: "admin",
@@ -34,8 +34,8 @@ export const clientCertificateRoutes = [
     body: ClientCertificatesRequestSchema,
     answers: { 200: ClientCertificatesSchema },
     repeatAs: "client-certificates",
-    change: (call) => accept(call, clientCertificatesFrom(call.body)),
-    show: describe,
+    change: (call) => setAcceptedCertificates(call, clientCertificatesFrom(call.body)),
+    show: describeAcceptedCertificates,
   }),
   specChange("DELETE /v1/access/client-certificates", {
     scope: "admin",
@@ -43,23 +43,23 @@ export const clientCertificateRoutes = [
     summary: "Accept no client certificates",
     answers: { 200: ClientCertificatesSchema },
     repeatAs: "client-certificates",
-    change: (call) => accept(call, undefined),
-    show: describe,
+    change: (call) => setAcceptedCertificates(call, undefined),
+    show: describeAcceptedCertificates,
   }),
 ];
 
-function accept(call: ClusterCall, certificates: ClientCertificates | undefined) {
+function setAcceptedCertificates(call: ClusterCall, certificates: ClientCertificates | undefined) {
   return changeSections(call, { identity: identityWith(providersOf(call.state.spec), certificates) });
 }
 
-function describe({ ports, state }: ClusterCall): ClientCertificatesDocument {
-  const present = state.spec.identity?.clientCertificates;
+function describeAcceptedCertificates({ ports, state }: ClusterCall): ClientCertificatesDocument {
+  const settings = state.spec.identity?.clientCertificates;
   return {
     generation: state.generation,
     answeredBy: ports.name,
     ...ports.certificateListener(),
-    wanted: present === undefined ? null : describeClientCertificates(present),
-    authorities: (present === undefined ? [] : certificatesOf(present.authorities)).map((each) => ({
+    wanted: settings === undefined ? null : describeClientCertificates(settings),
+    authorities: (settings === undefined ? [] : certificatesOf(settings.authorities)).map((each) => ({
       subject: subjectOf(each),
       sha256: each.fingerprint256.replaceAll(":", "").toLowerCase(),
       expiresAt: toInstant(Date.parse(each.validTo)),

@@ -21,7 +21,7 @@ import { certificateFingerprint } from "../http/credential.ts";
 import type { Warning } from "../status/warning.ts";
 import type { AuthorityDocument } from "./authority-documents.ts";
 
-const WAITS: Readonly<Record<AuthorityWait, string>> = {
+const WAIT_REASON_TEXTS: Readonly<Record<AuthorityWait, string>> = {
   silent: "it is not responding",
   "old-release": "it has not reported yet which authorities it trusts",
   trust: "it does not trust both authorities yet",
@@ -39,34 +39,36 @@ export function describeAuthority(snapshot: ClusterSnapshot, wallMs: number): Au
   const trusted = trustedAuthorities(state).map(({ certificatePem }, at) => ({
     fingerprint: certificateFingerprint(certificatePem),
     isSigning: at === 0,
-    endsAt: endOf(certificatePem),
+    endsAt: expiryOf(certificatePem),
     certificatePem,
   }));
   const change = state.authorityChange ?? null;
-  const newest = newestCertificates(state.roleCertificates ?? [], wallMs).filter(
+  const newestRoleCertificates = newestCertificates(state.roleCertificates ?? [], wallMs).filter(
     ({ isEnded }) => isEnded !== true,
   );
-  const isLeaving = ({ authority }: RoleCertificate) =>
-    change === null || authority === leavingAuthority(change);
+  const isFromOutgoingAuthority = ({ authority }: RoleCertificate) =>
+    change === null || authority === outgoingAuthority(change);
   const rolesOf = (certificates: readonly RoleCertificate[]) => certificates.map(({ role }) => role);
   return {
     fingerprint: certificateFingerprint(state.authority.certificatePem),
     trusted,
-    rolesToRenew: rolesOf(newest.filter(isLeaving)),
+    rolesToRenew: rolesOf(newestRoleCertificates.filter(isFromOutgoingAuthority)),
     rolesToRenewIfCancelled:
-      change?.cancelledBy === undefined ? rolesOf(newest.filter((each) => !isLeaving(each))) : [],
+      change?.cancelledBy === undefined
+        ? rolesOf(newestRoleCertificates.filter((each) => !isFromOutgoingAuthority(each)))
+        : [],
     change:
       change === null
         ? null
         : {
             ...describeChange(snapshot, change),
-            endingRoleCertificates: endingWith(snapshot, change, wallMs),
+            endingRoleCertificates: outgoingRoleCertificates(snapshot, change, wallMs),
           },
   };
 }
 
 /** Returns the fingerprint of the CA that members stop trusting when the replacement completes. */
-export function leavingAuthority(change: AuthorityChange): string {
+export function outgoingAuthority(change: AuthorityChange): string {
   return change.step === "trust" ? change.fingerprint : change.otherFingerprint;
 }
 
@@ -77,20 +79,20 @@ export function leavingAuthority(change: AuthorityChange): string {
 export function roleSigner(snapshot: ClusterSnapshot): CertificateAuthority {
   const { authority, authorityChange: change } = snapshot.state;
   if (change?.step !== "trust") return authority;
-  const isTrusted = describeChange(snapshot, change).members.every(({ waitsFor }) => waitsFor === null);
-  return isTrusted ? change.other : authority;
+  const isTrustedByAll = describeChange(snapshot, change).members.every(({ waitsFor }) => waitsFor === null);
+  return isTrustedByAll ? change.other : authority;
 }
 
 /**
  * Lists the valid role certificates that were signed by the CA that will be removed. Members renew their own
  * certificates automatically, but the owners of role certificates must request new ones.
  */
-function endingWith({ state }: ClusterSnapshot, change: AuthorityChange, wallMs: number) {
-  const goes = leavingAuthority(change);
+function outgoingRoleCertificates({ state }: ClusterSnapshot, change: AuthorityChange, wallMs: number) {
+  const outgoingFingerprint = outgoingAuthority(change);
   return (state.roleCertificates ?? [])
     .filter(
       ({ authority, expiresAtMs, revoked }) =>
-        authority === goes && expiresAtMs > wallMs && revoked === undefined,
+        authority === outgoingFingerprint && expiresAtMs > wallMs && revoked === undefined,
     )
     .map(({ role, serial, expiresAtMs }) => ({
       role,
@@ -99,25 +101,25 @@ function endingWith({ state }: ClusterSnapshot, change: AuthorityChange, wallMs:
     }));
 }
 
-type Change = NonNullable<AuthorityDocument["change"]>;
+type ChangeDocument = NonNullable<AuthorityDocument["change"]>;
 
 function describeChange(
   snapshot: ClusterSnapshot,
   change: AuthorityChange,
-): Omit<Change, "endingRoleCertificates"> {
+): Omit<ChangeDocument, "endingRoleCertificates"> {
   return {
     operation: change.operationId,
     step: change.step,
     isHeld: change.isHeld === true,
     isGoingBack: change.cancelledBy !== undefined,
     members: snapshot.state.members.map(({ id, name }) => {
-      const certificates = certificatesOf(snapshot, id);
+      const certificates = reportedCertificatesOf(snapshot, id);
       const why = whyAuthorityWaits(change, certificates);
       return {
         member: name,
         trusted: [...(certificates?.trusted ?? [])],
         issuer: certificates?.issuer ?? null,
-        waitsFor: why === null ? null : WAITS[why],
+        waitsFor: why === null ? null : WAIT_REASON_TEXTS[why],
       };
     }),
   };
@@ -128,7 +130,7 @@ function describeChange(
  * @returns null if the member is unreachable or has no status, and undefined if its status has no such
  * report.
  */
-function certificatesOf(
+function reportedCertificatesOf(
   snapshot: ClusterSnapshot,
   id: ClusterSnapshot["selfId"],
 ): CertificatesStatus | null | undefined {
@@ -143,22 +145,22 @@ function certificatesOf(
 export function describeAuthorityChange(snapshot: ClusterSnapshot): Warning[] {
   const change = snapshot.state.authorityChange;
   if (change == null) return [];
-  const waits = describeChange(snapshot, change).members.flatMap(({ member, waitsFor }) =>
+  const awaitedMembers = describeChange(snapshot, change).members.flatMap(({ member, waitsFor }) =>
     waitsFor === null ? [] : [`${member} (${waitsFor})`],
   );
-  const who = waits.length === 0 ? "" : `; it waits for ${waits.join(", ")}`;
+  const waitClause = awaitedMembers.length === 0 ? "" : `; it waits for ${awaitedMembers.join(", ")}`;
   return [
     {
       code: "authority-changing",
       reporters: [],
-      text: `The cluster's certificate authority is being replaced (phase: ${authorityPhase(change)})${who}`,
+      text: `The cluster's certificate authority is being replaced (phase: ${authorityPhase(change)})${waitClause}`,
       hint: "'guacamole certificates show' shows each member. A member that stays down blocks the next step until it is removed.",
     },
   ];
 }
 
 /** Returns the time at which a certificate expires, or null if the certificate cannot be parsed. */
-function endOf(certificatePem: string): string | null {
+function expiryOf(certificatePem: string): string | null {
   try {
     return new Date(new X509Certificate(certificatePem).validTo).toISOString();
   } catch {

@@ -1,11 +1,11 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { IDENTITY_DEFAULTS, type IdentityProvider, PROVIDERS_MAX } from "../../cluster/identity/identity.ts";
-import { closed, orNull, ScopeSchema, ScopeWord } from "../http/schema.ts";
+import { closed, GrantedScopeSchema, orNull, ScopeSchema } from "../http/schema.ts";
 
 /** The API's schemas for the identity providers (OpenID Connect) whose tokens it accepts. */
 
-const url = (description: string) => t.String({ minLength: 8, maxLength: 300, description });
+const urlSchema = (description: string) => t.String({ minLength: 8, maxLength: 300, description });
 const AlgorithmName = t.Union([
   t.Literal("RS256"),
   t.Literal("RS384"),
@@ -19,17 +19,19 @@ const AlgorithmName = t.Union([
   t.Literal("Ed25519"),
   t.Literal("EdDSA"),
 ]);
-const LIST_MAX = 100;
+const LIST_ITEMS_MAX = 100;
 
-const fields = {
+const providerFields = {
   name: t.String({ pattern: "^[a-z0-9][a-z0-9-]{0,62}$", description: "A unique name, shown to people" }),
-  issuer: url("As its tokens name it (`iss`), to the letter"),
+  issuer: urlSchema("As its tokens name it (`iss`), to the letter"),
   audiences: t.Array(t.String({ minLength: 1, maxLength: 200 }), {
     minItems: 1,
     maxItems: 10,
     description: "Accepted audiences (`aud`), for example guacamole's client id. A token needs one of them",
   }),
-  jwksUri: t.Optional(url("URL of its keys; default: from the issuer's `/.well-known/openid-configuration`")),
+  jwksUri: t.Optional(
+    urlSchema("URL of its keys; default: from the issuer's `/.well-known/openid-configuration`"),
+  ),
   caCertificate: t.Optional(
     t.String({
       maxLength: 16_000,
@@ -80,18 +82,18 @@ const fields = {
           maxLength: 300,
           description: "The claim's value, or one element of its list. `email` counts only if it is verified",
         }),
-        scope: ScopeWord,
+        scope: GrantedScopeSchema,
       },
       closed,
     ),
     {
-      maxItems: LIST_MAX,
+      maxItems: LIST_ITEMS_MAX,
       description: "A token gets the scopes of all rules that match it, and no access if none does",
     },
   ),
   blockedSubjects: t.Optional(
     t.Array(t.String({ minLength: 1, maxLength: 255 }), {
-      maxItems: LIST_MAX,
+      maxItems: LIST_ITEMS_MAX,
       description: "Subjects (`sub`) whose valid tokens are refused",
     }),
   ),
@@ -108,7 +110,7 @@ const EXAMPLE = {
   ],
 };
 
-const ProviderRequestSchema = t.Object(fields, {
+const ProviderRequestSchema = t.Object(providerFields, {
   ...closed,
   title: "IdentityProviderRequest",
   examples: [EXAMPLE],
@@ -131,7 +133,7 @@ export const IdentitySchema = t.Object(
     answeredBy: t.String({ description: "The member that reports the state of the keys" }),
     providers: t.Array(
       t.Object({
-        ...fields,
+        ...providerFields,
         keys: t.Object(
           {
             count: t.Integer({ description: "The number of known public keys" }),

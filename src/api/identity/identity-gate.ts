@@ -3,9 +3,9 @@ import { type IdentityProvider, providersOf } from "../../cluster/identity/ident
 import { bearerIn, type Caller, expiredToken, invalidToken } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { type Identified, identify, isSignedToken, type NotIdentified } from "./identity-token.ts";
+import { identify, isSignedToken, type TokenIdentity, type TokenRefusal } from "./identity-token.ts";
 import { IssuerKeys } from "./issuer-keys.ts";
-import { callerByCertificate, type ShownCertificate } from "./shown-certificate.ts";
+import { callerByCertificate, type PresentedCertificate } from "./shown-certificate.ts";
 
 /**
  * Authenticates callers by a token of an identity provider, or by a client certificate
@@ -14,7 +14,7 @@ import { callerByCertificate, type ShownCertificate } from "./shown-certificate.
 export class IdentityGate {
   readonly #ports: ApiPorts;
   readonly keys: IssuerKeys;
-  #known: readonly IdentityProvider[] = [];
+  #lastProviders: readonly IdentityProvider[] = [];
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
@@ -30,13 +30,17 @@ export class IdentityGate {
    * @throws {ApiProblem} (as a rejection) 401 for an invalid or expired token or certificate, and 503 if the
    * provider's keys are missing.
    */
-  callerIn(authorization: string | null, shown: ShownCertificate | null): Promise<Caller> | null {
-    if (shown !== null && (authorization === null || authorization === "")) return this.#callerBy(shown);
+  authenticate(
+    authorization: string | null,
+    certificate: PresentedCertificate | null,
+  ): Promise<Caller> | null {
+    if (certificate !== null && (authorization === null || authorization === ""))
+      return this.#callerFromCertificate(certificate);
     const bearer = bearerIn(authorization);
-    return bearer === null || !isSignedToken(bearer) ? null : this.#callerOf(bearer);
+    return bearer === null || !isSignedToken(bearer) ? null : this.#callerFromToken(bearer);
   }
 
-  async #callerOf(token: string): Promise<Caller> {
+  async #callerFromToken(token: string): Promise<Caller> {
     // The settings are read before the `await`, because they may change while the token is being checked.
     const settings = this.#ports.consensus()?.state.spec.identity;
     const identified = await this.check(token);
@@ -45,28 +49,28 @@ export class IdentityGate {
     return { by, scopes, vouched: { settings, endsAtMs }, ...(name === null ? {} : { name }) };
   }
 
-  async #callerBy(shown: ShownCertificate): Promise<Caller> {
+  async #callerFromCertificate(certificate: PresentedCertificate): Promise<Caller> {
     const { consensus, clock } = this.#ports;
     const settings = consensus()?.state.spec.identity;
-    const caller = callerByCertificate(shown, settings, clock.wallMs());
-    return { ...caller, vouched: { settings, endsAtMs: shown.notAfterMs } };
+    const caller = callerByCertificate(certificate, settings, clock.wallMs());
+    return { ...caller, vouched: { settings, endsAtMs: certificate.notAfterMs } };
   }
 
   /** Checks a token against the configured providers. */
-  check(token: string): Promise<Result<Identified, NotIdentified>> {
+  check(token: string): Promise<Result<TokenIdentity, TokenRefusal>> {
     return identify(token, this.#providers(), this.keys, this.#ports.clock.wallMs());
   }
 
   #providers(): readonly IdentityProvider[] {
     const state = this.#ports.consensus()?.state;
     const providers = state === undefined ? [] : providersOf(state.spec);
-    if (providers !== this.#known) this.keys.keepOnly(providers);
-    this.#known = providers;
+    if (providers !== this.#lastProviders) this.keys.keepOnly(providers);
+    this.#lastProviders = providers;
     return providers;
   }
 }
 
-function problemOf({ kind, why, by }: NotIdentified): ApiProblem {
+function problemOf({ kind, why, by }: TokenRefusal): ApiProblem {
   if (kind === "invalid") return invalidToken(by, why);
   if (kind === "expired") return expiredToken(by, "Get a new one from its identity provider.", why);
   return new ApiProblem({

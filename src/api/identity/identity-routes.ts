@@ -42,7 +42,7 @@ export function identityRoutes(gate: IdentityGate) {
       },
       async show(call) {
         // The keys are fetched first, so that the answer shows whether each provider's keys can be loaded.
-        await Promise.all(providersOf(call.state.spec).map((provider) => gate.keys.look(provider)));
+        await Promise.all(providersOf(call.state.spec).map((provider) => gate.keys.refresh(provider)));
         return describeIdentity(call, gate);
       },
     }),
@@ -54,12 +54,12 @@ export function identityRoutes(gate: IdentityGate) {
       body: TokenQuestionSchema,
       answers: { 200: TokenExplanationSchema },
       async show({ body }) {
-        const found = await gate.check(body.token);
-        if (!found.ok) {
-          const { by, why } = found.error;
+        const checkResult = await gate.check(body.token);
+        if (!checkResult.ok) {
+          const { by, why } = checkResult.error;
           return { isGood: false, provider: null, by, name: null, scopes: [], why };
         }
-        const { provider, by, name, scopes } = found.value;
+        const { provider, by, name, scopes } = checkResult.value;
         const isGood = scopes.length > 0;
         const why = isGood ? null : `no rule of ${provider} gives it a scope`;
         return { isGood, provider, by, name, scopes: [...scopes], why };

@@ -53,9 +53,9 @@ export const identity = section("identity", {
  */
 export function providersFrom(requests: readonly ProviderRequest[]): readonly IdentityProvider[] {
   const providers = requests.map(asProvider);
-  const wrong = validateProviders(providers);
-  if (wrong === null) return providers;
-  throw invalidField(wrong.field, wrong.flaw, "Nothing was changed.");
+  const invalid = validateProviders(providers);
+  if (invalid === null) return providers;
+  throw invalidField(invalid.field, invalid.flaw, "Nothing was changed.");
 }
 
 function asProvider(request: ProviderRequest): IdentityProvider {
@@ -94,8 +94,8 @@ export function clientCertificatesFrom({
   blocked = [],
 }: ClientCertificatesRequest): ClientCertificates {
   const authorities = plainCertificates(pems);
-  const flaw = validateAuthorities(authorities);
-  if (flaw !== null) throw invalidField("authorities", flaw, "Nothing was changed.");
+  const problem = validateAuthorities(authorities);
+  if (problem !== null) throw invalidField("authorities", problem, "Nothing was changed.");
   return {
     authorities,
     scopes,
@@ -119,10 +119,10 @@ export function describeClientCertificates({
 function validateAuthorities(pems: string): string | null {
   if (!PEM_CERTIFICATES.test(pems)) return "must be one or more certificates in PEM, and nothing else";
   try {
-    const other = certificatesOf(pems).find(({ ca }) => !ca);
-    return other === undefined
+    const nonAuthority = certificatesOf(pems).find(({ ca }) => !ca);
+    return nonAuthority === undefined
       ? null
-      : `'${subjectOf(other)}' is not a CA certificate: it cannot sign others`;
+      : `'${subjectOf(nonAuthority)}' is not a CA certificate: it cannot sign others`;
   } catch {
     return "one of them is not a valid certificate";
   }

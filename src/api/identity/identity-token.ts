@@ -9,8 +9,8 @@ import {
   jwtVerify,
   type ProtectedHeaderParameters,
 } from "jose";
-import { requireShallowJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
-import { isRecord, own } from "../../base/records.ts";
+import { requireShallowJson, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
+import { isRecord, ownProperty } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { authorOf, type IdentityProvider, type Scope } from "../../cluster/identity/identity.ts";
 import type { IssuerKeys } from "./issuer-keys.ts";
@@ -18,12 +18,12 @@ import type { IssuerKeys } from "./issuer-keys.ts";
 type Claims = Readonly<Record<string, unknown>>;
 
 /** The claims whose value is a space-separated list (RFC 8693 §4.2). */
-const WORDS: ReadonlySet<string> = new Set(["scope", "scp"]);
+const SPACE_SEPARATED_CLAIMS: ReadonlySet<string> = new Set(["scope", "scp"]);
 
 const NAME_CHARACTERS_MAX = 100;
 
 /** The caller that a valid token of an identity provider stands for. */
-export interface Identified {
+export interface TokenIdentity {
   readonly provider: string;
   /** The caller's identity for the audit trail, in the form `issuer#subject`. */
   readonly by: string;
@@ -37,7 +37,7 @@ export interface Identified {
 }
 
 /** The reason why a token is refused. */
-export interface NotIdentified {
+export interface TokenRefusal {
   /**
    * `expired` means that the token was valid, but has expired or is too old. `no-keys` means that the
    * provider's keys are missing, so the token cannot be checked at present. `invalid` covers every other
@@ -54,20 +54,20 @@ export interface NotIdentified {
 }
 
 /** Matches a signed JWT, which has three parts in base64url. Guacamole's own tokens have a different form. */
-const COMPACT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+$/;
+const COMPACT_JWT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+$/;
 
 /** Checks whether a bearer token has the form of an identity provider's token, which is a signed JWT. */
 export function isSignedToken(bearer: string): boolean {
-  return COMPACT.test(bearer);
+  return COMPACT_JWT.test(bearer);
 }
 
 /**
  * The accepted values of the `typ` header: those of an ID token, and of an access token of RFC 9068.
  * Providers sign other tokens with the same keys, for example logout tokens.
  */
-const TYPES: ReadonlySet<string> = new Set(["jwt", "at+jwt", "application/at+jwt"]);
+const ACCEPTED_TOKEN_TYPES: ReadonlySet<string> = new Set(["jwt", "at+jwt", "application/at+jwt"]);
 /** Matches a valid `sub` claim, which has at most 255 ASCII characters (OpenID Connect Core 1.0, §2). */
-const SUBJECT = /^[\x20-\x7e]{1,255}$/;
+const VALID_SUBJECT = /^[\x20-\x7e]{1,255}$/;
 
 /**
  * Verifies a token against the provider that its `iss` claim names, and returns the caller's identity and
@@ -81,14 +81,14 @@ export async function identify(
   providers: readonly IdentityProvider[],
   keys: IssuerKeys,
   wallMs: number,
-): Promise<Result<Identified, NotIdentified>> {
-  const read = readUnverified(jwt);
-  if (!read.ok) return refuse(read.error);
-  const { header, issuer } = read.value;
+): Promise<Result<TokenIdentity, TokenRefusal>> {
+  const unverified = readUnverified(jwt);
+  if (!unverified.ok) return refuse(unverified.error);
+  const { header, issuer } = unverified.value;
   const provider = providers.find((each) => each.issuer === issuer);
-  if (provider === undefined) return refuse(`its issuer is not trusted: ${shown(issuer)}`);
-  const flaw = validateHeader(header, provider);
-  if (flaw !== null) return refuse(`${flaw} (${provider.name})`);
+  if (provider === undefined) return refuse(`its issuer is not trusted: ${formatIssuer(issuer)}`);
+  const headerProblem = validateHeader(header, provider);
+  if (headerProblem !== null) return refuse(`${headerProblem} (${provider.name})`);
   const verifier = await keys.verifierFor(provider, header.kid);
   if (!verifier.ok) return refuse(`the keys of ${provider.name} are missing: ${verifier.error}`, "no-keys");
   return verify(jwt, provider, verifier.value, wallMs);
@@ -99,7 +99,7 @@ async function verify(
   provider: IdentityProvider,
   getKey: JWTVerifyGetKey,
   wallMs: number,
-): Promise<Result<Identified, NotIdentified>> {
+): Promise<Result<TokenIdentity, TokenRefusal>> {
   const { name, issuer } = provider;
   let claims: JWTPayload;
   try {
@@ -114,10 +114,10 @@ async function verify(
     });
     claims = verified.payload;
   } catch (error) {
-    return explain(error, provider);
+    return refusalFromError(error, provider);
   }
   const { sub, exp = 0, iat = 0 } = claims;
-  if (typeof sub !== "string" || !SUBJECT.test(sub))
+  if (typeof sub !== "string" || !VALID_SUBJECT.test(sub))
     return refuse(`its subject is not 1 to 255 characters of ASCII (${name})`);
   const by = authorOf(issuer, sub);
   if (provider.blockedSubjects?.includes(sub) === true)
@@ -142,26 +142,29 @@ function readUnverified(
     return ok({ header, issuer: typeof iss === "string" ? iss : undefined });
   } catch (error) {
     // The error's own message is not passed on, because nothing in an unverified token can be trusted.
-    return err(error instanceof TooDeepError ? `it ${TOO_DEEP}` : "it cannot be read as a signed token");
+    return err(
+      error instanceof TooDeepError ? `it ${TOO_DEEP_MESSAGE}` : "it cannot be read as a signed token",
+    );
   }
 }
 
 function validateHeader({ alg, typ }: ProtectedHeaderParameters, provider: IdentityProvider): string | null {
   if (!provider.algorithms.some((allowed) => allowed === alg)) return "its algorithm is not allowed";
-  const isKnown = typ === undefined || (typeof typ === "string" && TYPES.has(typ.toLowerCase()));
-  return isKnown ? null : "it is neither an ID token nor an access token (typ)";
+  const isAcceptedType =
+    typ === undefined || (typeof typ === "string" && ACCEPTED_TOKEN_TYPES.has(typ.toLowerCase()));
+  return isAcceptedType ? null : "it is neither an ID token nor an access token (typ)";
 }
 
 /**
  * Turns an error of `jose` into a refusal with a plain reason. `jose` checks claims only after the signature,
  * so the subject in an error about a claim can be trusted.
  */
-function explain(error: unknown, provider: IdentityProvider): Result<Identified, NotIdentified> {
+function refusalFromError(error: unknown, provider: IdentityProvider): Result<TokenIdentity, TokenRefusal> {
   const { name, issuer } = provider;
   if (error instanceof errors.JWTExpired) {
     const isTooOld = error.claim === "iat";
     const why = isTooOld ? `issued more than ${provider.maxAgeSeconds} s ago` : "token expired";
-    return refuse(`${why} (${name})`, "expired", signedBy(error.payload, issuer));
+    return refuse(`${why} (${name})`, "expired", callerIdOf(error.payload, issuer));
   }
   if (error instanceof errors.JWTClaimValidationFailed) {
     const why =
@@ -172,7 +175,7 @@ function explain(error: unknown, provider: IdentityProvider): Result<Identified,
           : error.claim === "nbf" || error.claim === "iat"
             ? "it is not valid yet: is a clock wrong?"
             : `the claim ${error.claim} has an unexpected value`;
-    return refuse(`${why} (${name})`, "invalid", signedBy(error.payload, issuer));
+    return refuse(`${why} (${name})`, "invalid", callerIdOf(error.payload, issuer));
   }
   if (error instanceof errors.JWSSignatureVerificationFailed)
     return refuse(`its signature is wrong (${name})`);
@@ -184,28 +187,28 @@ function explain(error: unknown, provider: IdentityProvider): Result<Identified,
   return refuse(`it cannot be verified (${name})`);
 }
 
-function signedBy({ sub }: JWTPayload, issuer: string): string | null {
-  return typeof sub === "string" && SUBJECT.test(sub) ? authorOf(issuer, sub) : null;
+function callerIdOf({ sub }: JWTPayload, issuer: string): string | null {
+  return typeof sub === "string" && VALID_SUBJECT.test(sub) ? authorOf(issuer, sub) : null;
 }
 
 function refuse(
   why: string,
-  kind: NotIdentified["kind"] = "invalid",
+  kind: TokenRefusal["kind"] = "invalid",
   by: string | null = null,
-): { readonly ok: false; readonly error: NotIdentified } {
+): { readonly ok: false; readonly error: TokenRefusal } {
   return err({ kind, why, by });
 }
 
-const SHOWN_MAX = 100;
+const ISSUER_CHARACTERS_MAX = 100;
 
-function shown(issuer: string | undefined): string {
-  return issuer === undefined ? "none" : issuer.replace(/\p{Cc}/gu, "?").slice(0, SHOWN_MAX);
+function formatIssuer(issuer: string | undefined): string {
+  return issuer === undefined ? "none" : issuer.replace(/\p{Cc}/gu, "?").slice(0, ISSUER_CHARACTERS_MAX);
 }
 
 /** Returns the scopes of all rules that match the claims of a verified token. */
 export function scopesOf({ scopes }: IdentityProvider, claims: Claims): readonly Scope[] {
-  const given = scopes.filter(({ claim, value }) => valuesOf(claims, claim).includes(value));
-  return [...new Set(given.map(({ scope }) => scope))];
+  const matchingRules = scopes.filter(({ claim, value }) => valuesOf(claims, claim).includes(value));
+  return [...new Set(matchingRules.map(({ scope }) => scope))];
 }
 
 /**
@@ -223,14 +226,14 @@ function valuesOf(claims: Claims, claim: string): readonly string[] {
   // An unverified email address is ignored, because users can set any address.
   if (claim === "email" && claims["email_verified"] !== true) return [];
   const value = claimOf(claims, claim);
-  if (typeof value === "string") return WORDS.has(claim) ? value.split(" ") : [value];
+  if (typeof value === "string") return SPACE_SEPARATED_CLAIMS.has(claim) ? value.split(" ") : [value];
   return Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
 }
 
 /** Finds a claim by its name, which may contain dots, or else by a dotted path into nested claims. */
 function claimOf(claims: Claims, claim: string): unknown {
   if (Object.hasOwn(claims, claim)) return claims[claim];
-  return claim.split(".").reduce<unknown>((at, key) => {
-    return isRecord(at) ? own(at, key) : undefined;
+  return claim.split(".").reduce<unknown>((parent, key) => {
+    return isRecord(parent) ? ownProperty(parent, key) : undefined;
   }, claims);
 }

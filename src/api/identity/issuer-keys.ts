@@ -15,11 +15,11 @@ import { fetchKeys } from "./fetch-keys.ts";
  * How long keys are used without a new fetch. After this time the next token starts a fetch, which drops the
  * keys that the provider has withdrawn.
  */
-const FRESH_MS = 600_000;
+const KEYS_FRESH_MS = 600_000;
 /** The minimum time between two fetches from one provider, however many tokens arrive. */
-const RETRY_MS = 30_000;
+const FETCH_INTERVAL_MS_MIN = 30_000;
 /** How long keys remain usable after the last successful fetch, if they cannot be fetched again. */
-const KEPT_MS = 86_400_000;
+const KEYS_AGE_MS_MAX = 86_400_000;
 
 export interface KeysAge {
   /** The time of the last successful fetch, by the monotonic clock. Null if no fetch has succeeded. */
@@ -34,13 +34,13 @@ export interface KeysAge {
  * Decides how to get the keys for a token: `fetch` them first, `use` the cached keys, or refuse the token
  * because there are `none`.
  */
-export function keysStep(age: KeysAge, isKeyKnown: boolean, nowMs: number): "fetch" | "use" | "none" {
+export function decideKeysStep(age: KeysAge, isKeyKnown: boolean, nowMs: number): "fetch" | "use" | "none" {
   const { fetchedAtMs, triedAtMs } = age;
-  const sinceMs = fetchedAtMs === null ? Number.POSITIVE_INFINITY : nowMs - fetchedAtMs;
-  const isWanted = !isKeyKnown || sinceMs >= FRESH_MS;
-  const mayTry = triedAtMs === null || nowMs - triedAtMs >= RETRY_MS;
-  if (isWanted && mayTry) return "fetch";
-  return sinceMs < KEPT_MS ? "use" : "none";
+  const ageMs = fetchedAtMs === null ? Number.POSITIVE_INFINITY : nowMs - fetchedAtMs;
+  const isFetchNeeded = !isKeyKnown || ageMs >= KEYS_FRESH_MS;
+  const mayFetch = triedAtMs === null || nowMs - triedAtMs >= FETCH_INTERVAL_MS_MIN;
+  if (isFetchNeeded && mayFetch) return "fetch";
+  return ageMs < KEYS_AGE_MS_MAX ? "use" : "none";
 }
 
 /** The state of one provider's cached keys. */
@@ -55,9 +55,9 @@ export interface KeysStatus {
   readonly problem: string | null;
 }
 
-interface Kept {
+interface CachedKeys {
   keys: JSONWebKeySet;
-  get: JWTVerifyGetKey | null;
+  getKey: JWTVerifyGetKey | null;
   fetchedAtMs: number | null;
   fetchedAtWallMs: number | null;
   triedAtMs: number | null;
@@ -69,9 +69,9 @@ export class IssuerKeys {
   readonly #clock: Clock;
   readonly #log: Log;
   /**
-   * The cached keys, by a hash of the provider settings that determine where the keys come from (`placeOf`).
+   * The cached keys, by a hash of the provider settings that determine where the keys come from (`cacheKeyOf`).
    */
-  readonly #kept = new Map<string, Kept>();
+  readonly #cache = new Map<string, CachedKeys>();
 
   constructor(clock: Clock, log: Log) {
     this.#clock = clock;
@@ -88,81 +88,83 @@ export class IssuerKeys {
     provider: IdentityProvider,
     keyId: string | undefined,
   ): Promise<Result<JWTVerifyGetKey, string>> {
-    const kept = this.#of(provider);
-    const isKnown = () => kept.keys.keys.some(({ kid }) => keyId === undefined || kid === keyId);
+    const cached = this.#cacheEntryOf(provider);
+    const hasKey = () => cached.keys.keys.some(({ kid }) => keyId === undefined || kid === keyId);
     // The fetch that is already running may bring the missing key.
-    if (kept.running !== null && !isKnown()) await kept.running;
-    const step = keysStep(kept, isKnown(), this.#clock.nowMs());
-    if (step === "fetch") await this.#fetch(provider, kept);
-    const isUsable = step === "use" || keysStep(kept, true, this.#clock.nowMs()) === "use";
-    if (kept.get === null || !isUsable) return err(kept.problem ?? "they were not fetched yet");
-    return ok(kept.get);
+    if (cached.running !== null && !hasKey()) await cached.running;
+    const step = decideKeysStep(cached, hasKey(), this.#clock.nowMs());
+    if (step === "fetch") await this.#fetch(provider, cached);
+    const isUsable = step === "use" || decideKeysStep(cached, true, this.#clock.nowMs()) === "use";
+    if (cached.getKey === null || !isUsable) return err(cached.problem ?? "they were not fetched yet");
+    return ok(cached.getKey);
   }
 
   /**
    * Fetches a provider's keys and returns their status. No new fetch is started if one is running, or started
-   * less than `RETRY_MS` ago.
+   * less than `FETCH_INTERVAL_MS_MIN` ago.
    */
-  async look(provider: IdentityProvider): Promise<KeysStatus> {
-    const kept = this.#of(provider);
-    if (kept.running !== null) await kept.running;
-    else if (keysStep(kept, false, this.#clock.nowMs()) === "fetch") await this.#fetch(provider, kept);
+  async refresh(provider: IdentityProvider): Promise<KeysStatus> {
+    const cached = this.#cacheEntryOf(provider);
+    if (cached.running !== null) await cached.running;
+    else if (decideKeysStep(cached, false, this.#clock.nowMs()) === "fetch")
+      await this.#fetch(provider, cached);
     return this.statusOf(provider);
   }
 
   /** Returns the status of a provider's cached keys, without fetching them. */
   statusOf(provider: IdentityProvider): KeysStatus {
-    const { keys, fetchedAtWallMs, problem } = this.#of(provider);
+    const { keys, fetchedAtWallMs, problem } = this.#cacheEntryOf(provider);
     return { count: keys.keys.length, fetchedAtWallMs, problem };
   }
 
   /** Drops the cached keys of all providers that are not in `providers`. */
   keepOnly(providers: readonly IdentityProvider[]): void {
-    const known = new Set(providers.map(placeOf));
-    for (const place of this.#kept.keys()) if (!known.has(place)) this.#kept.delete(place);
+    const trustedCacheKeys = new Set(providers.map(cacheKeyOf));
+    for (const cacheKey of this.#cache.keys())
+      if (!trustedCacheKeys.has(cacheKey)) this.#cache.delete(cacheKey);
   }
 
-  #of(provider: IdentityProvider): Kept {
-    const place = placeOf(provider);
-    const known = this.#kept.get(place);
-    if (known !== undefined) return known;
-    const kept: Kept = {
+  #cacheEntryOf(provider: IdentityProvider): CachedKeys {
+    const cacheKey = cacheKeyOf(provider);
+    const existing = this.#cache.get(cacheKey);
+    if (existing !== undefined) return existing;
+    const cached: CachedKeys = {
       keys: { keys: [] },
-      get: null,
+      getKey: null,
       fetchedAtMs: null,
       fetchedAtWallMs: null,
       triedAtMs: null,
       problem: null,
       running: null,
     };
-    this.#kept.set(place, kept);
-    return kept;
+    this.#cache.set(cacheKey, cached);
+    return cached;
   }
 
-  #fetch(provider: IdentityProvider, kept: Kept): Promise<void> {
-    if (kept.running !== null) return kept.running;
-    kept.triedAtMs = this.#clock.nowMs();
-    const running = this.#fetchOnce(provider, kept).finally(() => {
-      kept.running = null;
+  #fetch(provider: IdentityProvider, cached: CachedKeys): Promise<void> {
+    if (cached.running !== null) return cached.running;
+    cached.triedAtMs = this.#clock.nowMs();
+    const running = this.#fetchOnce(provider, cached).finally(() => {
+      cached.running = null;
     });
-    kept.running = running;
+    cached.running = running;
     return running;
   }
 
-  async #fetchOnce(provider: IdentityProvider, kept: Kept): Promise<void> {
+  async #fetchOnce(provider: IdentityProvider, cached: CachedKeys): Promise<void> {
     const fetched = await fetchKeys(provider);
-    kept.problem = fetched.ok ? null : fetched.error;
+    cached.problem = fetched.ok ? null : fetched.error;
     if (!fetched.ok) {
       this.#log.warn("identity.no-keys", { provider: provider.name, why: fetched.error });
       return;
     }
-    kept.keys = fetched.value;
-    kept.get = createLocalJWKSet(fetched.value);
-    kept.fetchedAtMs = this.#clock.nowMs();
-    kept.fetchedAtWallMs = this.#clock.wallMs();
+    cached.keys = fetched.value;
+    cached.getKey = createLocalJWKSet(fetched.value);
+    cached.fetchedAtMs = this.#clock.nowMs();
+    cached.fetchedAtWallMs = this.#clock.wallMs();
   }
 }
 
-function placeOf({ issuer, jwksUri, caCertificate }: IdentityProvider): string {
+function cacheKeyOf({ issuer, jwksUri, caCertificate }: IdentityProvider): string {
   return hashJson({ issuer, ...(jwksUri && { jwksUri }), ...(caCertificate && { caCertificate }) });
 }

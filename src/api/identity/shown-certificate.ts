@@ -10,7 +10,7 @@ import type { Caller } from "../http/access.ts";
 import { ApiProblem } from "../http/problem.ts";
 
 /** A client certificate that a trusted CA has signed, and whose private key the client has proven to have. */
-export interface ShownCertificate {
+export interface PresentedCertificate {
   /** The subject's distinguished name. Like `issuer`, it has the form of RFC 4514. */
   readonly subject: string;
   readonly issuer: string;
@@ -29,14 +29,16 @@ export interface ShownCertificate {
  * @throws {ApiProblem} 401 if the certificate is refused. The reason goes only to the audit trail.
  */
 export function callerByCertificate(
-  shown: ShownCertificate,
+  certificate: PresentedCertificate,
   identity: IdentitySpec | undefined,
   wallMs: number,
 ): Caller {
-  const by = authorByCertificate(shown.subject, shown.issuer);
+  const by = authorByCertificate(certificate.subject, certificate.issuer);
   const rules = identity?.clientCertificates;
   const why =
-    rules === undefined ? "client certificates are no longer accepted" : whyNot(shown, rules, wallMs);
+    rules === undefined
+      ? "client certificates are no longer accepted"
+      : whyNotAccepted(certificate, rules, wallMs);
   if (rules === undefined || why !== null) {
     throw new ApiProblem({
       status: 401,
@@ -47,27 +49,33 @@ export function callerByCertificate(
       why,
     });
   }
-  const [name] = shown.attributes.cn;
-  return { by, scopes: scopesBy(shown, rules), ...(isPrintable(name) ? { name } : {}) };
+  const [name] = certificate.attributes.cn;
+  return { by, scopes: scopesOfCertificate(certificate, rules), ...(isPrintable(name) ? { name } : {}) };
 }
 
 /** Returns the scopes of all rules that match the certificate. */
-function scopesBy({ attributes }: ShownCertificate, { scopes }: ClientCertificates): readonly Scope[] {
-  const given = scopes.filter(({ attribute, value }) => (attributes[attribute] ?? []).includes(value));
-  return [...new Set(given.map(({ scope }) => scope))];
+function scopesOfCertificate(
+  { attributes }: PresentedCertificate,
+  { scopes }: ClientCertificates,
+): readonly Scope[] {
+  const matchingRules = scopes.filter(({ attribute, value }) =>
+    (attributes[attribute] ?? []).includes(value),
+  );
+  return [...new Set(matchingRules.map(({ scope }) => scope))];
 }
 
 /**
  * The limit for the subject and the issuer together, because both are stored as the author of each change.
  */
-const NAMES_CHARACTERS_MAX = 1_000;
+const SUBJECT_AND_ISSUER_CHARACTERS_MAX = 1_000;
 
-function whyNot(
-  { subject, issuer, attributes, notBeforeMs, notAfterMs, isForClients }: ShownCertificate,
+function whyNotAccepted(
+  { subject, issuer, attributes, notBeforeMs, notAfterMs, isForClients }: PresentedCertificate,
   { blocked = [] }: ClientCertificates,
   wallMs: number,
 ): string | null {
-  if (subject.length + issuer.length > NAMES_CHARACTERS_MAX) return "certificate's names are too long";
+  if (subject.length + issuer.length > SUBJECT_AND_ISSUER_CHARACTERS_MAX)
+    return "certificate's names are too long";
   if (attributes.sha256.some((each) => blocked.includes(each))) return "certificate blocked";
   if (!isForClients) return "certificate is not for clients (extended key usage)";
   if (wallMs < notBeforeMs) return "certificate not valid yet";

@@ -11,7 +11,7 @@ import type { TokenUse } from "./token-use.ts";
 
 /** Builds the routes that list, create and revoke guacamole's own API tokens. */
 export function tokenRoutes(tokenUse: TokenUse) {
-  const list = ({ ports, state }: ClusterCall): TokenDocument[] =>
+  const listTokens = ({ ports, state }: ClusterCall): TokenDocument[] =>
     state.tokens.map((token) => {
       const lastUsedAtMs = tokenUse.lastUsedAtMs(token);
       return {
@@ -27,7 +27,7 @@ export function tokenRoutes(tokenUse: TokenUse) {
       summary: "List the API tokens, without their secrets",
       description: "Expired tokens are listed until the next one is created.",
       answers: { 200: t.Array(TokenSchema) },
-      show: list,
+      show: listTokens,
     }),
     action("POST /v1/tokens", {
       scope: "admin",
@@ -49,8 +49,8 @@ export function tokenRoutes(tokenUse: TokenUse) {
           ...(expiresAtMs === null ? {} : { expiresAtMs }),
         };
         await commit({ kind: "create-token", tokenId: id, ...token });
-        const made = readSnapshot(ports).state.tokens.find((each) => each.id === id);
-        const createdAtMs = made?.createdAtMs ?? ports.clock.wallMs();
+        const created = readSnapshot(ports).state.tokens.find((each) => each.id === id);
+        const createdAtMs = created?.createdAtMs ?? ports.clock.wallMs();
         reply.headers["location"] = `/v1/tokens/${id}`;
         return {
           ...describeToken({ ...token, id, createdAtMs, by: caller.by }),
@@ -67,7 +67,7 @@ export function tokenRoutes(tokenUse: TokenUse) {
       answers: { 200: t.Array(TokenSchema) },
       repeatAs: ({ params }) => `revoke ${params.id}`,
       change: ({ params }) => ({ kind: "revoke-token", tokenId: params.id }),
-      show: list,
+      show: listTokens,
     }),
   ];
 }
@@ -96,8 +96,8 @@ function expiryOf(
     throw invalidField("expiresAt", "cannot be combined with expiresIn");
   if (expiresIn !== undefined) return wallMs + expiresIn * 1000;
   if (expiresAt === undefined) return null;
-  const at = parseInstant(expiresAt);
-  if (!at.ok) throw invalidField("expiresAt", at.error);
-  if (at.value <= wallMs) throw invalidField("expiresAt", "must be in the future");
-  return at.value;
+  const parsed = parseInstant(expiresAt);
+  if (!parsed.ok) throw invalidField("expiresAt", parsed.error);
+  if (parsed.value <= wallMs) throw invalidField("expiresAt", "must be in the future");
+  return parsed.value;
 }

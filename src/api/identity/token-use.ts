@@ -5,7 +5,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { PROPOSE_DEADLINE_MS } from "../http/submit.ts";
 
 /** The minimum interval at which a member records a token's last use in the Raft log. */
-const TOLD_EVERY_MS = 3_600_000;
+const RECORD_INTERVAL_MS = 3_600_000;
 
 /**
  * Tracks when each API token was last used. The time is exact for requests to this member. The cluster state
@@ -14,24 +14,24 @@ const TOLD_EVERY_MS = 3_600_000;
 export class TokenUse {
   readonly #ports: ApiPorts;
   readonly #usedAtMs = new Map<string, number>();
-  readonly #toldAtMs = new Map<string, number>();
+  readonly #proposedAtMs = new Map<string, number>();
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
   }
 
   /** Records that a caller has made a request. Callers without a token, such as `local`, are ignored. */
-  note(by: string): void {
+  record(by: string): void {
     const state = this.#ports.consensus()?.state;
     const token = state?.tokens.find(({ id }) => id === by);
     if (state === undefined || token === undefined) return;
     const wallMs = this.#ports.clock.wallMs();
     this.#usedAtMs.set(by, wallMs);
-    this.#forget(state);
-    const toldAtMs = Math.max(token.lastUsedAtMs ?? 0, this.#toldAtMs.get(by) ?? 0);
-    if (wallMs - toldAtMs < TOLD_EVERY_MS) return;
-    this.#toldAtMs.set(by, wallMs);
-    void this.#tell(token, wallMs);
+    this.#dropRemovedTokens(state);
+    const recordedAtMs = Math.max(token.lastUsedAtMs ?? 0, this.#proposedAtMs.get(by) ?? 0);
+    if (wallMs - recordedAtMs < RECORD_INTERVAL_MS) return;
+    this.#proposedAtMs.set(by, wallMs);
+    void this.#proposeUse(token, wallMs);
   }
 
   /** Returns the time of a token's last use, or null if this member knows of no use. */
@@ -40,7 +40,7 @@ export class TokenUse {
     return atMs === 0 ? null : atMs;
   }
 
-  async #tell({ id }: ApiToken, atMs: number): Promise<void> {
+  async #proposeUse({ id }: ApiToken, atMs: number): Promise<void> {
     const { newId, log } = this.#ports;
     const consensus = this.#ports.consensus();
     const change = { kind: "note-token-use", tokenId: id } as const;
@@ -56,10 +56,10 @@ export class TokenUse {
   }
 
   /** Drops the entries of tokens that have been removed from the cluster state. */
-  #forget({ tokens }: ClusterState): void {
-    for (const known of [this.#usedAtMs, this.#toldAtMs]) {
-      if (known.size <= tokens.length) continue;
-      for (const id of known.keys()) if (!tokens.some((token) => token.id === id)) known.delete(id);
+  #dropRemovedTokens({ tokens }: ClusterState): void {
+    for (const timesById of [this.#usedAtMs, this.#proposedAtMs]) {
+      if (timesById.size <= tokens.length) continue;
+      for (const id of timesById.keys()) if (!tokens.some((token) => token.id === id)) timesById.delete(id);
     }
   }
 }

@@ -3,13 +3,13 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import type { Warning } from "../status/warning.ts";
 
 /** Returns warnings about the Services and the chart's Secret that the Raft leader cannot maintain. */
-export function describeKubernetesTroubles(snapshot: ClusterSnapshot): Warning[] {
+export function describeKubernetesProblems(snapshot: ClusterSnapshot): Warning[] {
   const { leaderId } = snapshot.raft;
   if (leaderId === null || isUnreachable(snapshot, leaderId)) return [];
   const leader = memberName(snapshot.state, leaderId);
   const status = statusOf(snapshot, leaderId);
-  const pods = snapshot.state.members.filter(({ id }) => statusOf(snapshot, id)?.pod !== undefined);
-  if (status !== null && status.pod === undefined && pods.length > 0)
+  const membersInPods = snapshot.state.members.filter(({ id }) => statusOf(snapshot, id)?.pod !== undefined);
+  if (status !== null && status.pod === undefined && membersInPods.length > 0)
     return [
       {
         code: "kubernetes-not-kept",

@@ -11,16 +11,16 @@ export const kubernetesRoutes = [
     description: "The member asks Kubernetes now. The Raft leader removes a member that is surplus.",
     answers: { 200: t.Object({ member: t.String(), isSurplus: t.Boolean() }) },
     async show({ ports }) {
-      const wanted = await ports.wantedPods();
-      if (wanted.ok)
+      const desiredPods = await ports.wantedPods();
+      if (desiredPods.ok)
         return {
           member: ports.name,
-          isSurplus: wanted.value !== null && isSurplus(wanted.value, ports.name),
+          isSurplus: desiredPods.value !== null && isSurplus(desiredPods.value, ports.name),
         };
       throw new ApiProblem({
         status: 503,
         code: "kubernetes-unavailable",
-        detail: `The chart's number of members cannot be read: ${wanted.error}.`,
+        detail: `The chart's number of members cannot be read: ${desiredPods.error}.`,
         hint: "'guacamole status' shows the problems that the Raft leader has with Kubernetes.",
       });
     },

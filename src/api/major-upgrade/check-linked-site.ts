@@ -8,24 +8,24 @@ import { shouldRun } from "../../cluster/member.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { archiveOfMajor } from "../../cluster/site/apply-renewal.ts";
-import { wordOf } from "../../cluster/site/exchange.ts";
+import { siteMessageOf } from "../../cluster/site/exchange.ts";
 import type { Readiness } from "../../cluster/site/readiness.ts";
-import { LINKED_UPGRADE_LEVEL, otherData } from "../../cluster/site/site-major.ts";
+import { differingSiteDataOf, LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
 import { leavesOf } from "../../cluster/spec/spec-history.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
-import { streamingHead } from "../../decision/site/follow-source.ts";
+import { streamingStandbyLeader } from "../../decision/site/follow-source.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
-import { exchangeWith, plain } from "../site/link-client.ts";
+import { exchangeWith, sanitizedText } from "../site/link-client.ts";
 
 /**
  * The timeout for the linked site's answer. It is longer than the check of one host takes, and shorter than
  * the command line waits.
  */
-const ANSWER_MS = 55_000;
-const GREETING_MS = 5_000;
+const READINESS_TIMEOUT_MS = 55_000;
+const GREETING_TIMEOUT_MS = 5_000;
 const CLAUSES_MAX = 20;
 
 /**
@@ -42,49 +42,54 @@ export async function checkLinkedSite(
   isUnchecked: boolean,
 ): Promise<readonly string[]> {
   const { link } = state;
-  const word = wordOf(requireConsensus(ports));
-  if (link?.other == null || word === null) return [];
+  const siteMessage = siteMessageOf(requireConsensus(ports));
+  if (link?.other == null || siteMessage === null) return [];
   const { name, apiAddresses } = link.other;
-  const refused = (why: string, hint: string) =>
+  const refusalOf = (why: string, hint: string) =>
     conflict(
       "upgrade-refused",
       `The cluster cannot be upgraded now: ${why}.`,
       `Nothing was changed. ${hint}`,
     );
   const ask = (address: string, deadlineMs: number, question = {}) =>
-    exchangeWith(ports.siteRoute, link, address, { ...word, ...question }, deadlineMs);
-  const greeted = await Promise.all(
-    apiAddresses.map(async (address) => ({ address, answer: await ask(address, GREETING_MS) })),
+    exchangeWith(ports.siteRoute, link, address, { ...siteMessage, ...question }, deadlineMs);
+  const greetings = await Promise.all(
+    apiAddresses.map(async (address) => ({ address, answer: await ask(address, GREETING_TIMEOUT_MS) })),
   );
-  const reached = greeted.flatMap(({ address, answer }) => (answer.ok ? { address, ...answer.value } : []));
-  const speaker = reached.find(({ isLeader }) => isLeader) ?? reached[0];
-  if (speaker !== undefined && (speaker.featureLevel ?? 0) < LINKED_UPGRADE_LEVEL)
-    throw refused(
+  const reached = greetings.flatMap(({ address, answer }) => (answer.ok ? { address, ...answer.value } : []));
+  const respondent = reached.find(({ isLeader }) => isLeader) ?? reached[0];
+  if (respondent !== undefined && (respondent.featureLevel ?? 0) < LINKED_UPGRADE_LEVEL)
+    throw refusalOf(
       `the site ${name} has not finished its upgrade to guacamole 0.5.0, so it could not clone the new major version`,
       "Upgrade guacamole there first.",
     );
   // Only one member is asked, because each member would run the test on all hosts of its site.
   const answers =
-    speaker === undefined
-      ? greeted
-      : [{ address: speaker.address, answer: await ask(speaker.address, ANSWER_MS, { upgradeTo: to }) }];
+    respondent === undefined
+      ? greetings
+      : [
+          {
+            address: respondent.address,
+            answer: await ask(respondent.address, READINESS_TIMEOUT_MS, { upgradeTo: to }),
+          },
+        ];
   const failures = answers.flatMap(({ address, answer }) =>
     answer.ok ? [] : `${address}: ${answer.error.why}`,
   );
   const answer = answers[0]?.answer;
   const { objections = [`it is not responding (${failures.join("; ")})`], notices = [] } =
     answer?.ok === true ? answer.value : {};
-  const said = objections.map(plain).join("; ");
-  if (said !== "" && !isUnchecked)
-    throw refused(
-      `the site ${name} is not ready for PostgreSQL ${to}: ${said}`,
+  const objectionText = objections.map(sanitizedText).join("; ");
+  if (objectionText !== "" && !isUnchecked)
+    throw refusalOf(
+      `the site ${name} is not ready for PostgreSQL ${to}: ${objectionText}`,
       `With --clone ${name} the upgrade proceeds without that site, which keeps its data and is cloned again when it is ready.`,
     );
   return [
-    said === ""
+    objectionText === ""
       ? `the hosts of the site ${name} have PostgreSQL ${to}, with the extensions and that site's parameters`
-      : `the site ${name} may lack commits, and may not be able to clone PostgreSQL ${to}: ${said}`,
-    ...notices.map((notice) => `on the site ${name}, ${plain(notice)}`),
+      : `the site ${name} may lack commits, and may not be able to clone PostgreSQL ${to}: ${objectionText}`,
+    ...notices.map((notice) => `on the site ${name}, ${sanitizedText(notice)}`),
   ];
 }
 
@@ -93,37 +98,46 @@ export async function readinessForMajor(ports: ApiPorts, major: number): Promise
   const snapshot = readSnapshot(ports);
   const { state } = snapshot;
   if (state.following?.ending !== null) return { objections: ["it is not a standby cluster of this site"] };
-  if (otherData(state) !== null) return { objections: ["it has not cloned the current major version yet"] };
+  if (differingSiteDataOf(state) !== null)
+    return { objections: ["it has not cloned the current major version yet"] };
   const members = dataMembers(state);
-  const asked = members.filter((member) => shouldRun(member) && !isUnreachable(snapshot, member.id));
-  const flaws = await Promise.all(
-    asked.map(async ({ id, name }) => {
+  const checkedMembers = members.filter((member) => shouldRun(member) && !isUnreachable(snapshot, member.id));
+  const hostObjections = await Promise.all(
+    checkedMembers.map(async ({ id, name }) => {
       const layers = state.spec.postgres?.parameters;
       const parameters = { ...parametersOf(layers, id, "standby"), ...parametersOf(layers, id, "primary") };
       const answer = await ports.ask(id, CHECK_MAJOR, { major, parameters });
       return answer.ok ? [] : [`on ${name}: ${answer.error}`];
     }),
   );
-  const objections = [...(streamingHead(snapshot) === null ? ["it is not streaming"] : []), ...flaws.flat()];
-  const reset = new Set(
+  const objections = [
+    ...(streamingStandbyLeader(snapshot) === null ? ["it is not streaming"] : []),
+    ...hostObjections.flat(),
+  ];
+  const resetParameters = new Set(
     leavesOf(archiveOfMajor(state, major)).flatMap(({ path, value }) =>
       value === null || value === "off" ? path.slice(-1) : [],
     ),
   );
   const notices = [
     ...members.flatMap((member) =>
-      asked.includes(member) ? [] : `${member.name} is unreachable or stopped, so its host was not checked`,
+      checkedMembers.includes(member)
+        ? []
+        : `${member.name} is unreachable or stopped, so its host was not checked`,
     ),
     ...members.flatMap(({ name }) =>
       delayOf(state.spec, name) === null
         ? []
         : `${name} is a delayed standby, so it will stop and keep its older data until you run 'guacamole member reinit ${name}'`,
     ),
-    ...(reset.size === 0
+    ...(resetParameters.size === 0
       ? []
       : [
-          `these settings will be reset with PostgreSQL ${major}, because they point to the old version's WAL: ${[...reset].join(", ")}. Set them again on that site afterwards`,
+          `these settings will be reset with PostgreSQL ${major}, because they point to the old version's WAL: ${[...resetParameters].join(", ")}. Set them again on that site afterwards`,
         ]),
   ];
-  return { objections: objections.slice(0, CLAUSES_MAX).map(plain), notices: notices.slice(-CLAUSES_MAX) };
+  return {
+    objections: objections.slice(0, CLAUSES_MAX).map(sanitizedText),
+    notices: notices.slice(-CLAUSES_MAX),
+  };
 }

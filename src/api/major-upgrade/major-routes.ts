@@ -1,22 +1,22 @@
 /** The endpoints for a major upgrade of PostgreSQL, and for its rollback. */
 
-import { endedProtections } from "../../cluster/backup/protections.ts";
+import { lostProtections } from "../../cluster/backup/protections.ts";
 import { CODE_AUTHORS } from "../../cluster/major-upgrade/calls.ts";
 import { specWithArchive } from "../../cluster/major-upgrade/commit-upgrade.ts";
-import type { WayBack } from "../../cluster/major-upgrade/major-upgrade.ts";
+import type { RollbackWindow } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
-import { trialOf } from "../../cluster/parameters/server-settings.ts";
-import { wayBackHere, wayBackThere } from "../../cluster/site/site-major.ts";
+import { testResultOf } from "../../cluster/parameters/server-settings.ts";
+import { standbySiteRollbackWindowOf, upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { announceEnds, PROTECTION_WORDS } from "../backup/announce-ends.ts";
-import { askHook } from "../failover/switchover-routes.ts";
+import { announceEndedProtections, PROTECTION_TEXTS } from "../backup/announce-ends.ts";
+import { runBeforeSwitchoverHook } from "../failover/switchover-routes.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, outcomeProblem } from "../http/problem.ts";
-import { requireReign } from "../http/read-snapshot.ts";
+import { requireEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { checkLinkedSite } from "./check-linked-site.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
@@ -60,13 +60,18 @@ export const majorRoutes = [
     async change({ ports, snapshot, state, body, request }, operationId) {
       const { plan, notes } = planUpgrade(snapshot, body);
       const spec = specWithArchive(state, plan.archive ?? {});
-      const ends = announceEnds(state, spec, plan.goal === "upgrade" ? request : null);
+      const protectionNotes = announceEndedProtections(state, spec, plan.goal === "upgrade" ? request : null);
       const primary = memberName(snapshot.state, plan.primaryId);
       const isUnchecked = body.clone?.includes(state.link?.other?.name ?? "") === true;
-      const ofSite = await checkLinkedSite(ports, snapshot, plan.to, isUnchecked);
+      const siteNotes = await checkLinkedSite(ports, snapshot, plan.to, isUnchecked);
       if (plan.goal === "upgrade")
-        await askHook(ports, snapshot, requireReign(snapshot, "to upgrade"), primary);
-      return { kind: "begin-upgrade", operationId, plan, notes: [...ends, ...notes, ...ofSite] };
+        await runBeforeSwitchoverHook(ports, snapshot, requireEpochState(snapshot, "to upgrade"), primary);
+      return {
+        kind: "begin-upgrade",
+        operationId,
+        plan,
+        notes: [...protectionNotes, ...notes, ...siteNotes],
+      };
     },
   }),
   command("POST /v1/postgres/major/finish", {
@@ -78,7 +83,7 @@ export const majorRoutes = [
     body: EmptyRequestSchema,
     answers: { 200: MajorSchema },
     change({ state }) {
-      if (wayBackHere(state) !== null)
+      if (standbySiteRollbackWindowOf(state) !== null)
         throw conflict(
           "following",
           `This site keeps the old major version for a rollback of ${state.link?.other?.name}, and only that site can close the rollback window. Nothing was changed.`,
@@ -105,11 +110,11 @@ export const majorRoutes = [
           `To roll back, run 'guacamole site promote' on ${siteWayBack.site}. It shows the data loss first.`,
         );
       if (wayBack == null) throw outcomeProblem({ ok: false, code: "no-way-back" });
-      const kept = statusOf(snapshot, wayBack.memberId)?.postgres;
+      const rollbackServer = statusOf(snapshot, wayBack.memberId)?.postgres;
       const hasData =
-        kept?.kind === "stopped" &&
-        kept.systemIdentifier === wayBack.systemIdentifier &&
-        kept.checkpointLsn === wayBack.endLsn;
+        rollbackServer?.kind === "stopped" &&
+        rollbackServer.systemIdentifier === wayBack.systemIdentifier &&
+        rollbackServer.checkpointLsn === wayBack.endLsn;
       if (!hasData || isUnreachable(snapshot, wayBack.memberId))
         throw conflict(
           "member-unsuitable",
@@ -117,11 +122,15 @@ export const majorRoutes = [
           "'guacamole status' shows its state.",
         );
       await requireParametersFit(ports, state, wayBack);
-      announceEnds(state, specWithArchive(state, wayBack.archive), body.acceptLoss === true ? request : null);
+      announceEndedProtections(
+        state,
+        specWithArchive(state, wayBack.archive),
+        body.acceptLoss === true ? request : null,
+      );
       if (body.acceptLoss !== true)
         throw conflict(
           "loss-not-accepted",
-          `A rollback would lose: ${lossOf(state, wayBack)}. Nothing was changed.`,
+          `A rollback would lose: ${describeRollbackLoss(state, wayBack)}. Nothing was changed.`,
           "To roll back anyway, run 'guacamole postgres rollback --accept-loss'.",
         );
       return { kind: "begin-rollback", operationId };
@@ -134,39 +143,43 @@ export const majorRoutes = [
  * changed for the new version.
  * @throws {ApiProblem} 409
  */
-async function requireParametersFit(ports: ApiPorts, state: ClusterState, wayBack: WayBack): Promise<void> {
+async function requireParametersFit(
+  ports: ApiPorts,
+  state: ClusterState,
+  wayBack: RollbackWindow,
+): Promise<void> {
   const { memberId, from: major } = wayBack;
   const parameters = parametersOf(state.spec.postgres?.parameters, memberId, "primary") ?? {};
-  const trial = trialOf(await ports.ask(memberId, TRY_PARAMETERS, { parameters, major }));
-  if (trial.kind === "fits") return;
+  const parameterTest = testResultOf(await ports.ask(memberId, TRY_PARAMETERS, { parameters, major }));
+  if (parameterTest.kind === "fits") return;
   const server = `PostgreSQL ${major} on ${memberName(state, memberId)}`;
   const [detail, hint] =
-    trial.kind === "refused"
+    parameterTest.kind === "refused"
       ? [
           `${server} would not start with the current parameters`,
           "Reset the parameter with 'guacamole config reset NAME'.",
         ]
       : [`It is not known whether ${server} starts with the current parameters`, "Try again."];
-  throw conflict("member-unsuitable", `${detail}: ${trial.why}. Nothing was changed.`, hint);
+  throw conflict("member-unsuitable", `${detail}: ${parameterTest.why}. Nothing was changed.`, hint);
 }
 
-function lossOf(state: ClusterState, { sinceMs, to, archive }: WayBack): string {
-  const ended = endedProtections(state, specWithArchive(state, archive)).map(
-    (each) => `, and ${PROTECTION_WORDS[each][0]}`,
+function describeRollbackLoss(state: ClusterState, { sinceMs, to, archive }: RollbackWindow): string {
+  const protectionClauses = lostProtections(state, specWithArchive(state, archive)).map(
+    (each) => `, and ${PROTECTION_TEXTS[each][0]}`,
   );
-  return `every commit since ${toInstant(sinceMs)}, when PostgreSQL ${to} took over, and the positions of logical slots and subscriptions${ended.join("")}`;
+  return `every commit since ${toInstant(sinceMs)}, when PostgreSQL ${to} took over, and the positions of logical slots and subscriptions${protectionClauses.join("")}`;
 }
 
 function describeMajor(snapshot: ClusterSnapshot): MajorDocument {
   const { state } = snapshot;
   const { upgrade, wayBack } = state;
-  const here = wayBackHere(state);
-  const kept = here ?? wayBackThere(state);
-  const site = here === null ? (state.link?.other?.name ?? "") : state.name;
+  const localWindow = standbySiteRollbackWindowOf(state);
+  const siteWindow = localWindow ?? upgradedSiteRollbackWindowOf(state);
+  const site = localWindow === null ? (state.link?.other?.name ?? "") : state.name;
   return {
-    ...(kept === null
+    ...(siteWindow === null
       ? {}
-      : { siteWayBack: { site, major: kept.from.major, until: toInstant(kept.untilMs) } }),
+      : { siteWayBack: { site, major: siteWindow.from.major, until: toInstant(siteWindow.untilMs) } }),
     members: state.members
       .filter(({ kind }) => kind === "data")
       .map(({ id, name }) => ({
@@ -184,7 +197,7 @@ function describeMajor(snapshot: ClusterSnapshot): MajorDocument {
             member: memberName(state, wayBack.memberId),
             major: wayBack.from,
             until: toInstant(wayBack.untilMs),
-            wouldLose: lossOf(state, wayBack),
+            wouldLose: describeRollbackLoss(state, wayBack),
           },
   };
 }

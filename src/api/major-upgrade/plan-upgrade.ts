@@ -1,21 +1,21 @@
 /** Validates an API request for a major upgrade, and turns it into an `UpgradePlan`. */
 
 import { archiveDirectoryOf, directoryCommands } from "../../cluster/backup/archive-setting.ts";
-import { freeDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
+import { unusedArchiveDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { whyUntested } from "../../cluster/members/tested-majors.ts";
-import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
+import { describeKeysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
-import { wayBackThere } from "../../cluster/site/site-major.ts";
+import { upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { draftUpgrade } from "../../decision/major-upgrade/draft-upgrade.ts";
 import { archiveDirectoryFrom, requireWalCommand } from "../backup/archive-setting.ts";
-import { checksOf } from "../backup/describe-restorable.ts";
+import { archiveChecksOf } from "../backup/describe-restorable.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
-import { namedMember, requireReign } from "../http/read-snapshot.ts";
-import { requireAdmitted } from "../http/submit.ts";
-import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
+import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
+import { requireNoConflictingOperation } from "../http/submit.ts";
+import { DEFAULT_ROLLBACK_WINDOW_SECONDS, type UpgradeRequest } from "./upgrade-documents.ts";
 
 /**
  * @throws {ApiProblem} 409 `upgrade-refused` with every objection, another 409 if the cluster's state forbids
@@ -26,7 +26,7 @@ export function planUpgrade(
   request: UpgradeRequest,
 ): { readonly plan: UpgradePlan; readonly notes: readonly string[] } {
   const { state } = snapshot;
-  const { to, dryRun, rehearse, wayBackSeconds = WAY_BACK_SECONDS } = request;
+  const { to, dryRun, rehearse, wayBackSeconds = DEFAULT_ROLLBACK_WINDOW_SECONDS } = request;
   if (dryRun === true && rehearse === true) throw invalidField("rehearse", "cannot be given with dryRun");
   const site = state.link?.other;
   if (site != null && state.following != null)
@@ -35,16 +35,16 @@ export function planUpgrade(
       `This site is a standby cluster of ${site.name}, and an upgrade must start on the primary site. Nothing was changed.`,
       `Run 'guacamole postgres upgrade --to MAJOR' there (${site.apiAddresses.join(", ")}). This site then clones the new major version automatically.`,
     );
-  const reign = requireReign(snapshot, "to upgrade");
-  if (state.wayBack != null || wayBackThere(state) !== null)
+  const reign = requireEpochState(snapshot, "to upgrade");
+  if (state.wayBack != null || upgradedSiteRollbackWindowOf(state) !== null)
     throw outcomeProblem({ ok: false, code: "way-back-open" });
-  requireAdmitted(state, { kind: "upgrade", memberId: reign.primaryId, phase: "checking" });
-  const cloned = [...new Set(request.clone ?? [])]
+  requireNoConflictingOperation(state, { kind: "upgrade", memberId: reign.primaryId, phase: "checking" });
+  const clonedMembers = [...new Set(request.clone ?? [])]
     .filter((name) => name !== site?.name || state.members.some((each) => each.name === name))
     .map((name) => namedMember(state, name));
-  if (cloned.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
+  if (clonedMembers.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");
-  const archive = archiveIn(state, request);
+  const archive = newArchiveCommandsOf(state, request);
   // `apply()` would refuse the new archive commands of a drill only at the commit point, after the downtime
   // has begun.
   if (archive !== null && state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
@@ -55,7 +55,7 @@ export function planUpgrade(
       `The cluster cannot be upgraded now: ${untested}.`,
       "Nothing was changed. Install a later release of guacamole, or add --allow-untested.",
     );
-  const draft = draftUpgrade(snapshot, reign, cloned, { to, wayBackMs: 1_000 * wayBackSeconds });
+  const draft = draftUpgrade(snapshot, reign, clonedMembers, { to, wayBackMs: 1_000 * wayBackSeconds });
   if (!draft.ok)
     throw conflict(
       "upgrade-refused",
@@ -67,10 +67,12 @@ export function planUpgrade(
     ...draft.value.plan,
     ...(archive === null ? {} : { archive }),
     ...(request.giveUpReplication === true ? { givesUpReplication: true } : {}),
-    ...(checksOf(snapshot).some(({ backupCount }) => (backupCount ?? 0) > 0) ? { hasBackups: true } : {}),
+    ...(archiveChecksOf(snapshot).some(({ backupCount }) => (backupCount ?? 0) > 0)
+      ? { hasBackups: true }
+      : {}),
     ...(request.interrupt === true ? { interrupts: true } : {}),
   };
-  return { plan, notes: [...draft.value.notes, ...keysInCommands(Object.entries(archive ?? {}))] };
+  return { plan, notes: [...draft.value.notes, ...describeKeysInCommands(Object.entries(archive ?? {}))] };
 }
 
 /**
@@ -78,7 +80,7 @@ export function planUpgrade(
  * instead, or if the cluster does not archive into a directory.
  * @throws {ApiProblem} 409, 422
  */
-function directoryIn(state: ClusterState, request: UpgradeRequest): string | null {
+function newArchiveDirectoryOf(state: ClusterState, request: UpgradeRequest): string | null {
   const { to, archiveDirectory, archiveCommand, restoreCommand } = request;
   const hasCommands = (archiveCommand ?? restoreCommand) !== undefined;
   if (archiveDirectory !== undefined) {
@@ -87,8 +89,10 @@ function directoryIn(state: ClusterState, request: UpgradeRequest): string | nul
     requireWalCommand(state);
     return archiveDirectoryFrom("archiveDirectory", archiveDirectory);
   }
-  const present = archiveDirectoryOf(state.spec);
-  return hasCommands || present === null ? null : freeDirectoryOf(state, present, to);
+  const currentDirectory = archiveDirectoryOf(state.spec);
+  return hasCommands || currentDirectory === null
+    ? null
+    : unusedArchiveDirectoryOf(state, currentDirectory, to);
 }
 
 /**
@@ -96,9 +100,9 @@ function directoryIn(state: ClusterState, request: UpgradeRequest): string | nul
  * unchanged.
  * @throws {ApiProblem} 422
  */
-function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | null {
-  const { cluster = {}, ...others } = state.spec.postgres?.parameters ?? {};
-  const directory = directoryIn(state, request);
+function newArchiveCommandsOf(state: ClusterState, request: UpgradeRequest): Parameters | null {
+  const { cluster = {}, ...otherLayers } = state.spec.postgres?.parameters ?? {};
+  const directory = newArchiveDirectoryOf(state, request);
   const {
     archive_command: archiveCommand = request.archiveCommand,
     restore_command: restoreCommand = request.restoreCommand,
@@ -120,7 +124,7 @@ function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | n
       "archiveCommand",
       "and restoreCommand must point to a different archive than the current ones",
     );
-  if (namesOf(others).includes("archive_command"))
+  if (namesOf(otherLayers).includes("archive_command"))
     throw invalidField(
       "archiveCommand",
       "would be overridden: unset archive_command for roles and members first",

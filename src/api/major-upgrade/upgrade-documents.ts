@@ -3,22 +3,22 @@ import { type Static, t } from "elysia";
 import { archiveDirectorySchema } from "../backup/archive-setting.ts";
 import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";
 
-export const WAY_BACK_SECONDS = 600;
+export const DEFAULT_ROLLBACK_WINDOW_SECONDS = 600;
 
-const shell = (description: string) =>
+const shellCommandField = (description: string) =>
   t.Optional(t.String({ maxLength: 1_000, pattern: ONE_LINE, description }));
-const flag = (description: string) => t.Optional(t.Boolean({ default: false, description }));
+const flagField = (description: string) => t.Optional(t.Boolean({ default: false, description }));
 
 export const UpgradeRequestSchema = t.Object(
   {
     to: t.Integer({ minimum: 1, maximum: 99, description: "The new major version" }),
-    dryRun: flag("Only check on every host"),
-    rehearse: flag("Run the checks, upgrade a copy, and report the expected downtime"),
+    dryRun: flagField("Only check on every host"),
+    rehearse: flagField("Run the checks, upgrade a copy, and report the expected downtime"),
     wayBackSeconds: t.Optional(
       t.Integer({
         minimum: 0,
         maximum: 24 * 3600,
-        default: WAY_BACK_SECONDS,
+        default: DEFAULT_ROLLBACK_WINDOW_SECONDS,
         description:
           "The rollback window: how long one standby stays stopped with the old data, if commits do not need it, and how long a linked standby cluster keeps that data. 0: no rollback",
       }),
@@ -35,13 +35,15 @@ export const UpgradeRequestSchema = t.Object(
         "An empty directory for the new major's WAL. Default: with `backups.archive.directory`, a new one inside that",
       ),
     ),
-    archiveCommand: shell("`archive_command` for the new major, with an empty place. Not for pgBackRest"),
-    restoreCommand: shell("`restore_command` that reads from there"),
-    giveUpReplication: flag(
+    archiveCommand: shellCommandField(
+      "`archive_command` for the new major, with an empty place. Not for pgBackRest",
+    ),
+    restoreCommand: shellCommandField("`restore_command` that reads from there"),
+    giveUpReplication: flagField(
       "Continue even if slots, replication origins or the positions of subscriptions are lost, which the checks name",
     ),
-    allowUntested: flag("Upgrade to a major version that this release of guacamole is not tested with"),
-    interrupt: flag("Continue if transactions outlast the poolers' pause; those transactions fail"),
+    allowUntested: flagField("Upgrade to a major version that this release of guacamole is not tested with"),
+    interrupt: flagField("Continue if transactions outlast the poolers' pause; those transactions fail"),
   },
   { ...closed, title: "UpgradeRequest", examples: [{ to: 18, dryRun: true }] },
 );
@@ -50,7 +52,7 @@ export type UpgradeRequest = Static<typeof UpgradeRequestSchema>;
 
 export const RollbackRequestSchema = t.Object(
   {
-    acceptLoss: flag(
+    acceptLoss: flagField(
       "Accept the loss of every commit since the upgrade. Without it, the response reports the data loss",
     ),
   },

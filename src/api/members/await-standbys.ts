@@ -3,10 +3,14 @@
  * acknowledge commits. The former primary is such a standby just after a switchover.
  */
 
-import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import { whyNotSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
-import { ableToAcknowledge, type ClusterSnapshot, seenPrimary } from "../../decision/cluster-snapshot.ts";
-import { PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
+import {
+  type ClusterSnapshot,
+  reachablePrimaryOf,
+  standbysAbleToAcknowledge,
+} from "../../decision/cluster-snapshot.ts";
+import { OBSTACLE_POLL_MS, OBSTACLE_WAIT_MS_MAX } from "../failover/switchover-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
@@ -20,24 +24,26 @@ export async function awaitStandbys(
   members: readonly Member[],
   isNeeded: (snapshot: ClusterSnapshot, member: Member) => boolean,
 ): Promise<ClusterSnapshot> {
-  const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+  const untilMs = ports.clock.nowMs() + OBSTACLE_WAIT_MS_MAX;
   for (;;) {
     const snapshot = readSnapshot(ports);
-    const mayPass = members.some((each) => isNeeded(snapshot, each) && isOtherExpected(snapshot, each));
-    if (!mayPass || ports.clock.nowMs() >= untilMs) return snapshot;
-    await ports.clock.sleep(POLL_MS);
+    const isWorthWaiting = members.some(
+      (each) => isNeeded(snapshot, each) && isOtherStandbyExpected(snapshot, each),
+    );
+    if (!isWorthWaiting || ports.clock.nowMs() >= untilMs) return snapshot;
+    await ports.clock.sleep(OBSTACLE_POLL_MS);
   }
 }
 
-function isOtherExpected(snapshot: ClusterSnapshot, { id }: Member): boolean {
+function isOtherStandbyExpected(snapshot: ClusterSnapshot, { id }: Member): boolean {
   const { state } = snapshot;
-  const [reign, primary] = [state.reign, seenPrimary(snapshot)];
+  const [reign, primary] = [state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null) return false;
-  const known = [id, reign.primaryId, ...ableToAcknowledge(snapshot, reign, primary)];
+  const excludedIds = [id, reign.primaryId, ...standbysAbleToAcknowledge(snapshot, reign, primary)];
   return state.members.some(
     (other) =>
       other.kind === "data" &&
-      !known.includes(other.id) &&
-      whyOutside(state, reign.primaryId, other) === null,
+      !excludedIds.includes(other.id) &&
+      whyNotSynchronous(state, reign.primaryId, other) === null,
   );
 }

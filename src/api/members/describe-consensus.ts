@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, leadingOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderActivityOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ConsensusDocument } from "./consensus-documents.ts";
 
@@ -30,7 +30,7 @@ export function describeConsensus(
     },
     isChanging: raft.isConfigPending || outgoing.length > 0,
     refusal: raft.configRefusal,
-    reason: leadingOf(snapshot)?.voters?.text ?? null,
+    reason: leaderActivityOf(snapshot)?.voters?.text ?? null,
     followers: raft.followers.map(({ id, matchIndex, isActive, isCaughtUp }) => ({
       name: memberName(state, id),
       matchIndex,

@@ -3,20 +3,20 @@
  * do with it (`decision/failover/data-gate.ts`).
  */
 
-import type { FoundRestore } from "../../cluster/backup/restore.ts";
-import { doubtOf } from "../../cluster/failover/known-data.ts";
+import type { ManualRestore } from "../../cluster/backup/restore.ts";
+import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-export function describeKeptData(snapshot: ClusterSnapshot): Warning[] {
+export function describeRetainedData(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
     const status = statusOf(snapshot, member.id);
     if (status === null || member.data === "replace") return [];
     if (status.reason === "delayed-data-kept") return [describeDelayed(member, status)];
-    const found = status.foundRestore ?? foundByLog(snapshot, member, status);
-    return found === null ? [] : [describeOther(snapshot, member, found)];
+    const found = status.foundRestore ?? replacedDataOf(snapshot, member, status);
+    return found === null ? [] : [describeReplacedData(snapshot, member, found)];
   });
 }
 
@@ -24,30 +24,34 @@ export function describeKeptData(snapshot: ClusterSnapshot): Warning[] {
  * Detects a replaced data directory by comparing the member's status with what the cluster state has recorded
  * about its data.
  */
-function foundByLog(snapshot: ClusterSnapshot, member: Member, status: MemberStatus): FoundRestore | null {
+function replacedDataOf(
+  snapshot: ClusterSnapshot,
+  member: Member,
+  status: MemberStatus,
+): ManualRestore | null {
   // A status that is older than the latest record of the member's data may show less WAL than that record, so
   // only a later status is compared.
-  const isLater = (status.logIndex ?? 0) > (member.logIndex ?? 0);
-  const doubt = isLater ? doubtOf(snapshot, status) : null;
+  const isStatusLater = (status.logIndex ?? 0) > (member.logIndex ?? 0);
+  const doubt = isStatusLater ? whyDataUnknown(snapshot, status) : null;
   return doubt?.kind === "other"
     ? { foundBy: doubt.why, phase: "in-place", reached: null, problem: null }
     : null;
 }
 
-const FOUND_STATES: Readonly<Partial<Record<FoundRestore["phase"], string>>> = {
+const TEXTS_BY_PHASE: Readonly<Partial<Record<ManualRestore["phase"], string>>> = {
   recovering: "It is being recovered",
   failed: "It could not be recovered",
 };
 
-function describeOther(
+function describeReplacedData(
   { state: { reign } }: ClusterSnapshot,
   { id, name }: Member,
-  found: FoundRestore,
+  found: ManualRestore,
 ): Warning {
   const { phase, foundBy, reached, problem } = found;
-  const state = FOUND_STATES[phase] ?? "It waits for your decision";
-  const ended = reached === null ? "" : ` Recovery ended: ${reached}.`;
-  const failed = problem === null ? "" : ` ${problem}.`;
+  const state = TEXTS_BY_PHASE[phase] ?? "It waits for your decision";
+  const recoveryEndText = reached === null ? "" : ` Recovery ended: ${reached}.`;
+  const problemText = problem === null ? "" : ` ${problem}.`;
   const hints = [
     phase === "failed" ? "'guacamole restore status' shows what restore_command printed." : null,
     phase === "in-place"
@@ -61,7 +65,7 @@ function describeOther(
   return {
     code: "restored-by-hand",
     member: name,
-    text: `The data directory of ${name} was replaced outside guacamole: ${foundBy}. ${state}.${ended}${failed}`,
+    text: `The data directory of ${name} was replaced outside guacamole: ${foundBy}. ${state}.${recoveryEndText}${problemText}`,
     hint: hints.filter((hint) => hint !== null).join(" "),
   };
 }

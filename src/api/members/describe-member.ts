@@ -1,14 +1,14 @@
 /** Builds the API's document for one member, from the cluster state and the member's status. */
 
-import { nothingLeft, unreachable } from "../../base/assert.ts";
+import { assertAllFieldsHandled, unreachable } from "../../base/assert.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
 import type { HookResult } from "../../cluster/failover/hooks-status.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
-import { WHY_ENDED } from "../../cluster/members/ending.ts";
+import { WHY_HOST_SHUT_DOWN } from "../../cluster/members/ending.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { isReigning } from "../../cluster/status/writable.ts";
+import { isUnfencedPrimary } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
@@ -30,8 +30,8 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     postgres?.kind === "primary" || postgres?.kind === "standby" || postgres?.kind === "stopped";
   const position = postgres === undefined ? null : positionOf(postgres);
   const upstream = postgres?.kind === "standby" ? (postgres.walReceiver?.upstream ?? null) : null;
-  const isHeard = !isUnreachable(snapshot, member.id);
-  const lag = isHeard ? lagOf(snapshot, status) : null;
+  const isReachable = !isUnreachable(snapshot, member.id);
+  const lag = isReachable ? lagOf(snapshot, status) : null;
   const pooler = poolerStatusOf(snapshot, member.id);
   return {
     id: member.id,
@@ -47,7 +47,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     upstream,
     follows: state.members.find((each) => isSameAddress(each.postgresAddress, upstream ?? ""))?.name ?? null,
     reason: status?.ending === undefined ? (status?.reason ?? null) : "shutdown",
-    detail: status?.ending === undefined ? (status?.detail ?? null) : WHY_ENDED,
+    detail: status?.ending === undefined ? (status?.detail ?? null) : WHY_HOST_SHUT_DOWN,
     isLeader: snapshot.raft.leaderId === member.id,
     isVoter: snapshot.raft.voterIds.includes(member.id),
     ...describeVote(snapshot, member),
@@ -70,8 +70,8 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     pendingRestart: [...(status?.pendingRestart ?? [])],
     certificates: describeCertificates(status),
     syslog: status?.syslog === undefined ? null : { ...status.syslog },
-    ...(isHeard && status?.cache !== undefined ? { cache: status.cache } : {}),
-    postgresVersion: isHeard && postgres !== undefined && "version" in postgres ? postgres.version : null,
+    ...(isReachable && status?.cache !== undefined ? { cache: status.cache } : {}),
+    postgresVersion: isReachable && postgres !== undefined && "version" in postgres ? postgres.version : null,
     version: status?.version ?? null,
     release: status?.release ?? null,
     supervisor:
@@ -128,8 +128,8 @@ function describeHookResult({ hook, isOk, attempts = 1, detail, atMs }: HookResu
  */
 export function describeAllHooks(snapshot: ClusterSnapshot): HooksDocument {
   return snapshot.state.members.flatMap(({ id, name }) => {
-    const { named = [], results = [] } = statusOf(snapshot, id)?.hooks ?? {};
-    return named.map((each) => {
+    const { named: configuredHooks = [], results = [] } = statusOf(snapshot, id)?.hooks ?? {};
+    return configuredHooks.map((each) => {
       const last = results.find(({ hook }) => hook === each.hook);
       return { member: name, ...each, last: last === undefined ? null : describeHookResult(last) };
     });
@@ -150,7 +150,7 @@ export function describeTags({
   custom = {},
   ...rest
 }: MemberTags) {
-  nothingLeft(rest);
+  assertAllFieldsHandled(rest);
   return {
     failoverPriority,
     isNoFailover,
@@ -167,14 +167,14 @@ type Vote = Pick<MemberDocument, "vote" | "voting" | "isLeaving" | "isCaughtUp" 
 /** Describes a member's role in the Raft group. Only the leader knows how far the member has caught up. */
 function describeVote({ raft, selfId }: ClusterSnapshot, { id, voting, isLeaving }: Member): Vote {
   const isLearner = [...raft.config.learners, ...raft.config.learnersNext].includes(id);
-  const isLeaderHere = raft.role === "leader" && id === selfId;
+  const isAnsweringLeader = raft.role === "leader" && id === selfId;
   const follower = raft.followers.find((each) => each.id === id);
   return {
     vote: raft.voterIds.includes(id) ? "voter" : isLearner ? "learner" : "none",
     voting: voting ?? "auto",
     isLeaving: isLeaving ?? false,
-    isCaughtUp: isLeaderHere ? true : (follower?.isCaughtUp ?? null),
-    matchLag: isLeaderHere
+    isCaughtUp: isAnsweringLeader ? true : (follower?.isCaughtUp ?? null),
+    matchLag: isAnsweringLeader
       ? 0
       : follower === undefined
         ? null
@@ -198,7 +198,7 @@ export function stateOf(snapshot: ClusterSnapshot, member: Member, status: Membe
   if (status.work !== null) return WORK_STATES[status.work.kind];
   const { postgres } = status;
   const { reign } = snapshot.state;
-  const isAppointed = reign?.primaryId === member.id;
+  const isChosenPrimary = reign?.primaryId === member.id;
   switch (postgres.kind) {
     case "unknown":
       return "unknown";
@@ -215,14 +215,14 @@ export function stateOf(snapshot: ClusterSnapshot, member: Member, status: Membe
     case "unresponsive":
       return "unresponsive";
     case "standby":
-      if (isAppointed && reign?.fence === null) return "promoting";
+      if (isChosenPrimary && reign?.fence === null) return "promoting";
       if (postgres.whyShut !== undefined) return "starting";
       if (postgres.damagedAtLsn !== undefined) return "not-streaming";
       if (postgres.late !== undefined && postgres.walReceiver?.status !== "streaming") return "delayed";
       return postgres.walReceiver?.status ?? "not-streaming";
     case "primary":
-      if (!isAppointed) return "superseded";
-      return isReigning(reign, status) ? "running" : "fenced";
+      if (!isChosenPrimary) return "superseded";
+      return isUnfencedPrimary(reign, status) ? "running" : "fenced";
     default:
       return unreachable(postgres);
   }

@@ -16,24 +16,28 @@ import type { Warning } from "../status/warning.ts";
  * member is known to be upgraded yet.
  */
 export function upgradeOf(snapshot: ClusterSnapshot): PendingUpgrade | null {
-  return pendingUpgrade(snapshot.state, (id) => heardStatusOf(snapshot, id));
+  return pendingUpgrade(snapshot.state, (id) => statusIfReachable(snapshot, id));
 }
 
 /**
  * Returns the member's status, or null if the member is unreachable, because it may run another release by
  * now.
  */
-export function heardStatusOf(snapshot: ClusterSnapshot, id: MemberId): MemberStatus | null {
+export function statusIfReachable(snapshot: ClusterSnapshot, id: MemberId): MemberStatus | null {
   return isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
 }
 
 export function describeReleases(snapshot: ClusterSnapshot): Warning[] {
-  return [...describeMembers(snapshot), ...describeSupervisors(snapshot), ...describeHostFiles(snapshot)];
+  return [
+    ...describeMemberReleases(snapshot),
+    ...describeSupervisorReleases(snapshot),
+    ...describeHostFiles(snapshot),
+  ];
 }
 
 function describeHostFiles(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
-    const { notInForce, keysInData } = heardStatusOf(snapshot, id) ?? {};
+    const { notInForce, keysInData } = statusIfReachable(snapshot, id) ?? {};
     const warnings: Warning[] = [];
     if (notInForce !== undefined) {
       const hint = `Until then, the previous values stay in effect on ${name}.`;
@@ -57,7 +61,7 @@ function describeHostFiles(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-function describeMembers(snapshot: ClusterSnapshot): Warning[] {
+function describeMemberReleases(snapshot: ClusterSnapshot): Warning[] {
   const namesByRelease = new Map<string, string[]>();
   for (const { id, name } of snapshot.state.members) {
     const status = statusOf(snapshot, id);
@@ -67,14 +71,18 @@ function describeMembers(snapshot: ClusterSnapshot): Warning[] {
     namesByRelease.set(release, [...(namesByRelease.get(release) ?? []), name]);
   }
   if (namesByRelease.size < 2) return [];
-  const all = [...namesByRelease].map(([release, names]) => `${names.join(", ")} ${release}`).join("; ");
+  const releaseList = [...namesByRelease]
+    .map(([release, names]) => `${names.join(", ")} ${release}`)
+    .join("; ");
   const hint =
     "Run the same release on all members. 'guacamole upgrade' shows until when a downgrade is possible.";
   const reporters = [...namesByRelease.values()].flat();
-  return [{ code: "releases-differ", reporters, text: `Members run different releases: ${all}.`, hint }];
+  return [
+    { code: "releases-differ", reporters, text: `Members run different releases: ${releaseList}.`, hint },
+  ];
 }
 
-function describeSupervisors(snapshot: ClusterSnapshot): Warning[] {
+function describeSupervisorReleases(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
     const { release, whyKept } = status?.supervisor ?? {};

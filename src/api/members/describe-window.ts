@@ -3,7 +3,7 @@
  * restart has not happened.
  */
 import { shouldRun } from "../../cluster/member.ts";
-import { nextStart, openStart, usableStart } from "../../cluster/members/window.ts";
+import { nextWindowStart, openWindowStart, usableWindowStart } from "../../cluster/members/window.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
@@ -16,21 +16,24 @@ const WINDOWS_SHOWN = 3;
  * How far in the future `windows.afterMs` may lie before a wrong clock is reported. The clocks of healthy
  * hosts differ by less.
  */
-const AHEAD_MS_MAX = 5 * 60_000;
+const CLOCK_AHEAD_MS_MAX = 5 * 60_000;
 
 export function describeWindow(state: ClusterState, nowMs: number): WindowDocument {
   const { maintenance } = state.spec;
   if (maintenance === undefined) return { window: null, next: [] };
-  const starts = [openStart(maintenance, nowMs) ?? nextStart(maintenance, nowMs)];
-  while (starts.length < WINDOWS_SHOWN) starts.push(nextStart(maintenance, Math.max(...starts)));
+  const starts = [openWindowStart(maintenance, nowMs) ?? nextWindowStart(maintenance, nowMs)];
+  while (starts.length < WINDOWS_SHOWN) starts.push(nextWindowStart(maintenance, Math.max(...starts)));
   return {
     window: describeMaintenance(maintenance),
-    next: starts.map((startMs) => ({ ...span(startMs, maintenance.durationMs), isOpen: startMs <= nowMs })),
+    next: starts.map((startMs) => ({
+      ...describeTimeSpan(startMs, maintenance.durationMs),
+      isOpen: startMs <= nowMs,
+    })),
     ...describeRestartWindow(state, nowMs),
   };
 }
 
-function span(startMs: number, durationMs: number) {
+function describeTimeSpan(startMs: number, durationMs: number) {
   return { start: toInstant(startMs), end: toInstant(startMs + durationMs) };
 }
 
@@ -43,19 +46,19 @@ export function describeRestartWindow(
   nowMs: number,
 ): { readonly restartWindow?: RestartWindowDocument } {
   if (maintenance?.restartPending !== true || windows === undefined) return {};
-  const runningMs = restart?.isOfWindow === true ? openStart(maintenance, nowMs) : null;
-  const startMs = runningMs ?? usableStart(maintenance, windows, nowMs);
-  const { start, end } = span(startMs, maintenance.durationMs);
-  const say = (text: string) => ({ restartWindow: { start, end, text } });
+  const runningWindowStartMs = restart?.isOfWindow === true ? openWindowStart(maintenance, nowMs) : null;
+  const startMs = runningWindowStartMs ?? usableWindowStart(maintenance, windows, nowMs);
+  const { start, end } = describeTimeSpan(startMs, maintenance.durationMs);
+  const withText = (text: string) => ({ restartWindow: { start, end, text } });
   if (startMs > nowMs)
-    return say(`Pending restarts happen in the maintenance window from ${start} to ${end}.`);
-  const open = `The maintenance window is open until ${end}`;
-  if (runningMs !== null) return say(`${open}, and its restart is running.`);
+    return withText(`Pending restarts happen in the maintenance window from ${start} to ${end}.`);
+  const openText = `The maintenance window is open until ${end}`;
+  if (runningWindowStartMs !== null) return withText(`${openText}, and its restart is running.`);
   const waited = windows.pending?.waited;
-  return say(
+  return withText(
     waited?.startMs === startMs
-      ? `${open}, but the restart waits: ${waited.why}.`
-      : `${open}: pending restarts begin within seconds.`,
+      ? `${openText}, but the restart waits: ${waited.why}.`
+      : `${openText}: pending restarts begin within seconds.`,
   );
 }
 
@@ -69,12 +72,12 @@ export function describeMissedWindow(snapshot: ClusterSnapshot, now: string): Wa
   const names = members
     .filter((member) => shouldRun(member) && (statusOf(snapshot, member.id)?.pendingRestart ?? []).length > 0)
     .map(({ name }) => name);
-  const pending =
+  const pendingText =
     names.length === 0 ? "A restart may be pending" : `A restart is pending on ${names.join(", ")}`;
   const warn = (why: string, hint: string): Warning[] => [
-    { code: "window-missed", reporters: [], text: `${pending}, ${why}.`, hint },
+    { code: "window-missed", reporters: [], text: `${pendingText}, ${why}.`, hint },
   ];
-  if (windows.afterMs > Date.parse(now) + AHEAD_MS_MAX)
+  if (windows.afterMs > Date.parse(now) + CLOCK_AHEAD_MS_MAX)
     return warn(
       `and no maintenance window is used until ${toInstant(windows.afterMs)}: a member's clock has shown that time`,
       "Correct the hosts' clocks. Then run 'guacamole maintenance window remove', and set the window again.",

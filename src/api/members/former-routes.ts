@@ -1,5 +1,5 @@
 import { type Static, t } from "elysia";
-import { formerNames } from "../../cluster/members/apply-former.ts";
+import { formerMemberNames } from "../../cluster/members/apply-former.ts";
 import { command } from "../http/endpoint.ts";
 import { conflict, invalidInput, outcomeProblem } from "../http/problem.ts";
 import { closed } from "../http/schema.ts";
@@ -16,7 +16,7 @@ const ConfirmationSchema = t.Object(
 export type ConfirmationDocument = Static<typeof ConfirmationSchema>;
 
 /** The endpoint that confirms that this cluster replaces the clusters from which it was recovered. */
-export const formerRoutes = [
+export const formerClusterRoutes = [
   command("POST /v1/recover/confirm", {
     scope: "admin",
     group: "members",
@@ -38,6 +38,6 @@ export const formerRoutes = [
         );
       return { kind: "confirm-recovery" };
     },
-    show: ({ snapshot }) => ({ formerMembers: [...formerNames(snapshot.state)] }),
+    show: ({ snapshot }) => ({ formerMembers: [...formerMemberNames(snapshot.state)] }),
   }),
 ];

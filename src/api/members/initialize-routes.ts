@@ -3,11 +3,11 @@
  * member's host.
  */
 import type { Member } from "../../cluster/member.ts";
-import { firstParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
+import { initialParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
 import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { awaitRoom } from "../adopt/await-room.ts";
-import { prepareTakeover } from "../adopt/existing-server.ts";
+import { requireUsableDataDirectories } from "../adopt/await-room.ts";
+import { prepareAdoption } from "../adopt/existing-server.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
@@ -27,7 +27,9 @@ export const initializeRoutes = [
     repeatAs: "initialize",
     async change({ ports, caller, snapshot, state, body, onChange }, operationId) {
       const member =
-        body.primary === undefined ? firstPrimary(state, snapshot.selfId) : namedMember(state, body.primary);
+        body.primary === undefined
+          ? defaultFirstPrimary(state, snapshot.selfId)
+          : namedMember(state, body.primary);
       const isNew = state.initialization === null;
       const isExisting = body.method === "existing";
       if (!isExisting && body.durability !== undefined)
@@ -37,26 +39,26 @@ export const initializeRoutes = [
         );
       if (isExisting && body.tune !== undefined)
         throw contradiction("tune", "is only for new data; after a takeover, use 'guacamole config suggest'");
-      if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
-      const plan = isNew && isExisting ? await prepareTakeover(ports, caller, member, body) : null;
+      if (isNew && member.kind === "data") await requireUsableDataDirectories(ports, member.id, isExisting);
+      const plan = isNew && isExisting ? await prepareAdoption(ports, caller, member, body) : null;
       const formerSlots = plan?.formerSlots ?? [];
       const walSegmentMb = body.walSegmentMb ?? DEFAULT_WAL_SEGMENT_MB;
-      const tuned =
-        isNew && body.tune !== undefined ? await tuning(ports, state, body.tune, walSegmentMb) : {};
+      const tuningOptions =
+        isNew && body.tune !== undefined ? await tunedOptionsOf(ports, state, body.tune, walSegmentMb) : {};
       if (readSnapshot(ports).state.generation !== state.generation) onChange();
       const options = {
         encoding: body.encoding ?? "UTF8",
         locale: body.locale ?? "C.UTF-8",
         walSegmentMb,
-        ...tuned,
+        ...tuningOptions,
         ...(isExisting ? { isExisting } : {}),
         ...(formerSlots.length === 0 ? {} : { formerSlots }),
       };
-      const small = isNew && !isExisting ? whyWalTooSmall(state.spec, options.walSegmentMb) : null;
-      if (small !== null)
+      const walSizeProblem = isNew && !isExisting ? whyWalTooSmall(state.spec, options.walSegmentMb) : null;
+      if (walSizeProblem !== null)
         throw invalidInput(
-          `${small.cause}. Nothing was initialized.`,
-          `${small.wayOut}, or choose smaller segments.`,
+          `${walSizeProblem.cause}. Nothing was initialized.`,
+          `${walSizeProblem.wayOut}, or choose smaller segments.`,
         );
       return { kind: "initialize", memberId: member.id, operationId, options };
     },
@@ -68,29 +70,32 @@ export const initializeRoutes = [
  * @throws {ApiProblem} unless every member with PostgreSQL reports its hardware, because a member that does
  * not answer may be the smallest.
  */
-async function tuning(ports: ApiPorts, state: ClusterState, tune: Workload, segmentMb: number) {
+async function tunedOptionsOf(ports: ApiPorts, state: ClusterState, tune: Workload, segmentMb: number) {
   const { weakest, machines, unseen } = await askMachines(ports, state);
   // An older supervisor would run `initdb` without the parameters, and does not report whether it shares its
   // host with another member.
-  const older = machines.filter(({ memoryId }) => memoryId === undefined);
-  const [unfit] = [...unseen, ...older.map(({ member }) => ({ member, why: "it is older than 0.6.0" }))];
-  if (unfit !== undefined)
+  const olderMachines = machines.filter(({ memoryId }) => memoryId === undefined);
+  const [unsuitable] = [
+    ...unseen,
+    ...olderMachines.map(({ member }) => ({ member, why: "it is older than 0.6.0" })),
+  ];
+  if (unsuitable !== undefined)
     throw conflict(
       "member-unsuitable",
-      `PostgreSQL cannot be tuned, because the supervisor of ${unfit.member} does not report its hardware: ${unfit.why}.`,
+      `PostgreSQL cannot be tuned, because the supervisor of ${unsuitable.member} does not report its hardware: ${unsuitable.why}.`,
       "Nothing was initialized. Start or upgrade guacamole there, or leave out 'tune'.",
     );
-  const own = state.spec.postgres?.parameters?.cluster;
-  return { tune, parameters: firstParameters(weakest, tune, segmentMb, own) };
+  const specParameters = state.spec.postgres?.parameters?.cluster;
+  return { tune, parameters: initialParameters(weakest, tune, segmentMb, specParameters) };
 }
 
 /**
  * Returns the default for the first primary: the member that received the request or, if that is a witness,
  * the first member with PostgreSQL.
  */
-export function firstPrimary(state: ClusterState, selfId: Member["id"]): Member {
-  const data = state.members.filter(({ kind }) => kind === "data");
-  const member = data.find(({ id }) => id === selfId) ?? data[0];
+export function defaultFirstPrimary(state: ClusterState, selfId: Member["id"]): Member {
+  const dataMembers = state.members.filter(({ kind }) => kind === "data");
+  const member = dataMembers.find(({ id }) => id === selfId) ?? dataMembers[0];
   if (member !== undefined) return member;
   throw conflict(
     "member-unsuitable",

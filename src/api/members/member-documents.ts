@@ -272,7 +272,7 @@ export const MemberChangeSchema = t.Object(
   { ...closed, minProperties: 1, title: "MemberChange", examples: [{ zone: "a", isNoSync: true }] },
 );
 
-export const ForkSchema = t.Object(
+export const DivergedWalSchema = t.Object(
   {
     timeline: t.Number(),
     forkedAt: t.String({ description: "Where the member's WAL left the cluster's history" }),
@@ -299,7 +299,7 @@ export const ForkSchema = t.Object(
   },
 );
 
-export type ForkDocument = Static<typeof ForkSchema>;
+export type DivergedWalDocument = Static<typeof DivergedWalSchema>;
 
 export const StopRequestSchema = t.Object(
   {

@@ -1,22 +1,22 @@
 import { t } from "elysia";
 import { formatLsn } from "../../base/lsn.ts";
-import { LIST_FORKS } from "../../cluster/failover/calls.ts";
-import type { Fork } from "../../cluster/failover/fork.ts";
+import { LIST_DIVERGED_WAL } from "../../cluster/failover/calls.ts";
+import type { DivergedWal } from "../../cluster/failover/fork.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { announceUnattended } from "../failover/look-up-price.ts";
+import { announceUnattendedChanges } from "../failover/look-up-price.ts";
 import { certificateFingerprint, formatJoinToken, hashSecret } from "../http/credential.ts";
 import { action, command, operation, read, withNotices } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { DRY_RUN } from "../http/price-document.ts";
+import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
 import {
-  type ForkDocument,
-  ForkSchema,
+  type DivergedWalDocument,
+  DivergedWalSchema,
   MemberChangeSchema,
   type MemberDocument,
   MemberSchema,
@@ -80,15 +80,15 @@ export const memberRoutes = [
     description:
       "Before a data directory is rewound, its diverged WAL is kept: the last three times, newest first. None of these transactions was acknowledged, unless an operator accepted a loss.",
     params: MEMBER_PARAM,
-    answers: { 200: t.Array(ForkSchema) },
+    answers: { 200: t.Array(DivergedWalSchema) },
     async show({ ports, state, params }) {
       const { id, name } = namedMember(state, params.name);
-      const forks = await ports.ask(id, LIST_FORKS, null);
-      if (forks.ok) return forks.value.map(describeFork);
+      const divergedWal = await ports.ask(id, LIST_DIVERGED_WAL, null);
+      if (divergedWal.ok) return divergedWal.value.map(describeDivergedWal);
       throw new ApiProblem({
         status: 503,
         code: "member-unreachable",
-        detail: `The diverged WAL on ${name} cannot be read: ${forks.error}.`,
+        detail: `The diverged WAL on ${name} cannot be read: ${divergedWal.error}.`,
         hint: "Try again when the member is running. 'guacamole member list' shows its state.",
       });
     },
@@ -103,11 +103,11 @@ export const memberRoutes = [
     body: MemberChangeSchema,
     answers: { 200: MemberSchema },
     takesKey: true,
-    async run({ ports, params: { name }, body: { voting, zone, ...others }, onChange, reply }, commit) {
+    async run({ ports, params: { name }, body: { voting, zone, ...otherTags }, onChange, reply }, commit) {
       const before = readSnapshot(ports).state;
       const memberId = namedMember(before, name).id;
       // The cluster state stores "no zone" as an empty string.
-      const tags = zone === undefined ? others : { ...others, zone: zone ?? "" };
+      const tags = zone === undefined ? otherTags : { ...otherTags, zone: zone ?? "" };
       // The change of the vote can be refused, so it is committed before the tags. A refused request then
       // changes nothing.
       if (voting !== undefined) {
@@ -117,7 +117,11 @@ export const memberRoutes = [
       if (Object.keys(tags).length > 0)
         await commit({ kind: "set-member-tags", memberId, tags }, `tags ${name}`);
       const after = readSnapshot(ports);
-      return withNotices(showMember(after, name), await announceUnattended(ports, before, after), reply);
+      return withNotices(
+        showMember(after, name),
+        await announceUnattendedChanges(ports, before, after),
+        reply,
+      );
     },
   }),
   operation("DELETE /v1/members/:name", {
@@ -127,7 +131,7 @@ export const memberRoutes = [
     description:
       "Commits stop waiting for it, then it leaves the Raft group. Its PostgreSQL is stopped, and its data stays. Refused for the primary and for the last member.",
     params: MEMBER_PARAM,
-    query: DRY_RUN,
+    query: DRY_RUN_QUERY,
     body: EmptyRequestSchema,
     price: ({ state, params }) => ({ change: "remove", memberIds: [namedMember(state, params.name).id] }),
     repeatAs: ({ params }) => `remove ${params.name}`,
@@ -174,7 +178,7 @@ export const memberRoutes = [
         kind: "reinitialize-member",
         memberId: member.id,
         operationId,
-        ...presentData(snapshot, member),
+        ...dataIdToDiscard(snapshot, member),
         ...(body.from === undefined ? {} : { from: body.from }),
       };
     },
@@ -185,13 +189,13 @@ export const memberRoutes = [
  * Returns the id of the data directory that a reinitialization discards. The id is left out unless the member
  * is reachable and every member knows the field (feature level 6).
  */
-function presentData(snapshot: ClusterSnapshot, { id }: Member): { readonly dataId?: string } {
+function dataIdToDiscard(snapshot: ClusterSnapshot, { id }: Member): { readonly dataId?: string } {
   const dataId = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.promises.dataId;
   return dataId === undefined || snapshot.state.featureLevel < 6 ? {} : { dataId };
 }
 
-function describeFork(fork: Fork): ForkDocument {
-  const { timeline, forkLsn, keptAtMs, bytes, transactionCount, transactions, problem } = fork;
+function describeDivergedWal(divergedWal: DivergedWal): DivergedWalDocument {
+  const { timeline, forkLsn, keptAtMs, bytes, transactionCount, transactions, problem } = divergedWal;
   return {
     timeline,
     forkedAt: formatLsn(forkLsn),

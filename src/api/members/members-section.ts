@@ -26,7 +26,7 @@ export const members = {
 export type SentTags = Static<typeof members.schema>;
 
 /** The value of each tag that was never set. */
-const UNSET = {
+const UNSET_TAGS = {
   failoverPriority: 0,
   isNoFailover: false,
   isNoSync: false,
@@ -36,7 +36,7 @@ const UNSET = {
   custom: {},
 } as const satisfies Required<MemberTags>;
 
-interface ReadTags {
+interface TagChanges {
   /** Only the tags that differ from the current ones. */
   readonly tags: readonly TagChange[];
   /** The cluster state with the changed tags applied. */
@@ -49,16 +49,16 @@ interface ReadTags {
  * the same spec file is used while a host is replaced, and before a host is added. Such a name gets a notice
  * each time.
  */
-export function readTags(state: ClusterState, sent: SentTags = {}): ReadTags {
+export function readTags(state: ClusterState, sent: SentTags = {}): TagChanges {
   const tags: TagChange[] = [];
-  const tagged = state.members.map((member) => {
+  const updatedMembers = state.members.map((member) => {
     if (!Object.hasOwn(sent, member.name)) return member;
-    const present: Readonly<Record<string, unknown>> = { ...UNSET, ...member.tags };
-    const different = Object.entries(sent[member.name] ?? {})
-      .map(([tag, value]) => [tag, value ?? UNSET.zone] as const)
-      .filter(([tag, value]) => !isSameJson(value, present[tag]));
-    if (different.length === 0) return member;
-    const change: Partial<MemberTags> = Object.fromEntries(different);
+    const currentTags: Readonly<Record<string, unknown>> = { ...UNSET_TAGS, ...member.tags };
+    const changedTags = Object.entries(sent[member.name] ?? {})
+      .map(([tag, value]) => [tag, value ?? UNSET_TAGS.zone] as const)
+      .filter(([tag, value]) => !isSameJson(value, currentTags[tag]));
+    if (changedTags.length === 0) return member;
+    const change: Partial<MemberTags> = Object.fromEntries(changedTags);
     tags.push({ memberId: member.id, tags: change });
     return withTags(member, change);
   });
@@ -69,7 +69,7 @@ export function readTags(state: ClusterState, sent: SentTags = {}): ReadTags {
       (name) =>
         `members: ${JSON.stringify(name.slice(0, 60))} was skipped, because the members are ${names.join(", ")}. Correct the name, or apply this again when that host has joined.`,
     );
-  return { tags, state: tags.length === 0 ? state : { ...state, members: tagged }, notices };
+  return { tags, state: tags.length === 0 ? state : { ...state, members: updatedMembers }, notices };
 }
 
 /**
@@ -77,14 +77,14 @@ export function readTags(state: ClusterState, sent: SentTags = {}): ReadTags {
  * defaults.
  */
 export function describeTags(state: ClusterState): SentTags {
-  const unset: Readonly<Record<string, unknown>> = UNSET;
-  const setIn = (tags: MemberTags) =>
+  const unset: Readonly<Record<string, unknown>> = UNSET_TAGS;
+  const nonDefaultTagsOf = (tags: MemberTags) =>
     Object.entries(tags).filter(([tag, value]) => !isSameJson(value, unset[tag]));
   const sorted = state.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   return Object.fromEntries(
     sorted.map(({ name, tags }) => [
       name,
-      Object.fromEntries(setIn(tags).sort(([a], [b]) => (a < b ? -1 : 1))),
+      Object.fromEntries(nonDefaultTagsOf(tags).sort(([a], [b]) => (a < b ? -1 : 1))),
     ]),
   );
 }

@@ -1,10 +1,10 @@
 import { unescape as percentDecoded } from "node:querystring";
-import { jsonObjectIn } from "../../base/nesting.ts";
+import { parseJsonObject } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { memberIdOf } from "../../cluster/identity/common-name.ts";
 import { type HttpAnswer, type HttpFailure, type HttpRequest, http, type Route } from "../../system/http.ts";
-import { isAway, Patience } from "../http/away.ts";
+import { isTemporaryRefusal, RetryWindow } from "../http/away.ts";
 import { CLUSTER_SERVER_NAME, certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { Refusal } from "../http/ports.ts";
 import type { ProblemDocument } from "../http/problem.ts";
@@ -19,7 +19,7 @@ const JOIN_DEADLINE_MS = 30_000;
  * How long a request is repeated while the other member answers that it is starting. A busy member may do so
  * for a while.
  */
-const AWAY_MS = 10_000;
+const STARTING_MS_MAX = 10_000;
 
 export interface AdmissionRequest {
   /** The `host:port` of the API of any member. */
@@ -61,14 +61,14 @@ export async function requestAdmission(
     );
   }
   const body: AdmitRequestDocument = { ...joiner, tokenId: token.id, secret: token.secret };
-  const answer = await askWhenAwake({
+  const answer = await sendWithRetries({
     url: `https://${address}/v1/members/join`,
     route: "direct",
     deadlineMs: JOIN_DEADLINE_MS,
     method: "POST",
     headers: { [FEATURE_LEVEL_HEADER]: String(FEATURE_LEVEL) },
     body: JSON.stringify(body),
-    tls: anyMemberOf(caPem),
+    tls: tlsForAnyMember(caPem),
   });
   if (!answer.ok && answer.error.kind === "untrusted") {
     return refuse(
@@ -79,7 +79,7 @@ export async function requestAdmission(
     );
   }
   if (answer.ok && !answer.value.isOk) return err(readRefusal(answer.value, address));
-  const admission = answer.ok ? jsonObjectIn<AdmissionDocument>(answer.value.text) : null;
+  const admission = answer.ok ? parseJsonObject<AdmissionDocument>(answer.value.text) : null;
   if (admission !== null) return ok({ ...admission, caPem });
   return refuse(
     504,
@@ -98,7 +98,7 @@ export async function fetchCa(
   route: Route,
 ): Promise<Result<{ caPem: string; clusterName: string }, Refusal>> {
   const url = `https://${address}/v1/ca`;
-  const answer = await askWhenAwake({
+  const answer = await sendWithRetries({
     url,
     route,
     deadlineMs: CA_DEADLINE_MS,
@@ -118,25 +118,26 @@ export async function fetchCa(
 }
 
 /** Sends the request, and repeats it for a limited time while the member answers that it is starting. */
-async function askWhenAwake(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
-  const patience = new Patience(AWAY_MS);
+async function sendWithRetries(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
+  const retryWait = new RetryWindow(STARTING_MS_MAX);
   let answer = await http(request);
-  while (answer.ok && isAway(answer.value) && (await patience.wait())) answer = await http(request);
+  while (answer.ok && isTemporaryRefusal(answer.value) && (await retryWait.wait()))
+    answer = await http(request);
   return answer;
 }
 
 /**
  * Converts an error response to a refusal. If guacamole sent the response, the refusal is the other member's.
  */
-function readRefusal({ status: said, text }: HttpAnswer, address: string): Refusal {
-  const problem = jsonObjectIn<ProblemDocument>(text);
+function readRefusal({ status: httpStatus, text }: HttpAnswer, address: string): Refusal {
+  const problem = parseJsonObject<ProblemDocument>(text);
   if (problem === null) {
-    const message = `What answers at ${address} is not guacamole (HTTP ${said}).`;
+    const message = `What answers at ${address} is not guacamole (HTTP ${httpStatus}).`;
     return { status: 502, code: "peer-unreachable", message, hint: null };
   }
-  const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === said) ?? 502;
+  const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === httpStatus) ?? 502;
   // The message names the other member, because the log with the details is on that host.
-  const message = said === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
+  const message = httpStatus === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
   // A newer release may send codes that this one does not know. They are passed on unchanged.
   return { status, code: problem.code as Refusal["code"], message, hint: problem.hint ?? null };
 }
@@ -154,15 +155,15 @@ function refuse(
  * Returns TLS options that trust every member of this CA's cluster at any address, because an address proves
  * nothing.
  */
-export function anyMemberOf(caPem: string): HttpRequest["tls"] {
-  return { ca: caPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember };
+export function tlsForAnyMember(caPem: string): HttpRequest["tls"] {
+  return { ca: caPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: checkMemberCertificate };
 }
 
 /**
  * Returns an error unless the certificate is a member's. The CA also signs certificates for roles, which must
  * not be accepted from a server.
  */
-function whyNoMember(
+function checkMemberCertificate(
   _host: string,
   { subject }: { readonly subject?: { readonly CN?: unknown } },
 ): Error | undefined {

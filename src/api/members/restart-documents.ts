@@ -7,7 +7,7 @@ const strategy = t.Union([t.Literal("auto"), t.Literal("in-place"), t.Literal("s
   description:
     "How the primary is restarted: `auto` by a switchover if a standby can take over, no shared limit is lowered, and no rows of unlogged tables or slots would be lost; otherwise in place",
 });
-const shared = {
+const sharedFields = {
   onlyIfPending: t.Optional(
     t.Boolean({ description: "Only members with a pending restart. If there are none: 409 `not-pending`" }),
   ),
@@ -35,7 +35,7 @@ export const RestartRequestSchema = t.Object(
       }),
     ),
     strategy: t.Optional(strategy),
-    ...shared,
+    ...sharedFields,
   },
   { ...closed, title: "RestartRequest", examples: [{ onlyIfPending: true }, { members: ["m2", "m3"] }] },
 );
@@ -48,7 +48,7 @@ export const MemberRestartRequestSchema = t.Object(
         description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
       }),
     ),
-    ...shared,
+    ...sharedFields,
   },
   { ...closed, title: "MemberRestartRequest", examples: [{}, { onlyIfPending: true, ifRole: "standby" }] },
 );

@@ -4,14 +4,14 @@ import { OPERATIONS } from "../../cluster/history/operation-table.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
 import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/restart.ts";
-import { whyStall } from "../../cluster/members/restart-stall.ts";
-import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
-import type { Reign } from "../../cluster/state.ts";
+import { whyCommitsWouldStall } from "../../cluster/members/restart-stall.ts";
+import { whyRestartIsUseless } from "../../cluster/parameters/values-in-force.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import {
-  ableToAcknowledge,
   type ClusterSnapshot,
   isUnreachable,
-  seenPrimary,
+  reachablePrimaryOf,
+  standbysAbleToAcknowledge,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { cancelReinit } from "../../decision/replication/failed-copies.ts";
@@ -20,16 +20,16 @@ import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN } from "../http/price-document.ts";
+import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
+import { namedMember, readSnapshot, requireFollowedEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { awaitStandbys } from "./await-standbys.ts";
 import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
 
-const TIMEOUT_SECONDS = RESTART_TIMEOUT_MS / 1000;
+const DEFAULT_TIMEOUT_SECONDS = RESTART_TIMEOUT_MS / 1000;
 
 /**
  * The endpoints for planned restarts of PostgreSQL, on one member or rolling
@@ -42,7 +42,7 @@ export const restartRoutes = [
     summary: "Rolling restart of PostgreSQL",
     description:
       "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over and that loses nothing. If a limit that standbys share is lowered, the primary comes first. An unhealthy member comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in effect afterwards. Refused if commits would have to wait.",
-    query: DRY_RUN,
+    query: DRY_RUN_QUERY,
     body: RestartRequestSchema,
     price: ({ state, body }) => ({
       ...body,
@@ -65,7 +65,7 @@ export const restartRoutes = [
     description:
       "The primary shuts down cleanly and comes back as primary. If that makes no progress for 30 seconds, a failover may follow. With the strategy `switchover` another member becomes primary first.",
     params: MEMBER_PARAM,
-    query: DRY_RUN,
+    query: DRY_RUN_QUERY,
     body: MemberRestartRequestSchema,
     price: ({ state, params, body: { strategy = "in-place" } }) => ({
       change: "restart",
@@ -91,7 +91,7 @@ export const restartRoutes = [
     takesKey: false,
     async run({ ports, params }) {
       const member = namedMember(readSnapshot(ports).state, params.name);
-      if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
+      if (member.kind === "witness") throw unsuitableProblem(`${member.name} has no PostgreSQL`);
       const reloaded = await ports.ask(member.id, RELOAD, null);
       if (reloaded.ok) return describeMember(readSnapshot(ports), member);
       throw new ApiProblem({
@@ -102,23 +102,27 @@ export const restartRoutes = [
       });
     },
   }),
-  steeringRoute(
+  operationControlRoute(
     "pause",
     "Pause a rolling restart: no further member is restarted",
     "The member that is restarting comes back first.",
   ),
-  steeringRoute("resume", "Resume a paused rolling restart"),
-  steeringRoute(
+  operationControlRoute("resume", "Resume a paused rolling restart"),
+  operationControlRoute(
     "cancel",
     "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a restore test",
     "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a restore test and a restore that copies or recovers are stopped by their member, which then ends the operation.",
   ),
 ];
 
-type Steering = "pause" | "resume" | "cancel";
+type OperationControl = "pause" | "resume" | "cancel";
 
-function steeringRoute<Word extends Steering>(wish: Word, summary: string, description?: string) {
-  return command(`POST /v1/operations/:id/${wish}`, {
+function operationControlRoute<Control extends OperationControl>(
+  control: Control,
+  summary: string,
+  description?: string,
+) {
+  return command(`POST /v1/operations/:id/${control}`, {
     scope: "operator",
     group: "operations",
     summary,
@@ -126,8 +130,8 @@ function steeringRoute<Word extends Steering>(wish: Word, summary: string, descr
     params: { id: t.String({ description: "The operation's id" }) },
     body: EmptyRequestSchema,
     answers: { 200: OperationSchema },
-    repeatAs: ({ params }) => `${wish} ${params.id}`,
-    change: ({ snapshot, params, caller }) => steering(snapshot, params.id, wish, caller),
+    repeatAs: ({ params }) => `${control} ${params.id}`,
+    change: ({ snapshot, params, caller }) => controlChangeOf(snapshot, params.id, control, caller),
     show: ({ snapshot, params }) => showOperation(snapshot, params.id),
   });
 }
@@ -138,28 +142,33 @@ function steeringRoute<Word extends Steering>(wish: Word, summary: string, descr
  * A switchover can be cancelled until its primary starts to shut down. If the shutdown starts at that very
  * moment, a failover follows. So a switchover is not cancelled where a failover may lose commits.
  */
-function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering, caller: Caller): Change {
+function controlChangeOf(
+  snapshot: ClusterSnapshot,
+  operationId: string,
+  control: OperationControl,
+  caller: Caller,
+): Change {
   const { switchover, reign, operations } = snapshot.state;
   if (
-    wish === "cancel" &&
+    control === "cancel" &&
     operations.some(({ id, kind }) => id === operationId && OPERATIONS[kind].isCancellableWork)
   )
     return { kind: "cancel-host-operation", operationId };
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
   const reinit = operations.find(({ id, kind }) => id === operationId && kind === "reinitialize");
-  if (wish === "cancel" && reinit !== undefined) return cancelReinit(snapshot, reinit, by);
+  if (control === "cancel" && reinit !== undefined) return cancelReinit(snapshot, reinit, by);
   const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
-  const isEarly =
-    switchover?.operationId === operationId && reign?.fence === null && seenPrimary(snapshot) !== null;
+  const isBeforeShutdown =
+    switchover?.operationId === operationId && reign?.fence === null && reachablePrimaryOf(snapshot) !== null;
   const why = `${by} cancelled it`;
-  if (wish === "cancel" && isEarly && isLossless)
+  if (control === "cancel" && isBeforeShutdown && isLossless)
     return { kind: "abort-switchover", operationId, reason: why };
-  return wish === "cancel" && snapshot.state.upgrade?.operationId === operationId
+  return control === "cancel" && snapshot.state.upgrade?.operationId === operationId
     ? { kind: "advance-upgrade", operationId, advance: { to: "undoing", why }, notes: [] }
-    : { kind: "steer-restart", operationId, wish };
+    : { kind: "steer-restart", operationId, wish: control };
 }
 
-interface Planned {
+interface RestartOptions {
   readonly members: readonly Member[];
   readonly strategy: RestartStrategy;
   readonly onlyIfPending?: boolean;
@@ -168,27 +177,34 @@ interface Planned {
 }
 
 /** Checks everything that can be known before the restart starts, and returns the command that starts it. */
-async function planRestart(ports: ApiPorts, operationId: string, planned: Planned): Promise<Change> {
-  const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
-  const { members } = planned;
+async function planRestart(ports: ApiPorts, operationId: string, options: RestartOptions): Promise<Change> {
+  const {
+    strategy,
+    onlyIfPending = false,
+    allowStall = false,
+    timeoutSeconds = DEFAULT_TIMEOUT_SECONDS,
+  } = options;
+  const { members } = options;
   const snapshot = await awaitStandbys(
     ports,
     allowStall ? [] : members,
-    (seen, member) => whyStallWithout(seen, member) !== null,
+    (current, member) => whyStallWithout(current, member) !== null,
   );
-  const reign = requireFollowedReign(snapshot, "to restart");
-  const waiting = onlyIfPending ? members.filter((each) => isWaiting(snapshot, each)) : members;
-  if (waiting.length === 0)
+  const reign = requireFollowedEpochState(snapshot, "to restart");
+  const membersToRestart = onlyIfPending
+    ? members.filter((each) => hasPendingRestart(snapshot, each))
+    : members;
+  if (membersToRestart.length === 0)
     throw conflict(
       "not-pending",
       "No restart is pending. Nothing was restarted.",
       "After a parameter change, it takes a few seconds until 'guacamole config diff' shows the pending restart.",
     );
-  if (onlyIfPending) requireEffect(snapshot, reign, waiting);
+  if (onlyIfPending) requireRestartHasEffect(snapshot, reign, membersToRestart);
   // The targets include members without a pending restart. They may not have noticed a changed parameter yet,
   // so each is checked again when it is next in line.
   const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
-  if (!allowStall) for (const member of waiting) requireOthers(snapshot, member);
+  if (!allowStall) for (const member of membersToRestart) requireEnoughStandbys(snapshot, member);
   return {
     kind: "plan-restart",
     operationId,
@@ -200,7 +216,7 @@ async function planRestart(ports: ApiPorts, operationId: string, planned: Planne
   };
 }
 
-function isWaiting(snapshot: ClusterSnapshot, { id }: Member): boolean {
+function hasPendingRestart(snapshot: ClusterSnapshot, { id }: Member): boolean {
   return (statusOf(snapshot, id)?.pendingRestart ?? []).length > 0;
 }
 
@@ -209,15 +225,16 @@ function isWaiting(snapshot: ClusterSnapshot, { id }: Member): boolean {
  * @throws {ApiProblem} 409 if the member has no server that can be restarted now.
  */
 function instanceOf(snapshot: ClusterSnapshot, member: Member): string {
-  if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
-  if (member.isLeaving) throw unsuitable(`${member.name} is being removed`);
-  if (member.stopped !== undefined) throw unsuitable(`An operator stopped PostgreSQL on ${member.name}`);
+  if (member.kind === "witness") throw unsuitableProblem(`${member.name} has no PostgreSQL`);
+  if (member.isLeaving) throw unsuitableProblem(`${member.name} is being removed`);
+  if (member.stopped !== undefined)
+    throw unsuitableProblem(`An operator stopped PostgreSQL on ${member.name}`);
   const instance = isUnreachable(snapshot, member.id) ? undefined : statusOf(snapshot, member.id)?.instance;
   if (instance !== undefined) return instance;
-  throw unsuitable(`PostgreSQL on ${member.name} does not run, or the member does not answer`);
+  throw unsuitableProblem(`PostgreSQL on ${member.name} does not run, or the member does not answer`);
 }
 
-function unsuitable(why: string): ApiProblem {
+function unsuitableProblem(why: string): ApiProblem {
   return conflict(
     "member-unsuitable",
     `${why}. Nothing was restarted.`,
@@ -229,8 +246,12 @@ function unsuitable(why: string): ApiProblem {
  * @throws {ApiProblem} 409 `condition-not-met` if restarting these members would put no pending parameter
  * into effect.
  */
-function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members: readonly Member[]): void {
-  const why = whyInVain(
+function requireRestartHasEffect(
+  snapshot: ClusterSnapshot,
+  { primaryId }: EpochState,
+  members: readonly Member[],
+): void {
+  const why = whyRestartIsUseless(
     statusOf(snapshot, primaryId),
     members.map(({ id }) => statusOf(snapshot, id)),
   );
@@ -242,10 +263,10 @@ function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members:
  * is seen.
  */
 function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | null {
-  const [reign, primary] = [snapshot.state.reign, seenPrimary(snapshot)];
+  const [reign, primary] = [snapshot.state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null) return null;
-  return whyStall(snapshot.state, reign, member, {
-    acknowledging: ableToAcknowledge(snapshot, reign, primary),
+  return whyCommitsWouldStall(snapshot.state, reign, member, {
+    acknowledging: standbysAbleToAcknowledge(snapshot, reign, primary),
     isReached: (id) => !isUnreachable(snapshot, id),
   });
 }
@@ -254,7 +275,7 @@ function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | nu
  * Requires that enough standbys remain to acknowledge commits while this member restarts.
  * @throws {ApiProblem} 409 `restart-would-stall`.
  */
-function requireOthers(snapshot: ClusterSnapshot, member: Member): void {
+function requireEnoughStandbys(snapshot: ClusterSnapshot, member: Member): void {
   const why = whyStallWithout(snapshot, member);
   if (why === null) return;
   throw conflict(
@@ -270,7 +291,7 @@ export function requireRole(
   { id, name }: Member,
   role: "primary" | "standby" | undefined,
 ): void {
-  const present = snapshot.state.reign?.primaryId === id ? "primary" : "standby";
-  if (role === undefined || role === present) return;
-  throw conflict("condition-not-met", `${name} is ${present}, not ${role}. Nothing was changed.`);
+  const currentRole = snapshot.state.reign?.primaryId === id ? "primary" : "standby";
+  if (role === undefined || role === currentRole) return;
+  throw conflict("condition-not-met", `${name} is ${currentRole}, not ${role}. Nothing was changed.`);
 }

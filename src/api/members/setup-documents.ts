@@ -120,7 +120,10 @@ export const AdmitRequestSchema = t.Object(
 
 export type AdmitRequestDocument = Static<typeof AdmitRequestSchema>;
 
-export const MeetingSchema = t.Object({ answer: t.String({ description: "Sealed" }) }, { title: "Meeting" });
+export const DiscoveryAnswerSchema = t.Object(
+  { answer: t.String({ description: "Sealed" }) },
+  { title: "Meeting" },
+);
 
 export const AdmissionSchema = t.Object(
   {

@@ -9,11 +9,11 @@ import { FEATURE_LEVEL_HEADER } from "./request-admission.ts";
 import {
   AdmissionSchema,
   AdmitRequestSchema,
+  DiscoveryAnswerSchema,
   FormedSchema,
   FormRequestSchema,
   JoinedSchema,
   JoinRequestSchema,
-  MeetingSchema,
 } from "./setup-documents.ts";
 
 /**
@@ -76,7 +76,7 @@ export const setupRoutes = [
     summary: 'Answer a member that looks for its cluster (`init = "auto"`)',
     description: "Question and answer are encrypted with the secret that the files of all hosts share.",
     query: { question: t.String({ maxLength: 2_000, description: "Sealed" }) },
-    answers: { 200: MeetingSchema },
+    answers: { 200: DiscoveryAnswerSchema },
     async handle({ ports, query }) {
       const answer = await ports.answerDiscovery(query.question);
       if (answer !== null) return { answer };

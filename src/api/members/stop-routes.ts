@@ -1,13 +1,17 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
-import { ableToAcknowledge, type ClusterSnapshot, seenPrimary } from "../../decision/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  reachablePrimaryOf,
+  standbysAbleToAcknowledge,
+} from "../../decision/cluster-snapshot.ts";
 import { awaitTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN } from "../http/price-document.ts";
+import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
+import { namedMember, readSnapshot, requireFollowedEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { awaitStandbys } from "./await-standbys.ts";
 import { StopRequestSchema } from "./member-documents.ts";
@@ -22,14 +26,14 @@ export const stopRoutes = [
     description:
       "It stays stopped until `start`, also after a reboot. A primary switches over first. PostgreSQL stops once no commit relies on this member; the request is refused if commits would have to wait.",
     params: MEMBER_PARAM,
-    query: DRY_RUN,
+    query: DRY_RUN_QUERY,
     body: StopRequestSchema,
     price: ({ state, params }) => ({ change: "stop", memberIds: [namedMember(state, params.name).id] }),
     repeatAs: ({ params }) => `stop ${params.name}`,
     async change({ ports, snapshot, state, params, body: { reason, isHostAway, ifRole } }, operationId) {
       const member = namedMember(state, params.name);
       requireRole(snapshot, member, ifRole);
-      await requireOthers(ports, member);
+      await requireStoppable(ports, member);
       return {
         kind: "stop-member",
         memberId: member.id,
@@ -62,21 +66,25 @@ export const stopRoutes = [
  *
  * @throws {ApiProblem} 409 if the member cannot be stopped.
  */
-async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
+async function requireStoppable(ports: ApiPorts, member: Member): Promise<void> {
   const { name, id, kind, stopped } = member;
   if (kind === "witness")
     throw conflict(
       "member-unsuitable",
       `${name} has no PostgreSQL. Its host can be switched off as long as a majority of the voters keeps running.`,
     );
-  const reign = requireFollowedReign(readSnapshot(ports), "to stop");
+  const reign = requireFollowedEpochState(readSnapshot(ports), "to stop");
   if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, "needed");
-  const snapshot = await awaitStandbys(ports, [member], (seen) => lackWithout(seen, id) !== null);
-  const lack = lackWithout(snapshot, id);
-  if (lack === null) return;
+  const snapshot = await awaitStandbys(
+    ports,
+    [member],
+    (current) => standbyShortageWithout(current, id) !== null,
+  );
+  const shortage = standbyShortageWithout(snapshot, id);
+  if (shortage === null) return;
   throw conflict(
     "stop-would-block",
-    `Commits need ${lack.k} synchronous ${lack.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
+    `Commits need ${shortage.k} synchronous ${shortage.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
     "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
   );
 }
@@ -85,13 +93,13 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
  * Returns the number `k` of synchronous standbys that commits need, if too few would remain without this
  * member. Returns null if commits can go on, or if no primary is seen.
  */
-function lackWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
+function standbyShortageWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
   const { state } = snapshot;
-  const [reign, primary] = [state.reign, seenPrimary(snapshot)];
+  const [reign, primary] = [state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null || mayDegrade(state.spec)) return null;
   const { primaryId, cohort } = reign;
   if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
-  const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
+  const remainingIds = standbysAbleToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
   // If the primary is stopped, one of the remaining standbys becomes primary, and is then no standby.
-  return left.length - (primaryId === id ? 1 : 0) >= cohort.k ? null : { k: cohort.k };
+  return remainingIds.length - (primaryId === id ? 1 : 0) >= cohort.k ? null : { k: cohort.k };
 }

@@ -4,7 +4,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { conflict } from "../http/problem.ts";
-import { heardStatusOf, upgradeOf } from "./describe-releases.ts";
+import { statusIfReachable, upgradeOf } from "./describe-releases.ts";
 
 const UpgradeSchema = t.Object(
   {
@@ -44,7 +44,7 @@ export const upgradeRoutes = [
       "Otherwise it finishes a day after the last member was upgraded. Afterwards members use new features, and the old release cannot open their data directories.",
     answers: { 200: UpgradeSchema },
     repeatAs: "upgrade-finish",
-    change: ({ snapshot }) => ({ kind: "raise-feature-level", level: requirePending(snapshot).level }),
+    change: ({ snapshot }) => ({ kind: "raise-feature-level", level: requirePendingUpgrade(snapshot).level }),
     show: ({ snapshot }) => describeUpgrade(snapshot),
   }),
 ];
@@ -53,7 +53,7 @@ function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
   const upgrade = upgradeOf(snapshot);
   return {
     members: snapshot.state.members.map(({ id, name }) => {
-      const status = heardStatusOf(snapshot, id);
+      const status = statusIfReachable(snapshot, id);
       return { name, release: status === null ? null : (status.release ?? status.version) };
     }),
     featureLevel: snapshot.state.featureLevel,
@@ -65,14 +65,16 @@ function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
  * Returns the upgrade that can be finished now.
  * @throws {ApiProblem} 409 `upgrade-not-pending` if there is none.
  */
-function requirePending(snapshot: ClusterSnapshot): PendingUpgrade {
+function requirePendingUpgrade(snapshot: ClusterSnapshot): PendingUpgrade {
   const upgrade = upgradeOf(snapshot);
   if (upgrade !== null) return upgrade;
-  const silent = snapshot.state.members.filter(({ id }) => heardStatusOf(snapshot, id) === null);
-  const names = silent.map(({ name }) => name).join(", ");
+  const unreachableMembers = snapshot.state.members.filter(
+    ({ id }) => statusIfReachable(snapshot, id) === null,
+  );
+  const names = unreachableMembers.map(({ name }) => name).join(", ");
   throw conflict(
     "upgrade-not-pending",
-    silent.length === 0
+    unreachableMembers.length === 0
       ? "There is no upgrade to finish: it is finished, or a member still runs the old release."
       : `The upgrade cannot be finished while the release of these members is unknown: ${names}.`,
     "'guacamole upgrade' shows the release of each member.",

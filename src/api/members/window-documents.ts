@@ -2,12 +2,12 @@
 import { type Static, t } from "elysia";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 
-const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
+const oneLineText = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
 
 const fields = {
-  schedule: line("When a window opens: a crontab expression, or `every 6h`"),
-  duration: line("How long it stays open, such as `2h`: from 1s to 7d"),
-  timeZone: t.Optional(line("Time zone of the schedule, such as `Europe/Berlin`. Default: UTC")),
+  schedule: oneLineText("When a window opens: a crontab expression, or `every 6h`"),
+  duration: oneLineText("How long it stays open, such as `2h`: from 1s to 7d"),
+  timeZone: t.Optional(oneLineText("Time zone of the schedule, such as `Europe/Berlin`. Default: UTC")),
   restartPending: t.Boolean({ description: "Pending restarts run automatically in the window" }),
 };
 

@@ -24,7 +24,8 @@ export const windowRoutes = [
     body: WindowChangeSchema,
     answers: { 200: WindowSchema },
     repeatAs: "maintenance-window",
-    change: (call) => changeSections(call, { maintenance: changed(call.state.spec.maintenance, call.body) }),
+    change: (call) =>
+      changeSections(call, { maintenance: changedWindowOf(call.state.spec.maintenance, call.body) }),
     show,
   }),
   specChange("DELETE /v1/maintenance-window", {
@@ -47,10 +48,10 @@ function show({ state, ports }: ClusterCall) {
  * Returns the maintenance window with the request's fields applied.
  * @throws {ApiProblem} 422 if the result is incomplete or invalid.
  */
-function changed(present: MaintenanceSpec | undefined, change: WindowChange): MaintenanceSpec {
-  const wanted = { restartPending: true, ...(present && describeMaintenance(present)), ...change };
-  const { schedule, duration } = wanted;
+function changedWindowOf(current: MaintenanceSpec | undefined, change: WindowChange): MaintenanceSpec {
+  const merged = { restartPending: true, ...(current && describeMaintenance(current)), ...change };
+  const { schedule, duration } = merged;
   if (schedule === undefined || duration === undefined)
     throw contradiction("maintenance", "a new window needs a schedule and a duration");
-  return maintenanceFrom({ ...wanted, schedule, duration });
+  return maintenanceFrom({ ...merged, schedule, duration });
 }

@@ -1,10 +1,10 @@
 import { t } from "elysia";
 import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
-import { SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
+import { CONFIRMABLE_SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
 import { command } from "../http/endpoint.ts";
 import { closed } from "../http/schema.ts";
 
-const SubjectSchema = t.Union(SUBJECTS.map((subject) => t.Literal(subject)));
+const SubjectSchema = t.Union(CONFIRMABLE_SUBJECTS.map((subject) => t.Literal(subject)));
 
 /** The route that clears warnings which remain until a person confirms that their cause is intended. */
 export const confirmationRoutes = [
@@ -15,7 +15,7 @@ export const confirmationRoutes = [
     description:
       "The warning's hint names its subject. A subject without a warning changes nothing: nothing is confirmed in advance.",
     body: t.Object(
-      { subjects: t.Array(SubjectSchema, { minItems: 1, maxItems: SUBJECTS.length }) },
+      { subjects: t.Array(SubjectSchema, { minItems: 1, maxItems: CONFIRMABLE_SUBJECTS.length }) },
       { ...closed, title: "ConfirmSubjects", examples: [{ subjects: ["retention"] }] },
     ),
     answers: {
@@ -29,6 +29,8 @@ export const confirmationRoutes = [
       // on the command is always proposed, because this member's copy of the state may be behind.
       return state.featureLevel < 7 ? null : { kind: "confirm", subjects: body.subjects };
     },
-    show: ({ state }) => ({ unconfirmed: SUBJECTS.filter((subject) => isUnconfirmed(state, subject)) }),
+    show: ({ state }) => ({
+      unconfirmed: CONFIRMABLE_SUBJECTS.filter((subject) => isUnconfirmed(state, subject)),
+    }),
   }),
 ];

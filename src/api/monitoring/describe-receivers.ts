@@ -10,14 +10,14 @@ export function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
     .filter(({ id }) => !isUnreachable(snapshot, id))
     .flatMap(({ id, name }) => (statusOf(snapshot, id)?.receivers ?? []).map((each) => ({ ...each, name })))
     .filter(({ isFailingLong }) => isFailingLong);
-  return [...Map.groupBy(failing, ({ id }) => id)].map(([id, same]) => {
-    const reporters = same.map(({ name }) => name);
-    const what = same[0]?.kind === "webhook" ? "the webhook" : "the on-event hook";
+  return [...Map.groupBy(failing, ({ id }) => id)].map(([id, reportsOfReceiver]) => {
+    const reporters = reportsOfReceiver.map(({ name }) => name);
+    const receiverName = reportsOfReceiver[0]?.kind === "webhook" ? "the webhook" : "the on-event hook";
     return {
       code: "notifications-failing",
       about: id,
       reporters,
-      text: `Notifications from ${reporters.join(", ")} do not reach ${what}: ${same[0]?.problem}.`,
+      text: `Notifications from ${reporters.join(", ")} do not reach ${receiverName}: ${reportsOfReceiver[0]?.problem}.`,
       hint: "They are queued until the receiver accepts them. 'guacamole notify test' shows its response to each host.",
     };
   });

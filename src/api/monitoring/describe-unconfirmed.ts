@@ -1,7 +1,7 @@
 /** Describes the warnings that remain until somebody runs `guacamole confirm`. */
 import type { Unconfirmed } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { describeEnded } from "../backup/describe-protections.ts";
+import { describeEndedProtection } from "../backup/describe-protections.ts";
 import { describePausedRetention, describeRecoveredTokens } from "../backup/describe-recovered.ts";
 import { toInstant } from "../http/instant.ts";
 import type { Warning } from "../status/warning.ts";
@@ -23,6 +23,6 @@ function warningOf(state: ClusterState, { subject, atMs, by }: Unconfirmed): War
   if (subject === "lost-commits" || subject === "left-slots" || subject === "unlinked-site") return null;
   if (subject === "recovered-tokens") return describeRecoveredTokens(state, atMs);
   if (subject === "recovered-retention") return describePausedRetention(state);
-  const who = state.tokens.find(({ id }) => id === by)?.name ?? by;
-  return describeEnded(state, subject, `by ${who} at ${toInstant(atMs)}`);
+  const callerName = state.tokens.find(({ id }) => id === by)?.name ?? by;
+  return describeEndedProtection(state, subject, `by ${callerName} at ${toInstant(atMs)}`);
 }

@@ -20,8 +20,8 @@ export const metricsRoutes = [
       const host = await ports.measureHost();
       const snapshot = tryReadSnapshot(ports);
       const pooler = snapshot && (await poolerReportOf(snapshot, snapshot.selfId, ports));
-      const seen = snapshot === null || host === null ? null : { ...snapshot, host, pooler };
-      return asMetrics(renderMetrics(ports, seen) + patroniMetrics(ports));
+      const measured = snapshot === null || host === null ? null : { ...snapshot, host, pooler };
+      return asMetrics(renderMetrics(ports, measured) + patroniMetrics(ports));
     },
   }),
   plain(`GET ${PATRONI_METRICS_PATH}`, {

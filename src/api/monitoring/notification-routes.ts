@@ -1,13 +1,13 @@
 import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
 import { TEST_RECEIVERS } from "../../cluster/monitoring/calls.ts";
-import { heardStatus } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { action } from "../http/endpoint.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { closed, memberName, orNull } from "../http/schema.ts";
 
-const TrialsSchema = t.Object(
+const TestResultsSchema = t.Object(
   {
     trials: t.Array(
       t.Object({
@@ -35,26 +35,26 @@ export const notificationRoutes = [
     description:
       "To the webhook and the hook on-event that the host's guacamole.toml names. It is sent once, whatever [notify] chooses.",
     body: t.Object({ member: t.Optional(memberName) }, closed),
-    answers: { 200: TrialsSchema },
+    answers: { 200: TestResultsSchema },
     takesKey: false,
     async run({ ports, body }) {
       const snapshot = readSnapshot(ports);
       const { state } = snapshot;
-      const tryFrom = async ({ id, name: member }: Member) => {
-        const status = heardStatus(snapshot, id);
+      const testReceiversOf = async ({ id, name: member }: Member) => {
+        const status = currentStatusOf(snapshot, id);
         // A member without `receivers` in its status has none to test. Members of earlier releases never have
         // any, and do not know this call.
         if (status !== null && status.receivers === undefined) return [];
-        const asked = await ports.ask(id, TEST_RECEIVERS, null);
-        if (!asked.ok)
+        const answer = await ports.ask(id, TEST_RECEIVERS, null);
+        if (!answer.ok)
           return [
-            { member, receiver: null, isOk: false, detail: `no answer from the member: ${asked.error}` },
+            { member, receiver: null, isOk: false, detail: `no answer from the member: ${answer.error}` },
           ];
-        return asked.value.map((trial) => ({ member, ...trial }));
+        return answer.value.map((result) => ({ member, ...result }));
       };
       const members = body.member === undefined ? state.members : [namedMember(state, body.member)];
-      const trials = await Promise.all(members.map(tryFrom));
-      return { trials: trials.flat(), sendsEvents: state.featureLevel >= NOTIFYING_LEVEL };
+      const resultsByMember = await Promise.all(members.map(testReceiversOf));
+      return { trials: resultsByMember.flat(), sendsEvents: state.featureLevel >= NOTIFYING_LEVEL };
     },
   }),
 ];

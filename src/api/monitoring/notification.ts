@@ -14,10 +14,10 @@ import { memberById } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeEvent } from "../history/describe-event.ts";
 
-export interface Choice {
+export interface NotificationFilter {
   /**
    * The names of the events to send. A trailing `*` matches any suffix. If the list is empty, the warnings
-   * and the events in `NOTABLE` are sent.
+   * and the events in `DEFAULT_EVENT_SEVERITIES` are sent.
    */
   readonly events: readonly string[];
   readonly minSeverity: Severity;
@@ -27,7 +27,7 @@ export interface Choice {
  * The events that are sent by default besides warnings, with their severities. Other events have the severity
  * `info`, with the exceptions in `severityOf`.
  */
-const NOTABLE: ReadonlyMap<string, Severity> = new Map<EventName, Severity>([
+const DEFAULT_EVENT_SEVERITIES: ReadonlyMap<string, Severity> = new Map<EventName, Severity>([
   ["primary.fenced", "critical"],
   ["primary.promoted", "info"],
   ["switchover.aborted", "warning"],
@@ -45,7 +45,7 @@ const NOTABLE: ReadonlyMap<string, Severity> = new Map<EventName, Severity>([
   ["break-glass.left-behind", "critical"],
 ]);
 
-/** Checks whether a pattern from `Choice.events` matches an event's name. */
+/** Checks whether a pattern from `NotificationFilter.events` matches an event's name. */
 export function matchesName(pattern: string, name: string): boolean {
   return pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
 }
@@ -54,14 +54,16 @@ export function matchesName(pattern: string, name: string): boolean {
  * Checks whether the event is to be sent. Entries of the audit trail are never sent, because reading them
  * needs a permission.
  */
-export function isChosen({ events, minSeverity }: Choice, event: ClusterEvent): boolean {
+export function isChosen({ events, minSeverity }: NotificationFilter, event: ClusterEvent): boolean {
   const { name, audit } = event;
-  const isNamed =
+  const isNameSelected =
     events.length === 0
-      ? isWarning(event) || NOTABLE.has(name)
+      ? isWarning(event) || DEFAULT_EVENT_SEVERITIES.has(name)
       : events.some((each) => matchesName(each, name));
   return (
-    audit === undefined && isNamed && SEVERITIES.indexOf(severityOf(event)) <= SEVERITIES.indexOf(minSeverity)
+    audit === undefined &&
+    isNameSelected &&
+    SEVERITIES.indexOf(severityOf(event)) <= SEVERITIES.indexOf(minSeverity)
   );
 }
 
@@ -78,17 +80,17 @@ export function notificationOf(
   const cluster = state.name;
   const sender = memberById(state, selfId);
   const { name, at, message, fields } = describeEvent({ ...event, id: 0 });
-  const { text: _text, hint: said, ...rest } = fields;
+  const { text: _text, hint: hintField, ...otherFields } = fields;
   const severity = severityOf(event);
   const code = codeOf(event);
-  const hint = typeof said === "string" ? said : null;
+  const hint = typeof hintField === "string" ? hintField : null;
   const link = code === null || sender === undefined ? null : remedyLink(sender.apiAddress, code);
   const lines =
     name === "warning.ended"
       ? [`[${cluster}] resolved, ${message}`]
       : [`[${cluster}] ${severity}: ${message}`, hint, link];
   const text = lines.flatMap((line) => line?.replace(/\p{Cc}+/gu, " ") ?? []).join("\n");
-  return { id, name, at, cluster, severity, message, hint, link, details: rest, text };
+  return { id, name, at, cluster, severity, message, hint, link, details: otherFields, text };
 }
 
 function isWarning({ name }: ClusterEvent): boolean {
@@ -114,5 +116,5 @@ function severityOf(event: ClusterEvent): Severity {
   if (code !== null) return WARNINGS[code].severity;
   if (isWarning(event) || name === "notifications.lost") return "warning";
   if (name === "primary.fenced" && fields["reason"] === "switchover") return "info";
-  return NOTABLE.get(name) ?? "info";
+  return DEFAULT_EVENT_SEVERITIES.get(name) ?? "info";
 }

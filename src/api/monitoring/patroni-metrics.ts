@@ -6,7 +6,7 @@ import { renderFamily } from "./prometheus-text.ts";
 /** The path of these metrics on the API's port. It needs no token. */
 export const PATRONI_METRICS_PATH = "/metrics/patroni";
 
-type Figure = readonly [name: string, type: "gauge" | "counter", help: string, value: number];
+type PatroniMetric = readonly [name: string, type: "gauge" | "counter", help: string, value: number];
 
 /** Renders the metrics in Prometheus' text format. As in Patroni, an unknown number is reported as 0. */
 export function renderPatroniMetrics(
@@ -18,99 +18,109 @@ export function renderPatroniMetrics(
   const status = describeForMonitoring(snapshot, name, version, wallMs);
   const xlog = (status["xlog"] ?? {}) as Readonly<Record<string, unknown>>;
   const [isPrimary, isReplica] = ["primary", "replica"].map((role) => status["role"] === role);
-  const count = (value: unknown) => (typeof value === "number" ? value : Number(value === true));
-  const figures: readonly Figure[] = [
-    ["patroni_version", "gauge", "Version of Patroni whose interface this is, without periods.", semver()],
-    ["patroni_postgres_running", "gauge", "1 if PostgreSQL runs here.", count(status["state"] === "running")],
+  const toNumber = (value: unknown) => (typeof value === "number" ? value : Number(value === true));
+  const metrics: readonly PatroniMetric[] = [
+    [
+      "patroni_version",
+      "gauge",
+      "Version of Patroni whose interface this is, without periods.",
+      patroniVersionNumber(),
+    ],
+    [
+      "patroni_postgres_running",
+      "gauge",
+      "1 if PostgreSQL runs here.",
+      toNumber(status["state"] === "running"),
+    ],
     [
       "patroni_postmaster_start_time",
       "gauge",
       "When PostgreSQL started, in seconds since 1970, 0 if unknown.",
       Date.parse(String(status["postmaster_start_time"])) / 1_000 || 0,
     ],
-    ["patroni_primary", "gauge", "1 if this member is the primary.", count(isPrimary)],
-    ["patroni_master", "gauge", "1 if this member is the primary.", count(isPrimary)],
-    ["patroni_replica", "gauge", "1 if this member is a standby.", count(isReplica)],
+    ["patroni_primary", "gauge", "1 if this member is the primary.", toNumber(isPrimary)],
+    ["patroni_master", "gauge", "1 if this member is the primary.", toNumber(isPrimary)],
+    ["patroni_replica", "gauge", "1 if this member is a standby.", toNumber(isReplica)],
     [
       "patroni_standby_leader",
       "gauge",
       "1 if this member streams from a primary elsewhere.",
-      count(status["role"] === "standby_leader"),
+      toNumber(status["role"] === "standby_leader"),
     ],
     ["patroni_sync_standby", "gauge", "Always 0: synchronous standbys are a quorum.", 0],
     [
       "patroni_quorum_standby",
       "gauge",
       "1 if commits wait for this member or others.",
-      count(status["quorum_standby"]),
+      toNumber(status["quorum_standby"]),
     ],
     [
       "patroni_xlog_location",
       "counter",
       "WAL position of the primary, 0 elsewhere.",
-      count(xlog["location"]),
+      toNumber(xlog["location"]),
     ],
     [
       "patroni_xlog_received_location",
       "counter",
       "WAL received by a standby.",
-      count(xlog["received_location"]),
+      toNumber(xlog["received_location"]),
     ],
     [
       "patroni_xlog_replayed_location",
       "counter",
       "WAL replayed by a standby.",
-      count(xlog["replayed_location"]),
+      toNumber(xlog["replayed_location"]),
     ],
-    ["patroni_xlog_paused", "gauge", "1 if replay is paused on a standby.", count(xlog["paused"])],
+    ["patroni_xlog_paused", "gauge", "1 if replay is paused on a standby.", toNumber(xlog["paused"])],
     [
       "patroni_postgres_streaming",
       "gauge",
       "1 if this standby streams.",
-      count(status["replication_state"] === "streaming"),
+      toNumber(status["replication_state"] === "streaming"),
     ],
     [
       "patroni_postgres_server_version",
       "gauge",
       "Version of PostgreSQL, 0 if unknown.",
-      count(status["server_version"]),
+      toNumber(status["server_version"]),
     ],
     [
       "patroni_postgres_timeline",
       "counter",
       "Timeline of PostgreSQL, 0 if unknown.",
-      count(status["timeline"]),
+      toNumber(status["timeline"]),
     ],
     [
       "patroni_cluster_unlocked",
       "gauge",
       "1 if the cluster has no primary.",
-      count(status["cluster_unlocked"]),
+      toNumber(status["cluster_unlocked"]),
     ],
     ["patroni_failsafe_mode_is_active", "gauge", "Always 0: there is no such mode.", 0],
     [
       "patroni_dcs_last_seen",
       "gauge",
       "When a Raft leader was known, in seconds since 1970.",
-      count(status["dcs_last_seen"]),
+      toNumber(status["dcs_last_seen"]),
     ],
     [
       "patroni_pending_restart",
       "gauge",
       "1 if PostgreSQL needs a restart here.",
-      count(status["pending_restart"]),
+      toNumber(status["pending_restart"]),
     ],
-    ["patroni_is_paused", "gauge", "1 if automatic failover is paused.", count(status["pause"])],
+    ["patroni_is_paused", "gauge", "1 if automatic failover is paused.", toNumber(status["pause"])],
   ];
   const labels = [snapshot?.state.name ?? "", name];
-  return figures
-    .map(([figure, type, help, value]) =>
-      renderFamily({ name: figure, type, help, labels: ["scope", "name"] }, [{ labels, value }]),
+  return metrics
+    .map(([metricName, type, help, value]) =>
+      renderFamily({ name: metricName, type, help, labels: ["scope", "name"] }, [{ labels, value }]),
     )
     .join("");
 }
 
 /** Returns the emulated Patroni version as one number: 4.1.0 becomes 40100. */
-function semver(): number {
+function patroniVersionNumber(): number {
   return PATRONI_VERSION.split(".").reduce((sum, part) => sum * 100 + Number(part), 0);
 }

@@ -1,13 +1,13 @@
 import { t } from "elysia";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { LACKS, productionLacks } from "../../decision/monitoring/production-lacks.ts";
+import { PRODUCTION_GAP_CODES, productionGaps } from "../../decision/monitoring/production-lacks.ts";
 import { read } from "../http/endpoint.ts";
 import { orNull } from "../http/schema.ts";
 
 const ProductionSchema = t.Object({
   lacks: t.Array(
     t.Object({
-      code: t.String({ description: `One of ${LACKS.join(", ")}` }),
+      code: t.String({ description: `One of ${PRODUCTION_GAP_CODES.join(", ")}` }),
       text: t.String(),
       command: t.String({ description: "A line for the shell. Words in capitals are to be replaced" }),
       note: orNull(t.String({ description: "What else it takes" })),
@@ -24,7 +24,7 @@ export const productionRoutes = [
     answers: { 200: ProductionSchema },
     show: ({ snapshot }) => {
       const statuses = snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id) ?? []);
-      return { lacks: [...productionLacks(snapshot.state, statuses)] };
+      return { lacks: [...productionGaps(snapshot.state, statuses)] };
     },
   }),
 ];

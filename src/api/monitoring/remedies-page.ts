@@ -1,4 +1,4 @@
-import { TROUBLES } from "../../cluster/monitoring/warning-codes.ts";
+import { PROBLEM_DEFINITIONS } from "../../cluster/monitoring/warning-codes.ts";
 import { page } from "../http/page.ts";
 
 /**
@@ -6,7 +6,7 @@ import { page } from "../http/page.ts";
  * cluster, so it needs no token.
  */
 export function remediesPage(): Response {
-  const sections = Object.entries(TROUBLES)
+  const sections = Object.entries(PROBLEM_DEFINITIONS)
     .toSorted(([one], [other]) => one.localeCompare(other))
     .map(
       ([code, { severity, meaning, remedy }]) => `<section id="${code}">

@@ -34,12 +34,13 @@ export const supportRoutes = [
     query: { member: t.String({ maxLength: 100, description: "The member's name", examples: ["m1"] }) },
     answers: { 200: MemberFilesSchema },
     isSecret: true,
-    handle: ({ ports, query }) => collect(ports, namedMember(readSnapshot(ports).state, query.member, 404)),
+    handle: ({ ports, query }) =>
+      collectMemberFiles(ports, namedMember(readSnapshot(ports).state, query.member, 404)),
   }),
 ];
 
 /** Fetches a member's files one at a time, so that heartbeats can use the connection between two files. */
-async function collect(ports: ApiPorts, { id, name: member }: Member): Promise<MemberFiles> {
+async function collectMemberFiles(ports: ApiPorts, { id, name: member }: Member): Promise<MemberFiles> {
   const files: SupportFile[] = [];
   for (const name of SUPPORT_FILES) {
     const answer = await ports.ask(id, SUPPORT_FILE, { name });

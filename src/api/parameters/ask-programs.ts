@@ -2,7 +2,11 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { isCustom } from "../../cluster/parameters/check-parameters.ts";
-import { type ServerSettings, type SettingKind, trialOf } from "../../cluster/parameters/server-settings.ts";
+import {
+  type ServerSettings,
+  type SettingDefinition,
+  testResultOf,
+} from "../../cluster/parameters/server-settings.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -12,27 +16,37 @@ import type { ApiPorts } from "../http/ports.ts";
  * enough, because all hosts need the same major version, and each query costs an `initdb`. The answer has the
  * definitions of PostgreSQL's built-in parameters among `names`, and no values.
  */
-export async function askPrograms(
+export async function readParameterDefinitions(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   names: readonly string[],
 ): Promise<Result<ServerSettings, string>> {
-  const reached = stayingDataMembers(snapshot.state).filter(({ id }) => !isUnreachable(snapshot, id));
-  const asked = reached.find(({ id }) => id === snapshot.selfId) ?? reached[0];
-  if (asked === undefined) return err("no member with PostgreSQL can be reached");
-  const own = names.filter((name) => !isCustom(name));
-  if (own.length === 0) return ok(withoutValues([]));
-  const trial = trialOf(await ports.ask(asked.id, TRY_PARAMETERS, { parameters: {}, names: own }));
-  if (trial.kind !== "fits") return err(`${asked.name}: ${trial.why}`);
-  return trial.libraries === undefined
-    ? err(`PostgreSQL on ${asked.name} did not list its parameters; its supervisor's log says why`)
-    : ok(withoutValues(trial.libraries.settings));
+  const reachableMembers = stayingDataMembers(snapshot.state).filter(
+    ({ id }) => !isUnreachable(snapshot, id),
+  );
+  const askedMember = reachableMembers.find(({ id }) => id === snapshot.selfId) ?? reachableMembers[0];
+  if (askedMember === undefined) return err("no member with PostgreSQL can be reached");
+  const builtInNames = names.filter((name) => !isCustom(name));
+  if (builtInNames.length === 0) return ok(withoutValues([]));
+  const result = testResultOf(
+    await ports.ask(askedMember.id, TRY_PARAMETERS, { parameters: {}, names: builtInNames }),
+  );
+  if (result.kind !== "fits") return err(`${askedMember.name}: ${result.why}`);
+  return result.libraries === undefined
+    ? err(`PostgreSQL on ${askedMember.name} did not list its parameters; its supervisor's log says why`)
+    : ok(withoutValues(result.libraries.settings));
 }
 
-function withoutValues(kinds: readonly SettingKind[]): ServerSettings {
-  const unset = { setting: "", source: "default", sourceFile: null, pendingRestart: false, description: "" };
+function withoutValues(definitions: readonly SettingDefinition[]): ServerSettings {
+  const emptyValue = {
+    setting: "",
+    source: "default",
+    sourceFile: null,
+    pendingRestart: false,
+    description: "",
+  };
   return {
-    settings: kinds.map((kind) => ({ ...kind, ...unset })),
+    settings: definitions.map((definition) => ({ ...definition, ...emptyValue })),
     prefixes: [],
     fileErrors: [],
     takenOut: [],

@@ -1,10 +1,14 @@
 /** Builds the API document with the configured and the active values of PostgreSQL's parameters. */
 import type { MemberId } from "../../base/ids.ts";
-import { mapValues, own } from "../../base/records.ts";
+import { mapValues, ownProperty } from "../../base/records.ts";
 import type { Result } from "../../base/result.ts";
-import { isInEffect, PRELOADED, settingNamed } from "../../cluster/parameters/check-parameters.ts";
+import {
+  isInEffect,
+  SHARED_PRELOAD_LIBRARIES,
+  settingNamed,
+} from "../../cluster/parameters/check-parameters.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
-import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
+import { whyManagedByGuacamole } from "../../cluster/parameters/parameter-rules.ts";
 import { normalizeValue, rangeOf, showValue } from "../../cluster/parameters/parameter-value.ts";
 import {
   type DesiredParameter,
@@ -20,7 +24,7 @@ import type {
   ServerSettings,
 } from "../../cluster/parameters/server-settings.ts";
 import { isSameValue } from "../../cluster/parameters/shown-value.ts";
-import { type Hides, maskedSetting } from "../../cluster/spec/secrets.ts";
+import { type HidingRule, maskedSetting } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
@@ -28,11 +32,11 @@ import type { ParametersDocument } from "./parameter-documents.ts";
 
 type ParameterDocument = ParametersDocument["parameters"][number];
 /** Each member's answer to a request for its server's settings, or the reason why it did not answer. */
-export type Answers = ReadonlyMap<MemberId, Result<ServerSettings, string>>;
+export type SettingsAnswers = ReadonlyMap<MemberId, Result<ServerSettings, string>>;
 
 export interface ParametersView {
   readonly state: ClusterState;
-  readonly answers: Answers;
+  readonly answers: SettingsAnswers;
   /**
    * The parameters to describe. If null, the document has the configured parameters and all that the servers
    * have reported.
@@ -43,26 +47,38 @@ export interface ParametersView {
   /**
    * Decides which values are masked for the caller. Null if the caller may see everything, even passwords.
    */
-  readonly hides: Hides | null;
+  readonly hides: HidingRule | null;
 }
 
 export function describeParameters(view: ParametersView): ParametersDocument {
   const { state, answers, names, notices, hides, unapplied = [] } = view;
   const layers = state.spec.postgres?.parameters ?? {};
-  const asked = [...answers].flatMap(([id, answer]) => (answer.ok ? [{ id, said: answer.value }] : []));
-  const of = (name: string) => asked.flatMap(({ said }) => settingNamed(said, name) ?? [])[0] ?? null;
-  const perMember = (list: (said: ServerSettings) => readonly string[]) =>
-    asked.flatMap(({ id, said }) => {
-      const found = [...list(said)];
-      return found.length === 0 ? [] : [{ member: memberName(state, id), names: found }];
+  const answeredMembers = [...answers].flatMap(([id, answer]) =>
+    answer.ok ? [{ id, said: answer.value }] : [],
+  );
+  const firstSettingNamed = (name: string) =>
+    answeredMembers.flatMap(({ said: reported }) => settingNamed(reported, name) ?? [])[0] ?? null;
+  const namesByMember = (selectNames: (reported: ServerSettings) => readonly string[]) =>
+    answeredMembers.flatMap(({ id, said: reported }) => {
+      const selectedNames = [...selectNames(reported)];
+      return selectedNames.length === 0 ? [] : [{ member: memberName(state, id), names: selectedNames }];
     });
   return {
     generation: state.generation,
-    desired: describeLayers(state, layers, (value, name) => shown(name, value, hides) ?? value),
+    desired: describeLayers(state, layers, (value, name) => visibleValue(name, value, hides) ?? value),
     drift: state.spec.postgres?.drift ?? "correct",
-    parameters: shownNames(layers, asked, names).map((name) => ({
-      ...describeKind(layers, name, of(name), of(PRELOADED)?.pendingRestart === true),
-      overrides: describeOverrides(name, own(asked[0]?.said.overrides, name.toLowerCase()), hides),
+    parameters: namesToDescribe(layers, answeredMembers, names).map((name) => ({
+      ...describeDefinition(
+        layers,
+        name,
+        firstSettingNamed(name),
+        firstSettingNamed(SHARED_PRELOAD_LIBRARIES)?.pendingRestart === true,
+      ),
+      overrides: describeOverrides(
+        name,
+        ownProperty(answeredMembers[0]?.said.overrides, name.toLowerCase()),
+        hides,
+      ),
       members: stayingDataMembers(state).map((member) => {
         const answer = answers.get(member.id);
         const setting = answer?.ok === true ? settingNamed(answer.value, name) : null;
@@ -76,25 +92,25 @@ export function describeParameters(view: ParametersView): ParametersDocument {
           member: member.name,
           role,
           ...value,
-          desired: shown(name, wanted, hides),
-          effective: shown(name, effective, hides),
+          desired: visibleValue(name, wanted, hides),
+          effective: visibleValue(name, effective, hides),
         };
       }),
     })),
-    pendingRestart: perMember(({ settings }) =>
+    pendingRestart: namesByMember(({ settings }) =>
       settings.filter(({ pendingRestart }) => pendingRestart).map(({ name }) => name),
     ),
-    alterSystem: asked.flatMap(({ id, said }) =>
-      alteredOn(said).map(({ name, value }) => ({
+    alterSystem: answeredMembers.flatMap(({ id, said: reported }) =>
+      alterSystemValuesOf(reported).map(({ name, value }) => ({
         member: memberName(state, id),
         name,
-        value: shown(name, value, hides) ?? "",
+        value: visibleValue(name, value, hides) ?? "",
       })),
     ),
-    takenOut: perMember(({ takenOut }) => takenOut),
-    rewritten: perMember(({ rewritten = [] }) => rewritten),
-    fileErrors: asked.flatMap(({ id, said }) =>
-      said.fileErrors.map((each) => ({ member: memberName(state, id), ...each })),
+    takenOut: namesByMember(({ takenOut }) => takenOut),
+    rewritten: namesByMember(({ rewritten = [] }) => rewritten),
+    fileErrors: answeredMembers.flatMap(({ id, said: reported }) =>
+      reported.fileErrors.map((each) => ({ member: memberName(state, id), ...each })),
     ),
     unseen: [...answers].flatMap(([id, answer]) =>
       answer.ok ? [] : [{ member: memberName(state, id), why: answer.error }],
@@ -122,7 +138,7 @@ export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument
  * Returns the values that ALTER SYSTEM has set on a server. A member of an older release reports only the
  * values that are in effect.
  */
-function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSettings["altered"]> {
+function alterSystemValuesOf({ altered, settings }: ServerSettings): NonNullable<ServerSettings["altered"]> {
   return (
     altered ??
     settings
@@ -132,7 +148,7 @@ function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSet
 }
 
 /** Returns the value, or a mask if the caller may not see it. */
-function shown(name: string, value: string | null, hides: Hides | null): string | null {
+function visibleValue(name: string, value: string | null, hides: HidingRule | null): string | null {
   return value === null || hides === null ? value : maskedSetting(name, value, hides);
 }
 
@@ -148,26 +164,33 @@ export function describeLayers(
   { cluster, primary, standby, members = {} }: ParameterLayers,
   show: (value: string, name: string) => string,
 ): ParametersDocument["desired"] {
-  const of = (values: Parameters = {}) => mapValues(values, show);
-  const named = Object.entries(members).flatMap(([id, values]) => {
+  const showLayer = (values: Parameters = {}) => mapValues(values, show);
+  const namedLayers = Object.entries(members).flatMap(([id, values]) => {
     const member = state.members.find((each) => each.id === id);
-    return member === undefined ? [] : [[member.name, of(values)] as const];
+    return member === undefined ? [] : [[member.name, showLayer(values)] as const];
   });
-  const byName = Object.fromEntries(named);
-  return { cluster: of(cluster), primary: of(primary), standby: of(standby), members: byName };
+  const byName = Object.fromEntries(namedLayers);
+  return {
+    cluster: showLayer(cluster),
+    primary: showLayer(primary),
+    standby: showLayer(standby),
+    members: byName,
+  };
 }
 
-function shownNames(
+function namesToDescribe(
   layers: ParameterLayers,
-  asked: readonly { readonly said: ServerSettings }[],
+  answeredMembers: readonly { readonly said: ServerSettings }[],
   names: readonly string[] | null,
 ): readonly string[] {
   if (names !== null) return [...new Set(names)].sort();
-  const said = asked.flatMap(({ said: { settings } }) => settings.map(({ name }) => name.toLowerCase()));
-  return [...new Set([...namesOf(layers), ...said])].sort();
+  const reportedNames = answeredMembers.flatMap(({ said: { settings } }) =>
+    settings.map(({ name }) => name.toLowerCase()),
+  );
+  return [...new Set([...namesOf(layers), ...reportedNames])].sort();
 }
 
-function describeKind(
+function describeDefinition(
   layers: ParameterLayers,
   name: string,
   setting: ServerSetting | null,
@@ -182,7 +205,7 @@ function describeKind(
     // or library that will read it. While a change of the preloaded libraries is pending, it needs the
     // restart.
     takesEffect: setting === null ? (awaitsLibraries ? "restart" : "reload") : takesEffect(setting),
-    needs: ownerOf(name) !== null ? "nobody" : needsAdmin(layers, name) ? "admin" : "operator",
+    needs: whyManagedByGuacamole(name) !== null ? "nobody" : needsAdmin(layers, name) ? "admin" : "operator",
   };
 }
 
@@ -193,9 +216,12 @@ function describeKind(
 function describeOverrides(
   name: string,
   { count, first }: ParameterOverrides = { count: 0, first: [] },
-  hides: Hides | null,
+  hides: HidingRule | null,
 ): ParameterDocument["overrides"] {
-  return { count, first: first.map((each) => ({ ...each, value: shown(name, each.value, hides) ?? "" })) };
+  return {
+    count,
+    first: first.map((each) => ({ ...each, value: visibleValue(name, each.value, hides) ?? "" })),
+  };
 }
 
 function takesEffect({ context }: ServerSetting): ParameterDocument["takesEffect"] {
@@ -215,24 +241,24 @@ function describeValue(
   setting: ServerSetting | null,
   altered: string | undefined,
 ): Omit<MemberParameter, "member" | "role"> {
-  const isAsWanted = desired === null || setting === null ? null : isInEffect(desired, setting);
+  const isDesiredInEffect = desired === null || setting === null ? null : isInEffect(desired, setting);
   const pendingRestart = setting?.pendingRestart ?? false;
   const isOverridden =
     desired !== null &&
     setting !== null &&
     altered !== undefined &&
-    !meansSame(desired.value, altered, setting);
+    !areEquivalentValues(desired.value, altered, setting);
   return {
     desired: desired?.value ?? null,
     desiredFrom: desired?.from ?? null,
     effective: setting === null ? null : showValue(setting),
-    source: setting === null ? null : sourceOf(setting, isAsWanted === true ? desired : null),
+    source: setting === null ? null : sourceOf(setting, isDesiredInEffect === true ? desired : null),
     pendingRestart,
-    isDrifting: isAsWanted === false && (!pendingRestart || isOverridden),
+    isDrifting: isDesiredInEffect === false && (!pendingRestart || isOverridden),
   };
 }
 
-function meansSame(one: string, other: string, setting: ServerSetting): boolean {
+function areEquivalentValues(one: string, other: string, setting: ServerSetting): boolean {
   const [first, second] = [normalizeValue(one, setting), normalizeValue(other, setting)];
   return first.ok && second.ok && isSameValue(first.value, { ...setting, setting: second.value });
 }

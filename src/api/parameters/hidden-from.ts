@@ -1,12 +1,12 @@
 /**
  * Decides which parameter values are masked for a caller. `admin` sees more than the general rule of
- * `hiddenIn` allows.
+ * `defaultHidingRule` allows.
  */
 import { seemsToHoldKey } from "../../cluster/parameters/judge-commands.ts";
 import {
-  type Hides,
-  hiddenIn,
-  isCarrier,
+  defaultHidingRule,
+  type HidingRule,
+  isCommandOrConninfo,
   isSecretIn,
   isSecretParameter,
 } from "../../cluster/spec/secrets.ts";
@@ -19,16 +19,17 @@ type Reader = Pick<ClusterCall, "caller" | "state">;
  * Returns the hiding rule for answers that a program may send back, as `config rollback` does. `admin` sees
  * everything except passwords.
  */
-export function hiddenFrom({ caller, state }: Reader, asExport?: string): Hides {
-  if (asExport === "true") return hiddenInExport({ caller, state });
-  return mayDo(caller.scopes, "admin") ? isSecretParameter : hiddenIn(state);
+export function hidingRuleForCaller({ caller, state }: Reader, asExport?: string): HidingRule {
+  if (asExport === "true") return hidingRuleForExport({ caller, state });
+  return mayDo(caller.scopes, "admin") ? isSecretParameter : defaultHidingRule(state);
 }
 
 /**
  * Returns the hiding rule for exports and the spec history, which people store and pass on. `admin` sees the
  * commands and connection strings that do not appear to contain a key, but no secrets.
  */
-export function hiddenInExport({ caller, state }: Reader): Hides {
-  if (!mayDo(caller.scopes, "admin")) return hiddenIn(state);
-  return (name, value) => isSecretIn(state, name) || (isCarrier(name) && seemsToHoldKey(String(value)));
+export function hidingRuleForExport({ caller, state }: Reader): HidingRule {
+  if (!mayDo(caller.scopes, "admin")) return defaultHidingRule(state);
+  return (name, value) =>
+    isSecretIn(state, name) || (isCommandOrConninfo(name) && seemsToHoldKey(String(value)));
 }

@@ -2,9 +2,14 @@ import { t } from "elysia";
 import { hashJson } from "../../base/json-hash.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
-import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
+import { whyManagedByGuacamole } from "../../cluster/parameters/parameter-rules.ts";
 import { namesOf } from "../../cluster/parameters/parameters.ts";
-import { type Hides, hiddenIn, isSecretIn, isSecretParameter } from "../../cluster/spec/secrets.ts";
+import {
+  defaultHidingRule,
+  type HidingRule,
+  isSecretIn,
+  isSecretParameter,
+} from "../../cluster/spec/secrets.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
@@ -17,7 +22,7 @@ import { withSections } from "../spec/section.ts";
 import { describeParameters, describeUnapplied } from "./describe-parameters.ts";
 import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } from "./parameter-documents.ts";
 import { parseChange, parseNames } from "./requested-parameters.ts";
-import { askAll, validateParameters } from "./validate-parameters.ts";
+import { readSettingsOfAllMembers, validateParameters } from "./validate-parameters.ts";
 
 /** The routes that show and change PostgreSQL's parameters (`roadmap/0004-postgres-configuration.md`). */
 export const parameterRoutes = [
@@ -37,8 +42,12 @@ export const parameterRoutes = [
     show(call) {
       const { name, all } = call.query;
       const names = name === undefined ? null : parseNames(name);
-      const configured = namesOf(call.state.spec.postgres?.parameters ?? {});
-      return showParameters(call, { names, asked: names ?? (all === true ? null : configured), notices: [] });
+      const configuredNames = namesOf(call.state.spec.postgres?.parameters ?? {});
+      return showParameters(call, {
+        names,
+        asked: names ?? (all === true ? null : configuredNames),
+        notices: [],
+      });
     },
   }),
   specChange("PATCH /v1/parameters", {
@@ -52,25 +61,35 @@ export const parameterRoutes = [
     answers: { 200: ParametersSchema },
     repeatAs: "parameters",
     async change({ ports, caller, snapshot, state, body }) {
-      const requested = parseChange(state, body);
+      const requestedChange = parseChange(state, body);
       const { after, notices } = await validateParameters(
         ports,
         snapshot,
         caller,
-        requested,
+        requestedChange,
         body.declare === true,
       );
-      const present = state.spec.postgres;
-      const postgres = postgresWithoutDefaults(after, body.drift ?? present?.drift);
-      const [configured, kept] = [namesOf(present?.parameters ?? {}), namesOf(after)];
+      const currentSection = state.spec.postgres;
+      const postgres = postgresWithoutDefaults(after, body.drift ?? currentSection?.drift);
+      const [configuredNames, namesAfterChange] = [namesOf(currentSection?.parameters ?? {}), namesOf(after)];
       // Removing a parameter that is not configured may be a typo, and gets a notice. Parameters that
       // guacamole manages are exempt: setting one to the value that guacamole uses anyway counts as a
       // removal, and has its own notice.
-      const unset = namesOf(requested)
-        .filter((name) => !configured.includes(name) && !kept.includes(name) && ownerOf(name) === null)
-        .map((name) => `${name} is not configured, so it is not removed.${didYouMean(name, configured)}`);
-      const result = [...unset, ...notices];
-      if (hashJson(postgres) === hashJson(postgresWithoutDefaults(present?.parameters, present?.drift)))
+      const notConfiguredNotices = namesOf(requestedChange)
+        .filter(
+          (name) =>
+            !configuredNames.includes(name) &&
+            !namesAfterChange.includes(name) &&
+            whyManagedByGuacamole(name) === null,
+        )
+        .map(
+          (name) => `${name} is not configured, so it is not removed.${didYouMean(name, configuredNames)}`,
+        );
+      const result = [...notConfiguredNotices, ...notices];
+      if (
+        hashJson(postgres) ===
+        hashJson(postgresWithoutDefaults(currentSection?.parameters, currentSection?.drift))
+      )
         return { change: null, result };
       return { ...toSpec(state, withSections(state.spec, { postgres })), result };
     },
@@ -81,7 +100,7 @@ export const parameterRoutes = [
   }),
 ];
 
-interface Shown {
+interface ShowOptions {
   /** The parameters that the request names, or null if it names none. */
   readonly names: readonly string[] | null;
   /** The parameters to request from the servers, or null for all parameters. */
@@ -91,9 +110,9 @@ interface Shown {
 
 async function showParameters(
   { ports, caller, snapshot, state }: ClusterCall,
-  { names, asked, notices }: Shown,
+  { names, asked: namesToQuery, notices }: ShowOptions,
 ): Promise<ParametersDocument> {
-  const answers = await askAll(ports, snapshot, asked);
+  const answers = await readSettingsOfAllMembers(ports, snapshot, namesToQuery);
   const unapplied = describeUnapplied(readSnapshot(ports));
   return {
     ...describeParameters({
@@ -102,7 +121,7 @@ async function showParameters(
       names,
       notices,
       unapplied,
-      hides: hiddenParameters(caller, state),
+      hides: hidingRuleForParameters(caller, state),
     }),
     ...describeRestartWindow(state, ports.clock.wallMs()),
   };
@@ -112,13 +131,14 @@ async function showParameters(
  * Returns the rule for masking values, or null for `admin`, who sees everything. `operator` sees the commands
  * and connection strings that it may set.
  */
-function hiddenParameters({ scopes }: Caller, state: ClusterState): Hides | null {
+function hidingRuleForParameters({ scopes }: Caller, state: ClusterState): HidingRule | null {
   if (mayDo(scopes, "admin")) return null;
-  if (!mayDo(scopes, "operator")) return hiddenIn(state);
-  const [hides, layers] = [hiddenIn(state), state.spec.postgres?.parameters ?? {}];
+  if (!mayDo(scopes, "operator")) return defaultHidingRule(state);
+  const [hides, layers] = [defaultHidingRule(state), state.spec.postgres?.parameters ?? {}];
   // Some of PostgreSQL's built-in parameters, such as `enable_parallel_hash`, have names that only look like
   // those of secrets.
   const isSecret = (name: string) =>
     isSecretIn(state, name) && (name.includes(".") || !isSecretParameter(name));
-  return (name) => isSecret(name) || (hides(name) && (needsAdmin(layers, name) || ownerOf(name) !== null));
+  return (name) =>
+    isSecret(name) || (hides(name) && (needsAdmin(layers, name) || whyManagedByGuacamole(name) !== null));
 }

@@ -1,6 +1,6 @@
 /** Declares the spec's section `postgres`, which has PostgreSQL's parameters. */
 import { t } from "elysia";
-import { mapValues, own } from "../../base/records.ts";
+import { mapValues, ownProperty } from "../../base/records.ts";
 import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
 import { changedLayers, isSameParameters, layersChange } from "../../cluster/parameters/parameters.ts";
 import { maskedSetting } from "../../cluster/spec/secrets.ts";
@@ -55,13 +55,13 @@ export const postgres = section("postgres", {
   }),
   read({ parameters, drift }, { state }) {
     const sent = parseChange(state, parameters);
-    const present = state.spec.postgres?.parameters ?? {};
+    const currentLayers = state.spec.postgres?.parameters ?? {};
     const layers = {
-      cluster: unmaskedValues(sent.cluster, present.cluster),
-      primary: unmaskedValues(sent.primary, present.primary),
-      standby: unmaskedValues(sent.standby, present.standby),
+      cluster: unmaskedValues(sent.cluster, currentLayers.cluster),
+      primary: unmaskedValues(sent.primary, currentLayers.primary),
+      standby: unmaskedValues(sent.standby, currentLayers.standby),
       members: mapValues(sent.members ?? {}, (values, id) =>
-        unmaskedValues(values, own(present.members, id)),
+        unmaskedValues(values, ownProperty(currentLayers.members, id)),
       ),
     };
     const ids = state.members.map(({ id }) => id);
@@ -72,10 +72,11 @@ export const postgres = section("postgres", {
     const ids = state.members.map(({ id }) => id);
     const stored = state.spec.postgres?.parameters ?? {};
     // Leftover parameters of removed members are dropped first, so that they do not count as a difference.
-    const present = changedLayers(stored, {}, ids);
-    const wanted = changedLayers(parameters, {}, ids);
-    if (isSameParameters(present, wanted)) return { stored: postgresWithoutDefaults(stored, drift) };
-    const change = layersChange(present, wanted);
+    const currentLayers = changedLayers(stored, {}, ids);
+    const wantedLayers = changedLayers(parameters, {}, ids);
+    if (isSameParameters(currentLayers, wantedLayers))
+      return { stored: postgresWithoutDefaults(stored, drift) };
+    const change = layersChange(currentLayers, wantedLayers);
     const { after, notices } = await validateParameters(ports, snapshot, caller, change, declaresSettings);
     return { stored: postgresWithoutDefaults(after, drift), notices };
   },
@@ -86,7 +87,7 @@ export const postgres = section("postgres", {
  * @throws {ApiProblem} 422 if a server would then have both `archive_command` and `archive_library`, which
  * stops archiving.
  */
-export function keepingArchive({ spec, members }: ClusterState, sent: ClusterSpec): ClusterSpec {
+export function withCurrentArchiving({ spec, members }: ClusterState, sent: ClusterSpec): ClusterSpec {
   const target = withSections(sent, { postgres: withArchiveKept(spec.postgres, sent.postgres) });
   const ids = members.map(({ id }) => id);
   if (hasBothArchivers(target.postgres, ids) && !hasBothArchivers(spec.postgres, ids))

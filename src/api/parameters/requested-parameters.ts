@@ -1,5 +1,5 @@
 /** Parses the parameter names and changes in a request. */
-import { isSetAnyway } from "../../cluster/parameters/parameter-rules.ts";
+import { isFixedValue } from "../../cluster/parameters/parameter-rules.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
   type ParameterChanges,
@@ -52,9 +52,9 @@ export function parseChange(state: ClusterState, body: ParametersChange): Parame
  */
 function parseChanges(changes: NonNullable<ParametersChange["cluster"]>): ParameterChanges {
   return Object.fromEntries(
-    Object.entries(changes).map(([written, value]) => {
-      const name = requireName(written);
-      return [name, value === null || isSetAnyway(name, textOfValue(value)) ? null : textOfValue(value)];
+    Object.entries(changes).map(([rawName, value]) => {
+      const name = requireName(rawName);
+      return [name, value === null || isFixedValue(name, textOfValue(value)) ? null : textOfValue(value)];
     }),
   );
 }

@@ -8,15 +8,15 @@ import { showValue } from "../../cluster/parameters/parameter-value.ts";
 import { desiredParameters } from "../../cluster/parameters/parameters.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
 import {
-  CONNECTIONS,
-  keepingSlots,
+  DEFAULT_CONNECTIONS,
   type Suggestion,
   suggestParameters,
   WORKLOADS,
+  withoutLoweringSlotLimit,
 } from "../../cluster/parameters/suggest-parameters.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
-import { namedMember, requireReign } from "../http/read-snapshot.ts";
+import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
 import { orNull } from "../http/schema.ts";
 import { askMachines } from "./ask-machines.ts";
 import { roleIn } from "./describe-parameters.ts";
@@ -74,24 +74,30 @@ export const suggestRoutes = [
     },
     answers: { 200: SuggestionsSchema },
     async show({ ports, snapshot, query }) {
-      const { workload: kind = "mixed", connections = CONNECTIONS[kind] } = query;
-      const one = query.member === undefined ? null : namedMember(snapshot.state, query.member);
-      const { weakest, machines, unseen } = await askMachines(ports, snapshot.state, one);
-      const [asked] = one === null ? primaryOf(snapshot) : [one];
+      const { workload: workloadKind = "mixed", connections = DEFAULT_CONNECTIONS[workloadKind] } = query;
+      const onlyMember = query.member === undefined ? null : namedMember(snapshot.state, query.member);
+      const { weakest, machines, unseen } = await askMachines(ports, snapshot.state, onlyMember);
+      const [comparedMember] = onlyMember === null ? primaryOf(snapshot) : [onlyMember];
       // The limits that standbys share with the primary must be equal on all members, so they are not
       // suggested for a single member.
-      const suggested = suggestParameters(weakest, kind, connections).filter(
-        ({ name }) => one === null || !isStandbyLimit(name),
+      const suggestions = suggestParameters(weakest, workloadKind, connections).filter(
+        ({ name }) => onlyMember === null || !isStandbyLimit(name),
       );
-      const names = suggested.map(({ name }) => name);
-      const answer = asked === undefined ? null : await ports.ask(asked.id, READ_SETTINGS, { names });
+      const names = suggestions.map(({ name }) => name);
+      const answer =
+        comparedMember === undefined ? null : await ports.ask(comparedMember.id, READ_SETTINGS, { names });
       return {
-        for: one?.name ?? "cluster",
-        workload: kind,
+        for: onlyMember?.name ?? "cluster",
+        workload: workloadKind,
         connections,
         machines,
-        suggestions: suggested.map((each) =>
-          beside(snapshot, asked ?? null, answer?.ok === true ? answer.value : null, each),
+        suggestions: suggestions.map((each) =>
+          describeSuggestion(
+            snapshot,
+            comparedMember ?? null,
+            answer?.ok === true ? answer.value : null,
+            each,
+          ),
         ),
         unseen,
       };
@@ -101,12 +107,13 @@ export const suggestRoutes = [
 
 /** Returns the primary, or the standby leader in a standby cluster, as a list of at most one member. */
 function primaryOf(snapshot: ClusterSnapshot): readonly Member[] {
-  const firstId = snapshot.state.following?.headId ?? requireReign(snapshot, "to compare with").primaryId;
-  return snapshot.state.members.filter(({ id }) => id === firstId);
+  const primaryId =
+    snapshot.state.following?.headId ?? requireEpochState(snapshot, "to compare with").primaryId;
+  return snapshot.state.members.filter(({ id }) => id === primaryId);
 }
 
 /** Describes a suggestion together with the member's configured and active value. */
-function beside(
+function describeSuggestion(
   { state }: ClusterSnapshot,
   member: Member | null,
   server: ServerSettings | null,
@@ -120,15 +127,15 @@ function beside(
       : (desiredParameters(layers, member.id, roleIn(state, member.id)).get(name) ?? null);
   const setting = server === null ? null : settingNamed(server, name);
   const effective = setting === null ? null : showValue(setting);
-  const { value, reason } = keepingSlots(suggestion, effective ?? desired?.value ?? null);
-  const isSame = setting !== null && isInEffect({ value, from: "cluster" }, setting) === true;
+  const { value, reason } = withoutLoweringSlotLimit(suggestion, effective ?? desired?.value ?? null);
+  const isAlreadyActive = setting !== null && isInEffect({ value, from: "cluster" }, setting) === true;
   return {
     name,
     value,
     desired: desired?.value ?? null,
     effective,
-    isDifferent: !isSame && desired?.value !== value,
-    needsRestart: setting?.context === "postmaster" && !isSame,
+    isDifferent: !isAlreadyActive && desired?.value !== value,
+    needsRestart: setting?.context === "postmaster" && !isAlreadyActive,
     reason,
   };
 }

@@ -21,11 +21,11 @@ import {
   namesForLibraries,
   noticesOf,
   type ParameterIssue,
-  PRELOADED,
   type ServerAnswer,
+  SHARED_PRELOAD_LIBRARIES,
   settingNamed,
 } from "../../cluster/parameters/check-parameters.ts";
-import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
+import { describeKeysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import {
   changedLayers,
@@ -35,24 +35,29 @@ import {
   type ParameterRole,
   parametersOf,
 } from "../../cluster/parameters/parameters.ts";
-import { trialOf } from "../../cluster/parameters/server-settings.ts";
-import { PREPARED_LIMIT, whyTooFewPrepared } from "../../cluster/parameters/values-in-force.ts";
-import { hasMask, hiddenIn, MASK } from "../../cluster/spec/secrets.ts";
+import { testResultOf } from "../../cluster/parameters/server-settings.ts";
+import { PREPARED_LIMIT_PARAMETER, whyTooFewPrepared } from "../../cluster/parameters/values-in-force.ts";
+import { defaultHidingRule, hasMask, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, firstStep, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import {
+  adviceWithoutPrimary,
+  type ClusterSnapshot,
+  isUnreachable,
+  statusOf,
+} from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
-import { noticesOfLimits } from "../site/describe-limits.ts";
-import { askPrograms } from "./ask-programs.ts";
-import { type Answers, roleIn } from "./describe-parameters.ts";
+import { describeSiteLimitNotices } from "../site/describe-limits.ts";
+import { readParameterDefinitions } from "./ask-programs.ts";
+import { roleIn, type SettingsAnswers } from "./describe-parameters.ts";
 
 /**
  * Validates a change of parameters on the servers, which also test it with a start in a scratch directory.
  * Nothing is changed.
  *
- * @param declares accepts a parameter of an unknown library as an application's custom setting, instead of
+ * @param allowsCustomSettings accepts a parameter of an unknown library as an application's custom setting, instead of
  * refusing it as a typo. Parameters that are already configured are always accepted in this way.
  * @throws {ApiProblem} 403, 409, 422 or 503 with the reason.
  */
@@ -61,7 +66,7 @@ export async function validateParameters(
   snapshot: ClusterSnapshot,
   caller: Caller,
   change: ParameterLayersChange,
-  declares = false,
+  allowsCustomSettings = false,
 ): Promise<{ readonly after: ParameterLayers; readonly notices: readonly string[] }> {
   const { state } = snapshot;
   refuseMasks(state, change);
@@ -69,40 +74,51 @@ export async function validateParameters(
   await refuseIssues(ports, snapshot, checkNames(change));
   refuseFormerArchive(state, change);
   // A change of only the `drift` policy names no parameter, so it needs no PostgreSQL.
-  const isBeforeStart = state.reign === null && state.following == null && namesOf(change).length > 0;
-  if (isBeforeStart) refuseDuringFirstStart(snapshot);
+  const isBeforeFirstStart = state.reign === null && state.following == null && namesOf(change).length > 0;
+  if (isBeforeFirstStart) refuseDuringFirstStart(snapshot);
   const ids = state.members.map(({ id }) => id);
   const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
-  const answers = isBeforeStart
-    ? await askBeforeStart(ports, snapshot, change)
-    : await askAll(ports, snapshot, [...namesOf(change), PRELOADED]);
+  const answers = isBeforeFirstStart
+    ? await readSettingsBeforeFirstStart(ports, snapshot, change)
+    : await readSettingsOfAllMembers(ports, snapshot, [...namesOf(change), SHARED_PRELOAD_LIBRARIES]);
   const servers = serversThatAnswered(state, answers);
   const setsValues = valuesIn(change).some(([, value]) => value !== null);
-  const needed = setsValues ? requireServers(state, change, servers, answers) : [];
-  const present = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
-  const isOwn = (name: string) => declares || present.has(name);
+  const requiredIds = setsValues ? requireServers(state, change, servers, answers) : [];
+  const configuredNames = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
+  const mayBeCustomSetting = (name: string) => allowsCustomSettings || configuredNames.has(name);
   await refuseIssues(
     ports,
     snapshot,
-    checkAgainstServers(change, after, servers, isOwn, (name) => !isCustom(name)),
+    checkAgainstServers(change, after, servers, mayBeCustomSetting, (name) => !isCustom(name)),
   );
   refuseTooFewPrepared(change, after, servers);
   // Every server tests the configuration, which shows whether it has the libraries. Only the required servers
   // also query the libraries for their parameters.
-  const { tried, untried } = await tryEverywhere(ports, state, after, setsValues ? servers : [], (server) =>
-    needed.includes(server.memberId) ? namesForLibraries(change, after, server, isOwn) : [],
+  const { tried, untried } = await testOnAllServers(
+    ports,
+    state,
+    after,
+    setsValues ? servers : [],
+    (server) =>
+      requiredIds.includes(server.memberId)
+        ? namesForLibraries(change, after, server, mayBeCustomSetting)
+        : [],
   );
-  const asked = tried.filter(({ memberId }) => needed.includes(memberId));
-  await refuseIssues(ports, snapshot, checkAgainstServers(change, after, asked, isOwn, isCustom));
+  const requiredServers = tried.filter(({ memberId }) => requiredIds.includes(memberId));
+  await refuseIssues(
+    ports,
+    snapshot,
+    checkAgainstServers(change, after, requiredServers, mayBeCustomSetting, isCustom),
+  );
   const notices = [
     ...noticesOf(
       change,
       setsValues ? tried : servers,
       state.spec.postgres?.drift === "report",
-      isBeforeStart,
+      isBeforeFirstStart,
     ),
-    ...keysInCommands(valuesIn(change)),
-    ...noticesOfLimits(snapshot, change),
+    ...describeKeysInCommands(valuesIn(change)),
+    ...describeSiteLimitNotices(snapshot, change),
     ...unaskedNotices(state, answers),
     ...untried.map(
       ({ member, why }) =>
@@ -119,12 +135,12 @@ function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange)
 
 /** Refuses a value that was masked in an API answer and then sent back. @throws {ApiProblem} 422 */
 function refuseMasks(state: ClusterState, change: ParameterLayersChange): void {
-  const hidden = valuesIn(change).find(([name, value]) =>
-    value === MASK ? hiddenIn(state)(name) : hasMask(value ?? ""),
+  const maskedEntry = valuesIn(change).find(([name, value]) =>
+    value === MASK ? defaultHidingRule(state)(name) : hasMask(value ?? ""),
   );
-  if (hidden === undefined) return;
+  if (maskedEntry === undefined) return;
   throw invalidInput(
-    `${hidden[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,
+    `${maskedEntry[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,
     "Send the value itself, or leave it out.",
   );
 }
@@ -150,13 +166,19 @@ function refuseFormerArchive(
 }
 
 /** Refuses a change that needs the scope `admin` if the caller lacks it. @throws {ApiProblem} 403 */
-function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: ParameterLayersChange): void {
-  const guarded = [
-    ...new Set(valuesIn(change).flatMap(([name, value]) => (needsAdmin(present, name, value) ? [name] : []))),
+function refuseUnlessAllowed(
+  caller: Caller,
+  currentLayers: ParameterLayers,
+  change: ParameterLayersChange,
+): void {
+  const adminOnlyNames = [
+    ...new Set(
+      valuesIn(change).flatMap(([name, value]) => (needsAdmin(currentLayers, name, value) ? [name] : [])),
+    ),
   ];
-  if (guarded.length === 0 || mayDo(caller.scopes, "admin")) return;
+  if (adminOnlyNames.length === 0 || mayDo(caller.scopes, "admin")) return;
   throw lacksScope(
-    `${guarded.join(", ")}: this can stop WAL archiving, run programs, load code, open files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+    `${adminOnlyNames.join(", ")}: this can stop WAL archiving, run programs, load code, open files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );
 }
 
@@ -164,7 +186,7 @@ function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: P
 async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: readonly ParameterIssue[]) {
   const [first] = issues;
   if (first === undefined) return;
-  const unknown = issues.find(({ code }) => code === "parameter-unknown");
+  const unknownNameIssue = issues.find(({ code }) => code === "parameter-unknown");
   throw new ApiProblem({
     status: 422,
     code: first.code,
@@ -173,9 +195,9 @@ async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: 
     // The suggestion of a similar name goes into the hint and not into `detail`, because the CLI uses the
     // names in `detail` to find the offending line of a spec file.
     hint:
-      unknown === undefined
+      unknownNameIssue === undefined
         ? `'guacamole config show ${first.name}' shows its active value and its type or range.`
-        : hintOnUnknown(unknown.name, await askAll(ports, snapshot, null)),
+        : hintOnUnknown(unknownNameIssue.name, await readSettingsOfAllMembers(ports, snapshot, null)),
   });
 }
 
@@ -183,10 +205,12 @@ async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: 
  * Returns a hint with the most similar known name. A library's parameter is compared only with parameters of
  * the same library, because PostgreSQL may have a built-in parameter of the same name.
  */
-function hintOnUnknown(name: string, answers: Answers): string {
+function hintOnUnknown(name: string, answers: SettingsAnswers): string {
   const prefix = name.slice(0, name.indexOf(".") + 1);
-  const known = [...answers.values()].flatMap((each) => (each.ok ? each.value.settings : []));
-  const names = known.map((each) => each.name.toLowerCase()).filter((each) => each.startsWith(prefix));
+  const knownSettings = [...answers.values()].flatMap((each) => (each.ok ? each.value.settings : []));
+  const names = knownSettings
+    .map((each) => each.name.toLowerCase())
+    .filter((each) => each.startsWith(prefix));
   return `${didYouMean(name, names)} 'guacamole config show --all' lists the parameters.`.trimStart();
 }
 
@@ -200,10 +224,12 @@ function refuseTooFewPrepared(
   after: ParameterLayers,
   servers: readonly ServerAnswer[],
 ): void {
-  if (!namesOf(change).includes(PREPARED_LIMIT)) return;
+  if (!namesOf(change).includes(PREPARED_LIMIT_PARAMETER)) return;
   for (const { memberId, isPrimary, answer } of servers) {
-    const wanted = Number(parametersOf(after, memberId, isPrimary ? "primary" : "standby")?.[PREPARED_LIMIT]);
-    const why = whyTooFewPrepared(wanted, settingNamed(answer, PREPARED_LIMIT)?.inUse);
+    const wanted = Number(
+      parametersOf(after, memberId, isPrimary ? "primary" : "standby")?.[PREPARED_LIMIT_PARAMETER],
+    );
+    const why = whyTooFewPrepared(wanted, settingNamed(answer, PREPARED_LIMIT_PARAMETER)?.inUse);
     if (why !== null)
       throw new ApiProblem({
         status: 422,
@@ -226,7 +252,7 @@ function refuseDuringFirstStart(snapshot: ClusterSnapshot): void {
   throw conflict(
     "not-initialized",
     "PostgreSQL is still being initialized. Nothing was changed.",
-    `Try again when it runs: ${firstStep(snapshot)}.`,
+    `Try again when it runs: ${adviceWithoutPrimary(snapshot)}.`,
   );
 }
 
@@ -234,13 +260,13 @@ function refuseDuringFirstStart(snapshot: ClusterSnapshot): void {
  * Before the first start, reads the parameter definitions from the binaries of one host, and uses them as the
  * answer of every reachable member.
  */
-async function askBeforeStart(
+async function readSettingsBeforeFirstStart(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   change: ParameterLayersChange,
-): Promise<Answers> {
+): Promise<SettingsAnswers> {
   const names = valuesIn(change).flatMap(([name, value]) => (value === null ? [] : [name]));
-  const answer = await askPrograms(ports, snapshot, names);
+  const answer = await readParameterDefinitions(ports, snapshot, names);
   return new Map(
     stayingDataMembers(snapshot.state).map(({ id }) => [
       id,
@@ -250,11 +276,11 @@ async function askBeforeStart(
 }
 
 /** Reads the settings of all data members' servers concurrently. */
-export async function askAll(
+export async function readSettingsOfAllMembers(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   names: readonly string[] | null,
-): Promise<Answers> {
+): Promise<SettingsAnswers> {
   const answers = await Promise.all(
     stayingDataMembers(snapshot.state).map(async ({ id }) => {
       const answer = isUnreachable(snapshot, id)
@@ -266,7 +292,7 @@ export async function askAll(
   return new Map(answers);
 }
 
-function serversThatAnswered(state: ClusterState, answers: Answers): readonly ServerAnswer[] {
+function serversThatAnswered(state: ClusterState, answers: SettingsAnswers): readonly ServerAnswer[] {
   return stayingDataMembers(state).flatMap(({ id, name }) => {
     const answer = answers.get(id);
     if (answer?.ok !== true) return [];
@@ -288,25 +314,25 @@ function requireServers(
   state: ClusterState,
   { cluster, primary, standby, members }: ParameterLayersChange,
   servers: readonly ServerAnswer[],
-  answers: Answers,
+  answers: SettingsAnswers,
 ): readonly MemberId[] {
-  const isForAll = cluster !== undefined || primary !== undefined || standby !== undefined;
-  const leadingId = leadingOf(state, servers);
-  const needed = stayingDataMembers(state).filter(
-    ({ id }) => (isForAll && leadingId === id) || members?.[id] !== undefined,
+  const changesSharedLayer = cluster !== undefined || primary !== undefined || standby !== undefined;
+  const decidingId = decidingMemberOf(state, servers);
+  const requiredMembers = stayingDataMembers(state).filter(
+    ({ id }) => (changesSharedLayer && decidingId === id) || members?.[id] !== undefined,
   );
-  const missing = needed.find(({ id }) => !servers.some(({ memberId }) => memberId === id));
-  if (missing === undefined) return needed.map(({ id }) => id);
+  const missing = requiredMembers.find(({ id }) => !servers.some(({ memberId }) => memberId === id));
+  if (missing === undefined) return requiredMembers.map(({ id }) => id);
   throw new ApiProblem({
     status: 503,
     code: "member-unreachable",
-    detail: `PostgreSQL on ${missing.name} cannot check the parameters now (${whyNot(answers, missing)}). Nothing was changed.`,
+    detail: `PostgreSQL on ${missing.name} cannot check the parameters now (${whyNoAnswer(answers, missing)}). Nothing was changed.`,
     hint: "Try again when it runs: 'guacamole status' shows its state.",
     headers: { "retry-after": "1" },
   });
 }
 
-function leadingOf(state: ClusterState, servers: readonly ServerAnswer[]): MemberId | undefined {
+function decidingMemberOf(state: ClusterState, servers: readonly ServerAnswer[]): MemberId | undefined {
   return (
     state.reign?.primaryId ??
     state.following?.headId ??
@@ -315,17 +341,17 @@ function leadingOf(state: ClusterState, servers: readonly ServerAnswer[]): Membe
   );
 }
 
-function whyNot(answers: Answers, { id }: Member): string {
+function whyNoAnswer(answers: SettingsAnswers, { id }: Member): string {
   const answer = answers.get(id);
   return answer === undefined || answer.ok ? "it was not asked" : answer.error;
 }
 
-function unaskedNotices(state: ClusterState, answers: Answers): readonly string[] {
+function unaskedNotices(state: ClusterState, answers: SettingsAnswers): readonly string[] {
   return stayingDataMembers(state).flatMap((member) =>
     answers.get(member.id)?.ok === true
       ? []
       : [
-          `${member.name}: its PostgreSQL has not checked the parameters (${whyNot(answers, member)}). It applies them when it is back.`,
+          `${member.name}: its PostgreSQL has not checked the parameters (${whyNoAnswer(answers, member)}). It applies them when it is back.`,
         ],
   );
 }
@@ -339,7 +365,7 @@ function unaskedNotices(state: ClusterState, answers: Answers): readonly string[
  * @throws {ApiProblem} 422 with PostgreSQL's message if a server would not start, 503 if the primary could
  * not run the test.
  */
-async function tryEverywhere(
+async function testOnAllServers(
   ports: ApiPorts,
   state: ClusterState,
   after: ParameterLayers,
@@ -349,24 +375,26 @@ async function tryEverywhere(
   readonly tried: readonly ServerAnswer[];
   readonly untried: readonly { readonly member: string; readonly why: string }[];
 }> {
-  const trials = await Promise.all(
+  const resultsByServer = await Promise.all(
     servers.map(async (server) => {
       const { memberId, memberName } = server;
       const names = namesFor(server);
       const roles: readonly ParameterRole[] = ["standby", "primary"];
-      const wanted = roles.map((role) => parametersOf(after, memberId, role) ?? {});
-      const different = [...new Map(wanted.map((each) => [JSON.stringify(each), each])).values()];
+      const parametersByRole = roles.map((role) => parametersOf(after, memberId, role) ?? {});
+      const distinctParameterSets = [
+        ...new Map(parametersByRole.map((each) => [JSON.stringify(each), each])).values(),
+      ];
       const results = await Promise.all(
-        different.map((each) =>
+        distinctParameterSets.map((each) =>
           ports
             .ask(memberId, TRY_PARAMETERS, { parameters: each, ...(names.length > 0 && { names }) })
-            .then(trialOf),
+            .then(testResultOf),
         ),
       );
       return results.map((result) => ({ server, memberId, member: memberName, result }));
     }),
   );
-  const results = trials.flat();
+  const results = resultsByServer.flat();
   for (const { member, result } of results) {
     if (result.kind !== "refused") continue;
     throw new ApiProblem({
@@ -375,23 +403,23 @@ async function tryEverywhere(
       detail: `PostgreSQL on ${member} would not start with these parameters: ${result.why}. Nothing was changed.`,
     });
   }
-  const unknown = results.flatMap(({ memberId, member, result }) =>
+  const untestedMembers = results.flatMap(({ memberId, member, result }) =>
     result.kind === "unknown" ? [{ memberId, member, why: result.why }] : [],
   );
   // The primary's test is required. Before the first start every member's test is, because any member may
   // become the primary, and there are no parameters of an earlier start to fall back to.
-  const primary = unknown.find(
+  const untestedPrimary = untestedMembers.find(
     ({ memberId }) => state.initialization === null || roleIn(state, memberId) === "primary",
   );
   const tried = results.map(({ server, result }) => ({
     ...server,
     libraries: result.kind === "fits" ? result.libraries : undefined,
   }));
-  if (primary === undefined) return { tried, untried: unknown };
+  if (untestedPrimary === undefined) return { tried, untried: untestedMembers };
   throw new ApiProblem({
     status: 503,
     code: "member-unreachable",
-    detail: `It could not be checked whether PostgreSQL on ${primary.member} starts with these parameters: ${primary.why}. Nothing was changed.`,
+    detail: `It could not be checked whether PostgreSQL on ${untestedPrimary.member} starts with these parameters: ${untestedPrimary.why}. Nothing was changed.`,
     hint: "Try again in a moment. If the supervisor runs an older release, 'guacamole status' says how to replace it.",
   });
 }

@@ -8,7 +8,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Result } from "../../base/result.ts";
 import type { Member } from "../../cluster/member.ts";
 import { END_POOLED_CLIENTS, RECONNECT_POOLER } from "../../cluster/pooler/calls.ts";
-import type { Ended } from "../../cluster/pooler/renewal.ts";
+import type { DisconnectResult } from "../../cluster/pooler/renewal.ts";
 import { END_SESSIONS } from "../../cluster/roles/calls.ts";
 import { validateName, validateRoleName } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
@@ -17,7 +17,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { mayDo } from "../http/access.ts";
-import { askStandings } from "../http/ask-primary.ts";
+import { askPoolerAdmission } from "../http/ask-primary.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { invalidField, lacksScope, notFound } from "../http/problem.ts";
@@ -25,7 +25,7 @@ import { readSnapshot } from "../http/read-snapshot.ts";
 import { closed, EmptyRequestSchema, orNull } from "../http/schema.ts";
 import { ROLE_PARAM } from "../roles/role-documents.ts";
 
-const UNCHANGED = "Nothing was changed.";
+const NOTHING_CHANGED = "Nothing was changed.";
 
 const EndedSchema = t.Object(
   {
@@ -71,10 +71,10 @@ export const connectionRoutes = [
     answers: { 200: ReconnectedSchema },
     takesKey: false,
     async run({ ports, body: { database = null } }) {
-      const flaw = database === null ? null : validateName(database);
-      if (flaw !== null) throw invalidField("database", flaw, UNCHANGED);
+      const problem = database === null ? null : validateName(database);
+      if (problem !== null) throw invalidField("database", problem, NOTHING_CHANGED);
       const hosts = poolerHosts(readSnapshot(ports));
-      return { poolers: await onEach(hosts, (id) => ports.ask(id, RECONNECT_POOLER, { database })) };
+      return { poolers: await closeOnEach(hosts, (id) => ports.ask(id, RECONNECT_POOLER, { database })) };
     },
   }),
   action("POST /v1/access/roles/:name/disconnect", {
@@ -88,26 +88,27 @@ export const connectionRoutes = [
     answers: { 200: DisconnectedSchema },
     takesKey: false,
     async run({ ports, caller, params: { name } }) {
-      const flaw = validateRoleName(name);
-      if (flaw !== null) throw invalidField("name", flaw, UNCHANGED);
+      const problem = validateRoleName(name);
+      if (problem !== null) throw invalidField("name", problem, NOTHING_CHANGED);
       const snapshot = readSnapshot(ports);
       const { state } = snapshot;
       const roles = loginsOf(state, name);
-      if (!mayDo(caller.scopes, "admin")) await requireOrdinary(ports, snapshot, name, roles);
+      if (!mayDo(caller.scopes, "admin")) await requireUnprivileged(ports, snapshot, name, roles);
       // The poolers' clients are disconnected first, because they would otherwise open new sessions on the
       // servers.
-      const poolers = await onEach(poolerHosts(snapshot), (id) =>
+      const poolers = await closeOnEach(poolerHosts(snapshot), (id) =>
         ports.ask(id, END_POOLED_CLIENTS, { roles }),
       );
-      const known = new Map<MemberId, boolean>();
-      const servers = await onEach(dataMembers(state), async (id) => {
+      const roleExistsByMember = new Map<MemberId, boolean>();
+      const servers = await closeOnEach(dataMembers(state), async (id) => {
         const answer = await ports.ask(id, END_SESSIONS, { roles });
-        if (answer.ok && answer.value.isKnown !== null) known.set(id, answer.value.isKnown);
+        if (answer.ok && answer.value.isKnown !== null) roleExistsByMember.set(id, answer.value.isKnown);
         return answer;
       });
-      const isFound = [...known.values()].includes(true) || poolers.some(({ ended }) => (ended ?? 0) > 0);
+      const isFound =
+        [...roleExistsByMember.values()].includes(true) || poolers.some(({ ended }) => (ended ?? 0) > 0);
       // Only the primary's answer proves that the role does not exist.
-      if (isFound || state.reign === null || !known.has(state.reign.primaryId))
+      if (isFound || state.reign === null || !roleExistsByMember.has(state.reign.primaryId))
         return { logins: roles, poolers, servers };
       throw notFound("role-unknown", `There is no role '${name}'.`, "psql lists them with \\du.");
     },
@@ -119,15 +120,15 @@ export const connectionRoutes = [
  * of such roles may be a minute old or missing, so the primary is asked too.
  * @throws {ApiProblem} 403
  */
-async function requireOrdinary(
+async function requireUnprivileged(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   name: string,
   names: readonly string[],
 ): Promise<void> {
   const { powerfulRoles = null } = snapshot.state;
-  const refusal = (why: string) => lacksScope(`${why}, so this needs the scope 'admin'. ${UNCHANGED}`);
-  const answer = await askStandings(ports, snapshot, { names });
+  const refusal = (why: string) => lacksScope(`${why}, so this needs the scope 'admin'. ${NOTHING_CHANGED}`);
+  const answer = await askPoolerAdmission(ports, snapshot, { names });
   if (!answer.ok && powerfulRoles === null)
     throw refusal(`It is not known whether ${name} has the rights of a superuser (${answer.error})`);
   if (
@@ -150,13 +151,13 @@ function poolerHosts(snapshot: ClusterSnapshot): readonly Member[] {
   });
 }
 
-function onEach(
+function closeOnEach(
   members: readonly Member[],
-  end: (id: MemberId) => Promise<Result<Ended, string>>,
+  closeConnections: (id: MemberId) => Promise<Result<DisconnectResult, string>>,
 ): Promise<EndedDocument[]> {
   return Promise.all(
     members.map(async ({ id, name: member }) => {
-      const answer = await end(id);
+      const answer = await closeConnections(id);
       if (!answer.ok) return { member, ended: null, left: null, problem: answer.error };
       return { member, ended: answer.value.ended, left: answer.value.left, problem: null };
     }),

@@ -4,18 +4,21 @@
  */
 import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
 import { type FailedDeallocate, roleOfLogin } from "../../cluster/pooler/failed-deallocate.ts";
-import { DRIVERS_CURES } from "../../cluster/pooler/mode-notices.ts";
-import { byLoginOf, CHOICE_FEATURE_LEVEL, modeOf } from "../../cluster/pooler/pooler-spec.ts";
+import { DRIVER_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
+import { CHOICE_FEATURE_LEVEL, modeOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { hindranceOf, poolsTransactions } from "../../decision/pooler/decide-deallocate.ts";
+import {
+  hasTransactionPooledWriters,
+  whyNotMoveToSessions,
+} from "../../decision/pooler/decide-deallocate.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { Warning } from "../status/warning.ts";
 
-const CONFIRM =
+const CONFIRM_HINT =
   "Check the application's writes of that period for missing commits, then run 'guacamole confirm lost-commits'.";
-const ALL_TO_SESSIONS = "'guacamole pooler set --mode session'";
+const SESSION_MODE_COMMAND = "'guacamole pooler set --mode session'";
 
 /**
  * Returns a warning for each recorded failure. Lost commits do not come back, so each warning stays until
@@ -24,14 +27,14 @@ const ALL_TO_SESSIONS = "'guacamole pooler set --mode session'";
 export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
   return failedDeallocates(snapshot.state).map((failure) => {
     const { role, statement, sinceMs, untilMs } = failure;
-    const whose = role === null ? "a client" : `a pooled client of the role ${role}`;
-    const { now, remedy } = describeNow(snapshot, failure);
+    const client = role === null ? "a client" : `a pooled client of the role ${role}`;
+    const { now: currentRisk, remedy } = describeCurrentRisk(snapshot, failure);
     return {
       code: "commits-lost",
       about: role ?? "",
       reporters: [],
-      text: `Commits may be lost: DEALLOCATE ${statement} of ${whose} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and the drivers of PHP and Perl report that as a successful commit. ${now}`,
-      hint: `${remedy}${CONFIRM}`,
+      text: `Commits may be lost: DEALLOCATE ${statement} of ${client} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and the drivers of PHP and Perl report that as a successful commit. ${currentRisk}`,
+      hint: `${remedy}${CONFIRM_HINT}`,
     };
   });
 }
@@ -40,46 +43,46 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
  * Describes whether the failure can happen again, according to the spec and to the modes that the poolers
  * report, and what the remedy is.
  */
-function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: FailedDeallocate) {
+function describeCurrentRisk(snapshot: ClusterSnapshot, { role, excess, isMoved }: FailedDeallocate) {
   const { spec, members } = snapshot.state;
-  const orCure = (command: string) =>
-    `${command} prevents this, and so does a driver setting: ${DRIVERS_CURES} `;
+  const remedyWith = (command: string) =>
+    `${command} prevents this, and so does a driver setting: ${DRIVER_WORKAROUNDS} `;
   if (role === null)
     return {
       now: "The connection could not be identified, so the role is not known, and no role was moved to session pooling.",
-      remedy: `Look for that statement in PostgreSQL's log. If the client uses a pooler, ${orCure(ALL_TO_SESSIONS)}`,
+      remedy: `Look for that statement in PostgreSQL's log. If the client uses a pooler, ${remedyWith(SESSION_MODE_COMMAND)}`,
     };
-  if (modeOf(byLoginOf(spec), role) === "session") {
-    const behind = members.filter(({ id }) => {
-      const read = statusOf(snapshot, id)?.pooler?.spec;
-      return read !== undefined && modeOf(read, role) !== "session";
+  if (modeOf(poolerSpecByLogin(spec), role) === "session") {
+    const laggingMembers = members.filter(({ id }) => {
+      const loadedSpec = statusOf(snapshot, id)?.pooler?.spec;
+      return loadedSpec !== undefined && modeOf(loadedSpec, role) !== "session";
     });
-    const how = isMoved === true ? "guacamole has moved the role to" : "The role now has";
-    const rest =
-      behind.length === 0
+    const moveClause = isMoved === true ? "guacamole has moved the role to" : "The role now has";
+    const effectClause =
+      laggingMembers.length === 0
         ? "which ends such failures"
-        : `but they can go on through ${behind.map(({ name }) => name).join(", ")}, whose pooler has not confirmed that`;
-    const choice = isMoved === true ? "If you apply a spec file, add that pool mode to it. " : "";
-    return { now: `${how} session pooling, ${rest}.`, remedy: choice };
+        : `but they can go on through ${laggingMembers.map(({ name }) => name).join(", ")}, whose pooler has not confirmed that`;
+    const specFileHint = isMoved === true ? "If you apply a spec file, add that pool mode to it. " : "";
+    return { now: `${moveClause} session pooling, ${effectClause}.`, remedy: specFileHint };
   }
-  const hindrance = hindranceOf(spec, role);
-  const tooMany = `its ${excess?.clients} clients do not fit the ${excess?.room} server connections that the poolers have left`;
-  const unmoved =
+  const hindrance = whyNotMoveToSessions(spec, role);
+  const tooManyClients = `its ${excess?.clients} clients do not fit the ${excess?.room} server connections that the poolers have left`;
+  const whyNotMoved =
     isMoved === true ? "its pool mode was removed from the spec" : "the log shows no write to a local table";
   const why = {
     "mode-chosen": "transaction pooling was chosen for it",
     "name-unwritable": "PgBouncer cannot set a pool mode for a role with such a name",
-    none: excess === undefined ? unmoved : tooMany,
+    none: excess === undefined ? whyNotMoved : tooManyClients,
   }[hindrance ?? "none"];
   const command =
     hindrance === "name-unwritable"
-      ? ALL_TO_SESSIONS
+      ? SESSION_MODE_COMMAND
       : `'guacamole pooler set --role=${roleOfLogin(spec, role)} --mode session'`;
-  const room =
+  const capacityClause =
     hindrance === null && excess !== undefined ? "With fewer clients or a higher max_connections, " : "";
   return {
     now: `This can happen again: the role is not moved to session pooling, because ${why}.`,
-    remedy: `${room}${orCure(command)}`,
+    remedy: `${capacityClause}${remedyWith(command)}`,
   };
 }
 
@@ -89,7 +92,7 @@ function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: Faile
  */
 export function adviceOnUnwatched(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   const { state } = snapshot;
-  if (state.reign === null || !poolsTransactions(snapshot)) return [];
+  if (state.reign === null || !hasTransactionPooledWriters(snapshot)) return [];
   const text =
     "With transaction pooling a failed DEALLOCATE can lose commits of PHP and Perl clients, and guacamole may not notice it";
   if (state.featureLevel < CHOICE_FEATURE_LEVEL)
@@ -101,7 +104,7 @@ export function adviceOnUnwatched(snapshot: ClusterSnapshot): ClusterDocument["a
   return [
     {
       text: `${text} in PostgreSQL's log on ${memberName(state, state.reign.primaryId)}: ${why}.`,
-      hint: `Have PostgreSQL log errors to a file (docs/pooler-lost-commits.md), or use session pooling: ${ALL_TO_SESSIONS}.`,
+      hint: `Have PostgreSQL log errors to a file (docs/pooler-lost-commits.md), or use session pooling: ${SESSION_MODE_COMMAND}.`,
     },
   ];
 }

@@ -3,9 +3,9 @@
  * has chosen a mode.
  */
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
-import { describeModeChange, TRANSACTION_POOLING_BREAKS } from "../../cluster/pooler/mode-notices.ts";
-import { byLoginOf, ownModesOf, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
-import { RESET_IS_OFF, resets } from "../../cluster/pooler/reset-default.ts";
+import { describeModeChange, TRANSACTION_POOLING_CAVEATS } from "../../cluster/pooler/mode-notices.ts";
+import { ownModesOf, poolerOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
+import { RESET_OFF_NOTICE, resetsConnections } from "../../cluster/pooler/reset-default.ts";
 import { lacksChosenMode } from "../../cluster/pooler/unchosen-mode.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -21,13 +21,13 @@ export async function modeNoticesOf(
   target: ClusterSpec,
   { snapshot, state, ports }: SpecCall,
 ): Promise<string[]> {
-  const [before, after] = [byLoginOf(state.spec), byLoginOf(target)];
+  const [before, after] = [poolerSpecByLogin(state.spec), poolerSpecByLogin(target)];
   const notices = describeModeChange(before, after, []);
   if (notices.length === 0) return notices;
-  const heard = state.members.filter(
+  const reachable = state.members.filter(
     ({ id }) => statusOf(snapshot, id)?.pooler !== undefined && !isUnreachable(snapshot, id),
   );
-  const answers = await Promise.all(heard.map(({ id }) => ports.ask(id, DESCRIBE_POOLER, {})));
+  const answers = await Promise.all(reachable.map(({ id }) => ports.ask(id, DESCRIBE_POOLER, {})));
   return describeModeChange(
     before,
     after,
@@ -39,7 +39,7 @@ export async function modeNoticesOf(
  * Returns a notice for each host that ignores the roles' own pool modes. The supervisor of release 0.4.0
  * drops those settings, and a host keeps that supervisor until its long-running work has ended.
  */
-export function describeUnknownRoles(snapshot: ClusterSnapshot): string[] {
+export function describeIgnoredRoleModes(snapshot: ClusterSnapshot): string[] {
   if (ownModesOf(poolerOf(snapshot.state.spec)).length === 0) return [];
   return snapshot.state.members.flatMap(({ id, name }) => {
     const { pooler, supervisor } = statusOf(snapshot, id) ?? {};
@@ -56,8 +56,8 @@ export function describeUnchosenMode(state: ClusterState): Warning[] {
     {
       code: "pooler-mode-unchosen",
       reporters: [],
-      text: `No pool mode has been chosen, so the poolers use transaction pooling. ${TRANSACTION_POOLING_BREAKS}`,
-      hint: `'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications support transaction pooling, choose --mode transaction, for all roles or with --role for one.${resets(state) ? "" : ` ${RESET_IS_OFF}`}`,
+      text: `No pool mode has been chosen, so the poolers use transaction pooling. ${TRANSACTION_POOLING_CAVEATS}`,
+      hint: `'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications support transaction pooling, choose --mode transaction, for all roles or with --role for one.${resetsConnections(state) ? "" : ` ${RESET_OFF_NOTICE}`}`,
     },
   ];
 }

@@ -3,43 +3,43 @@
  * cannot verify.
  */
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { groundOf, PASSWORD_CHANGED } from "../../cluster/pooler/refusals.ts";
-import { serversTrustOf, type Unverified } from "../../cluster/pooler/server-trust.ts";
-import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { PASSWORD_CHANGED, refusalRuleOf } from "../../cluster/pooler/refusals.ts";
+import { serversTrustOf, type UnverifiedReason } from "../../cluster/pooler/server-trust.ts";
+import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { poolerStatusOf } from "./describe-pooler.ts";
 
-const ROLES_NAMED_MAX = 5;
+const ROLES_LISTED_MAX = 5;
 
 /**
  * Returns one warning for all poolers and refused roles. The warning is needed because a refused client only
  * learns that its password is wrong.
  */
-export function describeTurnedAway(snapshot: ClusterSnapshot): Warning[] {
+export function describeRefusedRoles(snapshot: ClusterSnapshot): Warning[] {
   const reported = snapshot.state.members.flatMap(({ id }) => poolerStatusOf(snapshot, id)?.turnedAway ?? []);
   const roles = [...new Map(reported.map(({ role, why }) => [role, why]))].sort();
   if (roles.length === 0) return [];
-  const named = roles.slice(0, ROLES_NAMED_MAX).map(([role, why]) => wordsOf(role, why));
-  const more = roles.length > named.length ? ` There are ${roles.length - named.length} more roles.` : "";
-  const text = `${named.map((each) => each.text).join(" ")}${more}`;
-  return [{ code: "pooler-role-refused", text, hint: named.map(({ hint }) => hint).join(" ") }];
+  const listed = roles.slice(0, ROLES_LISTED_MAX).map(([role, why]) => describeRefusedRole(role, why));
+  const more = roles.length > listed.length ? ` There are ${roles.length - listed.length} more roles.` : "";
+  const text = `${listed.map((each) => each.text).join(" ")}${more}`;
+  return [{ code: "pooler-role-refused", text, hint: listed.map(({ hint }) => hint).join(" ") }];
 }
 
-function wordsOf(role: string, why: string): { readonly text: string; readonly hint: string } {
+function describeRefusedRole(role: string, why: string): { readonly text: string; readonly hint: string } {
   if (why === PASSWORD_CHANGED)
     return {
       text: `Poolers have disconnected idle clients of ${role}, because its password was changed.`,
-      hint: `They have to log in again. 'guacamole role rotate ${shellWord(role)}' changes a password without disconnecting clients.`,
+      hint: `They have to log in again. 'guacamole role rotate ${quoteShellArgument(role)}' changes a password without disconnecting clients.`,
     };
-  const { because, wayOut } = groundOf(why);
+  const { because, wayOut } = refusalRuleOf(why);
   return {
     text: `Poolers refuse logins of ${role}, because ${because}.`,
-    hint: `To let ${role} connect, ${wayOut(shellWord(role))}.`,
+    hint: `To let ${role} connect, ${wayOut(quoteShellArgument(role))}.`,
   };
 }
 
-const UNVERIFIED: Readonly<Record<Unverified, readonly [lack: string, remedy: string]>> = {
+const UNVERIFIED_TEXTS: Readonly<Record<UnverifiedReason, readonly [lack: string, remedy: string]>> = {
   "not-said": [
     "it is not known yet which CA signed the server certificate",
     "Start those members, and finish an upgrade with 'guacamole upgrade finish'.",
@@ -58,14 +58,16 @@ const UNVERIFIED: Readonly<Record<Unverified, readonly [lack: string, remedy: st
 export function describeUnverifiedServers({ state, nowWallMs }: ClusterSnapshot): Warning[] {
   const { verifies, obstacles } = serversTrustOf(state, nowWallMs);
   if (verifies === "name" || !hasPoolers(state)) return [];
-  const kinds = [...Map.groupBy(obstacles, ({ why }) => why)];
-  const lacks = kinds.map(
-    ([why, all]) => `on ${all.map(({ member }) => member).join(", ")} ${UNVERIFIED[why][0]}`,
+  const obstaclesByCause = [...Map.groupBy(obstacles, ({ why }) => why)];
+  const causes = obstaclesByCause.map(
+    ([why, all]) => `on ${all.map(({ member }) => member).join(", ")} ${UNVERIFIED_TEXTS[why][0]}`,
   );
-  const how =
+  const verification =
     verifies === "ca"
       ? "verify the CA of PostgreSQL's certificates, but not the host names"
       : "use TLS, but do not verify PostgreSQL's certificates";
-  const hint = kinds.map(([why]) => UNVERIFIED[why][1]).join(" ");
-  return [{ code: "pooler-servers-unverified", text: `Poolers ${how}: ${lacks.join("; ")}.`, hint }];
+  const hint = obstaclesByCause.map(([why]) => UNVERIFIED_TEXTS[why][1]).join(" ");
+  return [
+    { code: "pooler-servers-unverified", text: `Poolers ${verification}: ${causes.join("; ")}.`, hint },
+  ];
 }

@@ -8,16 +8,16 @@ import {
   CHOICE_FEATURE_LEVEL,
   POOLER_FEATURE_LEVEL,
   poolerOf,
-  poolingOf,
+  poolerSpecForSupervisor,
 } from "../../cluster/pooler/pooler-spec.ts";
-import { resets } from "../../cluster/pooler/reset-default.ts";
-import { POOLERS_WAIT } from "../../cluster/site/judge-source.ts";
+import { resetsConnections } from "../../cluster/pooler/reset-default.ts";
+import { POOLERS_UNUSABLE_NOTICE } from "../../cluster/site/judge-source.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { logPathOf } from "../status/log-path.ts";
 import type { Warning } from "../status/warning.ts";
-import { budgetIn, describeExcess } from "./describe-budget.ts";
-import { describeUnknownRoles } from "./describe-modes.ts";
+import { budgetIn, describeExcessDemand } from "./describe-budget.ts";
+import { describeIgnoredRoleModes } from "./describe-modes.ts";
 import type { MemberPoolerDocument, PoolerDocument } from "./pooler-documents.ts";
 import { describePoolerSpec } from "./pooler-section.ts";
 
@@ -63,25 +63,28 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
   const hosts = poolersOf(snapshot).map(async ({ id, name, status }) => ({
     member: name,
     ...describeMemberPooler(status),
-    hasSettings: status.spec !== undefined && isSameJson(status.spec, poolingOf(spec)),
+    hasSettings: status.spec !== undefined && isSameJson(status.spec, poolerSpecForSupervisor(spec)),
     pools: (await poolerReportOf(snapshot, id, ports))?.pools.slice() ?? null,
   }));
   const [described, budget] = [await Promise.all(hosts), budgetIn(snapshot)];
-  const writers = described.flatMap(({ pools, primary, standby }) =>
+  const primaryPools = described.flatMap(({ pools, primary, standby }) =>
     (pools ?? []).filter(({ database }) => standby === primary || !database.endsWith(READ_SUFFIX)),
   );
   return {
     settings: {
       ...describePoolerSpec(poolerOf(spec), snapshot.state),
       // Below `CHOICE_FEATURE_LEVEL` the field is omitted, so that responses are those of release 0.4.0.
-      ...(featureLevel < CHOICE_FEATURE_LEVEL || resets(snapshot.state) ? {} : { reset: false }),
+      ...(featureLevel < CHOICE_FEATURE_LEVEL || resetsConnections(snapshot.state) ? {} : { reset: false }),
     },
     budget,
     hosts: described,
     unheard: members
       .filter(({ id, kind }) => kind === "data" && statusOf(snapshot, id) === null)
       .map(({ name }) => name),
-    notices: [...describeExcess(budget, poolerOf(spec), writers), ...describeUnknownRoles(snapshot)],
+    notices: [
+      ...describeExcessDemand(budget, poolerOf(spec), primaryPools),
+      ...describeIgnoredRoleModes(snapshot),
+    ],
   };
 }
 
@@ -89,7 +92,7 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
  * Returns a warning for each pooler with a problem. A pooler that waits for the first primary or for the end
  * of an upgrade raises no warning: it is `starting`, and its `problem` gives the reason.
  */
-export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
+export function describePoolerProblems(snapshot: ClusterSnapshot): Warning[] {
   const { reign, featureLevel, following } = snapshot.state;
   return poolersOf(snapshot).flatMap(({ id, name, status: { state, problem, closedFor } }) => {
     if (closedFor === "ending") return [];
@@ -98,10 +101,10 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
         code: "pooler-failing",
         member: name,
         text: `The pooler on ${name} is ${state}: ${problem}.`,
-        hint: POOLERS_WAIT,
+        hint: POOLERS_UNUSABLE_NOTICE,
       };
     const isWaiting = state === "starting" && (reign?.lineage == null || featureLevel < POOLER_FEATURE_LEVEL);
-    const check =
+    const whatToCheck =
       closedFor === "login-refused" || closedFor === "stale-rules"
         ? `that guacamole runs on ${name} and reaches the other members`
         : id === reign?.primaryId
@@ -112,15 +115,15 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
         code: "pooler-failing",
         member: name,
         text: `The pooler on ${name} has closed its port, so that clients try the next host: ${problem}.`,
-        hint: `Check ${check}. The pooler reopens its port automatically.`,
+        hint: `Check ${whatToCheck}. The pooler reopens its port automatically.`,
       };
     const isBroken = state === "down" || state === "failing";
     if (!isBroken && (problem === undefined || isWaiting)) return [];
-    const how = isBroken ? `is ${state}` : "has a problem";
+    const condition = isBroken ? `is ${state}` : "has a problem";
     return {
       code: "pooler-failing",
       member: name,
-      text: `The pooler on ${name} ${how}: ${problem ?? "no cause was reported"}.`,
+      text: `The pooler on ${name} ${condition}: ${problem ?? "no cause was reported"}.`,
       hint: `guacamole retries automatically. On ${name}, 'guacamole doctor' checks PgBouncer and its port. PgBouncer's log is ${logPathOf(snapshot, id, "pooler.log")}.`,
     };
   });

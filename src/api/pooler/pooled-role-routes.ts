@@ -1,11 +1,11 @@
 /** The endpoint that shows whether the poolers let a role log in. */
 import { t } from "elysia";
 import { pooledRoleOf, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
-import { admittedNames, groundOf } from "../../cluster/pooler/refusals.ts";
-import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { admittedNames, refusalRuleOf } from "../../cluster/pooler/refusals.ts";
+import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import { loginName } from "../../cluster/roles/login-pair.ts";
-import { askStandings } from "../http/ask-primary.ts";
+import { askPoolerAdmission } from "../http/ask-primary.ts";
 import { type ClusterCall, read } from "../http/endpoint.ts";
 import { orNull } from "../http/schema.ts";
 import { ROLE_PARAM } from "../roles/role-documents.ts";
@@ -46,16 +46,24 @@ async function show({
   state,
   params: { name },
 }: ClusterCall<typeof ROLE_PARAM>): Promise<PooledRoleDocument> {
-  const known = { name, admit: pooledRoleOf(poolerOf(state.spec), name).admit === true, refusal: null };
+  const commonFields = {
+    name,
+    admit: pooledRoleOf(poolerOf(state.spec), name).admit === true,
+    refusal: null,
+  };
   const logins = roleSpecOf(state.spec.declared, name)?.logins;
   const login = logins === undefined ? name : loginName(name, logins.newest);
-  const answer = await askStandings(ports, snapshot, { names: [login], admitted: admittedNames(state.spec) });
-  const [found] = answer.ok ? answer.value : [];
-  if (found === undefined) return { ...known, state: "unknown", detail: answer.ok ? null : answer.error };
-  const { refusal } = found.now;
-  if (refusal !== found.after.refusal) return { ...known, state: "pending", detail: null };
-  if (refusal === null) return { ...known, state: "comes", detail: null };
-  const { because, wayOut } = groundOf(refusal);
-  const detail = `Poolers refuse ${name}, because ${because}. To let it connect, ${wayOut(shellWord(name))}.`;
-  return { ...known, state: "refused", refusal, detail };
+  const answer = await askPoolerAdmission(ports, snapshot, {
+    names: [login],
+    admitted: admittedNames(state.spec),
+  });
+  const [judgedRole] = answer.ok ? answer.value : [];
+  if (judgedRole === undefined)
+    return { ...commonFields, state: "unknown", detail: answer.ok ? null : answer.error };
+  const { refusal } = judgedRole.now;
+  if (refusal !== judgedRole.after.refusal) return { ...commonFields, state: "pending", detail: null };
+  if (refusal === null) return { ...commonFields, state: "comes", detail: null };
+  const { because, wayOut } = refusalRuleOf(refusal);
+  const detail = `Poolers refuse ${name}, because ${because}. To let it connect, ${wayOut(quoteShellArgument(name))}.`;
+  return { ...commonFields, state: "refused", refusal, detail };
 }

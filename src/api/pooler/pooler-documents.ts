@@ -141,7 +141,7 @@ const {
   roles,
   reset,
   readFallback,
-  reserve: ownReserve,
+  reserve: optionalReserve,
   ...alwaysShown
 } = PoolerSpecSchema.properties;
 
@@ -153,7 +153,7 @@ export const PoolerSchema = t.Object(
       roles,
       reset,
       readFallback,
-      reserve: ownReserve,
+      reserve: optionalReserve,
     }),
     budget: orNull(BudgetSchema),
     hosts: t.Array(

@@ -2,7 +2,7 @@
 
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import { WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import { PGBOUNCER_NAME_PATTERN } from "../../cluster/pooler/pooler.ts";
 import {
   CHOICE_FEATURE_LEVEL,
   DEFAULT_POOLER,
@@ -39,8 +39,8 @@ export const pooler = section("pooler", {
   show(stored, state) {
     // `isModeChosen: false` is omitted, so that an upgrade of guacamole does not change the export.
     const shown = describePoolerSpec(stored, state);
-    const { isModeChosen, ...released } = shown;
-    return isModeChosen === true ? shown : released;
+    const { isModeChosen, ...withoutChoice } = shown;
+    return isModeChosen === true ? shown : withoutChoice;
   },
   check: requireAdminToAdmit,
   read: (sent, { state }) => sentPoolerSpec(sent, state),
@@ -52,10 +52,10 @@ export function describePoolerSpec(
   { featureLevel }: PooledCluster,
 ): PoolerDocument["settings"] {
   const { mode, isChosen, roles, pauseTimeoutMs, ...rest } = spec;
-  const isInDoubt = mode === "transaction" && featureLevel >= CHOICE_FEATURE_LEVEL;
+  const mayBeUnchosen = mode === "transaction" && featureLevel >= CHOICE_FEATURE_LEVEL;
   return {
     mode,
-    ...(isInDoubt ? { isModeChosen: isModeChosen(spec) } : {}),
+    ...(mayBeUnchosen ? { isModeChosen: isModeChosen(spec) } : {}),
     ...rest,
     pauseTimeout: formatDuration(pauseTimeoutMs),
     ...(roles === undefined ? {} : { roles }),
@@ -68,18 +68,18 @@ export function describePoolerSpec(
  * would otherwise return roles to a mode in which their drivers lose commits.
  */
 function sentPoolerSpec(sent: PoolerSpecBody, state: PooledCluster): PoolerSpec | null {
-  const present = poolerOf(state.spec);
+  const current = poolerOf(state.spec);
   // An old export may overwrite session pooling with `transaction`. That is not treated as a choice, so the
   // warning about an unchosen mode comes back.
-  const isChosen = isChoice(sent, state.spec.pooler === undefined || present.isChosen === true);
+  const isChosen = isChoice(sent, state.spec.pooler === undefined || current.isChosen === true);
   if (sent.mode === "session" || (sent.mode !== undefined && isChosen))
     return poolerSpecFrom(sent, true, state);
   const {
-    mode = present.mode,
-    roles = Object.fromEntries(ownModesOf(present).map(([role, mode]) => [role, { mode }])),
+    mode = current.mode,
+    roles = Object.fromEntries(ownModesOf(current).map(([role, mode]) => [role, { mode }])),
   } = sent;
-  const isKept = sent.mode === undefined && (sent.isModeChosen ?? isModeChosen(present));
-  return poolerSpecFrom({ ...sent, mode, roles }, isKept, state);
+  const staysChosen = sent.mode === undefined && (sent.isModeChosen ?? isModeChosen(current));
+  return poolerSpecFrom({ ...sent, mode, roles }, staysChosen, state);
 }
 
 /**
@@ -87,17 +87,17 @@ function sentPoolerSpec(sent: PoolerSpecBody, state: PooledCluster): PoolerSpec 
  * @throws {ApiProblem} 422
  */
 export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): PoolerSpec | null {
-  const present = poolerOf(state.spec);
-  const changed = Object.entries(change.roles ?? {}).map(([name, sent]) => {
-    const { mode, ...rest } = sent === null ? {} : { ...pooledRoleOf(present, name), ...sent };
+  const current = poolerOf(state.spec);
+  const changedRoles = Object.entries(change.roles ?? {}).map(([name, sent]) => {
+    const { mode, ...rest } = sent === null ? {} : { ...pooledRoleOf(current, name), ...sent };
     return [name, { ...rest, ...(mode == null ? {} : { mode }) }] as const;
   });
-  const roles = { ...present.roles, ...Object.fromEntries(changed) };
+  const roles = { ...current.roles, ...Object.fromEntries(changedRoles) };
   const isChosen =
     change.mode === undefined
-      ? (change.isModeChosen ?? isModeChosen(present))
-      : isChoice(change, isModeChosen(present));
-  const { reserve, ...rest } = { ...describePoolerSpec(present, state), ...change, roles };
+      ? (change.isModeChosen ?? isModeChosen(current))
+      : isChoice(change, isModeChosen(current));
+  const { reserve, ...rest } = { ...describePoolerSpec(current, state), ...change, roles };
   return poolerSpecFrom({ ...rest, ...(reserve == null ? {} : { reserve }) }, isChosen, state);
 }
 
@@ -106,12 +106,12 @@ export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): P
  * what it was shown. Exports, and programs that write back what they have read, are recognized by having all
  * four fields of release 0.4.0.
  *
- * @param ifComplete whether a section with all four fields is a choice, if it has no `isModeChosen`.
+ * @param isChoiceIfComplete whether a section with all four fields is a choice, if it has no `isModeChosen`.
  */
-function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, ifComplete: boolean): boolean {
+function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, isChoiceIfComplete: boolean): boolean {
   const { mode, poolSize, maxClients, pauseTimeout } = sent;
   const isComplete = ![poolSize, maxClients, pauseTimeout].includes(undefined);
-  return sent.isModeChosen ?? (mode !== undefined && (!isComplete || ifComplete));
+  return sent.isModeChosen ?? (mode !== undefined && (!isComplete || isChoiceIfComplete));
 }
 
 /**
@@ -125,14 +125,14 @@ function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCl
   if (parsed.value < PAUSE_TIMEOUT_MS_MIN || parsed.value > PAUSE_TIMEOUT_MS_MAX)
     throw contradiction("pooler.pauseTimeout", "it must be from 100ms to 30s");
   const roles = pooledRolesFrom(sentRoles);
-  const isMarked = isChosen && rest.mode !== "session" && state.featureLevel >= CHOICE_FEATURE_LEVEL;
+  const shouldStoreChoice = isChosen && rest.mode !== "session" && state.featureLevel >= CHOICE_FEATURE_LEVEL;
   const spec: PoolerSpec = {
     ...DEFAULT_POOLER,
     ...rest,
     pauseTimeoutMs: parsed.value,
     ...(reset === undefined || reset === resetsByDefault(state) ? {} : { reset }),
     ...(readFallback === "none" ? { readFallback } : {}),
-    ...(isMarked ? { isChosen: true } : {}),
+    ...(shouldStoreChoice ? { isChosen: true } : {}),
     ...(roles.length === 0 ? {} : { roles: Object.fromEntries(roles) }),
   };
   return isSameJson(spec, DEFAULT_POOLER) ? null : spec;
@@ -146,8 +146,8 @@ function pooledRolesFrom(sent: NonNullable<PoolerSpecBody["roles"]>): (readonly 
       ...(admit === true ? { admit } : {}),
     };
     if (Object.keys(role).length === 0) return [];
-    const flaw = validateRoleName(name) ?? (mode === undefined ? null : whyWithoutMode(name));
-    if (flaw !== null) throw contradiction(`pooler.roles: ${JSON.stringify(name)}`, flaw);
+    const problem = validateRoleName(name) ?? (mode === undefined ? null : whyNoOwnMode(name));
+    if (problem !== null) throw contradiction(`pooler.roles: ${JSON.stringify(name)}`, problem);
     return [[name, role] as const];
   });
   if (roles.length > POOLED_ROLES_MAX)
@@ -155,9 +155,9 @@ function pooledRolesFrom(sent: NonNullable<PoolerSpecBody["roles"]>): (readonly 
   return roles;
 }
 
-function whyWithoutMode(role: string): string | null {
+function whyNoOwnMode(role: string): string | null {
   if (role === "pgbouncer") return "PgBouncer's console has this name, so the role has the cluster's mode";
-  return new RegExp(WRITABLE_NAME).test(role)
+  return new RegExp(PGBOUNCER_NAME_PATTERN).test(role)
     ? null
     : "PgBouncer can set a pool mode only for role names of letters, digits, '_', '.' and '-'. Set the mode that this role needs for the cluster, and give the other roles their own";
 }
@@ -168,8 +168,8 @@ function whyWithoutMode(role: string): string | null {
  * @throws {ApiProblem} 403
  */
 function requireAdminToAdmit(target: ClusterSpec, { state, caller }: SpecCall): void {
-  const namesIn = ({ pooler }: ClusterSpec) => admittedNames(pooler === undefined ? {} : { pooler });
-  if (mayDo(caller.scopes, "admin") || isSameJson(namesIn(state.spec), namesIn(target))) return;
+  const admittedIn = ({ pooler }: ClusterSpec) => admittedNames(pooler === undefined ? {} : { pooler });
+  if (mayDo(caller.scopes, "admin") || isSameJson(admittedIn(state.spec), admittedIn(target))) return;
   throw lacksScope(
     `Changing 'admit' in pooler.roles needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );

@@ -2,19 +2,19 @@
 import { isSameJson } from "../../base/json-hash.ts";
 import { sqlName } from "../../base/sql-name.ts";
 import type { Change } from "../../cluster/command.ts";
-import { FORESEE_PUBLICATIONS } from "../../cluster/replication/calls.ts";
+import { PREDICT_PUBLICATION_EFFECTS } from "../../cluster/replication/calls.ts";
 import type {
+  IdentityMismatch,
+  IdentityMismatches,
   PublicationChanges,
-  Refusals,
-  RefusingTable,
-  Widening,
+  PublicationWidening,
 } from "../../cluster/replication/replica-identity.ts";
 import { databaseSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
-const NAMED_MAX = 10;
+const NAMES_LISTED_MAX = 10;
 /**
  * The most sentences in a notice. The notice is sent in an HTTP header, and a spec may change hundreds of
  * databases.
@@ -35,7 +35,7 @@ export async function announcePublications(
   if (reign === null || Object.keys(changes).length === 0) return [];
   const answer = isUnreachable(snapshot, reign.primaryId)
     ? null
-    : await ports.ask(reign.primaryId, FORESEE_PUBLICATIONS, changes);
+    : await ports.ask(reign.primaryId, PREDICT_PUBLICATION_EFFECTS, changes);
   if (answer?.ok !== true)
     return [
       `It is not known whether published tables will refuse UPDATE and DELETE, or subscribers lack rows: ${answer?.error ?? "the primary cannot be reached"}.`,
@@ -43,12 +43,17 @@ export async function announcePublications(
   const sentences = [
     ...answer.value
       .filter(({ count }) => count > 0)
-      .map((each) => `After this change ${whoRefuses(each)} ${curesFor(each)}`),
-    ...answer.value.flatMap(({ database, widenings }) => widenings.map((each) => whatLacks(database, each))),
+      .map((each) => `After this change ${describeRefusingTables(each)} ${describeIdentityRemedies(each)}`),
+    ...answer.value.flatMap(({ database, widenings }) =>
+      widenings.map((each) => describeWidening(database, each)),
+    ),
   ];
-  const more = sentences.length - SENTENCES_MAX;
-  return more > 0
-    ? [...sentences.slice(0, SENTENCES_MAX), `The same applies to ${more} more databases or publications.`]
+  const omittedCount = sentences.length - SENTENCES_MAX;
+  return omittedCount > 0
+    ? [
+        ...sentences.slice(0, SENTENCES_MAX),
+        `The same applies to ${omittedCount} more databases or publications.`,
+      ]
     : sentences;
 }
 
@@ -65,26 +70,28 @@ function changesIn(
   // A spec file repeats all publications, so they are compared by value. A `declare` request reuses the
   // stored objects for the publications that it does not name, so they are compared by identity, and every
   // named publication is checked.
-  const isKept = change.kind === "declare" ? Object.is : isSameJson;
+  const isUnchanged = change.kind === "declare" ? Object.is : isSameJson;
   const changed = Object.entries(databases).flatMap(([database, each]) => {
     const before = new Map(Object.entries(databaseSpecOf(spec.declared, database)?.publications ?? {}));
-    const named = Object.entries(each?.publications ?? {}).filter(
-      ([name, wish]) => !isKept(before.get(name) ?? null, wish),
+    const changedEntries = Object.entries(each?.publications ?? {}).filter(
+      ([name, declaration]) => !isUnchanged(before.get(name) ?? null, declaration),
     );
-    return named.some(([, wish]) => wish !== null) ? [[database, Object.fromEntries(named)] as const] : [];
+    return changedEntries.some(([, declaration]) => declaration !== null)
+      ? [[database, Object.fromEntries(changedEntries)] as const]
+      : [];
   });
   return Object.fromEntries(changed);
 }
 
 /** Describes the tables on which UPDATE or DELETE is refused, in a sentence that starts with "PostgreSQL". */
-export function whoRefuses({ database, tables, count }: Refusals): string {
+export function describeRefusingTables({ database, tables, count }: IdentityMismatches): string {
   const refused = new Set(tables.flatMap(({ operations }) => operations.map((each) => each.toUpperCase())));
-  const named = tables.map((each) => `${each.schema}.${each.table} (${whyRefused(each)})`);
-  const more = count > tables.length ? `, and of ${count - tables.length} more tables` : "";
-  return `PostgreSQL REFUSES each ${[...refused].join(" and ")} of ${named.join(", ")}${more} in ${database}.`;
+  const tableTexts = tables.map((each) => `${each.schema}.${each.table} (${whyRefused(each)})`);
+  const moreSuffix = count > tables.length ? `, and of ${count - tables.length} more tables` : "";
+  return `PostgreSQL REFUSES each ${[...refused].join(" and ")} of ${tableTexts.join(", ")}${moreSuffix} in ${database}.`;
 }
 
-function whyRefused({ publication, flaw, columns }: RefusingTable): string {
+function whyRefused({ publication, flaw, columns }: IdentityMismatch): string {
   const names = columns.join(", ");
   return {
     keyless: `it is in the publication ${publication}, and has no replica identity`,
@@ -96,13 +103,13 @@ function whyRefused({ publication, flaw, columns }: RefusingTable): string {
 }
 
 /** Describes the remedies for tables on which UPDATE or DELETE is refused, in complete sentences. */
-export function curesFor({ database, tables }: Refusals): string {
+export function describeIdentityRemedies({ database, tables }: IdentityMismatches): string {
   const statements = tables.flatMap(({ schema, table, cure }) => {
     if (cure === null) return [];
     const identity = typeof cure === "string" ? cure : `USING INDEX ${sqlName(cure.index)}`;
     return [`ALTER TABLE ${sqlName(schema)}.${sqlName(table)} REPLICA IDENTITY ${identity};`];
   });
-  const others = tables.flatMap(({ schema, table, flaw, columns, cure }) => {
+  const otherRemedies = tables.flatMap(({ schema, table, flaw, columns, cure }) => {
     if (cure !== null) return [];
     return flaw === "columns"
       ? `Add ${columns.join(", ")} to the list of columns of ${schema}.${table}.`
@@ -110,20 +117,25 @@ export function curesFor({ database, tables }: Refusals): string {
   });
   return [
     ...(statements.length === 0 ? [] : [`Run in ${database}: ${statements.join(" ")}`]),
-    ...others,
+    ...otherRemedies,
     "Or publish no updates and deletes: --operations insert,truncate.",
   ].join(" ");
 }
 
-function whatLacks(database: string, { publication, rows, columns, operations }: Widening): string {
-  const gain = (words: string, names: readonly string[]) => {
-    const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "";
-    return names.length === 0 ? [] : [`${words} ${names.slice(0, NAMED_MAX).join(", ")}${more}`];
+function describeWidening(
+  database: string,
+  { publication, rows, columns, operations }: PublicationWidening,
+): string {
+  const describeAddition = (prefix: string, names: readonly string[]) => {
+    const moreSuffix = names.length > NAMES_LISTED_MAX ? ` and ${names.length - NAMES_LISTED_MAX} more` : "";
+    return names.length === 0
+      ? []
+      : [`${prefix} ${names.slice(0, NAMES_LISTED_MAX).join(", ")}${moreSuffix}`];
   };
-  const gains = [
-    ...gain("other rows of", rows),
-    ...gain("more columns of", columns),
-    ...gain("also", operations),
+  const additions = [
+    ...describeAddition("other rows of", rows),
+    ...describeAddition("more columns of", columns),
+    ...describeAddition("also", operations),
   ];
-  return `The publication ${publication} in ${database} will send ${gains.join("; ")}. That applies only to later changes: its subscribers do NOT get the existing data that it left out. To copy that, drop the subscription, truncate its tables, and create it again.`;
+  return `The publication ${publication} in ${database} will send ${additions.join("; ")}. That applies only to later changes: its subscribers do NOT get the existing data that it left out. To copy that, drop the subscription, truncate its tables, and create it again.`;
 }

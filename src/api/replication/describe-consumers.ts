@@ -3,10 +3,10 @@
  * each consumer could continue after a failover.
  */
 
-import { isLogical, type LogicalSlot } from "../../cluster/replication/logical-slots.ts";
+import { hasLogicalWalLevel, type LogicalSlot } from "../../cluster/replication/logical-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { keepsSlot } from "../../decision/failover/price-of.ts";
+import { hasSlotCopy } from "../../decision/failover/price-of.ts";
 import type { ConsumerDocument } from "./logical-documents.ts";
 
 export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[] {
@@ -14,27 +14,29 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
   const slots = primary?.logical?.slots ?? [];
   const standbys = members.filter(({ id, kind }) => kind === "data" && id !== reign?.primaryId);
-  const declared = declaredLogicalSlots(spec.declared);
-  const there = slots.map((slot): ConsumerDocument => {
-    const places = standbys.map((member) => ({
+  const declaredSlots = declaredLogicalSlots(spec.declared);
+  const existingConsumers = slots.map((slot): ConsumerDocument => {
+    const standbyStates = standbys.map((member) => ({
       member: member.name,
-      canContinue: !slot.isLost && keepsSlot(snapshot, member.id, slot.name),
+      canContinue: !slot.isLost && hasSlotCopy(snapshot, member.id, slot.name),
     }));
     return {
       slot: slot.name,
       database: slot.database,
-      isDeclared: declared.some(({ name, database }) => name === slot.name && database === slot.database),
+      isDeclared: declaredSlots.some(
+        ({ name, database }) => name === slot.name && database === slot.database,
+      ),
       isActive: slot.isActive,
-      members: places,
+      members: standbyStates,
       problem: problemOf(slot, primary?.logical?.problem ?? null),
     };
   });
-  const gone = declared.filter(
+  const missingSlots = declaredSlots.filter(
     ({ name, database }) => !slots.some((slot) => slot.name === name && slot.database === database),
   );
   return [
-    ...there,
-    ...gone.map(({ name, database }) => ({
+    ...existingConsumers,
+    ...missingSlots.map(({ name, database }) => ({
       slot: name,
       database,
       isDeclared: true,
@@ -43,7 +45,7 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
       problem:
         following != null
           ? "this is a standby cluster, and the slot exists only on the primary site"
-          : isLogical(spec)
+          : hasLogicalWalLevel(spec)
             ? `the primary does not have it: 'guacamole database show ${database}' shows why`
             : "wal_level is not logical: 'guacamole config set wal_level=logical --restart'",
     })),
@@ -51,10 +53,11 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
 }
 
 /** The problem that is shown for a slot that PostgreSQL has invalidated. */
-export const LOST = "PostgreSQL has invalidated the slot, so its consumer must resynchronize from scratch";
+export const INVALIDATED_SLOT_PROBLEM =
+  "PostgreSQL has invalidated the slot, so its consumer must resynchronize from scratch";
 
 function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
-  if (isLost) return LOST;
+  if (isLost) return INVALIDATED_SLOT_PROBLEM;
   if (whyNoCopies !== null) return `a failover or switchover loses it: ${whyNoCopies}`;
   return isKept ? null : "a failover or switchover loses it: it was created without failover = true";
 }
@@ -63,7 +66,7 @@ function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null):
  * Returns, for each standby, the slots whose consumers could not continue if that standby became primary.
  * Standbys without such slots are left out.
  */
-export function describeStranded(
+export function describeStrandedConsumers(
   snapshot: ClusterSnapshot,
 ): { readonly member: string; readonly slots: string[] }[] {
   const consumers = describeConsumers(snapshot).filter(({ members }) => members.length > 0);

@@ -4,38 +4,42 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-const PREVENTION = "Raise max_slot_wal_keep_size to allow longer outages.";
+const PREVENTION_HINT = "Raise max_slot_wal_keep_size to allow longer outages.";
 
 export function describeLostSlots(snapshot: ClusterSnapshot): Warning[] {
   const { reign, spec } = snapshot.state;
   if (reign === null) return [];
   const primary = memberName(snapshot.state, reign.primaryId);
   const status = statusOf(snapshot, reign.primaryId);
-  const physical = (status?.slots?.slots ?? []).filter(({ wasLost }) => wasLost === true);
-  const lost = status?.lostSlots ?? [];
-  const byHand = lost.filter(({ name, database }) => database == null && !declaredSlots(spec).includes(name));
+  const managedPhysicalSlots = (status?.slots?.slots ?? []).filter(({ wasLost }) => wasLost === true);
+  const invalidatedSlots = status?.lostSlots ?? [];
+  const undeclaredPhysicalSlots = invalidatedSlots.filter(
+    ({ name, database }) => database == null && !declaredSlots(spec).includes(name),
+  );
   // The status of logical slots is read too, because a primary of an older release reports its invalidated
   // slots only there.
-  const watched = (status?.logical?.slots ?? []).filter(({ isLost }) => isLost);
-  const logical = [
-    ...watched,
-    ...lost.filter(({ name, database }) => database != null && !watched.some((each) => each.name === name)),
+  const reportedLogicalSlots = (status?.logical?.slots ?? []).filter(({ isLost }) => isLost);
+  const logicalSlots = [
+    ...reportedLogicalSlots,
+    ...invalidatedSlots.filter(
+      ({ name, database }) => database != null && !reportedLogicalSlots.some((each) => each.name === name),
+    ),
   ];
   return [
-    ...physical.map(({ name }) => ({
+    ...managedPhysicalSlots.map(({ name }) => ({
       about: name,
       text: `PostgreSQL on ${primary} has removed WAL that the replication slot ${name} was retaining. guacamole recreates the slot, but its client cannot resume where it stopped.`,
-      hint: `Reinitialize that client: a backup tool or a standby needs a new base backup. ${PREVENTION} If nothing needs the slot, run 'guacamole slot remove ${name}'.`,
+      hint: `Reinitialize that client: a backup tool or a standby needs a new base backup. ${PREVENTION_HINT} If nothing needs the slot, run 'guacamole slot remove ${name}'.`,
     })),
-    ...byHand.map(({ name }) => ({
+    ...undeclaredPhysicalSlots.map(({ name }) => ({
       about: name,
       text: `PostgreSQL on ${primary} has invalidated the replication slot ${name}. It no longer retains WAL, and its client cannot resume where it stopped.`,
-      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}. If it is still needed, 'guacamole slot add ${name}' creates it on every member; its client must then start over (a backup tool needs a new base backup). ${PREVENTION}`,
+      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}. If it is still needed, 'guacamole slot add ${name}' creates it on every member; its client must then start over (a backup tool needs a new base backup). ${PREVENTION_HINT}`,
     })),
-    ...logical.map(({ name, database }) => ({
+    ...logicalSlots.map(({ name, database }) => ({
       about: name,
       text: `PostgreSQL on ${primary} has invalidated the logical replication slot ${name} of database ${database}. Its consumer gets no more changes.`,
-      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}, and resynchronize the consumer from scratch with a new slot. ${PREVENTION}`,
+      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}, and resynchronize the consumer from scratch with a new slot. ${PREVENTION_HINT}`,
     })),
   ].map((warning) => ({ code: "slot-lost", ...warning }));
 }

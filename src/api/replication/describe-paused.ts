@@ -3,11 +3,14 @@
  * major version, with the reason and the remedies.
  */
 import { sqlName } from "../../base/sql-name.ts";
-import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import {
+  includesSubscription,
+  type SubscriptionRef,
+} from "../../cluster/replication/paused-subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-const NAMED_MAX = 10;
+const NAMES_LISTED_MAX = 10;
 const CAUSES = {
   restore: {
     what: "restore or a promotion with data loss",
@@ -33,17 +36,21 @@ const causeOf = ({ state }: ClusterSnapshot) => CAUSES[state.restorePause?.reaso
  * Returns all paused subscriptions: the declared ones from the cluster state, and any others that the primary
  * reports.
  */
-export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly SubscriptionPlace[] {
+export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly SubscriptionRef[] {
   const { reign, restorePause } = snapshot.state;
   const declared = restorePause?.declared ?? [];
-  const marked = reign === null ? [] : statusOf(snapshot, reign.primaryId)?.declared?.pausedSubscriptions;
-  return [...declared, ...(marked ?? []).filter((place) => !isAmong(declared, place))];
+  const reportedByPrimary =
+    reign === null ? [] : statusOf(snapshot, reign.primaryId)?.declared?.pausedSubscriptions;
+  return [
+    ...declared,
+    ...(reportedByPrimary ?? []).filter((subscription) => !includesSubscription(declared, subscription)),
+  ];
 }
 
 /** Returns the `reason` that the API shows for a paused subscription. */
-export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
+export function whyPaused(snapshot: ClusterSnapshot, subscription: SubscriptionRef): string {
   const { what, why } = causeOf(snapshot);
-  return `Paused by a ${what}: ${why}. ${waysOut(snapshot, place)}`;
+  return `Paused by a ${what}: ${why}. ${describeRemedies(snapshot, subscription)}`;
 }
 
 /**
@@ -55,28 +62,33 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[
   // subscriber, which is still running.
   if (snapshot.state.isDrill === true) return [];
   const { what, why } = causeOf(snapshot);
-  const groups = Map.groupBy(pausedSubscriptions(snapshot), (place) => isInState(snapshot, place));
-  return [...groups.values()].flatMap((places) => {
-    const [first] = places;
+  const groups = Map.groupBy(pausedSubscriptions(snapshot), (subscription) =>
+    isListedInClusterState(snapshot, subscription),
+  );
+  return [...groups.values()].flatMap((subscriptions) => {
+    const [first] = subscriptions;
     if (first === undefined) return [];
-    const names = places.slice(0, NAMED_MAX).map(({ database, name }) => `${name} in ${database}`);
-    const more = places.length > NAMED_MAX ? ` and ${places.length - NAMED_MAX} more` : "";
+    const names = subscriptions
+      .slice(0, NAMES_LISTED_MAX)
+      .map(({ database, name }) => `${name} in ${database}`);
+    const moreSuffix =
+      subscriptions.length > NAMES_LISTED_MAX ? ` and ${subscriptions.length - NAMES_LISTED_MAX} more` : "";
     return {
       code: "subscriptions-paused" as const,
-      about: isInState(snapshot, first) ? "declared" : "undeclared",
-      text: `A ${what} has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${why}. Their publishers retain WAL for them meanwhile.`,
-      hint: waysOut(snapshot, first),
+      about: isListedInClusterState(snapshot, first) ? "declared" : "undeclared",
+      text: `A ${what} has paused these subscriptions: ${names.join(", ")}${moreSuffix}. The reason: ${why}. Their publishers retain WAL for them meanwhile.`,
+      hint: describeRemedies(snapshot, first),
     };
   });
 }
 
-function isInState({ state }: ClusterSnapshot, place: SubscriptionPlace): boolean {
-  return isAmong(state.restorePause?.declared ?? [], place);
+function isListedInClusterState({ state }: ClusterSnapshot, subscription: SubscriptionRef): boolean {
+  return includesSubscription(state.restorePause?.declared ?? [], subscription);
 }
 
-function waysOut(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
-  const { database, name } = place;
-  const [anew, goOn] = isInState(snapshot, place)
+function describeRemedies(snapshot: ClusterSnapshot, subscription: SubscriptionRef): string {
+  const { database, name } = subscription;
+  const [howToResynchronize, howToResume] = isListedInClusterState(snapshot, subscription)
     ? [
         `To resynchronize: 'guacamole subscription drop ${database} ${name}', wait until it is gone, truncate its tables, and create it again with 'guacamole subscription set'.`,
         `To resume without the missing changes: 'guacamole subscription resume ${database} ${name}'.`,
@@ -87,5 +99,7 @@ function waysOut(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
       ];
   // After a major upgrade, resuming is not offered. The subscription has lost its list of tables, and would
   // discard every change that it receives.
-  return snapshot.state.restorePause?.reason === "major-upgrade" ? anew : `${anew} ${goOn}`;
+  return snapshot.state.restorePause?.reason === "major-upgrade"
+    ? howToResynchronize
+    : `${howToResynchronize} ${howToResume}`;
 }

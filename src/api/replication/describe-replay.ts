@@ -1,11 +1,11 @@
 /** Warnings about standbys whose replay is paused, stuck or far behind. */
 import { formatLsn } from "../../base/lsn.ts";
-import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
+import { describeForecast, forecastReplay } from "../../cluster/failover/replay-forecast.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { isNamedByReign } from "../../cluster/state.ts";
+import { isNeededByEpoch } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
@@ -22,7 +22,8 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
     const postgres = status?.postgres;
     // A delayed standby with a target time gets no warning, because an operator has asked for that pause.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
-    if (postgres.isPaused === true) return [describePause(name, postgres, lowerLimit(status, primary))];
+    if (postgres.isPaused === true)
+      return [describePause(name, postgres, limitBelowPrimary(status, primary))];
     if (postgres.damagedAtLsn !== undefined)
       return [
         {
@@ -50,7 +51,7 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
       {
         code: "replay-held-up",
         member: name,
-        text: `${name} receives no WAL, because a query blocks WAL replay there. ${WHEN_NEEDED}`,
+        text: `${name} receives no WAL, because a query blocks WAL replay there. ${INTERVENTION_NOTICE}`,
         hint: `It resumes streaming when that query ends. pg_stat_activity on ${name} lists the sessions.`,
       },
     ];
@@ -65,18 +66,18 @@ function describeSlowReplay(snapshot: ClusterSnapshot, member: Member, postgres:
   const { state } = snapshot;
   const { id, name } = member;
   if (postgres.pace?.isSlow !== true || isUnreachable(snapshot, id)) return [];
-  if (whyNeverPrimary(state.spec, member) !== null && !isNamedByReign(state, id)) return [];
+  if (whyNeverPrimary(state.spec, member) !== null && !isNeededByEpoch(state, id)) return [];
   return [
     {
       code: "replay-slow",
       member: name,
-      text: `${name} ${wordForecast(forecastReplay(postgres))}. Writes would wait that long after a failover in which it is promoted or becomes the synchronous standby.`,
+      text: `${name} ${describeForecast(forecastReplay(postgres))}. Writes would wait that long after a failover in which it is promoted or becomes the synchronous standby.`,
       hint: `Reduce the write load, or check the disk, memory and long-running queries on ${name}. 'guacamole explain' estimates the downtime of a failover now.`,
     },
   ];
 }
 
-const WHEN_NEEDED = "guacamole intervenes only if commits have to wait for this standby.";
+const INTERVENTION_NOTICE = "guacamole intervenes only if commits have to wait for this standby.";
 
 function isReceiving({ walReceiver }: StandbyStatus): boolean {
   return walReceiver?.status === "streaming";
@@ -86,21 +87,21 @@ function isReceiving({ walReceiver }: StandbyStatus): boolean {
  * Returns a parameter of `STANDBY_LIMITS` that is lower on the standby than on the primary. PostgreSQL pauses
  * replay by itself when it reaches WAL from a primary with a higher value.
  */
-function lowerLimit({ limits }: MemberStatus, primary: MemberStatus | null): string | undefined {
-  const theirs = primary?.limits;
-  if (limits === undefined || theirs === undefined) return undefined;
-  return STANDBY_LIMITS.find((limit) => limits[limit].running < theirs[limit].running);
+function limitBelowPrimary({ limits }: MemberStatus, primary: MemberStatus | null): string | undefined {
+  const primaryLimits = primary?.limits;
+  if (limits === undefined || primaryLimits === undefined) return undefined;
+  return STANDBY_LIMITS.find((limit) => limits[limit].running < primaryLimits[limit].running);
 }
 
 function describePause(name: string, postgres: StandbyStatus, limit: string | undefined): Warning {
-  const paused =
+  const pausedText =
     isReceiving(postgres) || postgres.late !== undefined
       ? `${name} ${isReceiving(postgres) ? "receives WAL" : "runs"}, but replay is paused there: queries see the data as of the pause.`
-      : `${name} receives no WAL, because replay is paused there: queries see the data as of the pause. ${WHEN_NEEDED}`;
+      : `${name} receives no WAL, because replay is paused there: queries see the data as of the pause. ${INTERVENTION_NOTICE}`;
   return {
     code: "replay-paused",
     member: name,
-    text: limit === undefined ? paused : `${paused} Its ${limit} is lower than the primary's.`,
+    text: limit === undefined ? pausedText : `${pausedText} Its ${limit} is lower than the primary's.`,
     hint:
       limit === undefined
         ? `SELECT pg_wal_replay_resume() on ${name} continues it.`

@@ -4,47 +4,55 @@
  */
 import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
-import { declaredSlots, isAwaited, type SlotStatus } from "../../cluster/replication/replication-slots.ts";
-import { neededFrom, retainingMembers, retentionSlotOf } from "../../cluster/replication/retention-slots.ts";
+import {
+  declaredSlots,
+  isNeededForAdoption,
+  type SlotStatus,
+} from "../../cluster/replication/replication-slots.ts";
+import {
+  neededWalStartOf,
+  retainingMembers,
+  retentionSlotOf,
+} from "../../cluster/replication/retention-slots.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { SlotsDocument } from "./slot-documents.ts";
 
 export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
   const { members, spec, reign, droppedSlots = [] } = snapshot.state;
-  const data = members.filter(({ kind }) => kind === "data");
+  const dataMembers = members.filter(({ kind }) => kind === "data");
   const names = [
     ...declaredSlots(spec).map((name) => ({ name, isDeclared: true })),
     ...droppedSlots
-      .filter((slot) => !isAwaited(snapshot.state, slot))
+      .filter((slot) => !isNeededForAdoption(snapshot.state, slot))
       .map(({ name }) => ({ name, isDeclared: false })),
   ];
-  const forOthers = names.map(({ name, isDeclared }) => {
+  const externalSlots = names.map(({ name, isDeclared }) => {
     const neededLsn = reign === null ? null : (slotOn(snapshot, reign.primaryId, name)?.restartLsn ?? null);
     return {
       name,
       owner: null,
       isDeclared,
-      members: data.map((member) => describeOn(snapshot, member, name, neededLsn)),
+      members: dataMembers.map((member) => describeSlotOnMember(snapshot, member, name, neededLsn)),
     };
   });
-  return [...forOthers, ...describeRetention(snapshot)];
+  return [...externalSlots, ...describeRetentionSlots(snapshot)];
 }
 
 /**
  * Describes the slots that retain WAL for members. Such a slot is never advanced past its member's position,
  * but one that was created while the member was down may start at too late an LSN.
  */
-function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
+function describeRetentionSlots(snapshot: ClusterSnapshot): SlotsDocument {
   const members = retainingMembers(snapshot.state);
   return members.map((owner) => {
     const name = retentionSlotOf(owner.id);
-    const neededLsn = neededFrom(snapshot.state, statusOf(snapshot, owner.id) ?? undefined);
-    const others = members.filter((member) => member !== owner);
+    const neededLsn = neededWalStartOf(snapshot.state, statusOf(snapshot, owner.id) ?? undefined);
+    const otherMembers = members.filter((member) => member !== owner);
     return {
       name,
       owner: owner.name,
       isDeclared: true,
-      members: others.map((member) => describeOn(snapshot, member, name, neededLsn)),
+      members: otherMembers.map((member) => describeSlotOnMember(snapshot, member, name, neededLsn)),
     };
   });
 }
@@ -53,21 +61,21 @@ function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
  * Describes one slot on one member.
  * @param neededLsn the LSN from which the slot's user needs WAL. Null if that is unknown.
  */
-function describeOn(
+function describeSlotOnMember(
   snapshot: ClusterSnapshot,
   { id, name }: Member,
   slot: string,
   neededLsn: number | null,
 ): SlotsDocument[number]["members"][number] {
-  const seen = slotOn(snapshot, id, slot);
-  const restartLsn = seen?.restartLsn ?? null;
+  const slotStatus = slotOn(snapshot, id, slot);
+  const restartLsn = slotStatus?.restartLsn ?? null;
   return {
     member: name,
     position: restartLsn === null ? null : formatLsn(restartLsn),
-    keptBytes: seen?.keptBytes ?? null,
-    isActive: seen?.isActive ?? false,
+    keptBytes: slotStatus?.keptBytes ?? null,
+    isActive: slotStatus?.isActive ?? false,
     isReady: restartLsn !== null && neededLsn !== null && restartLsn <= neededLsn,
-    problem: seen?.problem ?? null,
+    problem: slotStatus?.problem ?? null,
   };
 }
 

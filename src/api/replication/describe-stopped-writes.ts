@@ -1,6 +1,6 @@
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
-import { curesFor, whoRefuses } from "./announce-publications.ts";
+import { describeIdentityRemedies, describeRefusingTables } from "./announce-publications.ts";
 
 /**
  * Returns a warning for each database with published tables on which PostgreSQL refuses UPDATE or DELETE,
@@ -8,11 +8,11 @@ import { curesFor, whoRefuses } from "./announce-publications.ts";
  */
 export function describeStoppedWrites(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
-  const found = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared?.refusals;
-  return (found ?? []).map((each) => ({
+  const refusals = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared?.refusals;
+  return (refusals ?? []).map((each) => ({
     code: "publication-stops-writes",
     about: each.database,
-    text: whoRefuses(each),
-    hint: `${curesFor(each)} This warning ends within a minute after that.`,
+    text: describeRefusingTables(each),
+    hint: `${describeIdentityRemedies(each)} This warning ends within a minute after that.`,
   }));
 }

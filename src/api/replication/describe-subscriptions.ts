@@ -3,12 +3,12 @@
  * of table owners as the superuser.
  */
 import { sqlName } from "../../base/sql-name.ts";
-import type { SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
+import type { SubscriptionProblem } from "../../cluster/replication/subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 /** Returns the problems of subscriptions that the primary found at its last check. */
-export function subscriptionTroubles(snapshot: ClusterSnapshot): readonly SubscriptionTrouble[] {
+export function subscriptionProblems(snapshot: ClusterSnapshot): readonly SubscriptionProblem[] {
   const { reign } = snapshot.state;
   return (
     (reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared?.subscriptionTroubles) ?? []
@@ -16,9 +16,9 @@ export function subscriptionTroubles(snapshot: ClusterSnapshot): readonly Subscr
 }
 
 /** Returns a warning for each problem of a subscription. Leftover slots have separate warnings. */
-export function describeSubscriptionTroubles(snapshot: ClusterSnapshot): Warning[] {
-  const troubles = subscriptionTroubles(snapshot).filter(({ kind }) => kind !== "left-slot");
-  return troubles.map(({ database, name, kind, detail }) => {
+export function describeSubscriptionProblems(snapshot: ClusterSnapshot): Warning[] {
+  const problems = subscriptionProblems(snapshot).filter(({ kind }) => kind !== "left-slot");
+  return problems.map(({ database, name, kind, detail }) => {
     const about = `${name} in ${database}`;
     if (kind === "unmet")
       return {

@@ -3,12 +3,12 @@ import { type Static, t } from "elysia";
 import { closed, orNull } from "../http/schema.ts";
 import { DeclaredStateSchema } from "../roles/role-documents.ts";
 
-const name = (description: string) => t.String({ minLength: 1, maxLength: 200, description });
+const nameSchema = (description: string) => t.String({ minLength: 1, maxLength: 200, description });
 
 const PublishedTableSchema = t.Object(
   {
     columns: t.Optional(
-      t.Array(name("A column"), { description: "Only these columns. Absent: all of them" }),
+      t.Array(nameSchema("A column"), { description: "Only these columns. Absent: all of them" }),
     ),
     where: t.Optional(
       t.String({
@@ -24,7 +24,7 @@ export const PublicationRequestSchema = t.Object(
   {
     allTables: t.Optional(t.Boolean({ description: "Every table of the database, present and future" })),
     schemas: t.Optional(
-      t.Array(name("A schema"), { description: "Every table of these schemas, present and future" }),
+      t.Array(nameSchema("A schema"), { description: "Every table of these schemas, present and future" }),
     ),
     tables: t.Optional(
       t.Record(t.String(), t.Record(t.String(), PublishedTableSchema), {
@@ -63,8 +63,10 @@ export const SubscriptionRequestSchema = t.Object(
               "host:port of each server of the publisher. The one that takes writes is used. Absent: another database of this cluster",
           }),
         ),
-        database: name("The publisher's database"),
-        user: t.Optional(name("A role of the publisher with the attribute REPLICATION. Needed with `hosts`")),
+        database: nameSchema("The publisher's database"),
+        user: t.Optional(
+          nameSchema("A role of the publisher with the attribute REPLICATION. Needed with `hosts`"),
+        ),
         tls: t.Optional(
           t.Union([t.Literal("disable"), t.Literal("require"), t.Literal("verify-full")], {
             description:
@@ -87,7 +89,7 @@ export const SubscriptionRequestSchema = t.Object(
           "The password of `source.user`. PostgreSQL stores it; it is never shown. ***: keep the current one",
       }),
     ),
-    publications: t.Array(name("A publication of the publisher"), {
+    publications: t.Array(nameSchema("A publication of the publisher"), {
       minItems: 1,
       description: "The publisher's publications that it receives",
     }),
@@ -124,19 +126,19 @@ export const LogicalSlotRequestSchema = t.Object(
   { ...closed, title: "LogicalSlotRequest" },
 );
 
-const byName = (what: string) => `By name. Null: the ${what} is dropped`;
-const entries = <S extends Parameters<typeof t.Union>[0][number]>(schema: S, what: string) =>
-  t.Optional(t.Record(t.String(), t.Union([schema, t.Null()]), { description: byName(what) }));
+const recordDescription = (what: string) => `By name. Null: the ${what} is dropped`;
+const entriesSchema = <S extends Parameters<typeof t.Union>[0][number]>(schema: S, what: string) =>
+  t.Optional(t.Record(t.String(), t.Union([schema, t.Null()]), { description: recordDescription(what) }));
 
 /** The fields of a declared database that are about logical replication. */
 export const logicalFields = {
-  publications: entries(PublicationRequestSchema, "publication"),
-  subscriptions: entries(SubscriptionRequestSchema, "subscription"),
-  logicalSlots: entries(LogicalSlotRequestSchema, "slot"),
+  publications: entriesSchema(PublicationRequestSchema, "publication"),
+  subscriptions: entriesSchema(SubscriptionRequestSchema, "subscription"),
+  logicalSlots: entriesSchema(LogicalSlotRequestSchema, "slot"),
 };
 
 /** The fields that show whether a declaration is in effect on the primary. */
-const inForce = {
+const stateFields = {
   state: DeclaredStateSchema,
   reason: orNull(t.String()),
   generation: t.Number({ description: "The version of the configuration that last changed its database" }),
@@ -146,7 +148,7 @@ export const PublicationSchema = t.Object(
   {
     database: t.String(),
     name: t.String(),
-    ...inForce,
+    ...stateFields,
     wish: orNull(PublicationRequestSchema),
     notices: t.Optional(
       t.Array(t.String(), {
@@ -162,7 +164,7 @@ export const SubscriptionSchema = t.Object(
   {
     database: t.String(),
     name: t.String(),
-    ...inForce,
+    ...stateFields,
     wish: orNull(SubscriptionRequestSchema),
     isPausedByRestore: t.Optional(
       t.Boolean({ description: "It waits for an operator, whatever `wish` says. Absent: it does not" }),
@@ -210,8 +212,8 @@ export const LogicalSlotSchema = t.Object(
     isDeclared: t.Boolean({
       description: "false: it is being dropped, or guacamole leaves a slot of this name alone",
     }),
-    state: inForce.state,
-    reason: inForce.reason,
+    state: stateFields.state,
+    reason: stateFields.reason,
   },
   { title: "LogicalSlot" },
 );

@@ -9,12 +9,15 @@ import { didYouMean } from "../../base/nearest.ts";
 import type { Result } from "../../base/result.ts";
 import { REPLICATION_REPORT } from "../../cluster/replication/calls.ts";
 import type { ReplicationReport, SubscriptionState } from "../../cluster/replication/logical-replication.ts";
-import { heldSubscriptions, isAmong } from "../../cluster/replication/paused-subscriptions.ts";
+import {
+  includesSubscription,
+  subscriptionsToKeepPaused,
+} from "../../cluster/replication/paused-subscriptions.ts";
 import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
-import { hiddenIn } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
-import type { Prepared } from "../http/change-spec.ts";
+import type { PreparedChange } from "../http/change-spec.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
@@ -22,11 +25,11 @@ import { queryFlag } from "../http/schema.ts";
 import type { DatabaseRequest } from "../roles/database-documents.ts";
 import { requestedDatabases } from "../roles/database-requests.ts";
 import { declare } from "../roles/declare.ts";
-import { askReport, type ItemState } from "../roles/declared-state.ts";
+import { askDeclaredReport, type DeclarationState } from "../roles/declared-state.ts";
 import { describeDatabaseSpec } from "../roles/describe-declared.ts";
 import { describeConsumers } from "./describe-consumers.ts";
 import { pausedSubscriptions, whyPaused } from "./describe-paused.ts";
-import { subscriptionTroubles } from "./describe-subscriptions.ts";
+import { subscriptionProblems } from "./describe-subscriptions.ts";
 import {
   ConsumerSchema,
   LogicalSlotRequestSchema,
@@ -39,22 +42,22 @@ import {
   SubscriptionSchema,
 } from "./logical-documents.ts";
 
-type Field = "publications" | "subscriptions" | "logicalSlots";
+type EntryField = "publications" | "subscriptions" | "logicalSlots";
 
-const NOUNS: Readonly<Record<Field, string>> = {
+const NOUNS: Readonly<Record<EntryField, string>> = {
   publications: "publication",
   subscriptions: "subscription",
   logicalSlots: "logical slot",
 };
 
-const PLACE = {
+const ENTRY_PARAMS = {
   database: t.String({ minLength: 1, maxLength: 200, examples: ["sales"] }),
   name: t.String({ minLength: 1, maxLength: 200, examples: ["orders"] }),
 };
 
 /** A request about one publication, subscription or slot. */
-type EntryCall = ClusterCall<typeof PLACE>;
-type Place = EntryCall["params"];
+type EntryCall = ClusterCall<typeof ENTRY_PARAMS>;
+type EntryParams = EntryCall["params"];
 
 export const publicationRoutes = [
   read("GET /v1/replication/publications", {
@@ -68,7 +71,7 @@ export const publicationRoutes = [
     scope: "viewer",
     group: "replication",
     summary: "Show a declared publication",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: PublicationSchema },
     show: showPublication,
   }),
@@ -78,26 +81,26 @@ export const publicationRoutes = [
     summary: "Create or change a publication",
     description:
       "The request replaces what the publication contained. Other servers can subscribe to it. The header `X-Notice` names the tables that refuse UPDATE or DELETE from then on, and what subscribers lack.",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     query: { dryRun: queryFlag("Say what it would do to writers and subscribers, and change nothing") },
     body: PublicationRequestSchema,
     answers: { 200: PublicationSchema },
     ...entryChange("publications", "set"),
     show(call) {
       if (call.query.dryRun !== "true") return showPublication(call);
-      const tried = {
+      const dryRunState = {
         state: "pending",
         reason: "Nothing was changed.",
         generation: call.state.generation,
       } as const;
-      return { ...call.params, ...tried, wish: call.body, notices: [] };
+      return { ...call.params, ...dryRunState, wish: call.body, notices: [] };
     },
   }),
   specChange("DELETE /v1/replication/publications/:database/:name", {
     scope: "access",
     group: "replication",
     summary: "Drop a publication, and keep it dropped",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: t.Array(PublicationSchema) },
     ...entryChange("publications", "drop"),
     show: ({ ports, snapshot }) => describeEntries(ports, snapshot, "publications"),
@@ -116,7 +119,7 @@ export const subscriptionRoutes = [
     scope: "viewer",
     group: "replication",
     summary: "Show a declared subscription",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: SubscriptionSchema },
     show: showSubscription,
   }),
@@ -126,7 +129,7 @@ export const subscriptionRoutes = [
     summary: "Create or change a subscription",
     description:
       "Copies the tables of the publisher's publications, and then every change. The tables must exist here; if one does not fit, `reason` says which, and nothing is created. Without `password` the present one stays.",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     body: SubscriptionRequestSchema,
     answers: { 200: SubscriptionSchema },
     ...entryChange("subscriptions", "set"),
@@ -138,7 +141,7 @@ export const subscriptionRoutes = [
     summary: "Resume a subscription that a restore has paused",
     description:
       "What the publisher sent between the recovery target and the restore stays missing. To resynchronize, drop the subscription, truncate its tables, and create it again.",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: SubscriptionSchema },
     change: resume,
     show: showSubscription,
@@ -149,7 +152,7 @@ export const subscriptionRoutes = [
     summary: "Drop a subscription, and keep it dropped",
     description:
       "The tables and their rows stay. If the publisher does not answer, its replication slot is dropped later, and is the warning `publisher-keeps-slot` until then.",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: t.Array(SubscriptionSchema) },
     ...entryChange("subscriptions", "drop"),
     show: ({ ports, snapshot }) => describeSubscriptions(ports, snapshot),
@@ -168,14 +171,14 @@ export const consumerRoutes = [
     scope: "viewer",
     group: "replication",
     summary: "Show whether a logical replication slot is as declared",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: LogicalSlotSchema },
     async show({ ports, snapshot, state, params: { database, name } }) {
       const spec = databaseSpecOf(state.spec.declared, database);
       if (spec === null || !Object.hasOwn(spec.logicalSlots ?? {}, name))
         return { database, name, isDeclared: false, state: "in-force" as const, reason: null };
       const found = entryState(
-        await askReport(ports, snapshot),
+        await askDeclaredReport(ports, snapshot),
         database,
         spec,
         `${NOUNS.logicalSlots} ${name}`,
@@ -189,7 +192,7 @@ export const consumerRoutes = [
     summary: "Create a logical replication slot",
     description:
       "For a consumer that does not create its own. From PostgreSQL 17 on it is kept when the primary changes.",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     body: LogicalSlotRequestSchema,
     answers: { 200: t.Array(ConsumerSchema) },
     ...entryChange("logicalSlots", "set"),
@@ -199,7 +202,7 @@ export const consumerRoutes = [
     scope: "access",
     group: "replication",
     summary: "Drop a logical replication slot",
-    params: PLACE,
+    params: ENTRY_PARAMS,
     answers: { 200: t.Array(ConsumerSchema) },
     ...entryChange("logicalSlots", "drop"),
     show: ({ snapshot }) => describeConsumers(snapshot),
@@ -211,22 +214,26 @@ export const consumerRoutes = [
 /**
  * Returns the part of an endpoint's declaration that sets an entry to the request's body, or drops the entry.
  */
-function entryChange(field: Field, action: "set" | "drop") {
+function entryChange(field: EntryField, action: "set" | "drop") {
   return {
-    repeatAs: ({ params }: Call<typeof PLACE>) =>
+    repeatAs: ({ params }: Call<typeof ENTRY_PARAMS>) =>
       `${field} ${params.database} ${params.name} ${action === "drop"}`,
     change: (call: EntryCall) => changeEntry(call, field, action === "drop" ? null : call.body),
   };
 }
 
-async function changeEntry(call: EntryCall, field: Field, wish: unknown): Promise<Prepared> {
+async function changeEntry(
+  call: EntryCall,
+  field: EntryField,
+  declaration: unknown,
+): Promise<PreparedChange> {
   const { ports, caller, snapshot, state } = call;
   const { database, name } = call.params;
-  const present = databaseSpecOf(state.spec.declared, database);
-  if (wish === null && !Object.hasOwn(present?.[field] ?? {}, name))
-    throw unknownEntry(field, { database, name }, Object.keys(present?.[field] ?? {}));
-  if (present === null) await requireDatabase(ports, snapshot, database);
-  const request = { [field]: { [name]: wish } } as DatabaseRequest;
+  const databaseSpec = databaseSpecOf(state.spec.declared, database);
+  if (declaration === null && !Object.hasOwn(databaseSpec?.[field] ?? {}, name))
+    throw unknownEntry(field, { database, name }, Object.keys(databaseSpec?.[field] ?? {}));
+  if (databaseSpec === null) await requireDatabase(ports, snapshot, database);
+  const request = { [field]: { [name]: declaration } } as DatabaseRequest;
   const databases = await requestedDatabases(ports, caller, state, { [database]: request }, false);
   return declare(ports, snapshot, { databases });
 }
@@ -235,11 +242,15 @@ async function changeEntry(call: EntryCall, field: Field, wish: unknown): Promis
  * Resumes a subscription that a restore has paused. The subscription is declared again, so that the primary
  * treats the difference as a requested change, and not as drift.
  */
-function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<Prepared> {
-  const { database, name } = place;
-  const present = databaseSpecOf(state.spec.declared, database);
-  const spec = present?.subscriptions?.[name];
-  if (present === null || spec == null || !isAmong(state.restorePause?.declared ?? [], place))
+function resume({ ports, snapshot, state, params: entryParams }: EntryCall): Promise<PreparedChange> {
+  const { database, name } = entryParams;
+  const databaseSpec = databaseSpecOf(state.spec.declared, database);
+  const spec = databaseSpec?.subscriptions?.[name];
+  if (
+    databaseSpec === null ||
+    spec == null ||
+    !includesSubscription(state.restorePause?.declared ?? [], entryParams)
+  )
     throw conflict(
       "not-paused",
       `The subscription '${name.slice(0, 80)}' in the database '${database.slice(0, 80)}' cannot be resumed with this command: it is not managed by guacamole, or was not paused by a restore. Nothing was changed.`,
@@ -251,11 +262,11 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
       `The subscription '${name}' lost its table list in the major upgrade, and would discard every change that it receives. Nothing was changed.`,
       `To resynchronize: 'guacamole subscription drop ${database} ${name}', wait until it is gone, truncate its tables, and create it again with 'guacamole subscription set'.`,
     );
-  const { since: _, ...kept } = present;
-  const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
-  const subscriptions = { ...present.subscriptions, [name]: running };
+  const { since: _, ...databaseFields } = databaseSpec;
+  const enabledSpec = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
+  const subscriptions = { ...databaseSpec.subscriptions, [name]: enabledSpec };
   return declare(ports, snapshot, {
-    databases: { [database]: { ...kept, subscriptions } },
+    databases: { [database]: { ...databaseFields, subscriptions } },
     resumes: { database, name },
   });
 }
@@ -266,18 +277,18 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
  */
 async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, database: string): Promise<void> {
   const report = await askReplication(ports, snapshot);
-  const shown = database.slice(0, 80);
+  const shortName = database.slice(0, 80);
   if (report?.ok !== true)
     throw conflict(
       "database-unknown",
-      `The primary cannot be queried to check that the database '${shown}' exists. Nothing was changed.`,
+      `The primary cannot be queried to check that the database '${shortName}' exists. Nothing was changed.`,
       "'guacamole status' shows why.",
     );
   const { databases } = report.value;
   if (databases.includes(database)) return;
   throw notFound(
     "database-unknown",
-    `There is no database '${shown}'. Nothing was changed.`,
+    `There is no database '${shortName}'. Nothing was changed.`,
     `Existing databases: ${databases.join(", ")}.`,
   );
 }
@@ -313,21 +324,21 @@ async function describeSubscriptions(
     describeEntries(ports, snapshot, "subscriptions"),
     askReplication(ports, snapshot),
   ]);
-  const held = heldSubscriptions(snapshot.state.restorePause, pausedSubscriptions(snapshot));
-  const stalls = subscriptionTroubles(snapshot).filter(({ kind }) => kind === "stalled");
+  const pausedEntries = subscriptionsToKeepPaused(snapshot.state.restorePause, pausedSubscriptions(snapshot));
+  const stalls = subscriptionProblems(snapshot).filter(({ kind }) => kind === "stalled");
   return entries.map((entry) => {
     const now = report?.ok === true ? stateOf(report.value, entry) : undefined;
-    const silence = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
-    const stall = stalls.find((each) => isAmong([each], entry))?.detail;
-    const stalled = stall === undefined ? null : `It makes no progress: ${stall}.`;
-    const shown = {
+    const whyUnknown = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
+    const stall = stalls.find((each) => includesSubscription([each], entry))?.detail;
+    const stallReason = stall === undefined ? null : `It makes no progress: ${stall}.`;
+    const document = {
       ...entry,
-      reason: entry.reason ?? stalled ?? silence,
+      reason: entry.reason ?? stallReason ?? whyUnknown,
       now: now === undefined ? null : { ...now, ...(stall === undefined ? {} : { stall }) },
     } as SubscriptionDocument;
-    if (!isAmong(held, entry)) return shown;
-    const reason = `${whyPaused(snapshot, entry)} ${shown.reason ?? ""}`.trim();
-    return { ...shown, reason, isPausedByRestore: true };
+    if (!includesSubscription(pausedEntries, entry)) return document;
+    const reason = `${whyPaused(snapshot, entry)} ${document.reason ?? ""}`.trim();
+    return { ...document, reason, isPausedByRestore: true };
   });
 }
 
@@ -338,10 +349,10 @@ async function describeEntries(
 ): Promise<PublicationDocument[]> {
   const databases = Object.entries(snapshot.state.spec.declared?.databases ?? {});
   if (databases.every(([, spec]) => spec[field] === undefined)) return [];
-  const report = await askReport(ports, snapshot);
+  const report = await askDeclaredReport(ports, snapshot);
   return databases.flatMap(([database, spec]) => {
-    const shown = describeDatabaseSpec(spec, hiddenIn(snapshot.state))[field] ?? {};
-    return Object.entries(shown).flatMap(([name, wish]) => {
+    const declarations = describeDatabaseSpec(spec, defaultHidingRule(snapshot.state))[field] ?? {};
+    return Object.entries(declarations).flatMap(([name, wish]) => {
       const state = entryState(report, database, spec, `${NOUNS[field]} ${name}`);
       // A dropped entry is listed until the primary has removed it.
       if (wish === null && state.state === "in-force") return [];
@@ -355,13 +366,13 @@ function entryState(
   database: string,
   { since }: DatabaseSpec,
   entry: string,
-): ItemState {
+): DeclarationState {
   if (!report.ok) return { state: "unknown", reason: report.error };
   const { revision, problems } = report.value;
   if (revision === null || since > revision) return { state: "pending", reason: null };
-  const isMeant = (problem: DeclaredProblem) =>
+  const isAboutEntry = (problem: DeclaredProblem) =>
     problem.kind === "database" && problem.name === database && (problem.what ?? entry) === entry;
-  const found = problems.find(isMeant);
+  const found = problems.find(isAboutEntry);
   return found === undefined
     ? { state: "in-force", reason: null }
     : { state: found.state, reason: found.reason };
@@ -369,23 +380,33 @@ function entryState(
 
 function stateOf(
   { subscriptions }: ReplicationReport,
-  place: Place,
+  entryParams: EntryParams,
 ): Omit<SubscriptionState, "database" | "name"> | undefined {
   const found = subscriptions.find(
-    ({ database, name }) => database === place.database && name === place.name,
+    ({ database, name }) => database === entryParams.database && name === entryParams.name,
   );
   if (found === undefined) return undefined;
   const { database: _, name: __, ...now } = found;
   return now;
 }
 
-function requireEntry<Entry extends Place>(all: readonly Entry[], field: Field, place: Place): Entry {
-  const found = all.find(({ database, name }) => database === place.database && name === place.name);
-  if (found === undefined) throw unknownEntry(field, place);
+function requireEntry<Entry extends EntryParams>(
+  all: readonly Entry[],
+  field: EntryField,
+  entryParams: EntryParams,
+): Entry {
+  const found = all.find(
+    ({ database, name }) => database === entryParams.database && name === entryParams.name,
+  );
+  if (found === undefined) throw unknownEntry(field, entryParams);
   return found;
 }
 
-function unknownEntry(field: Field, { database, name }: Place, names: readonly string[] = []): ApiProblem {
+function unknownEntry(
+  field: EntryField,
+  { database, name }: EntryParams,
+  names: readonly string[] = [],
+): ApiProblem {
   return notFound(
     "replication-unknown",
     `guacamole manages no ${NOUNS[field]} '${name.slice(0, 80)}' in the database '${database.slice(0, 80)}'.${didYouMean(name, names)}`,

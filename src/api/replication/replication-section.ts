@@ -5,7 +5,7 @@
 import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { isCascaded, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { delayOf, hasPassed, whyNotDelays } from "../../cluster/replication/delays.ts";
+import { delayOf, hasReplayedPast, whyNotDelays } from "../../cluster/replication/delays.ts";
 import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { whyNotUpstreams } from "../../cluster/replication/upstreams.ts";
 import {
@@ -21,11 +21,11 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import {
   cloneRateMax,
   DelaySchema,
-  delaysOf,
+  delaysSchemaOf,
   memberSlots,
   type TopologyChange,
   upstreamName,
-  upstreamsOf,
+  upstreamsSchemaOf,
 } from "../failover/policy-documents.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import { closed, orNull } from "../http/schema.ts";
@@ -39,8 +39,8 @@ export const replication = section("replication", {
       {
         slots: t.Optional(slotNames),
         memberSlots: t.Optional(memberSlots),
-        upstreams: t.Optional(upstreamsOf(upstreamName)),
-        delays: t.Optional(delaysOf(DelaySchema)),
+        upstreams: t.Optional(upstreamsSchemaOf(upstreamName)),
+        delays: t.Optional(delaysSchemaOf(DelaySchema)),
         cloneRateMax: t.Optional(cloneRateMax),
       },
       { ...closed, description: "Replication slots, cascading replication and delayed standbys" },
@@ -54,14 +54,14 @@ export const replication = section("replication", {
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
     ...(delays === undefined ? {} : { delays: describeDelays(delays) }),
   }),
-  read: ({ memberSlots, ...sent }, { state }) =>
+  read: ({ memberSlots, ...requested }, { state }) =>
     replicationWithoutDefaults({
-      ...sent,
+      ...requested,
       ...storedMemberSlots(state, memberSlots),
-      delays: requestedDelays(sent.delays),
+      delays: requestedDelays(requested.delays),
     }),
   check(target, { snapshot, state }) {
-    if (changesFollowing(state, target)) requireReplication(snapshot, target);
+    if (changesUpstreamsOrDelays(state, target)) requireReplication(snapshot, target);
     requireFreeSlotNames(target.replication?.slots ?? []);
   },
 });
@@ -70,10 +70,10 @@ export const replication = section("replication", {
  * Checks whether `target` changes any upstream or delay. Dropping the entries of removed members is not
  * treated as a change.
  */
-function changesFollowing(state: ClusterState, target: ClusterSpec): boolean {
-  const following = ({ upstreams = {}, delays = {} }: ReplicationSpec = {}) => [upstreams, delays];
+function changesUpstreamsOrDelays(state: ClusterState, target: ClusterSpec): boolean {
+  const upstreamsAndDelaysOf = ({ upstreams = {}, delays = {} }: ReplicationSpec = {}) => [upstreams, delays];
   return [state.spec.replication, changedReplication(state, {})].every(
-    (present) => !isSameJson(following(present), following(target.replication)),
+    (present) => !isSameJson(upstreamsAndDelaysOf(present), upstreamsAndDelaysOf(target.replication)),
   );
 }
 
@@ -98,25 +98,28 @@ export function changedReplication(
   { spec: { replication = {} }, members, featureLevel }: ClusterState,
   change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
 ): ReplicationSpec {
-  const { cloneRateMax: present, memberSlots, ...others } = replication;
-  const cloneRateMax = change.cloneRateMax === undefined ? present : change.cloneRateMax;
-  const merged = <T>(present: Readonly<Record<string, T>> = {}, changes: Changes<T> = {}) => {
+  const { cloneRateMax: currentRateMax, memberSlots, ...otherFields } = replication;
+  const cloneRateMax = change.cloneRateMax === undefined ? currentRateMax : change.cloneRateMax;
+  const mergeEntries = <T>(currentEntries: Readonly<Record<string, T>> = {}, changes: Changes<T> = {}) => {
     const isKnown = (name: string) =>
       Object.hasOwn(changes, name) || members.some((each) => each.name === name);
-    const entries: readonly (readonly [string, T | null])[] = Object.entries({ ...present, ...changes });
+    const entries: readonly (readonly [string, T | null])[] = Object.entries({
+      ...currentEntries,
+      ...changes,
+    });
     return Object.fromEntries(
       entries.filter((entry): entry is readonly [string, T] => entry[1] !== null && isKnown(entry[0])),
     );
   };
   return {
-    ...others,
+    ...otherFields,
     ...(cloneRateMax == null ? {} : { cloneRateMax }),
     ...storedMemberSlots(
       { featureLevel },
       change.memberSlots === undefined ? memberSlots : change.memberSlots,
     ),
-    upstreams: merged(replication.upstreams, change.upstreams),
-    delays: merged(replication.delays, requestedDelays(change.delays)),
+    upstreams: mergeEntries(replication.upstreams, change.upstreams),
+    delays: mergeEntries(replication.delays, requestedDelays(change.delays)),
   };
 }
 
@@ -155,28 +158,28 @@ export function describeDelays(delays: Delays = {}): Record<string, DelayRequest
  * @throws {ApiProblem} 422 if the members cannot replicate in that way, or if commits would have to wait for
  * a standby that does not acknowledge them.
  */
-function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+function requireReplication(snapshot: ClusterSnapshot, newSpec: ClusterSpec): void {
   const { state } = snapshot;
-  const { upstreams = {} } = wanted.replication ?? {};
-  const after = { ...state, spec: wanted };
-  const [whyNoDelays, whyNoUpstreams] = [whyNotDelays(state, wanted), whyNotUpstreams(after, upstreams)];
+  const { upstreams = {} } = newSpec.replication ?? {};
+  const after = { ...state, spec: newSpec };
+  const [whyNoDelays, whyNoUpstreams] = [whyNotDelays(state, newSpec), whyNotUpstreams(after, upstreams)];
   if (whyNoDelays !== null) throw contradiction("delays", whyNoDelays);
   if (whyNoUpstreams !== null) throw contradiction("upstreams", whyNoUpstreams);
-  requireAcknowledging(after, Object.keys(upstreams).length > 0 ? "upstreams" : "delays");
-  requireMomentsAhead(snapshot, wanted);
+  requireEnoughSyncCandidates(after, Object.keys(upstreams).length > 0 ? "upstreams" : "delays");
+  requireTargetTimesAhead(snapshot, newSpec);
 }
 
 /**
  * Throws if a delayed standby has already replayed past its new target time. A standby that reports no replay
  * time is not checked. If such a standby is past the target time, it stays where it is.
  */
-function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+function requireTargetTimesAhead(snapshot: ClusterSnapshot, newSpec: ClusterSpec): void {
   for (const { id, name } of snapshot.state.members) {
-    const untilMs = delayOf(wanted, name)?.untilMs;
+    const untilMs = delayOf(newSpec, name)?.untilMs;
     if (untilMs === undefined || untilMs === delayOf(snapshot.state.spec, name)?.untilMs) continue;
     const postgres = statusOf(snapshot, id)?.postgres;
     const late = postgres?.kind === "standby" ? postgres.late : undefined;
-    if (late?.replayedAtMs == null || !hasPassed(late, untilMs)) continue;
+    if (late?.replayedAtMs == null || !hasReplayedPast(late, untilMs)) continue;
     throw contradiction(
       `delays.${name}.until`,
       `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later time, or restore a backup (docs/guide/backups.md)`,
@@ -188,13 +191,17 @@ function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): vo
  * @throws {ApiProblem} 422 if commits are to wait for more standbys than before, and too few standbys stream
  * directly from the primary without a delay.
  */
-export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): void {
-  const { upstreams, delays } = wanted.replication ?? {};
-  const isRaised = synchronousStandbysOf(wanted) > synchronousStandbysOf(state.spec);
+export function requireStandbysForRaisedQuorum(state: ClusterState, newSpec: ClusterSpec): void {
+  const { upstreams, delays } = newSpec.replication ?? {};
+  const isRaised = synchronousStandbysOf(newSpec) > synchronousStandbysOf(state.spec);
   // If upstreams or delays change too, the section `replication` makes this check, and names them as the
   // cause.
-  if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0 && !changesFollowing(state, wanted))
-    requireAcknowledging({ ...state, spec: wanted }, "durability.synchronousStandbys");
+  if (
+    isRaised &&
+    Object.keys({ ...upstreams, ...delays }).length > 0 &&
+    !changesUpstreamsOrDelays(state, newSpec)
+  )
+    requireEnoughSyncCandidates({ ...state, spec: newSpec }, "durability.synchronousStandbys");
 }
 
 /**
@@ -202,10 +209,10 @@ export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): v
  * slot as theirs, and drop it.
  */
 function requireFreeSlotNames(names: readonly string[]): void {
-  const taken = names.find(isMemberSlot);
-  if (taken !== undefined)
+  const reservedName = names.find(isMemberSlot);
+  if (reservedName !== undefined)
     throw contradiction(
-      `slots.${taken}`,
+      `slots.${reservedName}`,
       `names that begin with '${MEMBER_SLOT_PREFIX}' are reserved for the members' own slots: choose another name`,
     );
 }
@@ -214,19 +221,19 @@ function requireFreeSlotNames(names: readonly string[]): void {
  * Throws if too few standbys could be synchronous standbys in the state `after`. The error names `field` as
  * the cause.
  */
-function requireAcknowledging(after: ClusterState, field: string): void {
+function requireEnoughSyncCandidates(after: ClusterState, field: string): void {
   const { reign, members, spec } = after;
   if (reign === null) return;
   const standbys = members.filter(
     (each) => each.kind === "data" && each.isLeaving !== true && each.id !== reign.primaryId,
   );
-  const able = standbys.filter(
+  const syncCandidates = standbys.filter(
     (each) => !isCascaded(after, reign.primaryId, each) && !isNeverSynchronous(after, each),
   );
-  const needed = synchronousStandbysOf(spec);
-  if (able.length >= Math.min(needed, standbys.length)) return;
+  const neededCount = synchronousStandbysOf(spec);
+  if (syncCandidates.length >= Math.min(neededCount, standbys.length)) return;
   throw contradiction(
     field,
-    `a commit waits for ${needed} ${needed === 1 ? "standby" : "standbys"}, and only ${able.length} would stream from the primary directly and without delay. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys N')`,
+    `a commit waits for ${neededCount} ${neededCount === 1 ? "standby" : "standbys"}, and only ${syncCandidates.length} would stream from the primary directly and without delay. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys N')`,
   );
 }

@@ -1,16 +1,16 @@
 /** The API's schemas for declared replication slots. */
 import { type Static, t } from "elysia";
-import { SLOT_NAME, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
+import { DECLARED_SLOTS_MAX, SLOT_NAME_PATTERN } from "../../cluster/replication/replication-slots.ts";
 import { orNull } from "../http/schema.ts";
 
 export const slotName = t.String({
-  pattern: SLOT_NAME.source,
+  pattern: SLOT_NAME_PATTERN.source,
   description: "PostgreSQL allows lower-case letters, digits and underscores",
   examples: ["nightly_backup"],
 });
 
 export const slotNames = t.Array(slotName, {
-  maxItems: SLOTS_MAX,
+  maxItems: DECLARED_SLOTS_MAX,
   description:
     "Physical replication slots for external consumers, such as backup tools. They exist on every member, so they survive a failover",
 });

@@ -1,9 +1,9 @@
-import { declaredSlots, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
+import { DECLARED_SLOTS_MAX, declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
-import { refuseWhileFollowing } from "../http/read-snapshot.ts";
+import { refuseInStandbyCluster } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { changeSections } from "../spec/validate-spec.ts";
 import { describeSlots } from "./describe-slots.ts";
@@ -35,8 +35,8 @@ export const slotRoutes = [
       const { name } = call.params;
       const slots = declaredSlots(call.state.spec);
       if (slots.includes(name)) return { change: null };
-      refuseWhileFollowing(call.snapshot, "to make a slot");
-      if (slots.length >= SLOTS_MAX) throw tooMany();
+      refuseInStandbyCluster(call.snapshot, "to make a slot");
+      if (slots.length >= DECLARED_SLOTS_MAX) throw tooManySlots();
       return changeSlots(call, [...slots, name]);
     },
     show: ({ snapshot }) => describeSlots(snapshot),
@@ -53,10 +53,11 @@ export const slotRoutes = [
     change(call) {
       const { name } = call.params;
       const slots = declaredSlots(call.state.spec);
-      const logical = declaredLogicalSlots(call.state.spec.declared).map((each) => each.name);
-      if (!slots.includes(name)) throw unknownSlot([...slots, ...logical.filter((each) => each !== name)]);
-      const left = slots.filter((each) => each !== name);
-      return changeSlots(call, left);
+      const logicalSlotNames = declaredLogicalSlots(call.state.spec.declared).map((each) => each.name);
+      if (!slots.includes(name))
+        throw unknownSlot([...slots, ...logicalSlotNames.filter((each) => each !== name)]);
+      const remainingSlots = slots.filter((each) => each !== name);
+      return changeSlots(call, remainingSlots);
     },
     show: ({ snapshot }) => describeSlots(snapshot),
   }),
@@ -67,10 +68,10 @@ function changeSlots(call: ClusterCall, slots: readonly string[]) {
   return changeSections(call, { replication });
 }
 
-function tooMany(): ApiProblem {
+function tooManySlots(): ApiProblem {
   return conflict(
     "too-many-slots",
-    `guacamole already manages ${SLOTS_MAX} replication slots, which is the maximum. Nothing was changed.`,
+    `guacamole already manages ${DECLARED_SLOTS_MAX} replication slots, which is the maximum. Nothing was changed.`,
     "'guacamole slot list' shows which are unused.",
   );
 }

@@ -1,10 +1,10 @@
 /** The schemas of the API's requests and answers for break-glass access. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { APPROVALS_MAX, DURATION_MS_LIMIT } from "../../cluster/roles/break-glass.ts";
+import { APPROVALS_MAX, POLICY_DURATION_MS_MAX } from "../../cluster/roles/break-glass.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 
-const SECONDS_MAX = DURATION_MS_LIMIT / 1_000;
+const SECONDS_MAX = POLICY_DURATION_MS_MAX / 1_000;
 const reason = t.String({
   minLength: 3,
   maxLength: 500,
@@ -45,7 +45,7 @@ export const BreakGlassExtensionSchema = t.Object(
   { ...closed, title: "BreakGlassExtension", examples: [{ durationSeconds: 1800 }] },
 );
 
-const stamp = { by: t.String({ description: "A token's id, or `local`" }), at: instant };
+const authorAndTime = { by: t.String({ description: "A token's id, or `local`" }), at: instant };
 
 export const BreakGlassSchema = t.Object(
   {
@@ -61,8 +61,8 @@ export const BreakGlassSchema = t.Object(
     requestedAt: instant,
     durationSeconds: t.Number({ description: "From the opening, including extensions" }),
     approvalsNeeded: t.Number(),
-    approvals: t.Array(t.Object(stamp)),
-    extensions: t.Array(t.Object({ ...stamp, durationSeconds: t.Number() })),
+    approvals: t.Array(t.Object(authorAndTime)),
+    extensions: t.Array(t.Object({ ...authorAndTime, durationSeconds: t.Number() })),
     openedAt: orNull(instant),
     expiresAt: orNull(
       t.String({
@@ -71,7 +71,9 @@ export const BreakGlassSchema = t.Object(
           "By the clock of the member that opened it. Each member ends the access by its own clock",
       }),
     ),
-    ended: orNull(t.Object({ ...stamp, why: t.String({ description: "expired, revoked or not-approved" }) })),
+    ended: orNull(
+      t.Object({ ...authorAndTime, why: t.String({ description: "expired, revoked or not-approved" }) }),
+    ),
     members: t.Array(
       t.Object({
         name: t.String(),

@@ -170,11 +170,11 @@ function describeGrant(snapshot: ClusterSnapshot, id: string): BreakGlassDocumen
     ended: ended === null ? null : { by: ended.by, at: toInstant(ended.atMs), why: ended.why },
     members: state.members
       .filter(({ kind }) => kind === "data")
-      .map((member) => ({ name: member.name, ...onMember(snapshot, member, grant) })),
+      .map((member) => ({ name: member.name, ...describeGrantOnMember(snapshot, member, grant) })),
   };
 }
 
-function onMember(
+function describeGrantOnMember(
   snapshot: ClusterSnapshot,
   { id }: Member,
   grant: BreakGlassGrant,
@@ -183,14 +183,14 @@ function onMember(
   if (status === null || isUnreachable(snapshot, id))
     return { state: "unknown", remainingSeconds: null, problem: "the member is not responding" };
   const problem = status.breakGlass?.problem ?? null;
-  const held = status.breakGlass?.grants.find((each) => each.id === grant.id);
-  if (held === undefined) {
+  const grantStatus = status.breakGlass?.grants.find((each) => each.id === grant.id);
+  if (grantStatus === undefined) {
     const isPending = grant.ended === null && grant.openedAtMs !== null;
     // The grant is not open, so any problem that the member reports concerns another grant.
     if (!isPending) return { state: "over", remainingSeconds: null, problem: null };
     return { state: "pending", remainingSeconds: null, problem };
   }
-  const { remainingMs } = held;
+  const { remainingMs } = grantStatus;
   return remainingMs === null
     ? { state: "over", remainingSeconds: null, problem }
     : { state: "open", remainingSeconds: Math.ceil(remainingMs / 1_000), problem };

@@ -1,6 +1,6 @@
 /** The spec's section `breakGlass`: the policy for emergency access. */
 import { t } from "elysia";
-import { nothingLeft } from "../../base/assert.ts";
+import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { type BreakGlassPolicy, DEFAULT_BREAK_GLASS } from "../../cluster/roles/break-glass.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
@@ -19,7 +19,7 @@ export const breakGlass = section("breakGlass", {
 
 export function describePolicy(policy: BreakGlassPolicy): PolicyFields {
   const { approvals, durationMsDefault, durationMsMax, ...rest } = policy;
-  nothingLeft(rest);
+  assertAllFieldsHandled(rest);
   return { approvals, defaultSeconds: durationMsDefault / 1_000, maxSeconds: durationMsMax / 1_000 };
 }
 

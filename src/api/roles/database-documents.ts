@@ -14,12 +14,13 @@ import { closed } from "../http/schema.ts";
 import { logicalFields } from "../replication/logical-documents.ts";
 import { DeclaredStateSchema, SettingsSchema } from "./role-documents.ts";
 
-const name = (description: string) => t.Optional(t.String({ minLength: 1, maxLength: 200, description }));
+const optionalName = (description: string) =>
+  t.Optional(t.String({ minLength: 1, maxLength: 200, description }));
 
 const ExtensionSpecSchema = t.Object(
   {
-    schema: name("The schema of its objects"),
-    version: name("Absent: the host's default version. An installed extension keeps its version"),
+    schema: optionalName("The schema of its objects"),
+    version: optionalName("Absent: the host's default version. An installed extension keeps its version"),
   },
   { ...closed, title: "ExtensionWish" },
 );
@@ -28,34 +29,34 @@ const ExtensionSpecSchema = t.Object(
  * Returns the schema of a map from roles to their privileges. The role names are validated later, with the
  * whole declaration.
  */
-const grantsOf = (privileges: readonly ObjectPrivilege[]) =>
+const grantsSchemaOf = (privileges: readonly ObjectPrivilege[]) =>
   t.Record(
     t.String(),
     t.Array(t.Union(privileges.map((each) => t.Literal(each))), { maxItems: privileges.length }),
     { description: "By role (`public`: every role). Each role gets exactly these privileges" },
   );
 
-const GRANTS = {
-  tables: grantsOf(TABLE_PRIVILEGES),
-  sequences: grantsOf(SEQUENCE_PRIVILEGES),
-  functions: grantsOf(FUNCTION_PRIVILEGES),
-  types: grantsOf(TYPE_PRIVILEGES),
-  columns: grantsOf(COLUMN_PRIVILEGES),
+const GRANT_SCHEMAS = {
+  tables: grantsSchemaOf(TABLE_PRIVILEGES),
+  sequences: grantsSchemaOf(SEQUENCE_PRIVILEGES),
+  functions: grantsSchemaOf(FUNCTION_PRIVILEGES),
+  types: grantsSchemaOf(TYPE_PRIVILEGES),
+  columns: grantsSchemaOf(COLUMN_PRIVILEGES),
 } as const;
 
-const named = (what: string) =>
+const describeObjectKey = (what: string) =>
   `By the name of ${what}. *: every one, present and future, except for roles that are listed under its name`;
 
-const defaultsField = (where: string) =>
+const defaultPrivilegesField = (where: string) =>
   t.Optional(
     t.Record(
       t.String(),
       t.Object(
         {
-          tables: t.Optional(GRANTS.tables),
-          sequences: t.Optional(GRANTS.sequences),
-          functions: t.Optional(GRANTS.functions),
-          types: t.Optional(GRANTS.types),
+          tables: t.Optional(GRANT_SCHEMAS.tables),
+          sequences: t.Optional(GRANT_SCHEMAS.sequences),
+          functions: t.Optional(GRANT_SCHEMAS.functions),
+          types: t.Optional(GRANT_SCHEMAS.types),
         },
         { ...closed, title: "DefaultPrivileges" },
       ),
@@ -65,34 +66,36 @@ const defaultsField = (where: string) =>
 
 const SchemaSpecSchema = t.Object(
   {
-    owner: name("A role"),
+    owner: optionalName("A role"),
     privileges: t.Optional(
       t.Record(t.String(), t.Array(t.Union([t.Literal("usage"), t.Literal("create")]), { maxItems: 2 }), {
         description: "By role (`public`: every role). Each role gets exactly these privileges",
       }),
     ),
     tables: t.Optional(
-      t.Record(t.String(), GRANTS.tables, {
-        description: `${named("a table")}. This includes views and foreign tables. The privilege maintain needs PostgreSQL 17`,
+      t.Record(t.String(), GRANT_SCHEMAS.tables, {
+        description: `${describeObjectKey("a table")}. This includes views and foreign tables. The privilege maintain needs PostgreSQL 17`,
       }),
     ),
-    sequences: t.Optional(t.Record(t.String(), GRANTS.sequences, { description: named("a sequence") })),
+    sequences: t.Optional(
+      t.Record(t.String(), GRANT_SCHEMAS.sequences, { description: describeObjectKey("a sequence") }),
+    ),
     functions: t.Optional(
-      t.Record(t.String(), GRANTS.functions, {
-        description: `${named("a function, with its types if others have the same name: total(integer, text)")}. This includes procedures and aggregates`,
+      t.Record(t.String(), GRANT_SCHEMAS.functions, {
+        description: `${describeObjectKey("a function, with its types if others have the same name: total(integer, text)")}. This includes procedures and aggregates`,
       }),
     ),
     types: t.Optional(
-      t.Record(t.String(), GRANTS.types, {
-        description: `${named("a type")}. This includes domains, enumerations and ranges, but not the row types of tables`,
+      t.Record(t.String(), GRANT_SCHEMAS.types, {
+        description: `${describeObjectKey("a type")}. This includes domains, enumerations and ranges, but not the row types of tables`,
       }),
     ),
     columns: t.Optional(
-      t.Record(t.String(), GRANTS.columns, {
-        description: `${named("a column, with its table: orders(total)")}. orders: every column of that table. A role with the privilege on the whole table does not need it here`,
+      t.Record(t.String(), GRANT_SCHEMAS.columns, {
+        description: `${describeObjectKey("a column, with its table: orders(total)")}. orders: every column of that table. A role with the privilege on the whole table does not need it here`,
       }),
     ),
-    defaultPrivileges: defaultsField("in this schema, in addition to those for all schemas"),
+    defaultPrivileges: defaultPrivilegesField("in this schema, in addition to those for all schemas"),
   },
   closed,
 );
@@ -103,10 +106,10 @@ const databaseFields = {
       description: "absent: the database is dropped, and no other field may be sent. Default: present",
     }),
   ),
-  owner: name("A role"),
-  template: name("The template database, used when the database is created"),
-  encoding: name("Used when the database is created; it cannot be changed later"),
-  locale: name("Used when the database is created; it cannot be changed later"),
+  owner: optionalName("A role"),
+  template: optionalName("The template database, used when the database is created"),
+  encoding: optionalName("Used when the database is created; it cannot be changed later"),
+  locale: optionalName("Used when the database is created; it cannot be changed later"),
   connectionLimit: t.Optional(t.Integer({ minimum: -1, maximum: 262_143, description: "-1: no limit" })),
   settings: t.Optional(SettingsSchema),
   extensions: t.Optional(
@@ -127,7 +130,7 @@ const databaseFields = {
       { description: "By role (`public`: every role). Each role gets exactly these privileges" },
     ),
   ),
-  defaultPrivileges: defaultsField("in all schemas"),
+  defaultPrivileges: defaultPrivilegesField("in all schemas"),
   ...logicalFields,
 } satisfies Record<"state" | DatabaseField, TSchema>;
 

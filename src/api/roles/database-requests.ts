@@ -1,22 +1,22 @@
 /** Checks a request for a database, and merges it with the present declaration. */
 
-import { hasControls } from "../../base/plain-text.ts";
+import { hasControlCharacters } from "../../base/plain-text.ts";
 import { namedTables } from "../../cluster/replication/publications.ts";
 import {
-  guardedDatabaseParts,
+  adminOnlyDatabaseParts,
   mergedDatabase,
   mergedPasswords,
   validateDatabase,
   validateDatabaseName,
 } from "../../cluster/roles/check-database.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
-import { type Hides, hiddenIn } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule, type HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
-import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
+import { invalidSpec, needsAdminProblem, settingsAsTexts } from "./declare.ts";
 
 type DatabaseFields = Omit<DatabaseSpec, "since">;
 
@@ -49,15 +49,15 @@ function requestedDatabase(
   if (badName !== null) throw invalidSpec("database", name, badName);
   if (request === null) return null;
   const present = databaseSpecOf(state.spec.declared, name);
-  const fields = databaseFieldsOf(request, present, hiddenIn(state));
+  const fields = databaseFieldsOf(request, present, defaultHidingRule(state));
   const { subscriptions } = fields;
-  const known = {
+  const withPasswords = {
     ...fields,
     ...(subscriptions === undefined
       ? {}
       : { subscriptions: mergedPasswords(present?.subscriptions, subscriptions) }),
   };
-  const { since: _, ...spec } = mergedDatabase(isReplaced ? null : present, known) as DatabaseSpec;
+  const { since: _, ...spec } = mergedDatabase(isReplaced ? null : present, withPasswords) as DatabaseSpec;
   requireDatabase(caller, state, name, spec);
   return mayDo(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
 }
@@ -69,12 +69,12 @@ function requestedDatabase(
 export function databaseFieldsOf(
   { state, settings, ...rest }: DatabaseRequest,
   present: DatabaseSpec | null,
-  hides?: Hides,
+  hides?: HidingRule,
 ): DatabaseFields {
   return {
     ...rest,
     ...(state === "absent" ? { isAbsent: true } : {}),
-    ...(settings && { settings: unmaskedValues(textsOf(settings), present?.settings, hides) }),
+    ...(settings && { settings: unmaskedValues(settingsAsTexts(settings), present?.settings, hides) }),
   };
 }
 
@@ -88,17 +88,18 @@ export function requireDatabase(
   const flaw = validateDatabaseName(name) ?? validateDatabase(name, database);
   if (flaw !== null) throw invalidSpec("database", name, flaw);
   // A member of release 0.3.0 would refuse every later change of a database with such a row filter.
-  if (state.featureLevel < 6 && hasFilterOfLines(database))
+  if (state.featureLevel < 6 && hasMultilineRowFilter(database))
     throw invalidSpec(
       "database",
       name,
       "a row filter must be one line without tabs until the guacamole upgrade is finished",
     );
-  const guarded = guardedDatabaseParts(name, database, databaseSpecOf(state.spec.declared, name));
-  if (guarded.length > 0 && !mayDo(caller.scopes, "admin")) throw tooPowerful(name, guarded, caller);
+  const adminOnlyParts = adminOnlyDatabaseParts(name, database, databaseSpecOf(state.spec.declared, name));
+  if (adminOnlyParts.length > 0 && !mayDo(caller.scopes, "admin"))
+    throw needsAdminProblem(name, adminOnlyParts, caller);
 }
 
-function hasFilterOfLines({ publications = {} }: DatabaseFields): boolean {
+function hasMultilineRowFilter({ publications = {} }: DatabaseFields): boolean {
   const tables = Object.values(publications).flatMap((spec) => namedTables(spec ?? {}));
-  return tables.some(({ where = "" }) => hasControls(where));
+  return tables.some(({ where = "" }) => hasControlCharacters(where));
 }

@@ -8,8 +8,8 @@ import {
   DatabasesSchema,
 } from "./database-documents.ts";
 import { requestedDatabases } from "./database-requests.ts";
-import { type DeclaredKind, declaredRoutes, type View } from "./declared-routes.ts";
-import type { ItemState } from "./declared-state.ts";
+import { type DeclaredKind, type DescribeContext, declaredRoutes } from "./declared-routes.ts";
+import type { DeclarationState } from "./declared-state.ts";
 import { describeDatabaseSpec } from "./describe-declared.ts";
 
 const SCHEMAS = {
@@ -59,7 +59,12 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
 
 export const databaseRoutes = declaredRoutes(DATABASES);
 
-function describeDatabase(name: string, spec: DatabaseSpec, state: ItemState, view: View): DatabaseDocument {
+function describeDatabase(
+  name: string,
+  spec: DatabaseSpec,
+  state: DeclarationState,
+  view: DescribeContext,
+): DatabaseDocument {
   const wish = { state: "present" as const, ...describeDatabaseSpec(spec, view.hides) };
   return { name, ...state, generation: spec.since, wish };
 }

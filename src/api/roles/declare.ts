@@ -14,11 +14,11 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import { askPrimary } from "../http/ask-primary.ts";
-import type { Prepared } from "../http/change-spec.ts";
+import type { PreparedChange } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
-import { refuseWhileFollowing } from "../http/read-snapshot.ts";
-import { askPrograms } from "../parameters/ask-programs.ts";
+import { refuseInStandbyCluster } from "../http/read-snapshot.ts";
+import { readParameterDefinitions } from "../parameters/ask-programs.ts";
 
 /**
  * Checks changes of declared roles and databases, and returns the `declare` change to propose.
@@ -28,8 +28,8 @@ export async function declare(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges,
-): Promise<Prepared> {
-  refuseWhileFollowing(snapshot, "to apply this change");
+): Promise<PreparedChange> {
+  refuseInStandbyCluster(snapshot, "to apply this change");
   requireUniqueNames(snapshot.state, changes);
   await requireSettings(ports, snapshot, changes);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
@@ -77,7 +77,7 @@ export async function requireSettings(
   const names = [...new Set(wanted.map(({ name }) => name))];
   const answer =
     initialization === null
-      ? await askPrograms(ports, snapshot, names)
+      ? await readParameterDefinitions(ports, snapshot, names)
       : await askPrimary(ports, snapshot, READ_SETTINGS, { names });
   if (!answer.ok) return;
   for (const setting of wanted) {
@@ -87,7 +87,9 @@ export async function requireSettings(
 }
 
 /** Converts the values of settings to texts, as PostgreSQL's catalogs have them. */
-export function textsOf(settings: Readonly<Record<string, string | number | boolean | null>>): RoleSettings {
+export function settingsAsTexts(
+  settings: Readonly<Record<string, string | number | boolean | null>>,
+): RoleSettings {
   return Object.fromEntries(
     Object.entries(settings).map(([name, value]) => [name, value === null ? null : textOfValue(value)]),
   );
@@ -104,8 +106,12 @@ export function invalidSpec(kind: "role" | "database", name: string, flaw: strin
 }
 
 /** Returns the error for a change that can give the rights of a superuser, and so needs the scope `admin`. */
-export function tooPowerful(name: string, guarded: readonly string[], caller: Caller): ApiProblem {
+export function needsAdminProblem(
+  name: string,
+  adminOnlyParts: readonly string[],
+  caller: Caller,
+): ApiProblem {
   return lacksScope(
-    `${name}: ${guarded.join(", ")} can give the rights of a superuser. That needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+    `${name}: ${adminOnlyParts.join(", ")} can give the rights of a superuser. That needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );
 }

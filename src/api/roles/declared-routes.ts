@@ -8,35 +8,35 @@ import { t } from "elysia";
 import { didYouMean } from "../../base/nearest.ts";
 import type { DeclaredChanges, DeclaredSpec, RoleSpec } from "../../cluster/roles/declared.ts";
 import { DROP_TARGETS_LEVEL } from "../../cluster/roles/drop-targets.ts";
-import type { Hides } from "../../cluster/spec/secrets.ts";
+import type { HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "../http/access.ts";
-import type { Prepared } from "../http/change-spec.ts";
+import type { PreparedChange } from "../http/change-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
-import { hiddenFrom } from "../parameters/hidden-from.ts";
+import { hidingRuleForCaller } from "../parameters/hidden-from.ts";
 import { declare } from "./declare.ts";
-import { askReport, type ItemState, statesIn } from "./declared-state.ts";
+import { askDeclaredReport, type DeclarationState, stateLookupOf } from "./declared-state.ts";
 
-type Key = "roles" | "databases";
-type SpecOf<K extends Key> = NonNullable<DeclaredSpec[K]>[string];
-type ChangesOf<K extends Key> = NonNullable<DeclaredChanges[K]>;
+type CollectionKey = "roles" | "databases";
+type SpecOf<K extends CollectionKey> = NonNullable<DeclaredSpec[K]>[string];
+type ChangesOf<K extends CollectionKey> = NonNullable<DeclaredChanges[K]>;
 type Requests<Request> = Readonly<Record<string, Request | null>>;
-type Text = readonly [summary: string, description?: string];
+type RouteText = readonly [summary: string, description?: string];
 type Schemas = Readonly<Record<"request" | "manyRequest" | "one" | "many", TSchema>>;
-type Reading = Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state">;
-type Drift = "correct" | "report";
+type ReadCall = Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state">;
+type DriftPolicy = "correct" | "report";
 type Absence = Pick<RoleSpec, "isAbsent" | "isOnce">;
 /**
  * What an answer depends on besides the cluster state: which settings are masked for the caller, and the
  * present time.
  */
-export type View = { readonly hides: Hides; readonly now: string };
+export type DescribeContext = { readonly hides: HidingRule; readonly now: string };
 
-export interface DeclaredKind<K extends Key, S extends Schemas> {
+export interface DeclaredKind<K extends CollectionKey, S extends Schemas> {
   readonly noun: "role" | "database";
   /** The name of the collection in the spec, in paths, and in documents that list several declarations. */
   readonly key: K;
@@ -44,7 +44,7 @@ export interface DeclaredKind<K extends Key, S extends Schemas> {
   readonly example: string;
   readonly schemas: S;
   readonly texts: Readonly<
-    Record<"list" | "patchMany" | "putMany" | "show" | "put" | "patch" | "delete", Text>
+    Record<"list" | "patchMany" | "putMany" | "show" | "put" | "patch" | "delete", RouteText>
   >;
   /** The description of `?drop=true`. */
   readonly dropText: string;
@@ -60,10 +60,15 @@ export interface DeclaredKind<K extends Key, S extends Schemas> {
     requests: Requests<Static<S["request"]>>,
     isReplaced: boolean,
   ) => Promise<ChangesOf<K>>;
-  readonly describe: (name: string, spec: SpecOf<K>, state: ItemState, view: View) => Static<S["one"]>;
+  readonly describe: (
+    name: string,
+    spec: SpecOf<K>,
+    state: DeclarationState,
+    context: DescribeContext,
+  ) => Static<S["one"]>;
 }
 
-interface Declaration<Request> {
+interface DeclareOptions<Request> {
   readonly requests: Requests<Request>;
   /** True if the request is the complete list, so that the declarations that it omits are removed. */
   readonly isWhole?: boolean;
@@ -74,70 +79,70 @@ interface Declaration<Request> {
   readonly isOrder?: boolean;
   /** True if each request replaces the whole declaration, and not only the fields that it contains. */
   readonly isReplaced?: boolean;
-  readonly drift?: Drift | undefined;
+  readonly drift?: DriftPolicy | undefined;
 }
 
-export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredKind<K, S>) {
+export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind: DeclaredKind<K, S>) {
   type Request = Static<S["request"]>;
   const { noun, key, texts } = kind;
   const schemas: { readonly [Name in keyof Schemas]: S[Name] } = kind.schemas;
   const name = { name: t.String({ minLength: 1, maxLength: 200, examples: [kind.example] }) };
-  const about = (scope: "viewer" | "access", [summary, description]: Text) => ({
+  const metadataOf = (scope: "viewer" | "access", [summary, description]: RouteText) => ({
     scope,
     group: key,
     summary,
     description,
   });
-  const ofAll = {
+  const listRoute = {
     answers: { 200: schemas.many },
-    show: (call: Reading) => describeAll(call, kind),
+    show: (call: ReadCall) => describeAll(call, kind),
   };
-  const ofOne = {
+  const itemRoute = {
     params: name,
     answers: { 200: schemas.one },
     show: (call: ClusterCall<typeof name>) => describeOne(call, kind, call.params.name),
   };
-  const changeMany = (call: ClusterCall, isWhole: boolean) => {
-    const { [key]: requests = {}, drift } = call.body as Partial<Record<Key, Requests<Request>>> & {
-      drift?: Drift;
+  const changeMany = (call: ClusterCall, isCompleteList: boolean) => {
+    const { [key]: requests = {}, drift } = call.body as Partial<Record<CollectionKey, Requests<Request>>> & {
+      drift?: DriftPolicy;
     };
-    return declareAll(call, kind, { requests, isWhole, isReplaced: isWhole, drift });
+    return declareAll(call, kind, { requests, isWhole: isCompleteList, isReplaced: isCompleteList, drift });
   };
   return [
-    read(`GET /v1/access/${key}`, { ...about("viewer", texts.list), ...ofAll }),
+    read(`GET /v1/access/${key}`, { ...metadataOf("viewer", texts.list), ...listRoute }),
     specChange(`PATCH /v1/access/${key}`, {
-      ...about("access", texts.patchMany),
-      ...ofAll,
+      ...metadataOf("access", texts.patchMany),
+      ...listRoute,
       body: schemas.manyRequest,
       repeatAs: key,
       change: (call) => changeMany(call, false),
     }),
     specChange(`PUT /v1/access/${key}`, {
-      ...about("access", texts.putMany),
-      ...ofAll,
+      ...metadataOf("access", texts.putMany),
+      ...listRoute,
       body: schemas.manyRequest,
       repeatAs: `${key}-all`,
       change: (call) => changeMany(call, true),
     }),
-    read(`GET /v1/access/${key}/:name`, { ...about("viewer", texts.show), ...ofOne }),
+    read(`GET /v1/access/${key}/:name`, { ...metadataOf("viewer", texts.show), ...itemRoute }),
     specChange(`PUT /v1/access/${key}/:name`, {
-      ...about("access", texts.put),
-      ...ofOne,
+      ...metadataOf("access", texts.put),
+      ...itemRoute,
       body: schemas.request,
       repeatAs: ({ params }) => `${noun}-put ${params.name}`,
       change: (call) =>
         declareAll(call, kind, { requests: { [call.params.name]: call.body }, isReplaced: true }),
     }),
     specChange(`PATCH /v1/access/${key}/:name`, {
-      ...about("access", texts.patch),
-      ...ofOne,
+      ...metadataOf("access", texts.patch),
+      ...itemRoute,
       body: schemas.request,
       repeatAs: ({ params }) => `${noun} ${params.name}`,
       change: (call) => declareAll(call, kind, { requests: { [call.params.name]: call.body } }),
     }),
     specChange(`DELETE /v1/access/${key}/:name`, {
-      ...about("access", texts.delete),
-      ...ofAll,
+      ...metadataOf("access", texts.delete),
+      ...listRoute,
       params: name,
       query: { drop: queryFlag(kind.dropText) },
       repeatAs: ({ params, query }) => `${noun}-delete ${params.name} ${query.drop === "true"}`,
@@ -151,46 +156,46 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
   ];
 }
 
-async function declareAll<K extends Key, S extends Schemas>(
+async function declareAll<K extends CollectionKey, S extends Schemas>(
   { ports, caller, snapshot, state }: ClusterCall,
   kind: DeclaredKind<K, S>,
   {
     requests,
     isOrder = false,
-    isWhole = false,
+    isWhole: isCompleteList = false,
     isReplaced = false,
     drift,
-  }: Declaration<Static<S["request"]>>,
-): Promise<Prepared> {
+  }: DeclareOptions<Static<S["request"]>>,
+): Promise<PreparedChange> {
   const present: Readonly<Record<string, Absence>> = state.spec.declared?.[kind.key] ?? {};
   const specs = await kind.specsOf(ports, caller, state, requests, isReplaced);
   const entries = Object.entries<Absence | null>(specs).flatMap(([name, spec]) => {
-    const isKeptAbsent = present[name]?.isAbsent === true && present[name].isOnce !== true;
+    const isPermanentlyAbsent = present[name]?.isAbsent === true && present[name].isOnce !== true;
     // Tools send their declarations again and again. A repeated `state: absent` is no new request to drop
     // whatever has the name now.
-    if (!isOrder && spec?.isAbsent === true && isKeptAbsent) return [];
+    if (!isOrder && spec?.isAbsent === true && isPermanentlyAbsent) return [];
     // An explicit drop applies to one role only (`isOnce`). It must not weaken an existing `state: absent`,
     // which also drops later roles of that name.
-    const isOnce = isOrder && kind.noun === "role" && !isKeptAbsent && state.featureLevel >= 8;
+    const isOnce = isOrder && kind.noun === "role" && !isPermanentlyAbsent && state.featureLevel >= 8;
     return [[name, isOnce ? { ...spec, isOnce } : spec] as const];
   });
-  const others = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
-  const gone = isWhole ? Object.fromEntries(others.map((name) => [name, null])) : {};
+  const omittedNames = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
+  const removals = isCompleteList ? Object.fromEntries(omittedNames.map((name) => [name, null])) : {};
   return declare(ports, snapshot, {
-    [kind.key]: { ...gone, ...Object.fromEntries(entries) },
+    [kind.key]: { ...removals, ...Object.fromEntries(entries) },
     ...(drift === undefined ? {} : { drift }),
     ...(isOrder && state.featureLevel >= DROP_TARGETS_LEVEL ? { isOrder } : {}),
   });
 }
 
-async function describeAll<K extends Key, S extends Schemas>(
-  call: Reading,
+async function describeAll<K extends CollectionKey, S extends Schemas>(
+  call: ReadCall,
   kind: DeclaredKind<K, S>,
 ): Promise<Static<S["many"]>> {
   const { generation, spec } = call.state;
-  const report = await askReport(call.ports, call.snapshot);
-  const stateOf = statesIn(report);
-  const view = viewOf(call);
+  const report = await askDeclaredReport(call.ports, call.snapshot);
+  const stateOf = stateLookupOf(report);
+  const context = describeContextOf(call);
   const specs = Object.entries(spec.declared?.[kind.key] ?? {}) as [string, SpecOf<K>][];
   const corrected = report.ok ? report.value.corrected.filter((each) => each.kind === kind.noun) : [];
   return {
@@ -198,28 +203,31 @@ async function describeAll<K extends Key, S extends Schemas>(
     drift: spec.declared?.drift ?? "correct",
     detail: report.ok ? null : report.error,
     [kind.key]: specs.map(([name, each]) =>
-      kind.describe(name, each, stateOf({ kind: kind.noun, name }, each.since), view),
+      kind.describe(name, each, stateOf({ kind: kind.noun, name }, each.since), context),
     ),
     corrected: corrected.map(({ name, what, atMs }) => ({ name, what, at: toInstant(atMs) })),
   };
 }
 
 /** Describes one declared role or database. @throws {ApiProblem} 404 if the name is not declared. */
-export async function describeOne<K extends Key, S extends Schemas>(
-  call: Reading,
+export async function describeOne<K extends CollectionKey, S extends Schemas>(
+  call: ReadCall,
   kind: DeclaredKind<K, S>,
   name: string,
 ): Promise<Static<S["one"]>> {
   const spec = requireDeclared(kind, call.state, name);
-  const state = statesIn(await askReport(call.ports, call.snapshot))({ kind: kind.noun, name }, spec.since);
-  return kind.describe(name, spec, state, viewOf(call));
+  const state = stateLookupOf(await askDeclaredReport(call.ports, call.snapshot))(
+    { kind: kind.noun, name },
+    spec.since,
+  );
+  return kind.describe(name, spec, state, describeContextOf(call));
 }
 
-function viewOf(call: Reading): View {
-  return { hides: hiddenFrom(call), now: toInstant(call.ports.clock.wallMs()) };
+function describeContextOf(call: ReadCall): DescribeContext {
+  return { hides: hidingRuleForCaller(call), now: toInstant(call.ports.clock.wallMs()) };
 }
 
-function requireDeclared<K extends Key, S extends Schemas>(
+function requireDeclared<K extends CollectionKey, S extends Schemas>(
   { key, noun }: DeclaredKind<K, S>,
   { spec }: ClusterState,
   name: string,

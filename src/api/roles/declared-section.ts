@@ -1,7 +1,7 @@
 /** The spec's section `declared`, which holds the managed roles and databases. */
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
-import { mapValues, own } from "../../base/records.ts";
+import { mapValues, ownProperty } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { mergedPasswords } from "../../cluster/roles/check-database.ts";
 import {
@@ -13,7 +13,7 @@ import {
   type RoleSpec,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
-import { declaredDrops, dropOf, holdsData, placeOfDrop } from "../../cluster/roles/drop-targets.ts";
+import { declaredDrops, holdsData, objectKeyOfDrop, parseDropKey } from "../../cluster/roles/drop-targets.ts";
 import { withLogins } from "../../cluster/roles/login-pair.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -21,7 +21,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { mayDo } from "../http/access.ts";
 import { outcomeProblem } from "../http/problem.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { maskOfNothing } from "../spec/masked-values.ts";
+import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
 import { databaseFieldsOf, requireDatabase } from "./database-requests.ts";
@@ -56,7 +56,7 @@ export const declared = section("declared", {
   whileUnset: () => null,
   show: ({ drift, roles = {}, databases = {} }, _state, hides) => ({
     drift: drift ?? ("correct" as const),
-    roles: mapValues(splitOrders(roles).lasting, (role) => describeRoleSpec(role, hides)),
+    roles: mapValues(splitOneTimeDrops(roles).lasting, (role) => describeRoleSpec(role, hides)),
     databases: mapValues(databases, (database) => describeDatabaseSpec(database, hides)),
   }),
   read({ drift, roles = {}, databases = {} }, { state, caller, hasPasswords = false }) {
@@ -69,17 +69,17 @@ export const declared = section("declared", {
     const author = { since, ...(mayDo(caller.scopes, "admin") ? { isTrusted: true as const } : {}) };
     return {
       revision: since,
-      ...((drift ?? unsaidDrift(state)) === "report" ? { drift: "report" as const } : {}),
+      ...((drift ?? defaultDriftPolicy(state)) === "report" ? { drift: "report" as const } : {}),
       roles: {
-        ...splitOrders(present?.roles).orders,
+        ...splitOneTimeDrops(present?.roles).orders,
         ...mapValues(roles, (request, name) => {
           const before = roleSpecOf(present, name);
-          return sameOr(before, { ...author, ...roleFrom(name, request, before) });
+          return keepIfUnchanged(before, { ...author, ...roleFrom(name, request, before) });
         }),
       },
       databases: mapValues(databases, (request, name) => {
         const before = databaseSpecOf(present, name);
-        return sameOr(before, { ...author, ...databaseFrom(name, request, before, hasPasswords) });
+        return keepIfUnchanged(before, { ...author, ...databaseFrom(name, request, before, hasPasswords) });
       }),
     };
   },
@@ -94,13 +94,13 @@ export const declared = section("declared", {
   },
   async checkOnServers(target, { ports, snapshot, state }) {
     await requireSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));
-    const known = [
-      ...Object.keys(state.dropTargets ?? {}).map(dropOf),
+    const knownDrops = [
+      ...Object.keys(state.dropTargets ?? {}).map(parseDropKey),
       ...declaredDrops(state.spec.declared),
     ];
-    const places = new Set(known.map(placeOfDrop));
+    const knownDropKeys = new Set(knownDrops.map(objectKeyOfDrop));
     const notices = declaredDrops(target.declared)
-      .filter((drop) => holdsData(drop) && !places.has(placeOfDrop(drop)))
+      .filter((drop) => holdsData(drop) && !knownDropKeys.has(objectKeyOfDrop(drop)))
       .map(
         ({ sort, name, inside }) =>
           `This drops the ${sort} ${name}${inside === null ? "" : ` in ${inside}`} with its data, if it exists.`,
@@ -114,7 +114,7 @@ export const declared = section("declared", {
  * data may be newer than the declarations, so guacamole has set `report`. That policy is kept then: a spec
  * file that is applied again knows nothing of this, and must not bring old passwords back.
  */
-function unsaidDrift({ spec, epochFloor, declaredUnsureAtMs }: ClusterState): DeclaredSpec["drift"] {
+function defaultDriftPolicy({ spec, epochFloor, declaredUnsureAtMs }: ClusterState): DeclaredSpec["drift"] {
   return epochFloor === undefined && declaredUnsureAtMs === undefined ? undefined : spec.declared?.drift;
 }
 
@@ -122,7 +122,7 @@ function unsaidDrift({ spec, epochFloor, declaredUnsureAtMs }: ClusterState): De
  * Separates the one-time drops of roles (`orders`) from the other declarations (`lasting`). One-time drops
  * are no part of a spec file, because as `state: absent` they would drop every later role of that name too.
  */
-function splitOrders(roles: DeclaredSpec["roles"] = {}) {
+function splitOneTimeDrops(roles: DeclaredSpec["roles"] = {}) {
   const { orders = [], lasting = [] } = Object.groupBy(Object.entries(roles), ([, { isOnce }]) =>
     isOnce === true ? "orders" : "lasting",
   );
@@ -135,11 +135,11 @@ function splitOrders(roles: DeclaredSpec["roles"] = {}) {
  */
 export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
   if (earlier.declared?.roles === undefined) return earlier;
-  const roles = mapValues(splitOrders(earlier.declared.roles).lasting, (role, name) => ({
+  const roles = mapValues(splitOneTimeDrops(earlier.declared.roles).lasting, (role, name) => ({
     ...withLogins(roleSpecOf(present.declared, name), role),
     since: role.since,
   }));
-  const { orders } = splitOrders(present.declared?.roles);
+  const { orders } = splitOneTimeDrops(present.declared?.roles);
   return { ...earlier, declared: { ...earlier.declared, roles: { ...orders, ...roles } } };
 }
 
@@ -151,18 +151,21 @@ export function withoutPastDrops(
   earlier: ClusterSpec,
   present: ClusterSpec,
 ): { readonly target: ClusterSpec; readonly notices: readonly string[] } {
-  const standing = new Set(declaredDrops(present.declared).map(placeOfDrop));
-  const past = declaredDrops(earlier.declared).filter(
-    (drop) => holdsData(drop) && !standing.has(placeOfDrop(drop)),
+  const presentDropKeys = new Set(declaredDrops(present.declared).map(objectKeyOfDrop));
+  const pastDrops = declaredDrops(earlier.declared).filter(
+    (drop) => holdsData(drop) && !presentDropKeys.has(objectKeyOfDrop(drop)),
   );
-  if (earlier.declared === undefined || past.length === 0) return { target: earlier, notices: [] };
+  if (earlier.declared === undefined || pastDrops.length === 0) return { target: earlier, notices: [] };
   let { databases = {} } = earlier.declared;
-  for (const { name, inside } of past) {
-    const [then, now] = [own(databases, inside ?? name), databaseSpecOf(present.declared, inside ?? name)];
-    if (inside === null) databases = withEntry(databases, name, now ?? undefined);
-    else if (then !== undefined) {
-      const { extensions: all = {}, ...rest } = then;
-      const extensions = withEntry(all, name, own(now?.extensions, name));
+  for (const { name, inside } of pastDrops) {
+    const [earlierDatabase, presentDatabase] = [
+      ownProperty(databases, inside ?? name),
+      databaseSpecOf(present.declared, inside ?? name),
+    ];
+    if (inside === null) databases = withEntry(databases, name, presentDatabase ?? undefined);
+    else if (earlierDatabase !== undefined) {
+      const { extensions: all = {}, ...rest } = earlierDatabase;
+      const extensions = withEntry(all, name, ownProperty(presentDatabase?.extensions, name));
       databases = withEntry(
         databases,
         inside,
@@ -172,7 +175,7 @@ export function withoutPastDrops(
   }
   return {
     target: { ...earlier, declared: { ...earlier.declared, databases } },
-    notices: past.map(
+    notices: pastDrops.map(
       ({ sort, name }) => `That version drops the ${sort} ${name}. A rollback does not repeat that drop.`,
     ),
   };
@@ -209,7 +212,7 @@ function databaseFrom(
     ...(subscriptions && {
       subscriptions: mergedPasswords(
         before?.subscriptions,
-        hasPasswords ? subscriptions : withoutPasswords(name, subscriptions),
+        hasPasswords ? subscriptions : requireNoPasswords(name, subscriptions),
       ),
     }),
   };
@@ -219,7 +222,7 @@ function databaseFrom(
  * Returns the present declaration if the new one has the same fields. An unchanged declaration keeps its
  * `isTrusted` and its generation, so it needs no new permission.
  */
-function sameOr<Spec extends RoleSpec | DatabaseSpec>(before: Spec | null, spec: Spec): Spec {
+function keepIfUnchanged<Spec extends RoleSpec | DatabaseSpec>(before: Spec | null, spec: Spec): Spec {
   const fieldsOf = ({ since: _, isTrusted: __, ...rest }: Spec) => rest;
   return before !== null && isSameJson(fieldsOf(before), fieldsOf(spec)) ? before : spec;
 }
@@ -237,7 +240,7 @@ function verifierOf(name: string, password: string | null, before: RoleSpec | nu
       "a file cannot contain a password: use {file: PATH}, *** for the current one, or a SCRAM-SHA-256 verifier; 'guacamole role password ROLE' sets one",
     );
   if (typeof before?.password === "string") return before.password;
-  throw maskOfNothing(`declared.roles.${name.slice(0, 80)}.password`);
+  throw maskWithoutValueProblem(`declared.roles.${name.slice(0, 80)}.password`);
 }
 
 type Subscriptions = NonNullable<DatabaseSpec["subscriptions"]>;
@@ -246,15 +249,15 @@ type Subscriptions = NonNullable<DatabaseSpec["subscriptions"]>;
  * Refuses a publisher's password in plain text, because a spec file is often in git. Otherwise returns the
  * subscriptions unchanged.
  */
-function withoutPasswords(database: string, subscriptions: Subscriptions): Subscriptions {
-  const plain = Object.entries(subscriptions).find(
+function requireNoPasswords(database: string, subscriptions: Subscriptions): Subscriptions {
+  const withPlainPassword = Object.entries(subscriptions).find(
     ([, each]) => each?.password !== undefined && each.password !== MASK,
   );
-  if (plain === undefined) return subscriptions;
+  if (withPlainPassword === undefined) return subscriptions;
   throw invalidSpec(
     "database",
     database,
-    `subscriptions: ${plain[0]}: a file cannot contain a password: use {file: PATH}, or *** for the current one; 'guacamole subscription password DATABASE SUBSCRIPTION' sets one`,
+    `subscriptions: ${withPlainPassword[0]}: a file cannot contain a password: use {file: PATH}, or *** for the current one; 'guacamole subscription password DATABASE SUBSCRIPTION' sets one`,
   );
 }
 
@@ -279,11 +282,11 @@ function specChanges<Spec extends { readonly since: number }>(
   present: Readonly<Record<string, Spec>> = {},
   target: Readonly<Record<string, Spec>> = {},
 ): Readonly<Record<string, Omit<Spec, "since"> | null>> {
-  const gone = Object.keys(present).filter((name) => !Object.hasOwn(target, name));
+  const removedNames = Object.keys(present).filter((name) => !Object.hasOwn(target, name));
   const changed = Object.entries(target).flatMap(([name, { since: _, ...spec }]) => {
-    const before = own(present, name);
+    const before = ownProperty(present, name);
     const isSame = before !== undefined && isSameJson({ ...before, since: 0 }, { ...spec, since: 0 });
     return isSame ? [] : [[name, spec] as const];
   });
-  return Object.fromEntries([...gone.map((name) => [name, null] as const), ...changed]);
+  return Object.fromEntries([...removedNames.map((name) => [name, null] as const), ...changed]);
 }

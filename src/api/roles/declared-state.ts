@@ -8,13 +8,13 @@ import type { ApiPorts } from "../http/ports.ts";
 
 /** Whether one declaration is in effect on the primary, and the reason if it is not. */
 
-export interface ItemState {
+export interface DeclarationState {
   readonly state: "in-force" | "pending" | "impossible" | "drift" | "unknown";
   readonly reason: string | null;
 }
 
 /** Asks the primary's member for its report on the declarations. An error says why their state is unknown. */
-export function askReport(ports: ApiPorts, snapshot: ClusterSnapshot) {
+export function askDeclaredReport(ports: ApiPorts, snapshot: ClusterSnapshot) {
   return askPrimary(ports, snapshot, DECLARED_REPORT, null);
 }
 
@@ -22,20 +22,20 @@ export function askReport(ports: ApiPorts, snapshot: ClusterSnapshot) {
  * Returns a function that finds the state of one declaration in the report. Its argument `since` is the
  * generation of the declaration's last change.
  */
-export function statesIn(
+export function stateLookupOf(
   report: Result<DeclaredReport, string>,
-): (item: DeclaredItem, since: number) => ItemState {
+): (item: DeclaredItem, since: number) => DeclarationState {
   if (!report.ok) return () => ({ state: "unknown", reason: report.error });
   const { revision, problems } = report.value;
-  const found = new Map<string, ItemState>();
+  const problemByItem = new Map<string, DeclarationState>();
   for (const { kind, name, state, reason } of problems) {
     const key = `${kind} ${name}`;
-    const before = found.get(key);
-    if (before === undefined) found.set(key, { state, reason });
-    else if (before.state === state) found.set(key, { state, reason: `${before.reason} ${reason}` });
+    const before = problemByItem.get(key);
+    if (before === undefined) problemByItem.set(key, { state, reason });
+    else if (before.state === state) problemByItem.set(key, { state, reason: `${before.reason} ${reason}` });
   }
   return ({ kind, name }, since) => {
     if (revision === null || since > revision) return { state: "pending", reason: null };
-    return found.get(`${kind} ${name}`) ?? { state: "in-force", reason: null };
+    return problemByItem.get(`${kind} ${name}`) ?? { state: "in-force", reason: null };
   };
 }

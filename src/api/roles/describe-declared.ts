@@ -1,13 +1,13 @@
 /** Describes declared roles and databases in the form of a request, with masked secrets. */
 import { mapValues } from "../../base/records.ts";
 import type { DatabaseSpec, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
-import { type Hides, MASK, maskedSetting } from "../../cluster/spec/secrets.ts";
+import { type HidingRule, MASK, maskedSetting } from "../../cluster/spec/secrets.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
 import type { RoleRequest } from "./role-documents.ts";
 
 export function describeRoleSpec(
   { since: _, isTrusted: __, isAbsent, isOnce, ...fields }: RoleSpec,
-  hides: Hides,
+  hides: HidingRule,
 ): RoleRequest {
   const { password, memberOf, settings, databaseSettings, rotation, logins: ___, ...rest } = fields;
   const databases = mapValues(databaseSettings ?? {}, (each) => maskedValues(each, hides));
@@ -24,10 +24,10 @@ export function describeRoleSpec(
 
 export function describeDatabaseSpec(
   { since: _, isTrusted: __, isAbsent, ...fields }: DatabaseSpec,
-  hides: Hides,
+  hides: HidingRule,
 ): DatabaseRequest {
   const { settings, subscriptions, ...rest } = fields;
-  const shown = Object.entries(subscriptions ?? {}).map(([name, each]) => [
+  const maskedSubscriptions = Object.entries(subscriptions ?? {}).map(([name, each]) => [
     name,
     each?.password === undefined ? structuredClone(each) : { ...structuredClone(each), password: MASK },
   ]);
@@ -35,11 +35,11 @@ export function describeDatabaseSpec(
     ...(isAbsent === true ? { state: "absent" as const } : {}),
     // The fields are copied, because the cluster state must not be modified.
     ...(structuredClone(rest) as DatabaseRequest),
-    ...(subscriptions === undefined ? {} : { subscriptions: Object.fromEntries(shown) }),
+    ...(subscriptions === undefined ? {} : { subscriptions: Object.fromEntries(maskedSubscriptions) }),
     ...(settings === undefined ? {} : { settings: maskedValues(settings, hides) }),
   };
 }
 
-function maskedValues(values: RoleSettings, hides: Hides): RoleSettings {
+function maskedValues(values: RoleSettings, hides: HidingRule): RoleSettings {
   return mapValues(values, (value, name) => value && maskedSetting(name, value, hides));
 }

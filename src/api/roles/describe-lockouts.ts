@@ -12,20 +12,22 @@ import type { Warning } from "../status/warning.ts";
 
 export function describeLockouts(state: ClusterState, wallMs: number): Warning[] {
   const rules = state.spec.access?.hba ?? [];
-  const missed = Object.entries(state.spec.declared?.roles ?? {}).flatMap(([role, { logins, isAbsent }]) => {
-    if (logins === undefined || isAbsent === true) return [];
-    const login = loginName(role, logins.newest);
-    const numbers = rulesMissing(role, login, rules);
-    if (numbers.length === 0) return [];
-    return {
-      code: "rule-misses-login" as const,
-      about: role,
-      reporters: [],
-      text: `The password of ${role} is rotated, and its new login ${login} is not matched by rule ${numbers.join(", ")}: it is neither allowed nor rejected by that pg_hba.conf rule.`,
-      hint: `Write ${formatToken(`+${role}`, false)} as the rule's user, to match both logins: 'guacamole hba change ${numbers[0]} LINE'. 'guacamole hba show' prints the current line.`,
-    };
-  });
-  const ended = newestCertificates(state.roleCertificates ?? [], wallMs)
+  const ruleWarnings = Object.entries(state.spec.declared?.roles ?? {}).flatMap(
+    ([role, { logins, isAbsent }]) => {
+      if (logins === undefined || isAbsent === true) return [];
+      const login = loginName(role, logins.newest);
+      const numbers = rulesMissingLogin(role, login, rules);
+      if (numbers.length === 0) return [];
+      return {
+        code: "rule-misses-login" as const,
+        about: role,
+        reporters: [],
+        text: `The password of ${role} is rotated, and its new login ${login} is not matched by rule ${numbers.join(", ")}: it is neither allowed nor rejected by that pg_hba.conf rule.`,
+        hint: `Write ${formatToken(`+${role}`, false)} as the rule's user, to match both logins: 'guacamole hba change ${numbers[0]} LINE'. 'guacamole hba show' prints the current line.`,
+      };
+    },
+  );
+  const certificateWarnings = newestCertificates(state.roleCertificates ?? [], wallMs)
     .filter(({ isEnded }) => isEnded === true)
     .map(({ role }) => ({
       code: "role-certificate-ended" as const,
@@ -34,25 +36,26 @@ export function describeLockouts(state: ClusterState, wallMs: number): Warning[]
       text: `PostgreSQL refuses the newest certificate of the role ${role}: its CA was replaced.`,
       hint: `'guacamole role certificate issue ${role}' issues a new one. If no client uses it: 'guacamole role certificate revoke ${role} --all'.`,
     }));
-  return [...missed, ...ended];
+  return [...ruleWarnings, ...certificateWarnings];
 }
 
 /**
  * Returns the numbers of the `pg_hba.conf` rules that name a rotated role or one of its logins, unless a rule
  * with the same method covers the same connections for `login`.
  */
-export function rulesMissing(role: string, login: string, rules: readonly HbaRule[]): number[] {
-  const family = [role, loginName(role, "a"), loginName(role, "b")];
-  const names = ({ users }: HbaRule) => users.map(tokenOf);
-  const forLogin = rules.filter((rule) =>
-    names(rule).some(
+export function rulesMissingLogin(role: string, login: string, rules: readonly HbaRule[]): number[] {
+  const roleAndLogins = [role, loginName(role, "a"), loginName(role, "b")];
+  const userTokensOf = ({ users }: HbaRule) => users.map(tokenOf);
+  const rulesForLogin = rules.filter((rule) =>
+    userTokensOf(rule).some(
       ({ text, isQuoted }) => text === login || (!isQuoted && (text === "all" || text === `+${role}`)),
     ),
   );
-  const isSame = (rule: HbaRule, other: HbaRule) =>
+  const isCoveredBy = (rule: HbaRule, other: HbaRule) =>
     other.method === rule.method && covers({ ...other, users: rule.users }, rule);
   return rules.flatMap((rule, index) =>
-    names(rule).some(({ text }) => family.includes(text)) && !forLogin.some((other) => isSame(rule, other))
+    userTokensOf(rule).some(({ text }) => roleAndLogins.includes(text)) &&
+    !rulesForLogin.some((other) => isCoveredBy(rule, other))
       ? [index + 1]
       : [],
   );

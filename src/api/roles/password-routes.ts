@@ -30,15 +30,19 @@ const SaltSchema = t.Object(
   { title: "PasswordSalt" },
 );
 
-const verifier = (description: string) => t.String({ maxLength: 1_000, description });
-const EXAMPLE = `SCRAM-SHA-256$4096:c2FsdHNhbHRzYWx0c2FsdA==$${"A".repeat(43)}=:${"A".repeat(43)}=`;
+const verifierField = (description: string) => t.String({ maxLength: 1_000, description });
+const EXAMPLE_VERIFIER = `SCRAM-SHA-256$4096:c2FsdHNhbHRzYWx0c2FsdA==$${"A".repeat(43)}=:${"A".repeat(43)}=`;
 
 const PasswordRequestSchema = t.Object(
   {
-    verifier: verifier("The password's SCRAM-SHA-256 verifier with a new salt"),
-    withPresentSalt: verifier("The same password's verifier with the present salt and iterations"),
+    verifier: verifierField("The password's SCRAM-SHA-256 verifier with a new salt"),
+    withPresentSalt: verifierField("The same password's verifier with the present salt and iterations"),
   },
-  { ...closed, title: "PasswordRequest", examples: [{ verifier: EXAMPLE, withPresentSalt: EXAMPLE }] },
+  {
+    ...closed,
+    title: "PasswordRequest",
+    examples: [{ verifier: EXAMPLE_VERIFIER, withPresentSalt: EXAMPLE_VERIFIER }],
+  },
 );
 
 export const passwordRoutes = [
@@ -50,7 +54,7 @@ export const passwordRoutes = [
     params: ROLE_PARAM,
     answers: { 200: SaltSchema },
     async show(call) {
-      const found = await presentOf(call);
+      const found = await presentVerifierOf(call);
       if (found === undefined) return { present: null };
       return { present: { salt: Buffer.from(found.salt).toString("base64"), iterations: found.iterations } };
     },
@@ -69,13 +73,13 @@ export const passwordRoutes = [
       const { ports, caller, snapshot, state, params, body } = call;
       if (![body.verifier, body.withPresentSalt].every(isScramVerifier))
         throw invalidInput("Both fields must be SCRAM-SHA-256 verifiers. Nothing was changed.");
-      const present = (await presentOf(call))?.verifier ?? "";
+      const present = (await presentVerifierOf(call))?.verifier ?? "";
       const saltOf = (each: string) => each.slice(0, each.lastIndexOf("$"));
       // The new salt is used only if the password is known to differ. If the present verifier is unknown, the
       // verifier with the present salt is correct for both the same password and another one.
-      const isOther =
+      const isOtherPassword =
         saltOf(present) === saltOf(body.withPresentSalt) && !isSameText(present, body.withPresentSalt);
-      const password = isOther ? body.verifier : body.withPresentSalt;
+      const password = isOtherPassword ? body.verifier : body.withPresentSalt;
       const roles = await requestedRoles(ports, caller, state, { [params.name]: { password } }, false);
       return declare(ports, snapshot, { roles });
     },
@@ -83,6 +87,11 @@ export const passwordRoutes = [
   }),
 ];
 
-async function presentOf({ ports, snapshot, caller, params: { name } }: ClusterCall<typeof ROLE_PARAM>) {
+async function presentVerifierOf({
+  ports,
+  snapshot,
+  caller,
+  params: { name },
+}: ClusterCall<typeof ROLE_PARAM>) {
   return (await presentVerifiers(ports, snapshot, caller, [name])).get(name);
 }

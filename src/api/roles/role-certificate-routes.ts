@@ -11,11 +11,11 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
-import { leavingAuthority, roleSigner } from "../identity/describe-authority.ts";
-import { ownIssuers } from "../identity/describe-own-tls.ts";
+import { outgoingAuthority, roleSigner } from "../identity/describe-authority.ts";
+import { userCertificateIssuers } from "../identity/describe-own-tls.ts";
 import { invalidSpec } from "./declare.ts";
 import { notDeclared } from "./declared-routes.ts";
-import { askReport, statesIn } from "./declared-state.ts";
+import { askDeclaredReport, stateLookupOf } from "./declared-state.ts";
 import {
   CERTIFICATE_SECONDS_DEFAULT,
   RoleCertificateRequestSchema,
@@ -26,7 +26,7 @@ import {
 import { ROLE_PARAM } from "./role-documents.ts";
 import { requireRole } from "./role-requests.ts";
 
-const REVOKED =
+const REVOKE_DESCRIPTION =
   "Each member's PostgreSQL refuses it within seconds, without a restart; `pendingOn` names members that may still accept it. This is final: issue a new one if needed.";
 
 /**
@@ -41,7 +41,7 @@ export const roleCertificateRoutes = [
     description: "Revoked ones are listed until they expire.",
     params: ROLE_PARAM,
     answers: { 200: RoleCertificatesSchema },
-    show: ({ ports, snapshot, params }) => describeOf(snapshot, ports, params.name),
+    show: ({ ports, snapshot, params }) => describeRoleCertificates(snapshot, ports, params.name),
   }),
   action("POST /v1/access/roles/:name/certificate", {
     scope: "access",
@@ -63,7 +63,7 @@ export const roleCertificateRoutes = [
       // The certificate is handed out only after it is recorded, so that it can always be revoked.
       await commit({ kind: "note-role-certificate", role, serial, authority, expiresAtMs });
       const after = readSnapshot(ports);
-      const serverIssuers = [...ownIssuers(after)];
+      const serverIssuers = [...userCertificateIssuers(after)];
       return {
         role,
         serial,
@@ -73,7 +73,7 @@ export const roleCertificateRoutes = [
           .map((each) => each.certificatePem)
           .join(""),
         ...(serverIssuers.length === 0 ? {} : { serverIssuers }),
-        notices: notices(role, authority, after.state),
+        notices: certificateNoticesOf(role, authority, after.state),
       };
     },
   }),
@@ -83,24 +83,24 @@ export const roleCertificateRoutes = [
     summary: "List the client certificates of all roles that have not expired",
     description: "Revoked ones are listed until they expire.",
     answers: { 200: RoleCertificatesSchema },
-    show: ({ ports, snapshot }) => describeOf(snapshot, ports, null),
+    show: ({ ports, snapshot }) => describeRoleCertificates(snapshot, ports, null),
   }),
   command("DELETE /v1/access/roles/:name/certificate", {
     scope: "access",
     group: "roles",
     summary: "Revoke every certificate of a role",
-    description: `${REVOKED} Dropping a role revokes its certificates too.`,
+    description: `${REVOKE_DESCRIPTION} Dropping a role revokes its certificates too.`,
     params: ROLE_PARAM,
     answers: { 200: RoleCertificatesSchema },
     repeatAs: ({ params }) => `revoke-role-certificate ${params.name} null`,
     change: ({ params }) => ({ kind: "revoke-role-certificates", role: params.name, serial: null }),
-    show: ({ ports, snapshot, params }) => describeOf(snapshot, ports, params.name),
+    show: ({ ports, snapshot, params }) => describeRoleCertificates(snapshot, ports, params.name),
   }),
   command("DELETE /v1/access/roles/:name/certificate/:serial", {
     scope: "access",
     group: "roles",
     summary: "Revoke one certificate of a role",
-    description: REVOKED,
+    description: REVOKE_DESCRIPTION,
     params: {
       ...ROLE_PARAM,
       serial: t.String({
@@ -112,7 +112,7 @@ export const roleCertificateRoutes = [
     answers: { 200: RoleCertificatesSchema },
     repeatAs: ({ params }) => `revoke-role-certificate ${params.name} ${params.serial}`,
     change: ({ params: { name, serial } }) => ({ kind: "revoke-role-certificates", role: name, serial }),
-    show: ({ ports, snapshot, params }) => describeOf(snapshot, ports, params.name),
+    show: ({ ports, snapshot, params }) => describeRoleCertificates(snapshot, ports, params.name),
   }),
 ];
 
@@ -120,14 +120,14 @@ export const roleCertificateRoutes = [
  * Describes the certificates that have not expired and whose CA is still trusted.
  * @param name the role, or null for all roles.
  */
-function describeOf(
+function describeRoleCertificates(
   snapshot: ClusterSnapshot,
   { clock }: ApiPorts,
   name: string | null,
 ): RoleCertificatesDocument {
   const wallMs = clock.wallMs();
   const servers = snapshot.state.members.filter(({ kind }) => kind === "data");
-  const refused = servers.map((member) => ({
+  const loadedRevocations = servers.map((member) => ({
     name: member.name,
     count: statusOf(snapshot, member.id)?.certificates?.revocations ?? 0,
   }));
@@ -143,14 +143,14 @@ function describeOf(
         : {
             by: revoked.by,
             at: toInstant(revoked.atMs),
-            pendingOn: refused.flatMap((each) => (each.count < revoked.number ? [each.name] : [])),
+            pendingOn: loadedRevocations.flatMap((each) => (each.count < revoked.number ? [each.name] : [])),
           },
   });
-  const standing = (snapshot.state.roleCertificates ?? []).filter(
+  const currentCertificates = (snapshot.state.roleCertificates ?? []).filter(
     ({ role, expiresAtMs, isEnded }) =>
       (name === null || role === name) && expiresAtMs > wallMs && isEnded !== true,
   );
-  return { certificates: standing.map(describe) };
+  return { certificates: currentCertificates.map(describe) };
 }
 
 /**
@@ -179,7 +179,10 @@ async function requireMayIssue(
       "Use a token of scope 'admin', or set the role again with your token: 'guacamole role set NAME'.",
     );
   }
-  const { state, reason } = statesIn(await askReport(ports, snapshot))({ kind: "role", name }, role.since);
+  const { state, reason } = stateLookupOf(await askDeclaredReport(ports, snapshot))(
+    { kind: "role", name },
+    role.since,
+  );
   if (state === "in-force") return;
   throw conflict(
     "role-not-in-force",
@@ -189,10 +192,14 @@ async function requireMayIssue(
 }
 
 /** Returns the reasons why PostgreSQL may not accept the certificate, now or later. */
-function notices(name: string, authority: string, { spec, authorityChange }: ClusterState): string[] {
+function certificateNoticesOf(
+  name: string,
+  authority: string,
+  { spec, authorityChange }: ClusterState,
+): string[] {
   const role = roleSpecOf(spec.declared, name);
   const rules = spec.access?.hba ?? [];
-  const isAsked = rules.some(
+  const hasCertificateRule = rules.some(
     ({ type, method, options, users }) =>
       type.startsWith("hostssl") &&
       (method === "cert" || options?.["clientcert"] === "verify-full") &&
@@ -200,12 +207,12 @@ function notices(name: string, authority: string, { spec, authorityChange }: Clu
       users.some((user) => user === name || user === `"${name}"` || /^(?:all$|[+/])/.test(user)),
   );
   return [
-    ...(authorityChange == null || authority !== leavingAuthority(authorityChange)
+    ...(authorityChange == null || authority !== outgoingAuthority(authorityChange)
       ? []
       : [
           "The cluster's certificate authority is being replaced, and this certificate stops working when the old CA is removed. Issue it again when every member trusts the new CA.",
         ]),
-    ...(isAsked
+    ...(hasCertificateRule
       ? []
       : [
           `No pg_hba.conf rule accepts this certificate. Add one: 'guacamole hba add hostssl all ${name} all cert --before 1'.`,

@@ -8,7 +8,7 @@ import { closed } from "../http/schema.ts";
 const nullable = <T extends Parameters<typeof t.Union>[0][number]>(schema: T, description: string) =>
   t.Optional(t.Union([schema, t.Null()], { description }));
 
-const flags: Readonly<Record<(typeof ROLE_FLAGS)[number], string>> = {
+const FLAG_DESCRIPTIONS: Readonly<Record<(typeof ROLE_FLAGS)[number], string>> = {
   login: "The role can log in",
   superuser:
     "The role is a superuser. This field, createrole, replication and bypassrls need the scope admin",
@@ -29,13 +29,13 @@ const roleFields = {
       description: "absent: the role is dropped, and no other field may be sent. Default: present",
     }),
   ),
-  login: flag("login"),
-  superuser: flag("superuser"),
-  createdb: flag("createdb"),
-  createrole: flag("createrole"),
-  replication: flag("replication"),
-  bypassrls: flag("bypassrls"),
-  inherit: flag("inherit"),
+  login: flagField("login"),
+  superuser: flagField("superuser"),
+  createdb: flagField("createdb"),
+  createrole: flagField("createrole"),
+  replication: flagField("replication"),
+  bypassrls: flagField("bypassrls"),
+  inherit: flagField("inherit"),
   connectionLimit: t.Optional(t.Integer({ minimum: -1, maximum: 262_143, description: "-1: no limit" })),
   validUntil: nullable(
     t.String({ maxLength: 40 }),
@@ -70,8 +70,8 @@ const roleFields = {
   ),
 } satisfies Record<"state" | Exclude<RoleField, "password">, TSchema>;
 
-function flag(name: (typeof ROLE_FLAGS)[number]) {
-  return t.Optional(t.Boolean({ description: flags[name] }));
+function flagField(name: (typeof ROLE_FLAGS)[number]) {
+  return t.Optional(t.Boolean({ description: FLAG_DESCRIPTIONS[name] }));
 }
 
 export const RoleRequestSchema = t.Object(

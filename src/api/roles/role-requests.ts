@@ -3,13 +3,18 @@
  * verifier.
  */
 
-import { mapValues, own } from "../../base/records.ts";
+import { mapValues, ownProperty } from "../../base/records.ts";
 import { isScramVerifier, SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
-import { guardedParts, mergedRole, validateRole, validateRoleName } from "../../cluster/roles/check-role.ts";
+import {
+  adminOnlyRoleParts,
+  mergedRole,
+  validateRole,
+  validateRoleName,
+} from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import { validateRotation, withLogins } from "../../cluster/roles/login-pair.ts";
-import { type Hides, hiddenIn, MASK } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule, type HidingRule, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
@@ -18,9 +23,9 @@ import type { ApiPorts } from "../http/ports.ts";
 import { lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
-import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
+import { invalidSpec, needsAdminProblem, settingsAsTexts } from "./declare.ts";
 import type { RoleRequest } from "./role-documents.ts";
-import { keptVerifier, presentVerifiers } from "./same-password.ts";
+import { presentVerifiers, reusableVerifier } from "./same-password.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
@@ -44,7 +49,7 @@ export async function requestedRoles(
     const password = verifiers.get(name) ?? request.password;
     const verifier = password === undefined ? {} : { password };
     const present = roleSpecOf(state.spec.declared, name);
-    const change = { ...roleFieldsOf(name, request, present, hiddenIn(state)), ...verifier };
+    const change = { ...roleFieldsOf(name, request, present, defaultHidingRule(state)), ...verifier };
     const merged = withLogins(present, mergedRole(isReplaced ? null : present, change));
     requireRole(caller, name, merged);
     specs.push([name, mayDo(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
@@ -65,11 +70,11 @@ export async function withVerifiers<Body extends { readonly declared?: DeclaredB
   if (roles === undefined) return body;
   const sent = Object.entries(roles).filter(([, { password }]) => password !== MASK);
   const verifiers = await verifiersOf(ports, caller, state, sent);
-  const hashed = mapValues(roles, (role, name) => {
+  const hashedRoles = mapValues(roles, (role, name) => {
     const password = verifiers.get(name);
     return password === undefined ? role : { ...role, password };
   });
-  return { ...body, declared: { ...body.declared, roles: hashed } };
+  return { ...body, declared: { ...body.declared, roles: hashedRoles } };
 }
 
 interface DeclaredBody {
@@ -86,20 +91,20 @@ async function verifiersOf(
   state: ClusterState,
   requests: readonly (readonly [string, RoleRequest | null])[],
 ): Promise<ReadonlyMap<string, string>> {
-  const plain = requests.flatMap(([name, each]) =>
-    isPlain(each?.password) ? [[name, each.password] as const] : [],
+  const plainPasswords = requests.flatMap(([name, each]) =>
+    isPlainPassword(each?.password) ? [[name, each.password] as const] : [],
   );
-  const iterations = plain.length > 0 ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
-  const stored = await presentVerifiers(
+  const iterations = plainPasswords.length > 0 ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
+  const storedVerifiers = await presentVerifiers(
     ports,
     readSnapshot(ports),
     caller,
-    plain.map(([name]) => name),
+    plainPasswords.map(([name]) => name),
   );
   const verifiers = new Map<string, string>();
-  for (const [name, password] of plain) {
-    const kept = await keptVerifier(stored.get(name), password, iterations);
-    verifiers.set(name, kept ?? (await asVerifier(ports, name, password, iterations)));
+  for (const [name, password] of plainPasswords) {
+    const reusedVerifier = await reusableVerifier(storedVerifiers.get(name), password, iterations);
+    verifiers.set(name, reusedVerifier ?? (await asVerifier(ports, name, password, iterations)));
   }
   return verifiers;
 }
@@ -108,11 +113,12 @@ async function verifiersOf(
 export function requireRole(caller: Caller, name: string, role: RoleFields): void {
   const flaw = validateRoleName(name) ?? validateRole(role) ?? validateRotation(name, role);
   if (flaw !== null) throw invalidSpec("role", name, flaw);
-  const guarded = guardedParts(role);
-  if (guarded.length > 0 && !mayDo(caller.scopes, "admin")) throw tooPowerful(name, guarded, caller);
+  const adminOnlyParts = adminOnlyRoleParts(role);
+  if (adminOnlyParts.length > 0 && !mayDo(caller.scopes, "admin"))
+    throw needsAdminProblem(name, adminOnlyParts, caller);
 }
 
-function isPlain(password: string | null | undefined): password is string {
+function isPlainPassword(password: string | null | undefined): password is string {
   return typeof password === "string" && !isScramVerifier(password);
 }
 
@@ -125,19 +131,19 @@ export function roleFieldsOf(
   name: string,
   request: RoleRequest,
   present: RoleSpec | null,
-  hides?: Hides,
+  hides?: HidingRule,
 ): RoleFields {
   const { state, validUntil, password: _, settings, databaseSettings, ...rest } = request;
   const databases = mapValues(databaseSettings ?? {}, (each, database) =>
-    unmaskedValues(textsOf(each), own(present?.databaseSettings, database), hides),
+    unmaskedValues(settingsAsTexts(each), ownProperty(present?.databaseSettings, database), hides),
   );
   return {
     ...rest,
     ...(state === "absent" ? { isAbsent: true } : {}),
     ...(validUntil === undefined
       ? {}
-      : { validUntil: validUntil === null ? null : instant(name, validUntil) }),
-    ...(settings && { settings: unmaskedValues(textsOf(settings), present?.settings, hides) }),
+      : { validUntil: validUntil === null ? null : parseValidUntil(name, validUntil) }),
+    ...(settings && { settings: unmaskedValues(settingsAsTexts(settings), present?.settings, hides) }),
     ...(databaseSettings === undefined ? {} : { databaseSettings: databases }),
   };
 }
@@ -147,7 +153,7 @@ export function roleFieldsOf(
  * @throws {ApiProblem} 422 for an MD5 hash, or for a password that no client can send.
  */
 export async function verifierOf(ports: ApiPorts, state: ClusterState, name: string, password: string) {
-  const iterations = isPlain(password) ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
+  const iterations = isPlainPassword(password) ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
   return asVerifier(ports, name, password, iterations);
 }
 
@@ -157,7 +163,7 @@ async function asVerifier<P extends string | null>(
   password: P,
   iterations: number,
 ): Promise<P | string> {
-  if (!isPlain(password)) return password;
+  if (!isPlainPassword(password)) return password;
   if (/^md5[0-9a-f]{32}$/.test(password))
     throw invalidSpec(
       "role",
@@ -179,7 +185,7 @@ async function scramIterations(ports: ApiPorts, { reign }: ClusterState): Promis
   return setting === undefined ? SCRAM_ITERATIONS : Number(setting.setting);
 }
 
-function instant(name: string, text: string): string {
+function parseValidUntil(name: string, text: string): string {
   const at = parseInstant(text);
   if (!at.ok) throw invalidSpec("role", name, `validUntil ${at.error}`);
   return new Date(at.value).toISOString();

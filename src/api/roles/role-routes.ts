@@ -1,8 +1,8 @@
 /** The routes of declared roles. `declared-routes.ts` builds them from the description in this file. */
 import type { LoginPair, RoleSpec } from "../../cluster/roles/declared.ts";
-import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
-import { type DeclaredKind, declaredRoutes, type View } from "./declared-routes.ts";
-import type { ItemState } from "./declared-state.ts";
+import { loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
+import { type DeclaredKind, type DescribeContext, declaredRoutes } from "./declared-routes.ts";
+import type { DeclarationState } from "./declared-state.ts";
 import { describeRoleSpec } from "./describe-declared.ts";
 import {
   type RoleDocument,
@@ -59,7 +59,12 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
 
 export const roleRoutes = declaredRoutes(ROLES);
 
-function describeRole(name: string, role: RoleSpec, state: ItemState, { hides, now }: View): RoleDocument {
+function describeRole(
+  name: string,
+  role: RoleSpec,
+  state: DeclarationState,
+  { hides, now }: DescribeContext,
+): RoleDocument {
   const { logins, isAbsent, isOnce, password } = role;
   const { password: _, ...fields } = describeRoleSpec(role, hides);
   return {
@@ -83,7 +88,7 @@ function describeLogins(role: string, logins: LoginPair, now: string): NonNullab
     previous: {
       login: loginName(role, previous.login),
       until: previous.until,
-      state: previousState(logins, now),
+      state: previousLoginState(logins, now),
     },
   };
 }

@@ -2,20 +2,20 @@ import type { Static } from "@sinclair/typebox";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
-  endingAt,
   loginName,
   OVERLAP_SECONDS_DEFAULT,
-  replacedNewest,
-  rotated,
+  withNewestPasswordReplaced,
+  withOverlapEndingAt,
+  withRotatedPassword,
 } from "../../cluster/roles/login-pair.ts";
 import { type Caller, mayDo } from "../http/access.ts";
-import type { Prepared } from "../http/change-spec.ts";
+import type { PreparedChange } from "../http/change-spec.ts";
 import { type ClusterCall, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
 import { declare } from "./declare.ts";
 import { describeOne, notDeclared } from "./declared-routes.ts";
-import { rulesMissing } from "./describe-lockouts.ts";
+import { rulesMissingLogin } from "./describe-lockouts.ts";
 import {
   OverlapRequestSchema,
   ROLE_PARAM,
@@ -47,7 +47,7 @@ export const rotationRoutes = [
       const { name } = call.params;
       const role = await showRole(call);
       const login = role.logins?.newest ?? name;
-      return { login, role, notices: notices(name, login, call.state.spec.access?.hba ?? []) };
+      return { login, role, notices: ruleNoticesOf(name, login, call.state.spec.access?.hba ?? []) };
     },
   }),
   specChange("PATCH /v1/access/roles/:name/rotation", {
@@ -62,12 +62,12 @@ export const rotationRoutes = [
     repeatAs: ({ params }) => `overlap ${params.name}`,
     change: (call) =>
       changeRole(call, (role) => {
-        if (role.logins === undefined) throw neverRotated(call.params.name);
+        if (role.logins === undefined) throw neverRotatedProblem(call.params.name);
         const wallMs = call.ports.clock.wallMs();
         const until = toInstant(wallMs + call.body.overlapSeconds * 1_000);
-        const after = endingAt(role, role.logins, toInstant(wallMs), until);
+        const after = withOverlapEndingAt(role, role.logins, toInstant(wallMs), until);
         if (after.ok) return after.value;
-        throw overlapOver(call.params.name, role.logins.previous.until);
+        throw overlapExpiredProblem(call.params.name, role.logins.previous.until);
       }),
     show: showRole,
   }),
@@ -81,7 +81,7 @@ export const rotationRoutes = [
     repeatAs: ({ params }) => `rotation-delete ${params.name}`,
     change: (call) =>
       changeRole(call, ({ logins: _, rotation, ...rest }) => {
-        if (rotation === undefined) throw neverRotated(call.params.name);
+        if (rotation === undefined) throw neverRotatedProblem(call.params.name);
         return rest;
       }),
     show: showRole,
@@ -98,14 +98,14 @@ function showRole(call: RoleCall): Promise<RoleDocument> {
 
 async function changeRole(
   { ports, caller, snapshot, state, params: { name } }: RoleCall,
-  changed: (role: RoleFields) => RoleFields | Promise<RoleFields>,
-): Promise<Prepared> {
+  applyChange: (role: RoleFields) => RoleFields | Promise<RoleFields>,
+): Promise<PreparedChange> {
   const found = roleSpecOf(state.spec.declared, name);
   if (found === null || found.isAbsent === true) throw notDeclared("role", name, state.spec.declared?.roles);
   const { since: _, isTrusted: __, ...spec } = found;
-  const after = await changed(spec);
+  const after = await applyChange(spec);
   requireRole(caller, name, after);
-  return declare(ports, snapshot, { roles: { [name]: trusted(caller, after) } });
+  return declare(ports, snapshot, { roles: { [name]: trustedIfAdmin(caller, after) } });
 }
 
 async function rotate(
@@ -120,17 +120,17 @@ async function rotate(
   const { logins, rotation } = role;
   const verifier = await verifierOf(ports, state, name, body.password);
   if (body.replacesNewest === true) {
-    if (logins === undefined) throw neverRotated(name);
-    return replacedNewest(role, logins, verifier);
+    if (logins === undefined) throw neverRotatedProblem(name);
+    return withNewestPasswordReplaced(role, logins, verifier);
   }
   const seconds = body.overlapSeconds ?? rotation?.overlapSeconds ?? OVERLAP_SECONDS_DEFAULT;
   const wallMs = ports.clock.wallMs();
-  const after = rotated(role, verifier, toInstant(wallMs), toInstant(wallMs + seconds * 1_000));
+  const after = withRotatedPassword(role, verifier, toInstant(wallMs), toInstant(wallMs + seconds * 1_000));
   if (after.ok) return after.value;
-  throw overlapGoesOn(name, role);
+  throw overlapActiveProblem(name, role);
 }
 
-function trusted(caller: Caller, role: RoleFields): RoleFields {
+function trustedIfAdmin(caller: Caller, role: RoleFields): RoleFields {
   return mayDo(caller.scopes, "admin") ? { ...role, isTrusted: true } : role;
 }
 
@@ -138,13 +138,13 @@ function trusted(caller: Caller, role: RoleFields): RoleFields {
  * Returns a notice if a `pg_hba.conf` rule misses the new login. A rule that names only the role does not
  * match its logins.
  */
-function notices(role: string, login: string, rules: readonly HbaRule[]): string[] {
-  return rulesMissing(role, login, rules).length > 0
+function ruleNoticesOf(role: string, login: string, rules: readonly HbaRule[]): string[] {
+  return rulesMissingLogin(role, login, rules).length > 0
     ? [`pg_hba.conf rules that name ${role} do not match the login ${login}: write +${role} in them instead.`]
     : [];
 }
 
-function neverRotated(name: string): ApiProblem {
+function neverRotatedProblem(name: string): ApiProblem {
   return conflict(
     "never-rotated",
     `The password of ${name.slice(0, 80)} was never rotated. Nothing was changed.`,
@@ -152,16 +152,16 @@ function neverRotated(name: string): ApiProblem {
   );
 }
 
-function overlapGoesOn(name: string, { logins }: RoleFields): ApiProblem {
-  const before = logins === undefined ? name : loginName(name, logins.previous.login);
+function overlapActiveProblem(name: string, { logins }: RoleFields): ApiProblem {
+  const previousLogin = logins === undefined ? name : loginName(name, logins.previous.login);
   return conflict(
     "overlap-goes-on",
-    `The previous password still works until ${logins?.previous.until}, and another rotation would reuse its login, ${before.slice(0, 80)}. Nothing was changed.`,
+    `The previous password still works until ${logins?.previous.until}, and another rotation would reuse its login, ${previousLogin.slice(0, 80)}. Nothing was changed.`,
     "'guacamole role overlap ROLE --end' ends it now. If the newest password was lost, 'guacamole role rotate ROLE --again' replaces it.",
   );
 }
 
-function overlapOver(name: string, until: string): ApiProblem {
+function overlapExpiredProblem(name: string, until: string): ApiProblem {
   return conflict(
     "overlap-over",
     `The previous password of ${name.slice(0, 80)} expired at ${until}, and cannot be extended. Nothing was changed.`,

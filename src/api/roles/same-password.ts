@@ -6,11 +6,11 @@
 
 import { type ScramSalt, saltOf, scramVerifier } from "../../base/scram.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
-import { guardedParts } from "../../cluster/roles/check-role.ts";
+import { adminOnlyRoleParts } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
-import { askStandings } from "../http/ask-primary.ts";
+import { askPoolerAdmission } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { isSameText } from "../http/seal.ts";
 
@@ -36,18 +36,18 @@ export async function presentVerifiers(
 ): Promise<ReadonlyMap<string, PresentVerifier>> {
   const { state } = snapshot;
   const answer =
-    names.length > 0 && needsPoolerRole(state) ? await askStandings(ports, snapshot, { names }) : null;
+    names.length > 0 && needsPoolerRole(state) ? await askPoolerAdmission(ports, snapshot, { names }) : null;
   const onServer = new Map(answer?.ok === true ? answer.value.map(({ name, now }) => [name, now]) : []);
   return new Map(
     names.flatMap((name) => {
-      const [declared, standing] = [roleSpecOf(state.spec.declared, name), onServer.get(name)];
-      const isGuarded =
-        standing?.isPowerful === true ||
-        standing?.refusal === "own" ||
+      const [declared, serverRole] = [roleSpecOf(state.spec.declared, name), onServer.get(name)];
+      const isAdminOnly =
+        serverRole?.isPowerful === true ||
+        serverRole?.refusal === "own" ||
         Object.hasOwn(state.powerfulRoles ?? {}, name) ||
-        guardedParts(declared ?? {}).length > 0;
-      if (isGuarded && !mayDo(caller.scopes, "admin")) return [];
-      const verifier = standing?.password ?? declared?.password ?? "";
+        adminOnlyRoleParts(declared ?? {}).length > 0;
+      if (isAdminOnly && !mayDo(caller.scopes, "admin")) return [];
+      const verifier = serverRole?.password ?? declared?.password ?? "";
       const salt = saltOf(verifier);
       return salt === null || salt.iterations > ITERATIONS_MAX
         ? []
@@ -60,12 +60,12 @@ export async function presentVerifiers(
  * Returns the present verifier if it matches the password and has at least as many iterations as a new one
  * would. Returns null if a new verifier is needed.
  */
-export async function keptVerifier(
+export async function reusableVerifier(
   present: PresentVerifier | undefined,
   password: string,
   iterations: number,
 ): Promise<string | null> {
   if (present === undefined || present.iterations < iterations) return null;
-  const tried = await scramVerifier(password, present.salt, present.iterations);
-  return isSameText(tried, present.verifier) ? present.verifier : null;
+  const computed = await scramVerifier(password, present.salt, present.iterations);
+  return isSameText(computed, present.verifier) ? present.verifier : null;
 }

@@ -12,7 +12,7 @@ export interface PortClaim {
    * - `lent`: The member may listen, but may have to give the port back.
    * - `ours`: The member has the port permanently.
    */
-  readonly whose: () => "theirs" | "lent" | "ours" | null;
+  readonly owner: () => "theirs" | "lent" | "ours" | null;
   /** Called whenever the port is opened or closed, and for each new reason why it could not be opened. */
   readonly onChange: (isOpen: boolean, problem: string | null) => void;
 }
@@ -25,7 +25,7 @@ interface Closable {
  * The interval is short, because a load balancer marks a server as down after a few seconds without a
  * response.
  */
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 
 export class AwaitedPort {
   readonly #claim: PortClaim;
@@ -33,17 +33,17 @@ export class AwaitedPort {
   readonly #timer: Timer;
   #server: Closable | null = null;
   #problem: string | null = null;
-  #turn: Promise<void> | null = null;
+  #runningCheck: Promise<void> | null = null;
   #isOurs = false;
 
   constructor(claim: PortClaim, open: () => Promise<Result<Closable, string>>) {
     this.#claim = claim;
     this.#open = open;
     this.#timer = setInterval(() => {
-      this.#turn ??= this.#look().finally(() => {
-        this.#turn = null;
+      this.#runningCheck ??= this.#check().finally(() => {
+        this.#runningCheck = null;
       });
-    }, LOOK_MS);
+    }, CHECK_INTERVAL_MS);
   }
 
   /**
@@ -56,26 +56,26 @@ export class AwaitedPort {
 
   async stop(): Promise<void> {
     clearInterval(this.#timer);
-    await this.#turn;
+    await this.#runningCheck;
     await this.#server?.stop(true);
   }
 
-  async #look(): Promise<void> {
-    const whose = this.#claim.whose();
-    if (whose === null) return;
-    if (whose === "theirs" && this.#server !== null) {
+  async #check(): Promise<void> {
+    const owner = this.#claim.owner();
+    if (owner === null) return;
+    if (owner === "theirs" && this.#server !== null) {
       await this.#server.stop(true);
       this.#server = null;
       this.#claim.onChange(false, null);
     }
-    if (whose !== "theirs" && this.#server === null) {
+    if (owner !== "theirs" && this.#server === null) {
       const opened = await this.#open();
       const problem = opened.ok ? null : opened.error;
       if (opened.ok) this.#server = opened.value;
       if (opened.ok || problem !== this.#problem) this.#claim.onChange(opened.ok, problem);
       this.#problem = problem;
     }
-    this.#isOurs = whose === "ours" && this.#server !== null;
+    this.#isOurs = owner === "ours" && this.#server !== null;
     if (this.#isOurs) clearInterval(this.#timer);
   }
 }

@@ -25,7 +25,7 @@ export function bodyCheck(schema: TSchema): BodyCheck {
  */
 function validatorOf(schema: TSchema) {
   const copy = CloneType(schema);
-  checkAllKeys(copy);
+  widenRecordKeyPatterns(copy);
   return getSchemaValidator(copy, { normalize: false });
 }
 
@@ -33,9 +33,9 @@ function validatorOf(schema: TSchema) {
  * Makes every record in a schema validate the values of all its keys. TypeBox matches a record's keys with
  * `^(.*)$`, so a key with a line break could otherwise hold any value, nested to any depth.
  */
-function checkAllKeys(part: unknown): void {
+function widenRecordKeyPatterns(part: unknown): void {
   if (typeof part !== "object" || part === null) return;
-  for (const each of Object.values(part)) checkAllKeys(each);
+  for (const each of Object.values(part)) widenRecordKeyPatterns(each);
   const schema = part as { patternProperties?: Readonly<Record<string, unknown>> };
   const values = schema.patternProperties?.["^(.*)$"];
   if (values !== undefined) schema.patternProperties = { "^": values };

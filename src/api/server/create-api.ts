@@ -7,20 +7,20 @@ import { hashJson } from "../../base/json-hash.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
 import { requireOpenToTicket, TicketGate } from "../console/ticket-gate.ts";
-import { authorize, bearerIn, type Caller, NOBODY, type Origin } from "../http/access.ts";
+import { ANONYMOUS_CALLER, authorize, bearerIn, type Caller, type Origin } from "../http/access.ts";
 import {
   type BodyLimits,
   BULK_LIMITS,
+  DEFAULT_BODY_LIMITS,
   maySendBulk,
-  STRANGER_LIMITS,
-  USUAL_LIMITS,
+  UNAUTHENTICATED_LIMITS,
 } from "../http/body-limits.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { IdentityGate } from "../identity/identity-gate.ts";
-import type { ShownCertificate } from "../identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../identity/shown-certificate.ts";
 import { TokenUse } from "../identity/token-use.ts";
 import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeForMonitoring } from "../status/compatible-reads.ts";
@@ -28,19 +28,19 @@ import { HealthObserver } from "../status/health-observer.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
-import { readInTime } from "./request-body.ts";
-import { Attempt, RequestWatch } from "./request-watch.ts";
+import { readBodyWithDeadline } from "./request-body.ts";
+import { Attempt, RequestAuditor } from "./request-watch.ts";
 import { RouteTable } from "./route-table.ts";
 import { AuthorizedRequest, createRouter } from "./router.ts";
 
-const KEYS_MAX = 1_000;
+const IDEMPOTENCY_KEYS_MAX = 1_000;
 
-const SAFE: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
+const SAFE_METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 /**
  * The values of the `Sec-Fetch-Site` header that are allowed for writes. `none` means that the user opened
  * the address directly.
  */
-const OWN_SITE: ReadonlySet<string> = new Set(["same-origin", "none"]);
+const SAME_ORIGIN_FETCH_SITES: ReadonlySet<string> = new Set(["same-origin", "none"]);
 
 /** The HTTP API as a function from request to response. `listenApi` opens the ports. */
 export interface Api {
@@ -54,19 +54,19 @@ export interface Api {
     request: Request,
     origin: Origin,
     addressOf?: () => string | null,
-    shown?: ShownCertificate | null,
+    clientCertificate?: PresentedCertificate | null,
   ): Promise<Response>;
   /**
    * Records a connection whose client certificate was rejected before the client could send a request.
    *
    * @param why returns the reason. It is called only if the rejection is recorded.
    */
-  turnedAway(address: string, why: () => string): void;
+  recordRejectedConnection(address: string, why: () => string): void;
   /**
    * Answers a GET request from within this member as if the caller had the scope `viewer`, so the response
    * contains no secret.
    */
-  view(path: string): Promise<Response>;
+  getAsViewer(path: string): Promise<Response>;
   /** Returns what the supervisor needs to answer health checks while this member is not running. */
   health(): HealthNotice;
 }
@@ -77,15 +77,15 @@ export interface Api {
  */
 export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
   const tokenUse = new TokenUse(ports);
-  const watch = new RequestWatch(ports);
+  const auditor = new RequestAuditor(ports);
   const gate = new IdentityGate(ports);
   const tickets = new TicketGate(ports);
   const observer = new HealthObserver(ports);
-  const documented = endpointsOf({ tokenUse, watch, gate, tickets, observer });
-  const endpoints = [...documented, openApiRoute(documented)];
-  const route = createRouter(ports, endpoints, (author, why) => watch.uncommitted(author, why));
+  const documentedEndpoints = endpointsOf({ tokenUse, auditor, gate, tickets, observer });
+  const endpoints = [...documentedEndpoints, openApiRoute(documentedEndpoints)];
+  const route = createRouter(ports, endpoints, (author, why) => auditor.recordUncommitted(author, why));
   const routes = new RouteTable(endpoints);
-  const usedKeys = new UsedKeys();
+  const usedKeys = new UsedIdempotencyKeys();
 
   /**
    * Returns the caller that a web console ticket identifies, or null if the request has no ticket.
@@ -97,7 +97,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     // The console is named in the request's text, because members of earlier releases store that text
     // unchanged.
     attempt.request += " (console)";
-    const caller = tickets.callerBy(bearer);
+    const caller = tickets.authenticate(bearer);
     attempt.byName = caller.name ?? null;
     requireOpenToTicket(caller, endpoint, request);
     return caller;
@@ -107,7 +107,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     request: Request,
     origin: Origin,
     attempt: Attempt,
-    shown: ShownCertificate | null,
+    clientCertificate: PresentedCertificate | null,
   ): Promise<Response> {
     const { method } = request;
     const { search } = attempt.target;
@@ -117,32 +117,42 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     if (origin === "in-clear" && !isHealthCheck(method, pathname)) throw tlsRequired();
     refuseCrossSite(request);
     const { endpoint, checkBody } = routes.find(method, pathname);
-    const { scope: need, takes, isSecret = false } = endpoint;
+    const { scope: requiredScope, takes, isSecret = false } = endpoint;
     attempt.isSecret = isSecret;
     const tokens = ports.consensus()?.state.tokens ?? null;
     // While this member is starting, it does not know the tokens yet, so it must not reject a token as
     // invalid.
-    const needsToken = origin === "network" && need !== "none" && need !== "local";
+    const needsToken = origin === "network" && requiredScope !== "none" && requiredScope !== "local";
     if (tokens === null && needsToken && ports.memberId() !== null) throw startingProblem();
     const authorization = request.headers.get("authorization");
-    const ticketed = needsToken ? callerByTicket(request, endpoint, attempt) : null;
-    const vouched = needsToken && ticketed === null ? gate.callerIn(authorization, shown) : null;
+    const ticketCaller = needsToken ? callerByTicket(request, endpoint, attempt) : null;
+    const pendingExternalCaller =
+      needsToken && ticketCaller === null ? gate.authenticate(authorization, clientCertificate) : null;
     // Only these requests can be recorded after an `await`, when the connection may be closed and its address
     // lost. Their address is therefore read in advance.
     const mayBeRecorded =
-      vouched !== null || attempt.isWrite || (need === "none" ? !isHealthCheck(method, pathname) : isSecret);
-    const address = mayBeRecorded ? attempt.learnAddress() : null;
-    const known = vouched === null ? ticketed : await vouched;
-    const caller = authorize(need, origin, authorization, tokens, ports.clock.wallMs(), known);
+      pendingExternalCaller !== null ||
+      attempt.isWrite ||
+      (requiredScope === "none" ? !isHealthCheck(method, pathname) : isSecret);
+    const address = mayBeRecorded ? attempt.captureAddress() : null;
+    const identifiedCaller = pendingExternalCaller === null ? ticketCaller : await pendingExternalCaller;
+    const caller = authorize(
+      requiredScope,
+      origin,
+      authorization,
+      tokens,
+      ports.clock.wallMs(),
+      identifiedCaller,
+    );
     attempt.isRoutine = endpoint.authenticate !== undefined;
     endpoint.authenticate?.(ports, request);
-    attempt.by = caller === NOBODY ? null : caller.by;
+    attempt.by = caller === ANONYMOUS_CALLER ? null : caller.by;
     attempt.byName = caller.name ?? null;
-    if (ticketed === null) tokenUse.note(caller.by);
+    if (ticketCaller === null) tokenUse.record(caller.by);
     if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite
-      ? await readInTime(ports, request, { takes, limits: limitsOf(ports, endpoint, caller) })
+      ? await readBodyWithDeadline(ports, request, { takes, limits: limitsOf(ports, endpoint, caller) })
       : null;
     attempt.body = body?.value ?? null;
     if (body !== null) checkBody?.(body.value);
@@ -165,59 +175,62 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     // The host name has to be long enough, because the router searches for the path from the URL's 11th
     // character on.
     const url = `http://localhost${pathname}${search}`;
-    const checked = new AuthorizedRequest({ ...caller, asked }, url, {
+    const authorizedRequest = new AuthorizedRequest({ ...caller, asked }, url, {
       method,
       headers,
       body: body?.text ?? null,
     });
     const key = headers.get("idempotency-key");
-    if (key === null || body === null) return route(endpoint, checked);
+    if (key === null || body === null) return route(endpoint, authorizedRequest);
     const sender = `${caller.by} ${method} ${pathname}`;
-    usedKeys.refuseOther(sender, key, body.value);
-    const answered = await route(endpoint, checked);
-    if (answered.ok) usedKeys.note(sender, key, body.value);
-    return answered;
+    usedKeys.refuseDifferentBody(sender, key, body.value);
+    const response = await route(endpoint, authorizedRequest);
+    if (response.ok) usedKeys.record(sender, key, body.value);
+    return response;
   }
 
   /** Answers a request, turns an error into a problem document, and passes the result to the audit. */
-  async function watched(
+  async function answerAndAudit(
     request: Request,
     origin: Origin,
     addressOf: () => string | null,
-    shown: ShownCertificate | null,
+    clientCertificate: PresentedCertificate | null,
   ): Promise<Response> {
     const attempt = new Attempt(request, addressOf);
-    let answered: Response;
+    let response: Response;
     try {
-      answered = await answer(request, origin, attempt, shown);
+      response = await answer(request, origin, attempt, clientCertificate);
     } catch (error) {
-      attempt.learnAddress();
+      attempt.captureAddress();
       const problem = toProblem(ports.log, error);
       attempt.by ??= problem.parts.by ?? null;
       attempt.why = problem.parts.why ?? null;
       // The caller is known but lacks the scope. The body is read anyway, so that the audit trail can name
       // the fields that the request would have changed.
       if (problem.parts.status === 403 && attempt.isWrite && attempt.by !== null)
-        attempt.body ??= await readInTime(ports, request, { takes: "text", limits: USUAL_LIMITS }).then(
+        attempt.body ??= await readBodyWithDeadline(ports, request, {
+          takes: "text",
+          limits: DEFAULT_BODY_LIMITS,
+        }).then(
           ({ value }) => value,
           () => null,
         );
-      answered = problem.toResponse();
+      response = problem.toResponse();
     }
-    return watch.see(attempt, answered);
+    return auditor.audit(attempt, response);
   }
 
   return {
-    async handle(request, origin, addressOf = () => null, shown = null) {
+    async handle(request, origin, addressOf = () => null, clientCertificate = null) {
       onRequest?.();
-      const response = await watched(request, origin, addressOf, shown).catch((error: unknown) =>
-        toProblem(ports.log, error).toResponse(),
+      const response = await answerAndAudit(request, origin, addressOf, clientCertificate).catch(
+        (error: unknown) => toProblem(ports.log, error).toResponse(),
       );
       response.headers.set("x-content-type-options", "nosniff");
       response.headers.set("cache-control", "no-store");
       return response;
     },
-    async view(path) {
+    async getAsViewer(path) {
       const caller = {
         by: "local",
         scopes: ["viewer"],
@@ -230,7 +243,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
         return toProblem(ports.log, error).toResponse();
       }
     },
-    turnedAway: (address, why) => watch.turnedAway(address, why),
+    recordRejectedConnection: (address, why) => auditor.recordRejectedConnection(address, why),
     health: () => ({
       view: observer.view(),
       get body() {
@@ -242,8 +255,9 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
 
 function limitsOf(ports: ApiPorts, endpoint: Endpoint, caller: Caller): BodyLimits {
   if (endpoint.limits !== undefined) return endpoint.limits(ports, caller);
-  if (endpoint.scope === "none") return endpoint.authenticate === undefined ? STRANGER_LIMITS : BULK_LIMITS;
-  return maySendBulk(caller) ? BULK_LIMITS : USUAL_LIMITS;
+  if (endpoint.scope === "none")
+    return endpoint.authenticate === undefined ? UNAUTHENTICATED_LIMITS : BULK_LIMITS;
+  return maySendBulk(caller) ? BULK_LIMITS : DEFAULT_BODY_LIMITS;
 }
 
 /**
@@ -269,10 +283,10 @@ const REASON_LENGTH_MAX = 200;
 function reasonIn(request: Request): { readonly reason?: string } {
   const reason = request.headers.get("x-reason")?.trim() ?? "";
   if (reason === "") return {};
-  return { reason: decoded(reason).slice(0, REASON_LENGTH_MAX) };
+  return { reason: percentDecoded(reason).slice(0, REASON_LENGTH_MAX) };
 }
 
-function decoded(text: string): string {
+function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -285,17 +299,17 @@ function decoded(text: string): string {
  * Remembers a hash of the body that was sent with each Idempotency-Key, because the first response would be
  * wrong for a different body. A member knows only the requests that it has received since its start.
  */
-class UsedKeys {
-  readonly #bodies = new Map<string, string>();
+class UsedIdempotencyKeys {
+  readonly #bodyHashes = new Map<string, string>();
 
   /**
    * Refuses a key that was used before with a different body.
    * @param sender the caller, the method and the path.
    * @throws {ApiProblem} 422 if the key belongs to another request.
    */
-  refuseOther(sender: string, key: string, body: object): void {
-    const known = this.#bodies.get(`${sender} ${key}`);
-    if (known === undefined || known === hashJson(body)) return;
+  refuseDifferentBody(sender: string, key: string, body: object): void {
+    const knownHash = this.#bodyHashes.get(`${sender} ${key}`);
+    if (knownHash === undefined || knownHash === hashJson(body)) return;
     throw new ApiProblem({
       status: 422,
       code: "idempotency-key-used",
@@ -305,12 +319,12 @@ class UsedKeys {
   }
 
   /** Remembers a request that was accepted. */
-  note(sender: string, key: string, body: object): void {
+  record(sender: string, key: string, body: object): void {
     const name = `${sender} ${key}`;
-    this.#bodies.delete(name);
-    this.#bodies.set(name, hashJson(body));
-    const [oldest] = this.#bodies.keys();
-    if (this.#bodies.size > KEYS_MAX && oldest !== undefined) this.#bodies.delete(oldest);
+    this.#bodyHashes.delete(name);
+    this.#bodyHashes.set(name, hashJson(body));
+    const [oldest] = this.#bodyHashes.keys();
+    if (this.#bodyHashes.size > IDEMPOTENCY_KEYS_MAX && oldest !== undefined) this.#bodyHashes.delete(oldest);
   }
 }
 
@@ -321,9 +335,9 @@ class UsedKeys {
  * @throws {ApiProblem} 403 for a cross-site write.
  */
 export function refuseCrossSite({ method, headers }: Request): void {
-  if (SAFE.has(method)) return;
+  if (SAFE_METHODS.has(method)) return;
   const site = headers.get("sec-fetch-site");
-  const isForeign = site === null ? isForeignOrigin(headers) : !OWN_SITE.has(site);
+  const isForeign = site === null ? isForeignOrigin(headers) : !SAME_ORIGIN_FETCH_SITES.has(site);
   if (!isForeign) return;
   throw new ApiProblem({
     status: 403,

@@ -1,12 +1,12 @@
 /** Every endpoint of the API, in the order of the OpenAPI document. */
 
 import { existingServerRoutes } from "../adopt/existing-server-routes.ts";
-import { takeoverCompletionRoutes } from "../adopt/takeover-completion-routes.ts";
+import { adoptionCompletionRoutes } from "../adopt/takeover-completion-routes.ts";
 import { backupRoutes } from "../backup/backup-routes.ts";
 import { expiryRoutes } from "../backup/expiry-routes.ts";
 import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
-import { lookBackRoutes } from "../backup/look-back-routes.ts";
-import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
+import { searchAndCopyRoutes } from "../backup/look-back-routes.ts";
+import { restoreTestRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
 import { stateKeyRoutes } from "../backup/state-key-routes.ts";
 import { consolePageRoutes } from "../console/page-routes.ts";
@@ -29,7 +29,7 @@ import type { TokenUse } from "../identity/token-use.ts";
 import { kubernetesRoutes } from "../kubernetes/kubernetes-routes.ts";
 import { majorRoutes } from "../major-upgrade/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
-import { formerRoutes } from "../members/former-routes.ts";
+import { formerClusterRoutes } from "../members/former-routes.ts";
 import { initializeRoutes } from "../members/initialize-routes.ts";
 import { memberRoutes } from "../members/member-routes.ts";
 import { restartRoutes } from "../members/restart-routes.ts";
@@ -67,13 +67,13 @@ import { clusterRoutes } from "../status/cluster-routes.ts";
 import type { HealthObserver } from "../status/health-observer.ts";
 import { hostRoutes } from "../status/host-routes.ts";
 import { probeRoutes } from "../status/probe-routes.ts";
-import type { RequestWatch } from "./request-watch.ts";
+import type { RequestAuditor } from "./request-watch.ts";
 import { swaggerRoutes } from "./swagger-routes.ts";
 
 /** The stateful parts of a running API that endpoints use in addition to `ApiPorts`. */
 export interface Services {
   readonly tokenUse: TokenUse;
-  readonly watch: RequestWatch;
+  readonly auditor: RequestAuditor;
   readonly gate: IdentityGate;
   readonly tickets: TicketGate;
   readonly observer: HealthObserver;
@@ -83,7 +83,7 @@ export interface Services {
  * Returns all endpoints. Some groups of routes are created by functions, because their endpoints use a
  * service or hold state.
  */
-export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Services) {
+export function endpointsOf({ tokenUse, auditor, gate, tickets, observer }: Services) {
   return [
     probeRoutes(observer),
     metricsRoutes,
@@ -99,10 +99,10 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     hostRoutes(),
     kubernetesRoutes,
     existingServerRoutes,
-    takeoverCompletionRoutes,
+    adoptionCompletionRoutes,
     historyRoutes,
     notificationRoutes,
-    auditRoutes(watch.remembered),
+    auditRoutes(auditor.remembered),
     restartRoutes,
     majorRoutes,
     windowRoutes,
@@ -118,10 +118,10 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     promotionRoutes,
     backupRoutes,
     expiryRoutes,
-    rehearsalRoutes,
+    restoreTestRoutes,
     stateKeyRoutes,
     restoreRoutes,
-    lookBackRoutes,
+    searchAndCopyRoutes,
     parameterRoutes,
     suggestRoutes,
     specRoutes,
@@ -138,7 +138,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     breakGlassRoutes,
     policyRoutes,
     upgradeRoutes,
-    formerRoutes,
+    formerClusterRoutes,
     confirmationRoutes,
     tokenRoutes(tokenUse),
     identityRoutes(gate),
@@ -158,6 +158,6 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
  * The request and response types of each endpoint, keyed by its route, such as `"GET /v1/cluster"`. A client
  * imports these types, and none of the server's code.
  */
-export type Contracts = { readonly [E in Typed as E["route"]]: NonNullable<E["contract"]> };
+export type Contracts = { readonly [E in TypedEndpoint as E["route"]]: NonNullable<E["contract"]> };
 
-type Typed = Exclude<ReturnType<typeof endpointsOf>[number], { readonly kind: "plain" }>;
+type TypedEndpoint = Exclude<ReturnType<typeof endpointsOf>[number], { readonly kind: "plain" }>;

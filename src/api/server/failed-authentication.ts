@@ -6,7 +6,7 @@ export interface Failures {
   readonly sinceMs: number;
 }
 
-export interface Limited {
+export interface RateLimited {
   readonly retryAfterMs: number;
   /** Whether this is the first attempt over the limit in the current window. */
   readonly isFirst: boolean;
@@ -22,9 +22,9 @@ const ADDRESSES_MAX = 4096;
 export function countFailure(
   before: Failures | undefined,
   nowMs: number,
-): { readonly failures: Failures; readonly limited: Limited | null } {
-  const isOver = before === undefined || nowMs - before.sinceMs >= WINDOW_MS;
-  const failures = isOver ? { count: 1, sinceMs: nowMs } : { ...before, count: before.count + 1 };
+): { readonly failures: Failures; readonly limited: RateLimited | null } {
+  const isWindowExpired = before === undefined || nowMs - before.sinceMs >= WINDOW_MS;
+  const failures = isWindowExpired ? { count: 1, sinceMs: nowMs } : { ...before, count: before.count + 1 };
   if (failures.count <= FAILURES_MAX) return { failures, limited: null };
   const retryAfterMs = failures.sinceMs + WINDOW_MS - nowMs;
   return { failures, limited: { retryAfterMs, isFirst: failures.count === FAILURES_MAX + 1 } };
@@ -38,7 +38,7 @@ export class FailedAuthentication {
   readonly #failures = new Map<string, Failures>();
 
   /** Counts one more failure. Returns null if the address is not over the limit. */
-  note(address: string, nowMs: number): Limited | null {
+  record(address: string, nowMs: number): RateLimited | null {
     const network = networkOf(address);
     const { failures, limited } = countFailure(this.#failures.get(network), nowMs);
     // An address that starts a new window is reinserted, so that the map stays ordered by the age of the

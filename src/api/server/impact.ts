@@ -2,20 +2,20 @@
  * Combines the functions with which the API's subjects describe the consequences of a change, so that every
  * endpoint can use them.
  */
-import { announceEnds } from "../backup/announce-ends.ts";
-import { announceUnattended, beginPrice, lookUpPrice } from "../failover/look-up-price.ts";
-import type { Impact } from "../http/endpoint.ts";
-import { announcePutOut } from "../pooler/announce-put-out.ts";
+import { announceEndedProtections } from "../backup/announce-ends.ts";
+import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../failover/look-up-price.ts";
+import type { ImpactPorts } from "../http/endpoint.ts";
+import { announceLockouts } from "../pooler/announce-put-out.ts";
 import { announcePublications } from "../replication/announce-publications.ts";
 
-export const IMPACT: Impact = {
-  lookUpPrice,
-  beginPrice,
-  announceUnattended,
+export const IMPACT: ImpactPorts = {
+  lookUpImpact,
+  startImpactLookup,
+  announceUnattended: announceUnattendedChanges,
   async announceChange(ports, snapshot, change, request) {
     const spec = change?.kind === "change-spec" ? change.spec : snapshot.state.spec;
-    const putOut = await announcePutOut(ports, snapshot, change);
-    const ofPublications = await announcePublications(ports, snapshot, change);
-    return announceEnds(snapshot.state, spec, request, putOut, ofPublications);
+    const lockoutWarnings = await announceLockouts(ports, snapshot, change);
+    const publicationWarnings = await announcePublications(ports, snapshot, change);
+    return announceEndedProtections(snapshot.state, spec, request, lockoutWarnings, publicationWarnings);
   },
 };

@@ -4,7 +4,7 @@ import { ApiProblem } from "../http/problem.ts";
 import { ONE_LINE } from "../http/schema.ts";
 
 /** The router's error for a request that does not match its schema. */
-interface Invalid {
+interface RouterValidationError {
   readonly type: string;
   readonly all: readonly unknown[];
 }
@@ -17,9 +17,9 @@ const ERRORS_MAX = 1_000;
  * the client gets 500, and the invalid fields are logged.
  */
 export function explainInvalid(error: unknown, log: Log): ApiProblem {
-  const { type, all } = error as Invalid;
+  const { type, all } = error as RouterValidationError;
   if (type !== "response") return invalidRequest(type, all);
-  log.error("api.answer-invalid", { errors: dedupe(explainSome(all)) });
+  log.error("api.answer-invalid", { errors: dedupe(explainErrors(all)) });
   return new ApiProblem({
     status: 500,
     code: "internal-error",
@@ -35,17 +35,19 @@ export function explainInvalid(error: unknown, log: Log): ApiProblem {
  * @param all the validator's errors.
  */
 export function invalidRequest(type: string, all: Iterable<unknown>): ApiProblem {
-  const found = explainSome(all);
-  const errors = dedupe(found);
-  const atLeast = found.length === ERRORS_MAX ? "at least " : "";
-  const place = type === "body" ? "" : ` (${type})`;
+  const fieldErrors = explainErrors(all);
+  const errors = dedupe(fieldErrors);
+  const atLeast = fieldErrors.length === ERRORS_MAX ? "at least " : "";
+  const partSuffix = type === "body" ? "" : ` (${type})`;
   const first = errors[0];
   const more = errors.length > 1 ? `; and ${atLeast}${errors.length - 1} more` : "";
   return new ApiProblem({
     status: 422,
     code: "invalid-request",
     detail:
-      first === undefined ? "The request is not valid." : `${first.field}${place}: ${first.message}${more}`,
+      first === undefined
+        ? "The request is not valid."
+        : `${first.field}${partSuffix}: ${first.message}${more}`,
     hint: "/openapi.json describes the expected request.",
     errors,
   });
@@ -56,11 +58,11 @@ interface FieldError {
   readonly message: string;
 }
 
-function explainSome(all: Iterable<unknown>): readonly FieldError[] {
-  return Iterator.from(all).flatMap(explainOne).take(ERRORS_MAX).toArray();
+function explainErrors(all: Iterable<unknown>): readonly FieldError[] {
+  return Iterator.from(all).flatMap(explainError).take(ERRORS_MAX).toArray();
 }
 
-function explainOne(each: unknown): Iterable<FieldError> {
+function explainError(each: unknown): Iterable<FieldError> {
   const { path, schema, message } = each as {
     path?: unknown;
     schema?: Readonly<Record<string, unknown>>;
@@ -69,17 +71,24 @@ function explainOne(each: unknown): Iterable<FieldError> {
   if (typeof path !== "string") return [];
   // The field's name also comes from the request, so it is truncated.
   const field = path.replace(/^\//, "").replaceAll("/", ".").slice(0, 60) || "body";
-  const inside = insideOf(each);
-  if (inside !== null) return Iterator.from(inside).flatMap(explainOne);
-  const missed = kindMissed(each);
-  if (missed !== null)
-    return [{ field: `${field}.${missed.name}`, message: `must be one of ${missed.kinds.join(", ")}` }];
+  const variantErrors = errorsOfIntendedVariant(each);
+  if (variantErrors !== null) return Iterator.from(variantErrors).flatMap(explainError);
+  const discriminator = discriminatorOf(each);
+  if (discriminator !== null)
+    return [
+      {
+        field: `${field}.${discriminator.name}`,
+        message: `must be one of ${discriminator.kinds.join(", ")}`,
+      },
+    ];
   if (message === "Unexpected property") return [{ field, message: "there is no such field" }];
   if (message === "Expected required property") return [{ field, message: "is missing" }];
-  return [{ field, message: expectation(schema, typeof message === "string" ? message : "is not valid") }];
+  return [
+    { field, message: describeExpectation(schema, typeof message === "string" ? message : "is not valid") },
+  ];
 }
 
-interface Option {
+interface UnionVariant {
   readonly type?: unknown;
   readonly required?: readonly string[];
   readonly properties?: Readonly<Record<string, { readonly const?: unknown }>>;
@@ -90,11 +99,11 @@ interface Option {
  * constant field identifies the variant, as `mode` does for durability. Returns null if no single variant
  * matches.
  */
-function insideOf(each: unknown): Iterable<unknown> | null {
+function errorsOfIntendedVariant(each: unknown): Iterable<unknown> | null {
   const { value, errors } = each as { value?: unknown; errors?: readonly Iterable<unknown>[] };
   if (typeof value !== "object" || value === null || !Array.isArray(errors)) return null;
   const sent = value as Readonly<Record<string, unknown>>;
-  const possible = optionsOf(each).flatMap((option, index) =>
+  const possible = variantsOf(each).flatMap((option, index) =>
     option.type === "object" && constantsOf(option).every(([name, constant]) => sent[name] === constant)
       ? [{ option, index }]
       : [],
@@ -105,7 +114,10 @@ function insideOf(each: unknown): Iterable<unknown> | null {
 }
 
 /** Checks whether only fields of this variant were sent, including all required ones. */
-function hasFieldsOf({ properties = {}, required = [] }: Option, sent: Readonly<Record<string, unknown>>) {
+function hasFieldsOf(
+  { properties = {}, required = [] }: UnionVariant,
+  sent: Readonly<Record<string, unknown>>,
+) {
   return Object.keys(sent).every((name) => name in properties) && required.every((name) => name in sent);
 }
 
@@ -113,9 +125,11 @@ function hasFieldsOf({ properties = {}, required = [] }: Option, sent: Readonly<
  * For an error in a union of object types, returns the name of the constant field that identifies the
  * variant, and its allowed values. Returns null if the union has no such field.
  */
-function kindMissed(each: unknown): { readonly name: string; readonly kinds: readonly unknown[] } | null {
+function discriminatorOf(
+  each: unknown,
+): { readonly name: string; readonly kinds: readonly unknown[] } | null {
   const { value } = each as { value?: unknown };
-  const options = optionsOf(each).filter(({ type }) => type === "object");
+  const options = variantsOf(each).filter(({ type }) => type === "object");
   const [first] = options;
   if (typeof value !== "object" || first === undefined || options.length < 2) return null;
   const name = constantsOf(first)
@@ -125,12 +139,12 @@ function kindMissed(each: unknown): { readonly name: string; readonly kinds: rea
   return { name, kinds: options.map(({ properties }) => properties?.[name]?.const) };
 }
 
-function optionsOf(each: unknown): readonly Option[] {
-  const { schema } = each as { schema?: { anyOf?: readonly Option[] } };
+function variantsOf(each: unknown): readonly UnionVariant[] {
+  const { schema } = each as { schema?: { anyOf?: readonly UnionVariant[] } };
   return schema?.anyOf ?? [];
 }
 
-function constantsOf({ properties = {} }: Option): readonly (readonly [string, unknown])[] {
+function constantsOf({ properties = {} }: UnionVariant): readonly (readonly [string, unknown])[] {
   return Object.entries(properties).flatMap(([name, { const: constant }]) =>
     constant === undefined ? [] : [[name, constant] as const],
   );
@@ -140,7 +154,7 @@ function constantsOf({ properties = {} }: Option): readonly (readonly [string, u
  * Returns a plain description of the expected value. If there is none, it falls back to the validator's
  * message, which names types but never the value that was sent.
  */
-function expectation(schema: Readonly<Record<string, unknown>> | undefined, message: string): string {
+function describeExpectation(schema: Readonly<Record<string, unknown>> | undefined, message: string): string {
   const description = typeof schema?.["description"] === "string" ? ` (${schema["description"]})` : "";
   const anyOf = schema?.["anyOf"];
   if (Array.isArray(anyOf)) {
@@ -149,25 +163,25 @@ function expectation(schema: Readonly<Record<string, unknown>> | undefined, mess
     // The schema of a number in a query also accepts text. That alternative would not help in a message, so
     // it is omitted.
     const options = anyOf.flatMap((option: { anyOf?: readonly object[] }) => option.anyOf ?? option);
-    const plain = (options as readonly Readonly<Record<string, unknown>>[]).filter(
-      ({ format }) => !NUMBERS.has(format),
+    const nonTextOptions = (options as readonly Readonly<Record<string, unknown>>[]).filter(
+      ({ format }) => !NUMERIC_TEXT_FORMATS.has(format),
     );
-    const shapes = plain.map(shapeOf);
+    const shapes = nonTextOptions.map(describeSimpleType);
     if (!shapes.includes(null)) return `must be ${shapes.join(" or ")}${description}`;
   }
   const pattern = schema?.["pattern"];
   if (typeof pattern === "string" && message === `Expected string to match '${pattern}'`)
     return `${pattern === ONE_LINE ? "must be a single line" : `must match ${pattern}`}${description}`;
-  const [words] = WORDS.flatMap(([validators, ours]) =>
-    validators.test(message) ? [message.replace(validators, ours)] : [],
+  const [plainMessage] = PLAIN_MESSAGES.flatMap(([validatorPattern, replacement]) =>
+    validatorPattern.test(message) ? [message.replace(validatorPattern, replacement)] : [],
   );
-  return `${words ?? message.replace(/^Expected /, "must be ")}${description}`;
+  return `${plainMessage ?? message.replace(/^Expected /, "must be ")}${description}`;
 }
 
-const NUMBERS: ReadonlySet<unknown> = new Set(["integer", "numeric"]);
+const NUMERIC_TEXT_FORMATS: ReadonlySet<unknown> = new Set(["integer", "numeric"]);
 
 /** Describes a null, boolean or numeric type, with its range. Returns null for any other type. */
-function shapeOf({ type, minimum, maximum }: Readonly<Record<string, unknown>>): string | null {
+function describeSimpleType({ type, minimum, maximum }: Readonly<Record<string, unknown>>): string | null {
   if (type === "null") return "null";
   if (type === "boolean") return "true or false";
   if (type !== "integer" && type !== "number") return null;
@@ -176,7 +190,7 @@ function shapeOf({ type, minimum, maximum }: Readonly<Record<string, unknown>>):
 }
 
 /** The validator's messages, each with its plain replacement. */
-const WORDS: readonly (readonly [RegExp, string])[] = [
+const PLAIN_MESSAGES: readonly (readonly [RegExp, string])[] = [
   [/^Expected union value$/, "is of another type or out of range"],
   [/^Expected (?:string length|array length to be) greater or equal to 1$/, "must not be empty"],
   [/^Expected string length greater or equal to (\d+)$/, "must have at least $1 characters"],

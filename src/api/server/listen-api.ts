@@ -8,10 +8,10 @@ import { dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
+import type { HealthEndpoints, PortCertificate } from "../../cluster/status/health-notice.ts";
 import type { Origin } from "../http/access.ts";
 import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
-import type { ShownCertificate } from "../identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../identity/shown-certificate.ts";
 import { SPEC_BYTES_MAX } from "../spec/spec-size.ts";
 import { AwaitedPort, type PortClaim } from "./awaited-port.ts";
 import type { Api } from "./create-api.ts";
@@ -62,7 +62,7 @@ export interface ApiListener {
    */
   renewTls(tls: TlsMaterial): Promise<Result<void, string>>;
   /** The addresses on which health checks are answered, with the certificates of the HTTPS port. */
-  readonly place: Pick<HealthPlace, "secure" | "plain">;
+  readonly place: Pick<HealthEndpoints, "secure" | "plain">;
   /** Closes all listeners. Running HTTPS requests get a short grace period to finish. */
   stop(): Promise<void>;
 }
@@ -82,13 +82,17 @@ interface SecureServer {
  * that. Bun's types allow `idleTimeout` only for TCP. But it is also the only setting that has an effect on a
  * Unix socket, where `server.timeout()` does nothing and the default is ten seconds.
  */
-const IDLE: object = { idleTimeout: 60 };
+const IDLE_TIMEOUT_OPTION: object = { idleTimeout: 60 };
 /** How long a listener continues to answer after it has been replaced or told to stop. */
-const FAREWELL_MS = 100;
+const CLOSE_GRACE_MS = 100;
 /** This limit is higher than that of `readJsonBody`, so that the client gets that function's explanation. */
 const TRANSPORT_BODY_BYTES_MAX = 2 * SPEC_BYTES_MAX;
 /** The options for all listeners. `development` is off, because it would show source code in error pages. */
-const COMMON = { maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX, development: false, ...IDLE } as const;
+const COMMON_SERVE_OPTIONS = {
+  maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX,
+  development: false,
+  ...IDLE_TIMEOUT_OPTION,
+} as const;
 
 const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async () => undefined };
 
@@ -99,61 +103,66 @@ const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async
  * configuration key.
  */
 export async function listenApi(api: Api, options: ListenOptions): Promise<Result<ApiListener, string>> {
-  const local = await listenUnix(api, options.unixPath);
-  if (!local.ok) return local;
+  const unixListener = await listenUnix(api, options.unixPath);
+  if (!unixListener.ok) return unixListener;
   const { tcp, health = null, healthClaim, shared = NOT_SHARED } = options;
-  const openHealth = ({ hostname, port }: NonNullable<HealthPlace["plain"]>) =>
-    listenFirst({ hostname, port, key: "health-listen" }, shared, () =>
-      shared.open(() => listenInClear(api, hostname, port)),
+  const openHealth = ({ hostname, port }: NonNullable<HealthEndpoints["plain"]>) =>
+    listenIfPortFree({ hostname, port, key: "health-listen" }, shared, () =>
+      shared.open(() => listenWithoutTls(api, hostname, port)),
     );
-  const awaited =
+  const awaitedHealthPort =
     health === null || healthClaim === undefined
       ? null
       : new AwaitedPort(healthClaim, () => openHealth(health));
-  const plain = () => (awaited === null || awaited.isOurs ? health : null);
-  const inClear = health === null || awaited !== null ? ok(null) : await openHealth(health);
-  if (!inClear.ok) {
-    await local.value.stop();
-    return inClear;
+  const plainHealthAddress = () => (awaitedHealthPort === null || awaitedHealthPort.isOurs ? health : null);
+  const plainHealthServer =
+    health === null || awaitedHealthPort !== null ? ok(null) : await openHealth(health);
+  if (!plainHealthServer.ok) {
+    await unixListener.value.stop();
+    return plainHealthServer;
   }
-  const others: Stoppable = {
+  const otherListeners: Stoppable = {
     async stop() {
-      await awaited?.stop();
-      await inClear.value?.stop(true);
-      await local.value.stop();
+      await awaitedHealthPort?.stop();
+      await plainHealthServer.value?.stop(true);
+      await unixListener.value.stop();
     },
   };
-  if (tcp === null) return ok(listener(api, null, others, null, plain, shared));
-  const server = await listenFirst({ ...tcp, key: "listen" }, shared, () =>
+  if (tcp === null) return ok(createListener(api, null, otherListeners, null, plainHealthAddress, shared));
+  const server = await listenIfPortFree({ ...tcp, key: "listen" }, shared, () =>
     shared.open(() => listenTcp(api, tcp.hostname, tcp.port, tcp.tls)),
   );
   if (!server.ok) {
-    await others.stop();
+    await otherListeners.stop();
     return server;
   }
-  return ok(listener(api, server.value, others, tcp, plain, shared));
+  return ok(createListener(api, server.value, otherListeners, tcp, plainHealthAddress, shared));
 }
 
-function listener(
+function createListener(
   api: Api,
-  first: SecureServer | null,
-  local: Stoppable,
+  initialServer: SecureServer | null,
+  otherListeners: Stoppable,
   tcp: ListenOptions["tcp"],
-  plain: () => HealthPlace["plain"],
+  plainHealthAddress: () => HealthEndpoints["plain"],
   shared: SharedPorts,
 ): ApiListener {
   const hostname = tcp?.hostname ?? null;
-  let server = first;
-  let shown = tcp?.tls ?? null;
+  let server = initialServer;
+  let currentTls = tcp?.tls ?? null;
   let isStopped = false;
-  const port = first?.port ?? null;
+  const port = initialServer?.port ?? null;
   /** The replaced listeners, which may still have open connections. */
   const retired: SecureServer[] = [];
   return {
     port,
     get place() {
-      if (hostname === null || port === null || shown === null) return { secure: null, plain: plain() };
-      return { secure: { hostname, port, certificates: certificatesOf(shown) }, plain: plain() };
+      if (hostname === null || port === null || currentTls === null)
+        return { secure: null, plain: plainHealthAddress() };
+      return {
+        secure: { hostname, port, certificates: certificatesOf(currentTls) },
+        plain: plainHealthAddress(),
+      };
     },
     async renewTls(tls) {
       if (hostname === null || port === null || isStopped) return ok(undefined);
@@ -168,7 +177,7 @@ function listener(
         former.sendAway();
         // A client that sends a request during the grace period gets a response. Idle connections are closed
         // afterwards.
-        await setTimeout(FAREWELL_MS);
+        await setTimeout(CLOSE_GRACE_MS);
         // The promise is not awaited, because it waits for the last connection, which may be an endless
         // stream.
         void former.stop(false);
@@ -176,7 +185,7 @@ function listener(
       // The supervisor reopens its own listener when it learns of the new certificate, so the certificate is
       // published last. If the supervisor reopened earlier, the kernel would give it the connections of the
       // listener that is closing.
-      shown = tls;
+      currentTls = tls;
       return ok(undefined);
     },
     async stop() {
@@ -186,9 +195,9 @@ function listener(
       // Once the listeners stop accepting, the supervisor answers on their ports. Running requests get a
       // short grace period to finish.
       for (const each of all) void each.stop(false);
-      if (all.length > 0) await setTimeout(FAREWELL_MS);
+      if (all.length > 0) await setTimeout(CLOSE_GRACE_MS);
       await Promise.all(all.splice(0).map((each) => each.stop(true)));
-      await local.stop();
+      await otherListeners.stop();
     },
   };
 }
@@ -197,14 +206,14 @@ function listener(
  * Opens the first listener on a port, and makes sure that only the supervisor shares that port. Listeners
  * with `SO_REUSEPORT` do not notice each other, so a test bind without that option checks for other programs.
  */
-async function listenFirst<Listening>(
+async function listenIfPortFree<Listening>(
   { hostname, port, key }: { readonly hostname: string; readonly port: number; readonly key: ListenKey },
   { ports, free }: SharedPorts,
   listen: () => Result<Listening, string>,
 ): Promise<Result<Listening, string>> {
   if (ports.includes(port)) {
-    const joined = listen();
-    if (joined.ok) return joined;
+    const sharedListener = listen();
+    if (sharedListener.ok) return sharedListener;
     await free();
   }
   try {
@@ -216,29 +225,31 @@ async function listenFirst<Listening>(
 }
 
 function certificatesOf(tls: TlsMaterial): readonly PortCertificate[] {
-  const own = { cert: tls.cert, key: tls.key };
-  return tls.ofCluster === undefined ? [own] : [own, { ...tls.ofCluster, serverName: CLUSTER_SERVER_NAME }];
+  const mainCertificate = { cert: tls.cert, key: tls.key };
+  return tls.ofCluster === undefined
+    ? [mainCertificate]
+    : [mainCertificate, { ...tls.ofCluster, serverName: CLUSTER_SERVER_NAME }];
 }
 
 function listenTcp(api: Api, hostname: string, port: number, tls: TlsMaterial): Result<SecureServer, string> {
-  let isSendingAway = false;
+  let isDraining = false;
   try {
     const server = Bun.serve({
       hostname,
       port,
       tls: [...certificatesOf(tls)],
-      ...COMMON,
+      ...COMMON_SERVE_OPTIONS,
       reusePort: true,
       async fetch(request, self) {
         const response = await serve(api, request, self, "network");
-        if (isSendingAway) response.headers.set("connection", "close");
+        if (isDraining) response.headers.set("connection", "close");
         return response;
       },
     });
     return ok({
       port: server.port ?? null,
       sendAway() {
-        isSendingAway = true;
+        isDraining = true;
       },
       stop: (isAbrupt) => server.stop(isAbrupt),
     });
@@ -247,13 +258,13 @@ function listenTcp(api: Api, hostname: string, port: number, tls: TlsMaterial): 
   }
 }
 
-function listenInClear(api: Api, hostname: string, port: number): Result<Server, string> {
+function listenWithoutTls(api: Api, hostname: string, port: number): Result<Server, string> {
   try {
     return ok(
       Bun.serve({
         hostname,
         port,
-        ...COMMON,
+        ...COMMON_SERVE_OPTIONS,
         reusePort: true,
         fetch: (request, server) => serve(api, request, server, "in-clear"),
       }),
@@ -264,19 +275,19 @@ function listenInClear(api: Api, hostname: string, port: number): Result<Server,
 }
 
 function serve(api: Api, request: Request, server: Server, origin: Origin): Promise<Response> {
-  keepStreams(request, server);
+  disableTimeoutForStreams(request, server);
   const addressOf = () => (origin === "local" ? null : (server.requestIP(request)?.address ?? null));
   return api.handle(request, origin, addressOf);
 }
 
-function keepStreams(request: Request, server: Server): void {
+function disableTimeoutForStreams(request: Request, server: Server): void {
   if ((request.headers.get("accept") ?? "").includes("text/event-stream")) server.timeout(request, 0);
 }
 
 /** The client of a connection whose TLS is terminated elsewhere in this process. */
-export interface Behind {
+export interface ProxiedClient {
   readonly address: string;
-  readonly shown: ShownCertificate;
+  readonly shown: PresentedCertificate;
 }
 
 /**
@@ -286,17 +297,21 @@ export interface Behind {
  * @param path the path of a Unix socket, in a directory that only this user can enter.
  * @returns a function that closes the connection and aborts its running requests.
  */
-export function serveBehind(api: Api, path: string, { address, shown }: Behind): () => Promise<void> {
+export function serveProxiedConnection(
+  api: Api,
+  path: string,
+  { address, shown }: ProxiedClient,
+): () => Promise<void> {
   const server = Bun.serve({
     unix: path,
-    ...COMMON,
+    ...COMMON_SERVE_OPTIONS,
     fetch: (request) => api.handle(request, "network", () => address, shown),
   });
   return () => server.stop(true);
 }
 
 /** The advice for a conflict on port 8008, which is also Patroni's default port. */
-export const BESIDE_PATRONI =
+export const PATRONI_PORT_HINT =
   'If it is Patroni, let it run: give [api] listen and advertise the port 8018, and set health-listen = "0.0.0.0:8008" (docs/guide/migrating.md)';
 
 type ListenKey = "listen" | "health-listen";
@@ -305,7 +320,7 @@ function explainListen(error: unknown, hostname: string, port: number, key: List
   const variable = `GUACAMOLE_API_${key.replace("-", "_").toUpperCase()}`;
   const code = codeOf(error);
   if (code === "EADDRINUSE") {
-    return `port ${port} on ${hostname} is in use by another program: stop it, or give [api] ${key} in guacamole.toml (${variable}) another port${key === "listen" && port === 8008 ? `. ${BESIDE_PATRONI}` : ""}`;
+    return `port ${port} on ${hostname} is in use by another program: stop it, or give [api] ${key} in guacamole.toml (${variable}) another port${key === "listen" && port === 8008 ? `. ${PATRONI_PORT_HINT}` : ""}`;
   }
   if (code === "EACCES") {
     return `port ${port} needs root: give [api] ${key} in guacamole.toml (${variable}) a port above 1023`;
@@ -333,11 +348,11 @@ async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, str
       `the path of the Unix socket ${path} is too long: at most ${UNIX_PATH_BYTES_MAX} bytes; use a shorter data-dir`,
     );
   }
-  const found = await stat(path).catch(() => null);
-  if (found !== null && !found.isSocket()) {
+  const existingFile = await stat(path).catch(() => null);
+  if (existingFile !== null && !existingFile.isSocket()) {
     return err(`${path} exists and is not a socket: remove it, or use another data-dir`);
   }
-  if (found !== null && (await isAnswered(path))) {
+  if (existingFile !== null && (await hasListener(path))) {
     return err(`another guacamole answers on ${path}: two members cannot share a data-dir`);
   }
   let privateDirectory: string;
@@ -350,7 +365,7 @@ async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, str
     const temporary = join(privateDirectory, "s");
     const server = Bun.serve({
       unix: temporary,
-      ...COMMON,
+      ...COMMON_SERVE_OPTIONS,
       fetch: (request, self) => serve(api, request, self, "local"),
     });
     await chmod(temporary, 0o600);
@@ -371,7 +386,7 @@ async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, str
 /**
  * Checks whether a process listens on the Unix socket. The socket of a killed process refuses connections.
  */
-async function isAnswered(path: string): Promise<boolean> {
+async function hasListener(path: string): Promise<boolean> {
   try {
     const socket = await Bun.connect({ unix: path, socket: { data: () => undefined } });
     socket.end();

@@ -34,34 +34,40 @@ const ONLY_NULL: Schema = { type: "string", nullable: true, enum: [null] };
  * under its title.
  */
 export class Components {
-  readonly #named = new Map<string, Schema>();
+  readonly #byTitle = new Map<string, Schema>();
 
   /**
    * Returns the OpenAPI form of a schema, or a `$ref` if the schema has a title.
    * @throws {Error} if two different schemas have the same title.
    */
   translate(schema: Schema | TSchema): Schema {
-    const translated = this.#keywordsOf(schema);
+    const translated = this.#translateKeywords(schema);
     const { title } = translated;
     if (title === undefined) return translated;
-    if (!Bun.deepEquals(this.#named.get(title) ?? translated, translated))
+    if (!Bun.deepEquals(this.#byTitle.get(title) ?? translated, translated))
       throw new Error(`two different schemas have the title '${title}'`);
-    this.#named.set(title, translated);
+    this.#byTitle.set(title, translated);
     return { $ref: `#/components/schemas/${title}` };
   }
 
   byName(): Readonly<Record<string, Schema>> {
-    return Object.fromEntries([...this.#named].toSorted(([a], [b]) => (a < b ? -1 : 1)));
+    return Object.fromEntries([...this.#byTitle].toSorted(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  #keywordsOf({ const: constant, examples, patternProperties, anyOf, ...same }: Schema): Schema {
-    const { items, properties } = same;
-    const values = Object.values(patternProperties ?? {})[0] ?? same.additionalProperties;
+  #translateKeywords({
+    const: constant,
+    examples,
+    patternProperties,
+    anyOf,
+    ...otherKeywords
+  }: Schema): Schema {
+    const { items, properties } = otherKeywords;
+    const values = Object.values(patternProperties ?? {})[0] ?? otherKeywords.additionalProperties;
     const fields = Object.entries(properties ?? {}).map(([name, each]) => [name, this.translate(each)]);
     return {
-      ...(anyOf && this.#union(anyOf)),
+      ...(anyOf && this.#translateUnion(anyOf)),
       // Copying the entries drops TypeBox's symbol keys.
-      ...Object.fromEntries(Object.entries(same)),
+      ...Object.fromEntries(Object.entries(otherKeywords)),
       ...(constant !== undefined && { enum: [constant] }),
       ...(examples && { example: examples[0] }),
       ...(items && { items: this.translate(items) }),
@@ -70,17 +76,17 @@ export class Components {
     };
   }
 
-  #union(all: readonly Schema[]): Schema {
+  #translateUnion(all: readonly Schema[]): Schema {
     // Elysia also accepts an integer as text. That alternative is omitted, because readers of the document
     // need not know about it.
     const options = all.filter(({ type, format }) => type !== "null" && format !== "integer");
-    const joined = this.#joined(options);
+    const joined = this.#combineAlternatives(options);
     if (!all.some(({ type }) => type === "null")) return joined;
     if (joined.type === undefined) return { anyOf: [...(joined.anyOf ?? [joined]), ONLY_NULL] };
     return { ...joined, nullable: true, ...(joined.enum && { enum: [...joined.enum, null] }) };
   }
 
-  #joined(options: readonly Schema[]): Schema {
+  #combineAlternatives(options: readonly Schema[]): Schema {
     const [first = {}] = options;
     if (options.length === 1) return this.translate(first);
     if (options.every((each) => each.const !== undefined && each.type === first.type))

@@ -4,17 +4,17 @@ import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { t } from "elysia";
 import { LossOfferSchema } from "../failover/failover-documents.ts";
-import type { Need } from "../http/access.ts";
+import type { AccessRequirement } from "../http/access.ts";
 import { type Endpoint, plain } from "../http/endpoint.ts";
 import { GROUPS } from "../http/groups.ts";
-import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
+import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { conflict } from "../http/problem.ts";
 import { Components } from "./openapi-schema.ts";
 import { splitRoute } from "./route-table.ts";
 import { hasEtag } from "./router.ts";
 
-const EXAMPLE = conflict("member-unknown", "No member has this name.", "Members are: m1, m2, m3.");
+const EXAMPLE_PROBLEM = conflict("member-unknown", "No member has this name.", "Members are: m1, m2, m3.");
 
 /** The schema of `ProblemDocument`, for the OpenAPI document. */
 const ProblemSchema = t.Object(
@@ -32,13 +32,13 @@ const ProblemSchema = t.Object(
       t.Boolean({ description: "An earlier step of the request was carried out, and stays" }),
     ),
   },
-  { title: "Problem", examples: [EXAMPLE.toDocument()] },
+  { title: "Problem", examples: [EXAMPLE_PROBLEM.toDocument()] },
 );
 
 const INTRODUCTION = `Manages a highly available PostgreSQL cluster. Every member answers.
 
 **Requests from this page change this cluster.** To send one: **Authorize** with a token, open an operation, **Try it out**, **Execute**. An error has a hint for people and a \`code\` for programs. Longer work answers 202 with an operation, whose progress \`/v1/operations/{id}\` shows.`;
-const WHERE_TOKENS_ARE =
+const TOKEN_HELP =
   "`guacamole form` printed the first token. `guacamole token create NAME --scope viewer` on a member's host creates another. This page forgets the token when you leave it.";
 const LICENSE = { name: "Apache-2.0", url: "https://www.apache.org/licenses/LICENSE-2.0" };
 
@@ -46,10 +46,12 @@ const LICENSE = { name: "Apache-2.0", url: "https://www.apache.org/licenses/LICE
 const SUMMARY_LENGTH_MAX = 100;
 
 const optionalText = (description: string) => t.Optional(t.String({ description }));
-const KEY = { "idempotency-key": optionalText("Repeating a request with the same key takes effect once") };
-const OF_SPEC = {
+const IDEMPOTENCY_KEY_HEADER = {
+  "idempotency-key": optionalText("Repeating a request with the same key takes effect once"),
+};
+const SPEC_CHANGE_HEADERS = {
   "if-match": optionalText("The ETag of the version that you want to change"),
-  [KEEP_PROTECTIONS]: optionalText(
+  [KEEP_PROTECTIONS_HEADER]: optionalText(
     "`true`: refuse a change that ends archiving, or another protection of the data, or that locks a role out of the poolers",
   ),
 };
@@ -58,7 +60,7 @@ const answerHeader = (description: string) => ({ description, required: true, sc
 const ETAG = { ETag: answerHeader("The version of the spec. Send it as If-Match to change only this one") };
 const LOCATION = { Location: answerHeader("The path of the operation, which shows the progress") };
 
-const MEANINGS: Readonly<Record<string, string>> = {
+const STATUS_DESCRIPTIONS: Readonly<Record<string, string>> = {
   201: "Created",
   202: "Started",
   503: "The check failed",
@@ -106,7 +108,7 @@ function describeApi(endpoints: readonly Endpoint[], version: string): object {
     security: [{ token: [] }],
     paths,
     components: {
-      securitySchemes: { token: { type: "http", scheme: "bearer", description: WHERE_TOKENS_ARE } },
+      securitySchemes: { token: { type: "http", scheme: "bearer", description: TOKEN_HELP } },
       schemas: schemas.byName(),
     },
   };
@@ -121,9 +123,9 @@ function operationId(method: string, path: string): string {
   return method.toLowerCase() + words.map((word) => word.charAt(0).toUpperCase() + word.slice(1)).join("");
 }
 
-const needsToken = (scope: Need): boolean => scope !== "none" && scope !== "local";
+const needsToken = (scope: AccessRequirement): boolean => scope !== "none" && scope !== "local";
 
-function scopeSentence(scope: Need): string {
+function scopeSentence(scope: AccessRequirement): string {
   if (scope === "none") return "*Needs no token.*";
   if (scope === "local")
     return "*Only over the Unix socket on the member's own host, where no token is needed.*";
@@ -131,13 +133,17 @@ function scopeSentence(scope: Need): string {
 }
 
 function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endpoint, schemas: Components) {
-  const header = { ...(takesKey && KEY), ...(kind === "specChange" && OF_SPEC), ...headers };
-  return Object.entries({ header, path: params, query }).flatMap(([place, fields]) => {
+  const header = {
+    ...(takesKey && IDEMPOTENCY_KEY_HEADER),
+    ...(kind === "specChange" && SPEC_CHANGE_HEADERS),
+    ...headers,
+  };
+  return Object.entries({ header, path: params, query }).flatMap(([location, fields]) => {
     const required: readonly string[] = t.Object(fields).required ?? [];
     return Object.entries<TSchema>(fields).map(([name, { description, examples, ...schema }]) => ({
       // Endpoint declarations have header names in lower case, and the document capitalizes them.
-      name: place === "header" ? name.replaceAll(/\b[a-z]/g, (letter) => letter.toUpperCase()) : name,
-      in: place,
+      name: location === "header" ? name.replaceAll(/\b[a-z]/g, (letter) => letter.toUpperCase()) : name,
+      in: location,
       description,
       required: required.includes(name),
       example: examples?.[0],
@@ -151,7 +157,7 @@ function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: C
     // An empty body is treated as `{}`, so by default a body is required only if `{}` is invalid.
     required: needsBody ?? !Value.Check(body, {}),
     content: {
-      "application/json": { schema: schemas.translate(body), examples: severalExamples(body.examples) },
+      "application/json": { schema: schemas.translate(body), examples: namedExamplesOf(body.examples) },
       ...(takes === "text" && { "text/plain": { schema: { type: "string" } } }),
     },
   };
@@ -161,7 +167,7 @@ function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: C
  * Returns the examples to choose from, each labelled with its own JSON text. Returns undefined for fewer than
  * two examples, because a single example is part of the schema.
  */
-function severalExamples(examples: readonly unknown[] = []): object | undefined {
+function namedExamplesOf(examples: readonly unknown[] = []): object | undefined {
   if (examples.length < 2) return undefined;
   const named = examples.map((value, at) => {
     const text = JSON.stringify(value);
@@ -181,7 +187,7 @@ function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Compon
       ...(schema && { "application/json": { schema: schemas.translate(schema) } }),
       ...(produces && { [produces]: { schema: { type: "string", format } } }),
     };
-    const description = MEANINGS[status] ?? "Done";
+    const description = STATUS_DESCRIPTIONS[status] ?? "Done";
     return [status, { description, ...(Object.keys(headers).length > 0 && { headers }), content }];
   });
   return Object.fromEntries(responses);

@@ -1,5 +1,5 @@
 import type { Clock } from "../../base/clock.ts";
-import { countEntries, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import { countEntries, parseJson, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
 import { decodeText } from "../../base/plain-text.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BodyLimits } from "../http/body-limits.ts";
@@ -13,7 +13,7 @@ import { ApiProblem, invalidInput } from "../http/problem.ts";
 const BODY_DEADLINE_MS = 30_000;
 
 /** The format and the limits of the body that a route accepts from a caller. */
-export interface TakenBody {
+export interface AcceptedBody {
   readonly takes?: Endpoint["takes"];
   readonly limits: BodyLimits;
 }
@@ -28,13 +28,13 @@ export interface JsonBody {
  * Calls `readJsonBody` with a time limit.
  * @throws {ApiProblem} 408 if the limit is reached, and whatever `readJsonBody` throws.
  */
-export async function readInTime(
+export async function readBodyWithDeadline(
   { clock }: { readonly clock: Clock },
   request: Request,
-  taken: TakenBody,
+  accepted: AcceptedBody,
 ): Promise<JsonBody> {
   try {
-    return await within(readJsonBody(request, taken), BODY_DEADLINE_MS, { clock, what: "the body" });
+    return await within(readJsonBody(request, accepted), BODY_DEADLINE_MS, { clock, what: "the body" });
   } catch (error) {
     if (!(error instanceof DeadlineExceeded)) throw error;
     throw new ApiProblem({
@@ -52,7 +52,7 @@ export async function readInTime(
  * @throws {ApiProblem} 413 if the body is too large (even without a Content-Length), 415 if it has another
  * content type, 400 if it is invalid or nested too deeply, and 422 if it is not an object.
  */
-async function readJsonBody(request: Request, { takes, limits }: TakenBody): Promise<JsonBody> {
+async function readJsonBody(request: Request, { takes, limits }: AcceptedBody): Promise<JsonBody> {
   if (Number(request.headers.get("content-length") ?? 0) > limits.bytes) throw tooLarge(limits, "bytes");
   const text = await readBounded(request, limits);
   if (text.trim() === "") return { text: "{}", value: {} };
@@ -85,7 +85,7 @@ function parseBody(text: string, limits: BodyLimits): unknown {
     throw new ApiProblem({
       status: 400,
       code: "body-too-deep",
-      detail: `The body ${TOO_DEEP}; nothing was done.`,
+      detail: `The body ${TOO_DEEP_MESSAGE}; nothing was done.`,
       hint: "No request has that many lists and objects inside each other. /openapi.json describes the expected request.",
     });
   }

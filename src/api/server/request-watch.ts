@@ -52,7 +52,7 @@ export class Attempt {
   }
 
   get address(): string | null {
-    return this.learnAddress();
+    return this.captureAddress();
   }
 
   /**
@@ -60,7 +60,7 @@ export class Attempt {
    * it is not done for every request. It must happen before the first `await`, because a closed connection
    * has no address.
    */
-  learnAddress(): string | null {
+  captureAddress(): string | null {
     if (this.#address === undefined) {
       const address = this.#addressOf();
       this.#address = address === null ? null : plainAddress(address);
@@ -70,18 +70,18 @@ export class Attempt {
 }
 
 /** The fields of an attempt that are recorded. */
-type Recorded = Pick<Attempt, "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body">;
+type RecordedAttempt = Pick<Attempt, "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body">;
 
-const REFUSED = "audit.refused";
+const REFUSED_EVENT = "audit.refused";
 /** The text that is recorded in place of a request if the connection failed before it sent one. */
 const HANDSHAKE = "TLS handshake";
 /** The codes of refusals that are not recorded, because the request was for a route that does not exist. */
-const MEANT_FOR_NOBODY: ReadonlySet<string> = new Set(["path-unknown", "method-not-allowed"]);
+const UNKNOWN_ROUTE_CODES: ReadonlySet<string> = new Set(["path-unknown", "method-not-allowed"]);
 /**
  * The codes of refusals that are counted as an attempt to guess a token. A request without a token is not
  * counted.
  */
-const GUESSES: ReadonlySet<string> = new Set([
+const TOKEN_GUESS_CODES: ReadonlySet<string> = new Set([
   "token-invalid",
   "token-expired",
   "join-token-unknown",
@@ -91,17 +91,17 @@ const GUESSES: ReadonlySet<string> = new Set([
  * The codes for a genuine console ticket that is no longer valid. Such a ticket is not a guess, but a
  * forgotten browser tab may send it repeatedly.
  */
-const STALE_TICKETS: ReadonlySet<string> = new Set(["ticket-expired", "session-ended"]);
+const STALE_TICKET_CODES: ReadonlySet<string> = new Set(["ticket-expired", "session-ended"]);
 
 /**
  * Inspects every response before it is sent. It records refusals, logs changes, and answers 429 for a while
  * after several invalid tokens from one address. Valid tokens still work from such an address, because
  * several clients may share it.
  */
-export class RequestWatch {
+export class RequestAuditor {
   readonly #ports: ApiPorts;
-  readonly #failed = new FailedAuthentication();
-  readonly #unknown = new FailedAuthentication();
+  readonly #invalidTokens = new FailedAuthentication();
+  readonly #anonymousRefusals = new FailedAuthentication();
   readonly remembered = new RememberedAttempts();
 
   constructor(ports: ApiPorts) {
@@ -112,23 +112,23 @@ export class RequestWatch {
    * Audits a request and its response. Returns the response to send, which is `answer`, or 429 after too many
    * attempts.
    */
-  async see(attempt: Attempt, answer: Response): Promise<Response> {
+  async audit(attempt: Attempt, answer: Response): Promise<Response> {
     const { status } = answer;
     if (status < 400) {
       if (attempt.isWrite && !attempt.isRoutine) this.#log("audit.change", attempt, status, null);
-      else if (attempt.isSecret) this.#remember("audit.read", attempt, status, null);
+      else if (attempt.isSecret) this.#recordAndLog("audit.read", attempt, status, null);
       return answer;
     }
     if ((!attempt.isWrite || attempt.isRoutine) && status !== 401 && status !== 403) return answer;
     const code = await codeOf(answer);
-    if (code === null || MEANT_FOR_NOBODY.has(code)) return answer;
-    const limited = this.#limit(attempt, code);
-    const by = STALE_TICKETS.has(code) ? null : attempt.by;
+    if (code === null || UNKNOWN_ROUTE_CODES.has(code)) return answer;
+    const limited = this.#countGuess(attempt, code);
+    const by = STALE_TICKET_CODES.has(code) ? null : attempt.by;
     if (limited === null && this.#isWorthRecording({ by, address: attempt.address }))
-      this.#remember(REFUSED, attempt, status, code);
+      this.#recordAndLog(REFUSED_EVENT, attempt, status, code);
     // The rate limit is recorded only once per address and minute, so that the attempts cannot fill the audit
     // trail and the log.
-    if (limited?.isFirst === true) this.#remember(REFUSED, attempt, 429, "too-many-attempts");
+    if (limited?.isFirst === true) this.#recordAndLog(REFUSED_EVENT, attempt, 429, "too-many-attempts");
     return limited === null ? answer : tooManyAttempts(limited.retryAfterMs).toResponse();
   }
 
@@ -136,7 +136,7 @@ export class RequestWatch {
    * Records a connection whose client certificate was rejected. The records are limited per address, as for
    * other unauthenticated clients.
    */
-  turnedAway(from: string, why: () => string): void {
+  recordRejectedConnection(from: string, why: () => string): void {
     const address = plainAddress(from);
     const attempt = {
       address,
@@ -148,55 +148,55 @@ export class RequestWatch {
       body: null,
     };
     if (this.#isWorthRecording(attempt))
-      this.#remember(REFUSED, { ...attempt, why: why() }, null, "certificate-invalid");
+      this.#recordAndLog(REFUSED_EVENT, { ...attempt, why: why() }, null, "certificate-invalid");
   }
 
   /**
    * Records a change in this member's own audit trail, because its audit entry was not committed to the Raft
    * log. See `Call.onUncommitted`.
    */
-  uncommitted({ by, asked }: Author, cause: string): void {
+  recordUncommitted({ by, asked }: Author, cause: string): void {
     const { address, request, reason, callerName = null } = asked;
     const byName = this.#nameOf({ by, byName: callerName });
     const why = `recorded on ${this.#ports.name}: ${cause}`;
     const change = { reason: reason ?? null };
-    this.#keep({ by, byName, address, request, named: [], status: null, code: null, why, change });
+    this.#record({ by, byName, address, request, named: [], status: null, code: null, why, change });
     this.#ports.log.warn("audit.not-recorded", { request, by, byName, address, why: cause });
   }
 
-  #limit({ address }: Attempt, code: string) {
-    if (address === null || !GUESSES.has(code)) return null;
-    return this.#failed.note(address, this.#ports.clock.nowMs());
+  #countGuess({ address }: Attempt, code: string) {
+    if (address === null || !TOKEN_GUESS_CODES.has(code)) return null;
+    return this.#invalidTokens.record(address, this.#ports.clock.nowMs());
   }
 
   /**
    * Decides whether a refusal is recorded. For unauthenticated clients, only the first few refusals per
    * address and minute are, because a scanner causes very many.
    */
-  #isWorthRecording({ by, address }: Pick<Recorded, "by" | "address">): boolean {
+  #isWorthRecording({ by, address }: Pick<RecordedAttempt, "by" | "address">): boolean {
     if (by !== null || address === null) return true;
-    return this.#unknown.note(address, this.#ports.clock.nowMs()) === null;
+    return this.#anonymousRefusals.record(address, this.#ports.clock.nowMs()) === null;
   }
 
-  #remember(event: string, attempt: Recorded, status: number | null, code: string | null): void {
+  #recordAndLog(event: string, attempt: RecordedAttempt, status: number | null, code: string | null): void {
     const { address, request, by, why, body } = attempt;
-    const named = code === null ? [] : namedIn(body);
-    this.#keep({ by, byName: this.#nameOf(attempt), address, request, named, status, code, why });
+    const named = code === null ? [] : fieldPathsIn(body);
+    this.#record({ by, byName: this.#nameOf(attempt), address, request, named, status, code, why });
     this.#log(event, attempt, status, code);
   }
 
-  #keep(record: Omit<RememberedAttempt, "id" | "atMs">): void {
+  #record(record: Omit<RememberedAttempt, "id" | "atMs">): void {
     const remembered = this.remembered.add({ ...record, atMs: this.#ports.clock.wallMs() });
     this.#ports.onAttempt?.(describeAttempt(remembered, this.#ports.name));
   }
 
-  #log(event: string, attempt: Recorded, status: number | null, code: string | null): void {
+  #log(event: string, attempt: RecordedAttempt, status: number | null, code: string | null): void {
     const { address, request, by, why } = attempt;
     const fields = { by, byName: this.#nameOf(attempt), address, request, status, code };
     this.#ports.log.info(event, why === null ? fields : { ...fields, why });
   }
 
-  #nameOf({ by, byName }: Pick<Recorded, "by" | "byName">): string | null {
+  #nameOf({ by, byName }: Pick<RecordedAttempt, "by" | "byName">): string | null {
     return this.#ports.consensus()?.state.tokens.find(({ id }) => id === by)?.name ?? byName;
   }
 }
@@ -219,14 +219,14 @@ function tooManyAttempts(retryAfterMs: number): ApiProblem {
 }
 
 /** Returns the paths of the fields in a body. The values are left out, because they may be secrets. */
-function namedIn(body: object | null): readonly string[] {
+function fieldPathsIn(body: object | null): readonly string[] {
   const names = pathsIn(body, "").take(NAMES_MAX).toArray();
   return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
 }
 
 function* pathsIn(value: unknown, path: string): Generator<string> {
   let isLeaf = true;
-  for (const [inner, each] of partsOf(value, path)) {
+  for (const [inner, each] of childrenOf(value, path)) {
     isLeaf = false;
     yield* pathsIn(each, inner);
   }
@@ -237,7 +237,7 @@ function* pathsIn(value: unknown, path: string): Generator<string> {
  * Yields the items of an array or the fields of an object with their paths. They are yielded one at a time,
  * because only the first few of possibly millions are needed.
  */
-function* partsOf(value: unknown, path: string): Generator<readonly [string, unknown]> {
+function* childrenOf(value: unknown, path: string): Generator<readonly [string, unknown]> {
   if (Array.isArray(value)) for (const [index, each] of value.entries()) yield [`${path}[${index}]`, each];
   else if (typeof value === "object" && value !== null)
     for (const name of Object.keys(value))

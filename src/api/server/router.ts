@@ -53,7 +53,7 @@ function appOf(
   // because also encoding each response by its schema would take half of a request's time.
   const app = new Elysia({ normalize: false, encodeSchema: false });
   const { method, path } = splitRoute(endpoint.route);
-  const usualStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
+  const defaultStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
   const schemas = schemasOf(endpoint);
   app.route(
     method,
@@ -75,7 +75,7 @@ function appOf(
       };
       const answer = await inSteps(async (onChange) => endpoint.handle({ ...call, onChange }));
       if (answer instanceof Response) return answer;
-      set.status = reply.status ?? usualStatus;
+      set.status = reply.status ?? defaultStatus;
       Object.assign(set.headers, reply.headers, sendsEtag ? { etag: reply.etag } : {});
       return answer;
     },
@@ -84,8 +84,9 @@ function appOf(
       ...(endpoint.answers && { response: copiesOf(endpoint.answers) }),
       error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
         if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
-        const named = error.type === "property" ? outOfRange(schemas, { params, query, body }) : null;
-        return (named ?? explainInvalid(error, ports.log)).toResponse();
+        const rangeProblem =
+          error.type === "property" ? explainOutOfRange(schemas, { params, query, body }) : null;
+        return (rangeProblem ?? explainInvalid(error, ports.log)).toResponse();
       },
     },
   );
@@ -100,8 +101,10 @@ function appOf(
 export function hasEtag({ kind, route }: Endpoint, all: readonly Endpoint[]): boolean {
   if (kind !== "read") return kind === "specChange";
   const { path } = splitRoute(route);
-  const changed = all.flatMap((each) => (each.kind === "specChange" ? [splitRoute(each.route).path] : []));
-  return changed.some((each) => each === path || each.startsWith(`${path}/:`));
+  const specChangePaths = all.flatMap((each) =>
+    each.kind === "specChange" ? [splitRoute(each.route).path] : [],
+  );
+  return specChangePaths.some((each) => each === path || each.startsWith(`${path}/:`));
 }
 
 function schemasOf({ params, query, headers, body }: Endpoint) {
@@ -117,7 +120,7 @@ function schemasOf({ params, query, headers, body }: Endpoint) {
  * Returns a problem that names the field whose integer is out of range, or null. Elysia checks the range of
  * an integer that arrives as text while it converts the text, and its own error names no field.
  */
-function outOfRange(
+function explainOutOfRange(
   schemas: Readonly<Record<string, TSchema>>,
   sent: Readonly<Record<string, unknown>>,
 ): ApiProblem | null {

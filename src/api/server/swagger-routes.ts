@@ -3,7 +3,7 @@ import swaggerScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "f
 import { plain } from "../http/endpoint.ts";
 import { page } from "../http/page.ts";
 
-const HEAD = `<link rel="icon" href="/swagger/icon.svg">
+const EXTRA_HEAD_HTML = `<link rel="icon" href="/swagger/icon.svg">
 <style>
 .swagger-ui .info { margin: 30px 0 20px; }
 .swagger-ui .scheme-container { padding: 15px 0; }
@@ -19,7 +19,7 @@ const SCRIPTS = `<script src="/swagger/swagger-ui-bundle.js"></script>
  * The script that starts Swagger UI. It shows requests as examples, and responses as their fields with
  * descriptions.
  */
-const START = `SwaggerUIBundle({
+const START_SCRIPT = `SwaggerUIBundle({
   url: "/openapi.json",
   dom_id: "#swagger-ui",
   deepLinking: true,
@@ -55,11 +55,11 @@ const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">
  * another host. The page itself needs no token, but the API requests that it sends do.
  */
 export const swaggerRoutes = [
-  file("/swagger", renderPage, "text/html; charset=utf-8"),
-  file("/swagger/start.js", START, "text/javascript; charset=utf-8"),
-  file("/swagger/icon.svg", ICON, "image/svg+xml"),
-  file("/swagger/swagger-ui-bundle.js", Bun.file(swaggerScript), "text/javascript; charset=utf-8"),
-  file("/swagger/swagger-ui.css", Bun.file(swaggerStyle), "text/css; charset=utf-8"),
+  staticFileRoute("/swagger", renderPage, "text/html; charset=utf-8"),
+  staticFileRoute("/swagger/start.js", START_SCRIPT, "text/javascript; charset=utf-8"),
+  staticFileRoute("/swagger/icon.svg", ICON, "image/svg+xml"),
+  staticFileRoute("/swagger/swagger-ui-bundle.js", Bun.file(swaggerScript), "text/javascript; charset=utf-8"),
+  staticFileRoute("/swagger/swagger-ui.css", Bun.file(swaggerStyle), "text/css; charset=utf-8"),
 ];
 
 /**
@@ -79,12 +79,12 @@ async function renderPage(): Promise<string> {
   const rendered = await plugin.handle(new Request("http://localhost/swagger"));
   return new HTMLRewriter()
     .on("script", { element: (script) => void script.remove() })
-    .on("head", { element: (head) => void head.append(HEAD, { html: true }) })
+    .on("head", { element: (head) => void head.append(EXTRA_HEAD_HTML, { html: true }) })
     .on("body", { element: (body) => void body.append(SCRIPTS, { html: true }) })
     .transform(await rendered.text());
 }
 
-function file(path: string, content: string | Blob | (() => Promise<string>), type: string) {
+function staticFileRoute(path: string, content: string | Blob | (() => Promise<string>), type: string) {
   return plain(`GET ${path}`, {
     scope: "none",
     group: null,

@@ -4,16 +4,16 @@
 
 import { renderBytes } from "../../base/byte-size.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { Following } from "../../cluster/site/following.ts";
-import { howToCompare, whyUncompared } from "../../cluster/site/judge-source.ts";
+import type { StandbyClusterState } from "../../cluster/site/following.ts";
+import { describeCompareRemedy, describeUncomparedWal } from "../../cluster/site/judge-source.ts";
 import type { Link } from "../../cluster/site/link.ts";
-import { otherData } from "../../cluster/site/site-major.ts";
-import { unlinkedOf } from "../../cluster/site/unlinked.ts";
+import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
+import { removedLinksOf } from "../../cluster/site/unlinked.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
-import { describeMajorsApart } from "./describe-majors-apart.ts";
-import { describeLastTrial } from "./describe-readiness.ts";
+import { describeMajorMismatch } from "./describe-majors-apart.ts";
+import { describeLastReadinessTest } from "./describe-readiness.ts";
 import type { SiteDocument } from "./site-documents.ts";
 
 /** Returns the site document. Null if the cluster is not a standby cluster, and has no link. */
@@ -21,50 +21,64 @@ export function describeSite(snapshot: ClusterSnapshot, wallMs: number): SiteDoc
   const { following, link } = snapshot.state;
   const site =
     following != null
-      ? describeFollowing(snapshot, following, wallMs)
+      ? describeAsStandbyCluster(snapshot, following, wallMs)
       : link == null
         ? null
-        : describeWriting(snapshot, link);
-  const apart = describeMajorsApart(snapshot);
+        : describeAsPrimarySite(snapshot, link);
+  const majorMismatch = describeMajorMismatch(snapshot);
   if (site === null) return null;
-  const readiness = describeLastTrial(snapshot);
-  if (apart === null) return { ...site, ...(readiness && { readiness }) };
-  return { ...site, isStreaming: false, lagBytes: null, problem: apart.text, text: apart.text };
+  const readiness = describeLastReadinessTest(snapshot);
+  if (majorMismatch === null) return { ...site, ...(readiness && { readiness }) };
+  return {
+    ...site,
+    isStreaming: false,
+    lagBytes: null,
+    problem: majorMismatch.text,
+    text: majorMismatch.text,
+  };
 }
 
-function describeFollowing(snapshot: ClusterSnapshot, following: Following, wallMs: number): SiteDocument {
+function describeAsStandbyCluster(
+  snapshot: ClusterSnapshot,
+  following: StandbyClusterState,
+  wallMs: number,
+): SiteDocument {
   const { state } = snapshot;
   const { headId, address, history, halt, ending } = following;
   const head = memberName(state, headId);
   const other = state.link?.other?.name ?? null;
   const status = isUnreachable(snapshot, headId) ? null : statusOf(snapshot, headId);
   const standby = status?.postgres.kind === "standby" ? status.postgres : null;
-  const look = status?.source;
+  const probe = status?.source;
   const receiver = standby?.walReceiver;
   const isSilent = receiver?.silentMs !== undefined;
   const isStreaming = status === null ? null : receiver?.status === "streaming" && !isSilent;
-  const found = look?.primary ?? null;
+  const sourcePrimary = probe?.primary ?? null;
   // The probe is some seconds old, so the source's position is compared with the WAL that had been received
   // at that time.
-  const receivedLsn = found?.timeline === history.timeline ? look?.receivedLsn : undefined;
-  const lagBytes = found === null || receivedLsn === undefined ? null : Math.max(0, found.lsn - receivedLsn);
-  const hosts = look?.hosts.map((each) => `${each.address}: ${each.problem ?? `a ${each.state}`}`).join("; ");
+  const receivedLsn = sourcePrimary?.timeline === history.timeline ? probe?.receivedLsn : undefined;
+  const lagBytes =
+    sourcePrimary === null || receivedLsn === undefined ? null : Math.max(0, sourcePrimary.lsn - receivedLsn);
+  const hosts = probe?.hosts
+    .map((each) => `${each.address}: ${each.problem ?? `a ${each.state}`}`)
+    .join("; ");
   const why =
     status === null
       ? `${head} does not answer`
-      : look !== undefined && found === null
+      : probe !== undefined && sourcePrimary === null
         ? `${head} finds no host of the source that accepts writes (${hosts})`
-        : found !== null && found.timeline < history.timeline
-          ? `${found.address} is on timeline ${found.timeline}, but this site is already on timeline ${history.timeline}`
-          : found !== null && found.systemIdentifier !== state.systemIdentifier
-            ? `${found.address} is a different database cluster: its system identifier is ${found.systemIdentifier}`
+        : sourcePrimary !== null && sourcePrimary.timeline < history.timeline
+          ? `${sourcePrimary.address} is on timeline ${sourcePrimary.timeline}, but this site is already on timeline ${history.timeline}`
+          : sourcePrimary !== null && sourcePrimary.systemIdentifier !== state.systemIdentifier
+            ? `${sourcePrimary.address} is a different database cluster: its system identifier is ${sourcePrimary.systemIdentifier}`
             : `${head} is not streaming: ${isSilent ? "the source is not responding" : (status.detail ?? status.reason)}`;
   const problem = halt ?? (isStreaming === true || ending !== null ? null : why);
-  const whom =
+  const sourceText =
     other === null
       ? (address ?? "its source")
       : `the site ${other}${address === null ? "" : ` (${address})`}`;
-  const how = problem ?? `${head} streams${lagBytes === null ? "" : `, ${renderBytes(lagBytes)} behind`}`;
+  const streamText =
+    problem ?? `${head} streams${lagBytes === null ? "" : `, ${renderBytes(lagBytes)} behind`}`;
   return {
     role: ending === null ? "standby" : "promoting",
     other,
@@ -73,25 +87,29 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
     head,
     isStreaming,
     lagBytes,
-    heardAgoMs: look?.lastFound === undefined ? null : Math.max(0, wallMs - look.lastFound.atMs),
+    heardAgoMs: probe?.lastFound === undefined ? null : Math.max(0, wallMs - probe.lastFound.atMs),
     problem,
     text:
       ending !== null
-        ? `This site has stopped replicating from ${whom}, and is being promoted.`
+        ? `This site has stopped replicating from ${sourceText}, and is being promoted.`
         : halt === undefined
-          ? `This site is a standby cluster of ${whom}: ${how}.`
-          : `This site has stopped replicating from ${whom}: ${halt}. 'guacamole site promote' makes this site writable with its own data; 'guacamole site set --anew' discards that data and clones the source again.`,
+          ? `This site is a standby cluster of ${sourceText}: ${streamText}.`
+          : `This site has stopped replicating from ${sourceText}: ${halt}. 'guacamole site promote' makes this site writable with its own data; 'guacamole site set --anew' discards that data and clones the source again.`,
   };
 }
 
-function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
+function describeAsPrimarySite(snapshot: ClusterSnapshot, link: Link): SiteDocument {
   const { leaderId } = snapshot.raft;
-  const seen = leaderId === null ? undefined : statusOf(snapshot, leaderId)?.link;
+  const linkStatus = leaderId === null ? undefined : statusOf(snapshot, leaderId)?.link;
   const other = link.other?.name ?? null;
-  const lagBytes = seen?.lagBytes ?? null;
+  const lagBytes = linkStatus?.lagBytes ?? null;
   const problem =
-    other === null ? null : seen === undefined ? "no member has reported on the link" : seen.problem;
-  const how =
+    other === null
+      ? null
+      : linkStatus === undefined
+        ? "no member has reported on the link"
+        : linkStatus.problem;
+  const streamText =
     problem ?? (lagBytes === null ? "it is not streaming" : `it streams, ${renderBytes(lagBytes)} behind`);
   const isCeded = link.own.offer !== null;
   return {
@@ -100,31 +118,35 @@ function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
     hosts: [...(link.other?.postgresAddresses ?? [])],
     source: null,
     head: null,
-    isStreaming: other === null || seen === undefined ? null : lagBytes !== null,
+    isStreaming: other === null || linkStatus === undefined ? null : lagBytes !== null,
     lagBytes,
-    heardAgoMs: seen?.heardAgoMs ?? null,
+    heardAgoMs: linkStatus?.heardAgoMs ?? null,
     problem,
     text:
       other === null
         ? "A link token for a standby cluster was created, and no site has used it."
         : isCeded
           ? `This site has stopped its primary for a site switchover to ${other}, and is waiting for that site's answer${problem === null ? "" : `: ${problem}`}.`
-          : `The site ${other} is this site's standby cluster: ${how}.`,
+          : `The site ${other} is this site's standby cluster: ${streamText}.`,
   };
 }
 
 /** Returns the warnings about the source, the linked site, and the sites that were unlinked. */
-export function describeSiteTroubles(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
-  return [...describeRivals(snapshot), ...describeStream(snapshot, wallMs), ...describeUncompared(snapshot)];
+export function describeSiteWarnings(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
+  return [
+    ...describeRivals(snapshot),
+    ...describeStream(snapshot, wallMs),
+    ...describeUncomparedSource(snapshot),
+  ];
 }
 
 function describeRivals(snapshot: ClusterSnapshot): Warning[] {
   const { leaderId } = snapshot.raft;
   const rivals = (leaderId === null ? null : statusOf(snapshot, leaderId))?.rivalSites ?? [];
-  return unlinkedOf(snapshot.state).flatMap(({ link: { id, other } }) => {
+  return removedLinksOf(snapshot.state).flatMap(({ link: { id, other } }) => {
     const sign = rivals.find(({ linkId }) => linkId === id)?.sign;
     if (sign === undefined) return [];
-    const what =
+    const evidenceText =
       sign === "writes"
         ? "has a primary of its own"
         : "has removed the link too, which only a site with a primary can do";
@@ -132,7 +154,7 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
       code: "unlinked-site-writes",
       about: id,
       reporters: [],
-      text: `The site ${other.name}, which was unlinked from this one, ${what}. Both may accept writes, so their data can diverge (split brain).`,
+      text: `The site ${other.name}, which was unlinked from this one, ${evidenceText}. Both may accept writes, so their data can diverge (split brain).`,
       hint: "If that is a mistake, move the clients to one site, save what only the other has, and stop its hosts. If the two should be independent, run 'guacamole confirm unlinked-site'.",
     };
   });
@@ -142,14 +164,16 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
  * Warns if the login may not read the source's WAL files. Such a login is refused for a new standby cluster,
  * but this cluster may be older than that check, or the grant may have been revoked.
  */
-function describeUncompared(snapshot: ClusterSnapshot): Warning[] {
+function describeUncomparedSource(snapshot: ClusterSnapshot): Warning[] {
   const { following } = snapshot.state;
   if (following?.source == null) return [];
   const primary = statusOf(snapshot, following.headId)?.source?.primary;
   if (primary?.hidesWal !== true) return [];
   const { user } = following.source;
-  const text = `${whyUncompared(user)}. Replication continues.`;
-  return [{ code: "source-uncompared", reporters: [], text, hint: howToCompare(user, primary.address) }];
+  const text = `${describeUncomparedWal(user)}. Replication continues.`;
+  return [
+    { code: "source-uncompared", reporters: [], text, hint: describeCompareRemedy(user, primary.address) },
+  ];
 }
 
 /**
@@ -169,10 +193,10 @@ function describeStream(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
     isChanging
   )
     return [];
-  const apart = describeMajorsApart(snapshot);
-  if (apart !== null) return [{ code: "site-not-streaming", reporters: [], ...apart }];
+  const majorMismatch = describeMajorMismatch(snapshot);
+  if (majorMismatch !== null) return [{ code: "site-not-streaming", reporters: [], ...majorMismatch }];
   const hint =
-    otherData(snapshot.state) !== null
+    differingSiteDataOf(snapshot.state) !== null
       ? "Its members serve reads, so save what you need first, for example with pg_dump."
       : site.role === "standby"
         ? "Check the source, and the network path to it. If it is lost, 'guacamole site promote --dry-run' shows what a promotion would lose."

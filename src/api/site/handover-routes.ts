@@ -5,59 +5,75 @@
 
 import { parseMemberName } from "../../base/ids.ts";
 import { OTHER_SITE_PREFIX } from "../../cluster/hba/hba-rule.ts";
-import { type PlacedSlot, placed, type SiteCopies } from "../../cluster/site/carried-slots.ts";
-import { wordOf } from "../../cluster/site/exchange.ts";
+import {
+  type PositionedSlot,
+  positionedSlotsOf,
+  type SiteSlotCopies,
+} from "../../cluster/site/carried-slots.ts";
+import { siteMessageOf } from "../../cluster/site/exchange.ts";
 import type { Link, OtherSite } from "../../cluster/site/link.ts";
-import { FRESH_TRIAL_MS, type HandoverNeeds, type Readiness } from "../../cluster/site/readiness.ts";
-import type { ClusterState, Reign } from "../../cluster/state.ts";
+import {
+  FRESH_TEST_MS_MAX,
+  type HandoverRequirements,
+  type Readiness,
+} from "../../cluster/site/readiness.ts";
+import type { ClusterState, EpochState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { type Carriage, judgeCarriage } from "../../decision/site/copy-slots.ts";
-import { lookUpPrice } from "../failover/look-up-price.ts";
-import { askHook } from "../failover/switchover-routes.ts";
+import { decideSlotTransfer, type SlotTransfer } from "../../decision/site/copy-slots.ts";
+import { lookUpImpact } from "../failover/look-up-price.ts";
+import { runBeforeSwitchoverHook } from "../failover/switchover-routes.ts";
 import { operation, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN } from "../http/price-document.ts";
+import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { conflict, outcomeProblem } from "../http/problem.ts";
-import { readSnapshot, requireConsensus, requireReign } from "../http/read-snapshot.ts";
+import { readSnapshot, requireConsensus, requireEpochState } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
-import { requireAdmitted } from "../http/submit.ts";
-import { describeMajorsApart } from "./describe-majors-apart.ts";
-import { describeTrial } from "./describe-readiness.ts";
-import { slotsToCarry } from "./handover-slots.ts";
-import { exchangeWith, plain } from "./link-client.ts";
-import { HandoverCheckSchema, HandoverRequestSchema, LEAVE_SLOTS } from "./link-documents.ts";
-import { needsOf } from "./site-needs.ts";
+import { requireNoConflictingOperation } from "../http/submit.ts";
+import { describeMajorMismatch } from "./describe-majors-apart.ts";
+import { describeReadinessTest } from "./describe-readiness.ts";
+import { slotsToTransfer } from "./handover-slots.ts";
+import { exchangeWith, sanitizedText } from "./link-client.ts";
+import { HandoverCheckSchema, HandoverRequestSchema, LEAVE_SLOTS_DESCRIPTION } from "./link-documents.ts";
+import { handoverRequirementsOf } from "./site-needs.ts";
 
 /**
  * How long a switchover waits for objections that resolve by themselves. The other site may only just have
  * started to replicate, or not have copied the latest role yet.
  */
-const PATIENCE_MS = 5_000;
+const OBJECTIONS_WAIT_MS_MAX = 5_000;
 /**
  * How long a switchover waits for the copies of logical slots. PostgreSQL's slot sync worker sleeps for up to
  * 30 seconds.
  */
-const SLOTS_PATIENCE_MS = 45_000;
+const SLOTS_WAIT_MS_MAX = 45_000;
 const POLL_MS = 200;
-const ANSWER_MS = 8_000;
+const ANSWER_MS_MAX = 8_000;
 
 export const handoverRoutes = [
   read("GET /v1/site/handover", {
     scope: "operator",
     group: "site",
     summary: "Check whether the standby cluster could take over now",
-    query: { leaveSlots: queryFlag(LEAVE_SLOTS) },
+    query: { leaveSlots: queryFlag(LEAVE_SLOTS_DESCRIPTION) },
     answers: { 200: HandoverCheckSchema },
     async show({ ports, query }) {
-      const { snapshot, other, objections, notices, carriage, trial } = await check(ports, [], true);
-      const isLeaving = query.leaveSlots === "true";
+      const { snapshot, other, objections, notices, slotTransfer, trial } = await checkHandover(
+        ports,
+        [],
+        true,
+      );
+      const isAbandoningSlots = query.leaveSlots === "true";
       return {
         site: other.name,
-        objections: [...objections, ...(isLeaving ? [] : objectionsOf(carriage))],
-        slots: [...carriage.carried],
-        notices: [...notices, ...noticesOf(snapshot.state), ...slotNotices(carriage, isLeaving)],
-        readiness: describeTrial(other.name, trial),
-        price: await lookUpPrice(ports, snapshot, { change: "handover" }),
+        objections: [...objections, ...(isAbandoningSlots ? [] : slotObjections(slotTransfer))],
+        slots: [...slotTransfer.carried],
+        notices: [
+          ...notices,
+          ...specNotices(snapshot.state),
+          ...slotNotices(slotTransfer, isAbandoningSlots),
+        ],
+        readiness: describeReadinessTest(other.name, trial),
+        price: await lookUpImpact(ports, snapshot, { change: "handover" }),
       };
     },
   }),
@@ -67,25 +83,30 @@ export const handoverRoutes = [
     summary: "Site switchover: swap the roles of the primary and standby clusters",
     description:
       "Send it to the primary cluster. No acknowledged commit is lost. The other site is asked first whether it is ready, and the hook `before-switchover` can refuse. Returns an operation, which ends when the other site accepts writes.",
-    query: DRY_RUN,
+    query: DRY_RUN_QUERY,
     body: HandoverRequestSchema,
     price: () => ({ change: "handover" }),
     async change({ ports, query, body: { interrupt = false, leaveSlots = false } }, operationId) {
-      const checked = await checkPatiently(ports, leaveSlots);
-      const { snapshot, reign, other, mark, carriage } = checked;
-      const objections = [...checked.objections, ...(leaveSlots ? [] : objectionsOf(carriage))];
+      const result = await checkUntilReady(ports, leaveSlots);
+      const { snapshot, reign, other, mark, slotTransfer } = result;
+      const objections = [...result.objections, ...(leaveSlots ? [] : slotObjections(slotTransfer))];
       if (objections.length > 0)
         throw conflict(
           "site-not-ready",
           `The site ${other.name} cannot take over now: ${objections.join("; ")}.`,
-          checked.objections.length > 0
+          result.objections.length > 0
             ? "Nothing was changed. 'guacamole status' on both sites shows what they wait for."
             : "Nothing was changed. Remove that cause, and try again. With --leave-slots, the slots that are not synchronized are lost, and their consumers must resynchronize from scratch.",
         );
       if (query.dryRun !== "true")
-        await askHook(ports, snapshot, reign, parseMemberName(other.name).ok ? other.name : "other-site");
+        await runBeforeSwitchoverHook(
+          ports,
+          snapshot,
+          reign,
+          parseMemberName(other.name).ok ? other.name : "other-site",
+        );
       const { generation } = snapshot.state;
-      const slots = carriage.carried.length === 0 ? {} : { slots: carriage.carried };
+      const slots = slotTransfer.carried.length === 0 ? {} : { slots: slotTransfer.carried };
       const interrupts = interrupt ? ({ interrupts: true } as const) : {};
       return {
         kind: "begin-handover",
@@ -100,48 +121,49 @@ export const handoverRoutes = [
   }),
 ];
 
-interface Checked extends Readiness {
+interface HandoverCheck extends Readiness {
   readonly snapshot: ClusterSnapshot;
-  readonly reign: Reign;
+  readonly reign: EpochState;
   readonly other: OtherSite;
   readonly mark: string | null;
-  readonly carriage: Carriage;
+  readonly slotTransfer: SlotTransfer;
   /** The slot positions that the copies were compared with. */
-  readonly goals: readonly PlacedSlot[];
+  readonly goals: readonly PositionedSlot[];
 }
 
 /**
  * Repeats the check until the other site is ready and its slot copies have caught up, or until the wait times
  * out.
  */
-async function checkPatiently(ports: ApiPorts, leavesSlots: boolean): Promise<Checked> {
+async function checkUntilReady(ports: ApiPorts, mayAbandonSlots: boolean): Promise<HandoverCheck> {
   const sinceMs = ports.clock.nowMs();
-  // With `leavesSlots` the copies need not catch up, because a copy that is behind is better than none.
-  let checked = await check(ports, leavesSlots ? [] : null, true);
+  // With `mayAbandonSlots` the copies need not catch up, because a copy that is behind is better than none.
+  let result = await checkHandover(ports, mayAbandonSlots ? [] : null, true);
   for (;;) {
-    const awaitsSlots = !leavesSlots && checked.carriage.awaited.length > 0;
-    const patienceMs = checked.objections.length > 0 ? PATIENCE_MS : awaitsSlots ? SLOTS_PATIENCE_MS : 0;
-    if (patienceMs === 0 || ports.clock.nowMs() - sinceMs >= patienceMs) return checked;
+    const awaitsSlots = !mayAbandonSlots && result.slotTransfer.awaited.length > 0;
+    const waitMsMax =
+      result.objections.length > 0 ? OBJECTIONS_WAIT_MS_MAX : awaitsSlots ? SLOTS_WAIT_MS_MAX : 0;
+    if (waitMsMax === 0 || ports.clock.nowMs() - sinceMs >= waitMsMax) return result;
     await ports.clock.sleep(POLL_MS);
-    checked = await check(ports, checked.goals, false);
+    result = await checkHandover(ports, result.goals, false);
   }
 }
 
 /**
  * Checks once whether the other site could become the primary site.
- * @param given the positions that the copies of logical slots must have reached, or null for the slots'
+ * @param givenGoals the positions that the copies of logical slots must have reached, or null for the slots'
  * present positions.
- * @param isAfresh whether the other site tests its storage again.
+ * @param shouldRetest whether the other site tests its storage again.
  * @throws {ApiProblem} 409 unless this is the primary site of a link.
  */
-async function check(
+async function checkHandover(
   ports: ApiPorts,
-  given: readonly PlacedSlot[] | null,
-  isAfresh: boolean,
-): Promise<Checked> {
+  givenGoals: readonly PositionedSlot[] | null,
+  shouldRetest: boolean,
+): Promise<HandoverCheck> {
   // A role may have been changed through another member just now, so this member catches up first. If there
   // is no leader, the later commit reports that.
-  await requireConsensus(ports).barrier(ANSWER_MS / 4);
+  await requireConsensus(ports).barrier(ANSWER_MS_MAX / 4);
   const snapshot = readSnapshot(ports);
   const { link, following } = snapshot.state;
   if (link?.other == null)
@@ -159,34 +181,39 @@ async function check(
       `This site is a standby cluster of ${other.name}, and a site switchover must be started on the primary site.`,
       `Run 'guacamole site handover' there (${other.apiAddresses.join(", ")}). If that site is lost, run 'guacamole site promote' here.`,
     );
-  const reign = requireReign(snapshot, "to hand over");
+  const reign = requireEpochState(snapshot, "to hand over");
   if (link.own.offer !== null) throw outcomeProblem({ ok: false, code: "site-ceded" });
-  requireAdmitted(snapshot.state, { kind: "handover", memberId: reign.primaryId, phase: "stopping" });
-  const apart = describeMajorsApart(snapshot);
-  if (apart !== null) throw conflict("site-not-ready", `${apart.text} Nothing was changed.`, apart.hint);
-  const needs = await needsOf(ports, snapshot);
-  const asked = await slotsToCarry(ports, snapshot.state, reign.primaryId);
-  const slots = asked.ok ? asked.value : [];
-  const goals = given ?? placed(slots);
+  requireNoConflictingOperation(snapshot.state, {
+    kind: "handover",
+    memberId: reign.primaryId,
+    phase: "stopping",
+  });
+  const majorMismatch = describeMajorMismatch(snapshot);
+  if (majorMismatch !== null)
+    throw conflict("site-not-ready", `${majorMismatch.text} Nothing was changed.`, majorMismatch.hint);
+  const needs = await handoverRequirementsOf(ports, snapshot);
+  const slotsAnswer = await slotsToTransfer(ports, snapshot.state, reign.primaryId);
+  const slots = slotsAnswer.ok ? slotsAnswer.value : [];
+  const goals = givenGoals ?? positionedSlotsOf(slots);
   const { copies, ...readiness }: Answer =
     typeof needs === "string"
       ? notReady(needs)
-      : !asked.ok
-        ? notReady(asked.error)
-        : await askOtherSite(ports, link, other, needs, isAfresh);
+      : !slotsAnswer.ok
+        ? notReady(slotsAnswer.error)
+        : await askOtherSite(ports, link, other, needs, shouldRetest);
   return {
     snapshot,
     reign,
     other,
     ...readiness,
-    carriage: judgeCarriage(slots, goals, copies),
+    slotTransfer: decideSlotTransfer(slots, goals, copies),
     goals,
     mark: typeof needs === "string" ? null : needs.history.mark,
   };
 }
 
 interface Answer extends Readiness {
-  readonly copies?: SiteCopies | undefined;
+  readonly copies?: SiteSlotCopies | undefined;
 }
 
 function notReady(why: string): Readiness {
@@ -201,16 +228,16 @@ async function askOtherSite(
   ports: ApiPorts,
   link: Link,
   other: OtherSite,
-  needs: HandoverNeeds,
-  isAfresh: boolean,
+  needs: HandoverRequirements,
+  shouldRetest: boolean,
 ): Promise<Answer> {
-  const word = wordOf(requireConsensus(ports));
-  if (word === null) return notReady("the link was removed");
-  const request = { ...word, needs, ...(isAfresh ? ({ wantsTrial: true } as const) : {}) };
-  const deadlineMs = isAfresh ? FRESH_TRIAL_MS + ANSWER_MS / 2 : ANSWER_MS;
+  const message = siteMessageOf(requireConsensus(ports));
+  if (message === null) return notReady("the link was removed");
+  const request = { ...message, needs, ...(shouldRetest ? ({ wantsTrial: true } as const) : {}) };
+  const deadlineMs = shouldRetest ? FRESH_TEST_MS_MAX + ANSWER_MS_MAX / 2 : ANSWER_MS_MAX;
   const failures: string[] = [];
-  const first = Promise.withResolvers<Answer>();
-  const asked = other.apiAddresses.map(async (address) => {
+  const firstAnswer = Promise.withResolvers<Answer>();
+  const requests = other.apiAddresses.map(async (address) => {
     const answer = await exchangeWith(ports.siteRoute, link, address, request, deadlineMs);
     if (answer.ok) {
       const {
@@ -219,40 +246,42 @@ async function askOtherSite(
         copies,
         trial,
       } = answer.value;
-      first.resolve({
-        objections: objections.map(plain),
-        notices: notices.map(plain),
+      firstAnswer.resolve({
+        objections: objections.map(sanitizedText),
+        notices: notices.map(sanitizedText),
         copies,
         ...(trial && { trial }),
       });
     } else failures.push(`${address}: ${answer.error.why}`);
   });
-  const none = Promise.all(asked).then(() =>
+  const noAnswer = Promise.all(requests).then(() =>
     notReady(`none of its members answers (${failures.sort().join("; ")})`),
   );
-  return Promise.race([first.promise, none]);
+  return Promise.race([firstAnswer.promise, noAnswer]);
 }
 
-function objectionsOf({ awaited }: Carriage): readonly string[] {
-  return awaited.map(({ name, why }) => `the logical slot ${name} would be lost there (${plain(why)})`);
+function slotObjections({ awaited }: SlotTransfer): readonly string[] {
+  return awaited.map(
+    ({ name, why }) => `the logical slot ${name} would be lost there (${sanitizedText(why)})`,
+  );
 }
 
-function slotNotices({ carried, awaited }: Carriage, isLeaving: boolean): readonly string[] {
-  const left = isLeaving ? awaited.map(({ name }) => name) : [];
+function slotNotices({ carried, awaited }: SlotTransfer, isAbandoningSlots: boolean): readonly string[] {
+  const abandonedSlots = isAbandoningSlots ? awaited.map(({ name }) => name) : [];
   return [
     ...(carried.length === 0 ? [] : [`These logical slots remain usable there: ${carried.join(", ")}.`]),
-    ...(left.length === 0
+    ...(abandonedSlots.length === 0
       ? []
       : [
-          `These logical slots are not fully synchronized there and will be lost, so their consumers must resynchronize from scratch: ${left.join(", ")}.`,
+          `These logical slots are not fully synchronized there and will be lost, so their consumers must resynchronize from scratch: ${abandonedSlots.join(", ")}.`,
         ]),
   ];
 }
 
-function noticesOf({ spec }: ClusterState): string[] {
-  const isOwn = (name: string) => !name.startsWith(OTHER_SITE_PREFIX);
+function specNotices({ spec }: ClusterState): string[] {
+  const isLocalMember = (name: string) => !name.startsWith(OTHER_SITE_PREFIX);
   const rules = (spec.access?.hba ?? []).flatMap(({ members }, index) =>
-    members?.some(isOwn) === true ? [index + 1] : [],
+    members?.some(isLocalMember) === true ? [index + 1] : [],
   );
   const slots = spec.replication?.slots ?? [];
   return [

@@ -4,25 +4,30 @@
  */
 import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
-import { jsonObjectIn } from "../../base/nesting.ts";
+import { parseJsonObject } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { checkIdentMap, checkRule } from "../../cluster/hba/hba-rule.ts";
 import {
-  asRequest,
   type SiteAnswer,
   type SiteFailure,
   type SiteRequest,
+  withoutAnswerFields,
 } from "../../cluster/site/exchange.ts";
 import type { Link } from "../../cluster/site/link.ts";
-import type { HandoverNeeds, Readiness, TrialAnswer, TrialQuestion } from "../../cluster/site/readiness.ts";
+import type {
+  HandoverRequirements,
+  Readiness,
+  ReadinessTestAnswer,
+  ReadinessTestRequest,
+} from "../../cluster/site/readiness.ts";
 import { http, type Route } from "../../system/http.ts";
-import { anyMemberOf } from "../members/request-admission.ts";
+import { tlsForAnyMember } from "../members/request-admission.ts";
 import { SPEC_BYTES_MAX } from "../spec/spec-size.ts";
 import { credentialOf } from "./link-credential.ts";
 import { SiteAnswerSchema } from "./link-documents.ts";
 
 const ANSWER_BYTES_MAX = 2 * SPEC_BYTES_MAX;
-const SAID_LENGTH_MAX = 1_000;
+const REMOTE_TEXT_LENGTH_MAX = 1_000;
 
 /** A request to the other site. */
 export interface SiteCall {
@@ -52,7 +57,7 @@ export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, C
     method: "POST",
     headers: { authorization: `Bearer ${call.credential}` },
     body: JSON.stringify(call.body),
-    tls: anyMemberOf(call.trustedPem),
+    tls: tlsForAnyMember(call.trustedPem),
     reusesConnection: true,
     reads: ANSWER_BYTES_MAX,
   });
@@ -60,12 +65,13 @@ export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, C
     const { kind, why } = answer.error;
     return failure(kind === "untrusted" ? "it cannot prove that it belongs to the other site" : why);
   }
-  const value = jsonObjectIn(answer.value.text);
-  const known = answer.value.status === 422 ? withoutUnknown(call.body, value) : null;
-  if (known !== null) return callSite({ ...call, body: known });
+  const value = parseJsonObject(answer.value.text);
+  const reducedBody = answer.value.status === 422 ? withoutUnknownFields(call.body, value) : null;
+  if (reducedBody !== null) return callSite({ ...call, body: reducedBody });
   if (!answer.value.isOk) return err(refusalIn(value, answer.value.status));
-  const wrong = Value.Errors(call.answer, value).First();
-  if (wrong !== undefined) return failure(`its answer is not understood here (${plain(wrong.path)})`);
+  const schemaError = Value.Errors(call.answer, value).First();
+  if (schemaError !== undefined)
+    return failure(`its answer is not understood here (${sanitizedText(schemaError.path)})`);
   return ok(Value.Clean(call.answer, value) as Answer);
 }
 
@@ -77,16 +83,16 @@ export async function exchangeWith(
   route: Route,
   link: Link,
   address: string,
-  body: SiteRequest & TrialQuestion & { readonly needs?: HandoverNeeds },
+  body: SiteRequest & ReadinessTestRequest & { readonly needs?: HandoverRequirements },
   deadlineMs: number,
-): Promise<Result<SiteAnswer & TrialAnswer & Partial<Readiness>, SiteFailure>> {
+): Promise<Result<SiteAnswer & ReadinessTestAnswer & Partial<Readiness>, SiteFailure>> {
   const answer = await callSite<SiteAnswer>({
     route,
     address,
     path: "/v1/site/exchange",
     trustedPem: link.other?.trustedPem ?? "",
     credential: credentialOf(link, link.isFirst),
-    body: asRequest(body),
+    body: withoutAnswerFields(body),
     answer: SiteAnswerSchema,
     deadlineMs,
   });
@@ -95,9 +101,12 @@ export async function exchangeWith(
   if (site.clusterId !== link.other?.clusterId)
     return err({ why: "it belongs to another cluster", isRefusal: true });
   const { hba = [], identMaps = [] } = mirror?.access ?? {};
-  const wrong = [...hba.map(checkRule), ...identMaps.map(checkIdentMap)].find((each) => !each.ok);
-  return wrong?.ok === false
-    ? err({ why: `one of its pg_hba.conf rules is not valid here: ${plain(wrong.error)}`, isRefusal: false })
+  const invalidRule = [...hba.map(checkRule), ...identMaps.map(checkIdentMap)].find((each) => !each.ok);
+  return invalidRule?.ok === false
+    ? err({
+        why: `one of its pg_hba.conf rules is not valid here: ${sanitizedText(invalidRule.error)}`,
+        isRefusal: false,
+      })
     : answer;
 }
 
@@ -105,12 +114,14 @@ export async function exchangeWith(
  * Returns the body without the top-level fields that an older release has refused as unknown. Null if the
  * refusal names no such field.
  */
-function withoutUnknown(body: object, problem: unknown): object | null {
+function withoutUnknownFields(body: object, problem: unknown): object | null {
   const { errors } = (problem ?? {}) as { readonly errors?: unknown };
   if (!Array.isArray(errors)) return null;
-  const unknown = errors.flatMap((each) => (each?.message === "there is no such field" ? [each.field] : []));
-  const kept = Object.entries(body).filter(([name]) => !unknown.includes(name));
-  return kept.length < Object.keys(body).length ? Object.fromEntries(kept) : null;
+  const unknownFields = errors.flatMap((each) =>
+    each?.message === "there is no such field" ? [each.field] : [],
+  );
+  const knownEntries = Object.entries(body).filter(([name]) => !unknownFields.includes(name));
+  return knownEntries.length < Object.keys(body).length ? Object.fromEntries(knownEntries) : null;
 }
 
 function refusalIn(problem: unknown, status: number): CallFailure {
@@ -121,10 +132,10 @@ function refusalIn(problem: unknown, status: number): CallFailure {
       status === 429
         ? "it refuses this credential, and has seen too many wrong ones"
         : typeof detail === "string"
-          ? plain(detail).replace(/\.$/, "")
+          ? sanitizedText(detail).replace(/\.$/, "")
           : `HTTP ${status}`,
     isRefusal: status === 401 || status === 429,
-    ...(typeof hint === "string" ? { hint: plain(hint) } : {}),
+    ...(typeof hint === "string" ? { hint: sanitizedText(hint) } : {}),
   };
 }
 
@@ -132,6 +143,6 @@ function refusalIn(problem: unknown, status: number): CallFailure {
  * Shortens a text from the other site and replaces its control characters, because it is shown in logs and
  * terminals here.
  */
-export function plain(text: string): string {
-  return text.slice(0, SAID_LENGTH_MAX).replaceAll(/\p{Cc}/gu, " ");
+export function sanitizedText(text: string): string {
+  return text.slice(0, REMOTE_TEXT_LENGTH_MAX).replaceAll(/\p{Cc}/gu, " ");
 }

@@ -32,9 +32,9 @@ export function parseLinkToken(text: string): Result<JoinTokenParts, string> {
  * Derives a site's credential from the link's secret. Each direction has its own credential, so that a site
  * whose requests are routed back to itself does not mistake its own message for the other site's.
  */
-export function credentialOf({ secret }: Pick<Link, "secret">, isOfFirst: boolean): string {
+export function credentialOf({ secret }: Pick<Link, "secret">, isFirstSite: boolean): string {
   return `gcm_site.${createHmac("sha256", secret)
-    .update(isOfFirst ? "first site" : "second site")
+    .update(isFirstSite ? "first site" : "second site")
     .digest("hex")}`;
 }
 
@@ -53,7 +53,7 @@ export function requireOtherSite(ports: ApiPorts, request: Request): Link {
 }
 
 /** @throws {ApiProblem} 401 unless the request has the token of a link that no site has used. */
-export function requireInvited(ports: ApiPorts, request: Request): Link {
+export function requireUnusedLinkToken(ports: ApiPorts, request: Request): Link {
   const { link } = readSnapshot(ports).state;
   if (link?.other !== null || !hasCredential(request, link))
     throw unauthorized(

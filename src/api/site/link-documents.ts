@@ -6,10 +6,10 @@
 
 import { t } from "elysia";
 import { IDENT_MAPS_MAX, NAMES_MAX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
-import { SLOT_NAME } from "../../cluster/replication/replication-slots.ts";
+import { SLOT_NAME_PATTERN } from "../../cluster/replication/replication-slots.ts";
 import { DECLARED_MAX } from "../../cluster/roles/declared.ts";
 import { CARRIED_SLOTS_MAX } from "../../cluster/site/carried-slots.ts";
-import { PriceSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/price-document.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 import { ReadinessSchema } from "./site-documents.ts";
 
@@ -17,7 +17,7 @@ const count = t.Number({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, multipleO
 /** Milliseconds since 1970, up to the largest value that a `Date` can hold. */
 const time = t.Number({ minimum: 0, maximum: 8.64e15 });
 const line = (maxLength: number) => t.String({ maxLength, pattern: ONE_LINE });
-const word = t.String({ pattern: "^[A-Za-z0-9-]{1,128}$" });
+const identifier = t.String({ pattern: "^[A-Za-z0-9-]{1,128}$" });
 const address = t.String({
   pattern: "^([A-Za-z0-9_.-]{1,253}|\\[[0-9A-Fa-f:.]{2,45}\\]):[0-9]{1,5}$",
   description: "host:port",
@@ -70,7 +70,7 @@ export const FollowSiteRequestSchema = t.Object(
 );
 
 /** The description of `leaveSlots`, for both the site switchover's request and the check before it. */
-export const LEAVE_SLOTS =
+export const LEAVE_SLOTS_DESCRIPTION =
   "Continue without logical slots that the other site has not fully copied; those slots are lost";
 
 export const HandoverRequestSchema = t.Object(
@@ -81,7 +81,7 @@ export const HandoverRequestSchema = t.Object(
         description: "Continue if transactions outlast the poolers' pause; those transactions fail",
       }),
     ),
-    leaveSlots: t.Optional(t.Boolean({ default: false, description: LEAVE_SLOTS })),
+    leaveSlots: t.Optional(t.Boolean({ default: false, description: LEAVE_SLOTS_DESCRIPTION })),
   },
   { ...closed, title: "HandoverRequest", examples: [{}] },
 );
@@ -97,7 +97,7 @@ export const HandoverCheckSchema = t.Object(
     notices,
     slots: t.Optional(t.Array(t.String(), { description: "The logical slots that would continue there" })),
     readiness: t.Optional(ReadinessSchema),
-    price: t.Optional(PriceSchema),
+    price: t.Optional(ImpactSchema),
   },
   { title: "HandoverCheck" },
 );
@@ -108,8 +108,8 @@ const history = t.Object({
   mark: orNull(line(200)),
 });
 
-const slotName = t.String({ pattern: SLOT_NAME.source });
-const system = { systemIdentifier: word, major: count };
+const slotName = t.String({ pattern: SLOT_NAME_PATTERN.source });
+const system = { systemIdentifier: identifier, major: count };
 
 const data = t.Object({
   ...system,
@@ -137,7 +137,7 @@ const report = t.Object({
 });
 
 const site = t.Object({
-  clusterId: word,
+  clusterId: identifier,
   name: line(63),
   apiAddresses: t.Array(address, { minItems: 1, maxItems: 200 }),
   postgresAddresses: t.Array(address, { maxItems: 200 }),
@@ -146,12 +146,12 @@ const site = t.Object({
   sharesPassword: t.Optional(t.Literal(true)),
 });
 
-const trialFiles = t.Object({ ids: t.Array(word, { maxItems: 200 }), nonce: word });
-const said = t.String({ maxLength: 8_000 });
+const testFiles = t.Object({ ids: t.Array(identifier, { maxItems: 200 }), nonce: identifier });
+const freeText = t.String({ maxLength: 8_000 });
 const flag = t.Optional(t.Boolean());
-const sought = {
+const searchResultFields = {
   sought: t.Optional(t.Object({ hasFile: flag, usesPush: flag, isEncrypted: flag })),
-  whyNotSought: t.Optional(said),
+  whyNotSought: t.Optional(freeText),
 };
 const limits = t.Record(t.String(), count, { maxProperties: 20 });
 
@@ -160,15 +160,15 @@ export const IntroductionSchema = t.Object({
   site,
   /** If true, this is a dry run: nothing is stored, and the token stays valid. */
   isTrial: t.Boolean(),
-  seeks: t.Optional(trialFiles),
+  seeks: t.Optional(testFiles),
 });
 
 /**
  * The primary site's answer to an introduction. Unless that was a dry run, `secret` is the link's new secret.
  */
-export const WelcomeSchema = t.Object({ site, report, secret: word, ...sought });
+export const WelcomeSchema = t.Object({ site, report, secret: identifier, ...searchResultFields });
 
-const wordFields = {
+const messageFields = {
   report,
   heard: report,
   site,
@@ -178,10 +178,10 @@ const wordFields = {
       timeline: count,
       lsn: count,
       role: t.Union([t.Literal("writes"), t.Literal("streams"), t.Literal("waits")]),
-      systemIdentifier: t.Optional(word),
+      systemIdentifier: t.Optional(identifier),
     }),
   ),
-  mirrorHash: orNull(word),
+  mirrorHash: orNull(identifier),
   copies: t.Optional(
     t.Object({
       slots: t.Array(
@@ -199,22 +199,22 @@ const wordFields = {
     t.Object({
       running: limits,
       wanted: limits,
-      restartId: t.Optional(said),
-      whyNotRaised: t.Optional(said),
+      restartId: t.Optional(freeText),
+      whyNotRaised: t.Optional(freeText),
     }),
   ),
   // The `state` of a check is any string, because a later release may have more states.
   trial: t.Optional(
     t.Object({
       ageMs: count,
-      checks: t.Array(t.Object({ subject: said, state: said, text: said }), { maxItems: 50 }),
+      checks: t.Array(t.Object({ subject: freeText, state: freeText, text: freeText }), { maxItems: 50 }),
     }),
   ),
   featureLevel: t.Optional(count),
 };
 
 const needs = t.Object({
-  systemIdentifier: word,
+  systemIdentifier: identifier,
   major: orNull(count),
   history,
   lsn: count,
@@ -222,7 +222,7 @@ const needs = t.Object({
   wantedLimits: t.Optional(limits),
   libraries: t.Array(line(1_000), { maxItems: 200 }),
   troubles: t.Array(t.String({ maxLength: 2_000 }), { maxItems: 100 }),
-  mirrorHash: word,
+  mirrorHash: identifier,
   isLogical: t.Optional(t.Boolean()),
   hasArchive: t.Optional(t.Boolean()),
   hasSchedule: t.Optional(t.Boolean()),
@@ -232,7 +232,7 @@ const needs = t.Object({
   generation: t.Optional(count),
   certificates: t.Optional(
     t.Object({
-      root: orNull(t.Object({ name: said, keyId: orNull(said) })),
+      root: orNull(t.Object({ name: freeText, keyId: orNull(freeText) })),
       names: t.Array(line(300), { maxItems: 200 }),
       isHostNamed: t.Boolean(),
       clientAuthorities: t.Array(line(200), { maxItems: 1_000 }),
@@ -241,7 +241,7 @@ const needs = t.Object({
 });
 
 export const SiteRequestSchema = t.Object({
-  ...wordFields,
+  ...messageFields,
   wantsMirror: t.Optional(t.Literal(true)),
   /** Asks whether the receiving site could become the primary site, given these requirements. */
   needs: t.Optional(needs),
@@ -249,11 +249,11 @@ export const SiteRequestSchema = t.Object({
   upgradeTo: t.Optional(t.Integer({ minimum: 1, maximum: 99 })),
   wantsTrial: t.Optional(t.Literal(true)),
   wantsNeeds: t.Optional(t.Literal(true)),
-  seeks: t.Optional(trialFiles),
+  seeks: t.Optional(testFiles),
 });
 
 const names = t.Array(line(1_000), { minItems: 1, maxItems: NAMES_MAX });
-const places = t.Array(count, { maxItems: RULES_MAX });
+const ruleIndices = t.Array(count, { maxItems: RULES_MAX });
 /**
  * Declarations are not validated in detail here, because the catalog loop quotes everything that it sends,
  * and checks each declaration against the server.
@@ -289,7 +289,7 @@ const mirror = t.Object({
     t.Object({
       hba: t.Array(rule, { maxItems: RULES_MAX }),
       identMaps: t.Optional(t.Array(identMap, { maxItems: IDENT_MAPS_MAX })),
-      untrusted: t.Optional(t.Object({ hba: places, identMaps: places })),
+      untrusted: t.Optional(t.Object({ hba: ruleIndices, identMaps: ruleIndices })),
     }),
   ),
   requiresTls: t.Boolean(),
@@ -297,10 +297,10 @@ const mirror = t.Object({
 });
 
 export const SiteAnswerSchema = t.Object({
-  ...wordFields,
+  ...messageFields,
   mirror: t.Optional(mirror),
   needs: t.Optional(needs),
-  ...sought,
+  ...searchResultFields,
   /** The objections in answer to `needs`, or to `upgradeTo`. */
   objections: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),
   notices: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),

@@ -5,34 +5,45 @@
 
 import { Value } from "@sinclair/typebox/value";
 import type { TSchema } from "elysia";
-import { TRY_SITE } from "../../cluster/site/calls.ts";
-import { authorOf, newsIn, type SiteRequest, siteOf, storable, wordOf } from "../../cluster/site/exchange.ts";
-import { reportOf } from "../../cluster/site/followed-reign.ts";
+import { TEST_SITE_READINESS } from "../../cluster/site/calls.ts";
+import {
+  authorOf,
+  changesFromMessage,
+  type SiteRequest,
+  siteMessageOf,
+  siteOf,
+  storableSite,
+} from "../../cluster/site/exchange.ts";
+import { siteReportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, OtherSite } from "../../cluster/site/link.ts";
 import { mirrorOf } from "../../cluster/site/mirror.ts";
 import {
-  type HandoverNeeds,
+  type HandoverRequirements,
   objectionsToHandover,
   type Readiness,
-  type TrialAnswer,
-  type TrialQuestion,
+  type ReadinessTestAnswer,
+  type ReadinessTestRequest,
 } from "../../cluster/site/readiness.ts";
-import { SEPARATE_ARCHIVE, type SiteTrial, type TrialFiles } from "../../cluster/site/trials.ts";
+import {
+  type ReadinessTestResult,
+  SEPARATE_ARCHIVE_SUBJECT,
+  type StorageTestFiles,
+} from "../../cluster/site/trials.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { hostsOf } from "../../job-launch/try-site.ts";
+import { reachableHostsOf } from "../../job-launch/try-site.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
 import { readinessForMajor } from "../major-upgrade/check-linked-site.ts";
-import { describeTrial, doubtsIn } from "./describe-readiness.ts";
-import { plain } from "./link-client.ts";
-import { requireInvited, requireOtherSite } from "./link-credential.ts";
+import { describeReadinessTest, readinessDoubtsIn } from "./describe-readiness.ts";
+import { sanitizedText } from "./link-client.ts";
+import { requireOtherSite, requireUnusedLinkToken } from "./link-credential.ts";
 import { IntroductionSchema, SiteRequestSchema } from "./link-documents.ts";
-import { needsOf, seekInArchive } from "./site-needs.ts";
+import { handoverRequirementsOf, searchArchiveForTestFiles } from "./site-needs.ts";
 
 /** The time limit for a commit or a read barrier. It is shorter than the other site waits for the answer. */
-const COMMIT_MS = 1_000;
+const COMMIT_MS_MAX = 1_000;
 
 const OBJECTIONS_MAX = 20;
 
@@ -46,13 +57,14 @@ export const linkExchangeRoutes = [
     takesKey: false,
     async run({ ports, request, body }, commit) {
       // The token may have been created through another member just now, so this member catches up first.
-      await requireConsensus(ports).barrier(COMMIT_MS);
-      const link = requireInvited(ports, request);
-      const { site, isTrial, ...question } = known<{ site: OtherSite; isTrial: boolean; seeks?: TrialFiles }>(
-        IntroductionSchema,
-        body,
-      );
-      const other = storable(site, readSnapshot(ports).state.featureLevel);
+      await requireConsensus(ports).barrier(COMMIT_MS_MAX);
+      const link = requireUnusedLinkToken(ports, request);
+      const { site, isTrial, ...testRequest } = withKnownFields<{
+        site: OtherSite;
+        isTrial: boolean;
+        seeks?: StorageTestFiles;
+      }>(IntroductionSchema, body);
+      const other = storableSite(site, readSnapshot(ports).state.featureLevel);
       // The token's secret is replaced here, so the token works only once. The other site learns the new
       // secret only from this answer.
       const secret = isTrial ? link.secret : ports.newSecret();
@@ -60,9 +72,9 @@ export const linkExchangeRoutes = [
       const { state } = readSnapshot(ports);
       return Response.json({
         site: siteOf(state),
-        report: reportOf(state),
+        report: siteReportOf(state),
         secret,
-        ...(await answerTrial(ports, question)),
+        ...(await answerReadinessTest(ports, testRequest)),
       }) as never;
     },
   }),
@@ -77,30 +89,31 @@ export const linkExchangeRoutes = [
     async run({ ports, request, body }) {
       const consensus = requireConsensus(ports);
       const link = requireOtherSite(ports, request);
-      const { needs, wantsMirror, upgradeTo, ...word } = known<
-        SiteRequest & TrialQuestion & { needs?: HandoverNeeds }
+      const { needs, wantsMirror, upgradeTo, ...message } = withKnownFields<
+        SiteRequest & ReadinessTestRequest & { needs?: HandoverRequirements }
       >(SiteRequestSchema, body);
-      if (word.site.clusterId !== link.other?.clusterId)
+      if (message.site.clusterId !== link.other?.clusterId)
         throw outcomeProblem({ ok: false, code: "link-unknown" });
-      await hear(ports, link, word);
-      const isAsked = (needs ?? upgradeTo) !== undefined || wantsMirror === true;
-      const isCurrent = isAsked && (await consensus.barrier(COMMIT_MS)).kind === "reached";
-      if (isAsked && !isCurrent)
+      await commitMessage(ports, link, message);
+      const needsCurrentState = (needs ?? upgradeTo) !== undefined || wantsMirror === true;
+      const isCurrent = needsCurrentState && (await consensus.barrier(COMMIT_MS_MAX)).kind === "reached";
+      if (needsCurrentState && !isCurrent)
         throw new ApiProblem({
           status: 503,
           code: "no-leader",
           detail: "This member reaches no Raft leader.",
         });
-      const readiness = needs === undefined ? {} : await readinessFor(ports, needs, word.wantsTrial === true);
-      const forMajor = upgradeTo === undefined ? {} : await readinessForMajor(ports, upgradeTo);
-      const forTrial = await answerTrial(ports, word);
+      const readiness =
+        needs === undefined ? {} : await readinessFor(ports, needs, message.wantsTrial === true);
+      const majorReadiness = upgradeTo === undefined ? {} : await readinessForMajor(ports, upgradeTo);
+      const testAnswer = await answerReadinessTest(ports, message);
       const { state } = consensus;
       const mirror = wantsMirror === true && state.reign !== null ? { mirror: mirrorOf(state) } : {};
       return Response.json({
-        ...wordOf(consensus),
+        ...siteMessageOf(consensus),
         ...readiness,
-        ...forMajor,
-        ...forTrial,
+        ...majorReadiness,
+        ...testAnswer,
         ...mirror,
       }) as never;
     },
@@ -108,7 +121,7 @@ export const linkExchangeRoutes = [
 ];
 
 /** Returns a validated body without the fields that only a later release knows. */
-function known<Body>(schema: TSchema, body: unknown): Body {
+function withKnownFields<Body>(schema: TSchema, body: unknown): Body {
   return Value.Clean(schema, body) as Body;
 }
 
@@ -116,12 +129,12 @@ function known<Body>(schema: TSchema, body: unknown): Body {
  * Commits what is new in the other site's message. A failure is ignored: the answer's `heard` shows the other
  * site whether its report was committed, and that site sends it again if not.
  */
-async function hear(ports: ApiPorts, link: Link, word: SiteRequest): Promise<void> {
+async function commitMessage(ports: ApiPorts, link: Link, message: SiteRequest): Promise<void> {
   const consensus = requireConsensus(ports);
-  for (const change of newsIn(link, word, consensus.state.featureLevel))
+  for (const change of changesFromMessage(link, message, consensus.state.featureLevel))
     await consensus.propose(
       { id: ports.newId(), atMs: ports.clock.wallMs(), by: authorOf(link), change },
-      COMMIT_MS,
+      COMMIT_MS_MAX,
     );
 }
 
@@ -132,19 +145,25 @@ async function hear(ports: ApiPorts, link: Link, word: SiteRequest): Promise<voi
  * On the standby cluster, reports whether it could become the primary site. Of the readiness test's findings,
  * only a shared archive is an objection. All others are notices, on which an operator decides.
  */
-async function readinessFor(ports: ApiPorts, needs: HandoverNeeds, isAfresh: boolean): Promise<Readiness> {
-  const trial = await trialFor(ports, needs, isAfresh);
+async function readinessFor(
+  ports: ApiPorts,
+  needs: HandoverRequirements,
+  shouldRetest: boolean,
+): Promise<Readiness> {
+  const trial = await readinessTestFor(ports, needs, shouldRetest);
   const snapshot = readSnapshot(ports);
   const { state } = snapshot;
-  const hosts = await hostsOf(ports.ask, snapshot, needs.libraries.length > 0);
-  const shared = trial?.checks.find((each) => each.subject === SEPARATE_ARCHIVE && each.state === "lacking");
+  const hosts = await reachableHostsOf(ports.ask, snapshot, needs.libraries.length > 0);
+  const sharedArchiveCheck = trial?.checks.find(
+    (each) => each.subject === SEPARATE_ARCHIVE_SUBJECT && each.state === "lacking",
+  );
   const objections = [
-    ...(shared === undefined ? [] : [shared.text.replace(/\.$/, "")]),
+    ...(sharedArchiveCheck === undefined ? [] : [sharedArchiveCheck.text.replace(/\.$/, "")]),
     ...objectionsToHandover(state, hosts, needs),
   ];
   return {
-    objections: objections.slice(0, OBJECTIONS_MAX).map(plain),
-    notices: doubtsIn(describeTrial(state.name, trial)).map(plain),
+    objections: objections.slice(0, OBJECTIONS_MAX).map(sanitizedText),
+    notices: readinessDoubtsIn(describeReadinessTest(state.name, trial)).map(sanitizedText),
     ...(trial && { trial }),
   };
 }
@@ -153,21 +172,28 @@ async function readinessFor(ports: ApiPorts, needs: HandoverNeeds, isAfresh: boo
  * Asks the Raft leader for the readiness test's result. The leader runs all tests, so that `status` shows the
  * same result afterwards.
  */
-async function trialFor(ports: ApiPorts, needs: HandoverNeeds, isAfresh: boolean): Promise<SiteTrial | null> {
+async function readinessTestFor(
+  ports: ApiPorts,
+  needs: HandoverRequirements,
+  shouldRetest: boolean,
+): Promise<ReadinessTestResult | null> {
   const snapshot = readSnapshot(ports);
   const { leaderId } = snapshot.raft;
   if (leaderId === null || snapshot.state.following == null) return null;
-  const asked = await ports.ask(leaderId, TRY_SITE, isAfresh ? { needs } : {});
+  const answer = await ports.ask(leaderId, TEST_SITE_READINESS, shouldRetest ? { needs } : {});
   // A leader of release 0.4.0 runs no tests. If the call fails, the last published result is used, which
   // carries its age.
-  return asked.ok ? asked.value : (statusOf(snapshot, leaderId)?.trial ?? null);
+  return answer.ok ? answer.value : (statusOf(snapshot, leaderId)?.trial ?? null);
 }
 
 /** On the primary site, answers the requests of the standby cluster's readiness test. */
-async function answerTrial(ports: ApiPorts, { wantsNeeds, seeks }: TrialQuestion): Promise<TrialAnswer> {
-  const needs = wantsNeeds === true ? await needsOf(ports, readSnapshot(ports)) : "";
+async function answerReadinessTest(
+  ports: ApiPorts,
+  { wantsNeeds, seeks }: ReadinessTestRequest,
+): Promise<ReadinessTestAnswer> {
+  const needs = wantsNeeds === true ? await handoverRequirementsOf(ports, readSnapshot(ports)) : "";
   return {
     ...(typeof needs === "string" ? {} : { needs }),
-    ...(seeks === undefined ? {} : await seekInArchive(ports, seeks)),
+    ...(seeks === undefined ? {} : await searchArchiveForTestFiles(ports, seeks)),
   };
 }

@@ -9,38 +9,38 @@ import { err, ok } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
 import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
-import { siteOf, storable } from "../../cluster/site/exchange.ts";
-import { type Source, withMarks } from "../../cluster/site/following.ts";
+import { siteOf, storableSite } from "../../cluster/site/exchange.ts";
+import { historyWithFingerprints, type Source } from "../../cluster/site/following.ts";
 import { LINK_ROLE, type OtherSite, type SiteReport } from "../../cluster/site/link.ts";
-import { UPGRADE_BOTH } from "../../cluster/site/member-login.ts";
-import type { TrialAnswer } from "../../cluster/site/readiness.ts";
-import type { TrialFiles } from "../../cluster/site/trials.ts";
-import { sharedArchive } from "../../cluster/site/writer-checks.ts";
+import { UPGRADE_BOTH_SITES_CLAUSE } from "../../cluster/site/member-login.ts";
+import type { ReadinessTestAnswer } from "../../cluster/site/readiness.ts";
+import type { StorageTestFiles } from "../../cluster/site/trials.ts";
+import { describeSharedArchive } from "../../cluster/site/writer-checks.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { tryStorageOfSite } from "../../job-launch/try-site.ts";
-import { awaitRoom } from "../adopt/await-room.ts";
+import { testSiteStorage } from "../../job-launch/try-site.ts";
+import { requireUsableDataDirectories } from "../adopt/await-room.ts";
 import { certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidField, refusalProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
-import { requireUnderstood } from "../http/submit.ts";
-import { firstPrimary } from "../members/initialize-routes.ts";
+import { requireSupportedByAll } from "../http/submit.ts";
+import { defaultFirstPrimary } from "../members/initialize-routes.ts";
 import { fetchCa } from "../members/request-admission.ts";
 import { callSite } from "./link-client.ts";
 import { credentialOf, parseLinkToken } from "./link-credential.ts";
 import { WelcomeSchema } from "./link-documents.ts";
 import { requireFollowable } from "./source-routes.ts";
 
-const INTRODUCTION_MS = 15_000;
+const INTRODUCTION_MS_MAX = 15_000;
 /**
  * How long to wait for the login to work. The primary site creates the link's role, and later changes its
  * password, a moment after each commit.
  */
-const ROLE_MS_MAX = 10_000;
-const ROLE_POLL_MS = 250;
+const LOGIN_WAIT_MS_MAX = 10_000;
+const LOGIN_POLL_MS = 250;
 const BARRIER_MS = 2_000;
 
-interface Welcome extends TrialAnswer {
+interface Welcome extends ReadinessTestAnswer {
   readonly site: OtherSite;
   readonly report: SiteReport;
   readonly secret: string;
@@ -59,17 +59,17 @@ export async function followSite(
 ): Promise<Change> {
   const token = parseLinkToken(text);
   if (!token.ok) throw invalidField("token", token.error);
-  const headId = await requireNew(ports, token.value);
-  const spent = await spentByFile(ports);
-  const caPem = await pinnedCa(ports, address, token.value);
-  const introduce = (isTrial: boolean, seeks?: TrialFiles) =>
-    introduction(ports, { address, caPem, token: token.value, isTrial, seeks });
+  const headId = await requireNewCluster(ports, token.value);
+  const spentSecrets = await spentSecretsOfSpecFile(ports);
+  const caPem = await fetchPinnedCa(ports, address, token.value);
+  const introduce = (isTrial: boolean, seeks?: StorageTestFiles) =>
+    sendIntroduction(ports, { address, caPem, token: token.value, isTrial, seeks });
   const welcome = await introduce(true);
   requireSharedPassword(readSnapshot(ports).state, welcome.site);
-  const trial = await awaitLogin(ports, headId, welcome);
-  const { primary } = await requireFollowable(ports, readSnapshot(ports), headId, trial);
-  await requireOwnArchive(ports, welcome.site.name, (files) => introduce(true, files));
-  await requireNew(ports, token.value);
+  const tokenSource = await awaitLogin(ports, headId, welcome);
+  const { primary } = await requireFollowable(ports, readSnapshot(ports), headId, tokenSource);
+  await requireSeparateArchive(ports, welcome.site.name, (files) => introduce(true, files));
+  await requireNewCluster(ports, token.value);
   const { site: other, report: theirs, secret } = await introduce(false);
   onChange();
   // Without this wait for the new password, the standby leader's first clone would be refused. A refused
@@ -82,9 +82,9 @@ export async function followSite(
     headId,
     systemIdentifier,
     address: primary.address,
-    history: withMarks(primary, []),
+    history: historyWithFingerprints(primary, []),
     from: { link: { id: token.value.id, secret, other, theirs } },
-    ...spent,
+    ...spentSecrets,
   };
 }
 
@@ -92,8 +92,10 @@ export async function followSite(
  * Returns the field of a command that marks the shared secrets in this host's spec file as spent, so that
  * they cannot link a site any more.
  */
-export async function spentByFile(ports: ApiPorts): Promise<{ readonly spentHashes?: readonly string[] }> {
-  const spentHashes = await ports.sharedHashes();
+export async function spentSecretsOfSpecFile(
+  ports: ApiPorts,
+): Promise<{ readonly spentHashes?: readonly string[] }> {
+  const spentHashes = await ports.linkSecretHashes();
   return spentHashes.length === 0 || readSnapshot(ports).state.featureLevel < 7 ? {} : { spentHashes };
 }
 
@@ -101,7 +103,7 @@ export async function spentByFile(ports: ApiPorts): Promise<{ readonly spentHash
  * Requires that this cluster is new, and can become a standby cluster.
  * @returns the member that will be the standby leader, and clone the primary site.
  */
-async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<MemberId> {
+async function requireNewCluster(ports: ApiPorts, token: JoinTokenParts): Promise<MemberId> {
   if ((await requireConsensus(ports).barrier(BARRIER_MS)).kind !== "reached")
     throw new ApiProblem({
       status: 503,
@@ -122,21 +124,21 @@ async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<Membe
       "This cluster already has data, so it cannot become a standby cluster.",
       "A standby cluster starts as a cluster that is formed but not initialized.",
     );
-  requireUnderstood(state, { kind: "remove-link", linkId: token.id });
-  const head = firstPrimary(state, selfId);
-  await awaitRoom(ports, head.id);
-  return head.id;
+  requireSupportedByAll(state, { kind: "remove-link", linkId: token.id });
+  const standbyLeader = defaultFirstPrimary(state, selfId);
+  await requireUsableDataDirectories(ports, standbyLeader.id);
+  return standbyLeader.id;
 }
 
 /**
  * @throws {ApiProblem} 409 if this cluster's members need a password that the primary site would not
  * maintain.
  */
-export function requireSharedPassword(state: ClusterState, first: OtherSite): void {
-  if (first.sharesPassword === true || !isPasswordAsked(state)) return;
+export function requireSharedPassword(state: ClusterState, primarySite: OtherSite): void {
+  if (primarySite.sharesPassword === true || !isPasswordAsked(state)) return;
   throw conflict(
     "source-unfit",
-    `This cluster cannot replicate from the site ${first.name}. With your own certificates for PostgreSQL, members authenticate to each other with a password, and ${UPGRADE_BOTH}.`,
+    `This cluster cannot replicate from the site ${primarySite.name}. With your own certificates for PostgreSQL, members authenticate to each other with a password, and ${UPGRADE_BOTH_SITES_CLAUSE}.`,
     "Nothing was changed, and the token stays valid.",
   );
 }
@@ -146,14 +148,14 @@ export function requireSharedPassword(state: ClusterState, first: OtherSite): vo
  * because the readiness tests continue once the site replicates.
  * @throws {ApiProblem} 409 if the archive is shared.
  */
-async function requireOwnArchive(
+async function requireSeparateArchive(
   ports: ApiPorts,
-  first: string,
-  seek: (files: TrialFiles) => Promise<TrialAnswer>,
+  primarySiteName: string,
+  search: (files: StorageTestFiles) => Promise<ReadinessTestAnswer>,
 ): Promise<void> {
   const snapshot = readSnapshot(ports);
-  const { theirs } = await tryStorageOfSite(ports, snapshot, (files) =>
-    seek(files).then(
+  const { theirs } = await testSiteStorage(ports, snapshot, (files) =>
+    search(files).then(
       ({ sought = {} }) => ok(sought),
       (error: unknown) => err(messageOf(error)),
     ),
@@ -161,12 +163,12 @@ async function requireOwnArchive(
   if (theirs?.ok === true && theirs.value.hasFile === true)
     throw conflict(
       "archive-refused",
-      sharedArchive(snapshot.state.name, first),
+      describeSharedArchive(snapshot.state.name, primarySiteName),
       "Nothing was changed, and the token stays valid.",
     );
 }
 
-async function pinnedCa(
+async function fetchPinnedCa(
   ports: ApiPorts,
   address: string,
   { caFingerprint }: JoinTokenParts,
@@ -186,10 +188,10 @@ interface Introduction {
   readonly caPem: string;
   readonly token: JoinTokenParts;
   readonly isTrial: boolean;
-  readonly seeks: TrialFiles | undefined;
+  readonly seeks: StorageTestFiles | undefined;
 }
 
-async function introduction(
+async function sendIntroduction(
   ports: ApiPorts,
   { address, caPem, token, isTrial, seeks }: Introduction,
 ): Promise<Welcome> {
@@ -201,10 +203,10 @@ async function introduction(
     credential: credentialOf(token, false),
     body: { site: siteOf(readSnapshot(ports).state), isTrial, seeks },
     answer: WelcomeSchema,
-    deadlineMs: INTRODUCTION_MS,
+    deadlineMs: INTRODUCTION_MS_MAX,
   });
   if (answer.ok)
-    return { ...answer.value, site: storable(answer.value.site, readSnapshot(ports).state.featureLevel) };
+    return { ...answer.value, site: storableSite(answer.value.site, readSnapshot(ports).state.featureLevel) };
   const { why, isRefusal, hint } = answer.error;
   throw new ApiProblem({
     status: isRefusal ? 409 : 502,
@@ -219,15 +221,15 @@ async function introduction(
 }
 
 /**
- * Waits until the standby leader can log in to the primary site with this secret, for at most `ROLE_MS_MAX`.
+ * Waits until the standby leader can log in to the primary site with this secret, for at most `LOGIN_WAIT_MS_MAX`.
  * Returns the source either way.
  */
 async function awaitLogin(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome): Promise<Source> {
   const source = { hosts: site.postgresAddresses, user: LINK_ROLE, password: secret, tls: "bound" } as const;
-  const untilMs = ports.clock.nowMs() + ROLE_MS_MAX;
+  const untilMs = ports.clock.nowMs() + LOGIN_WAIT_MS_MAX;
   for (;;) {
-    const found = await ports.ask(headId, SURVEY_SOURCE, { source });
-    if (!found.ok || found.value.primary !== null || ports.clock.nowMs() >= untilMs) return source;
-    await ports.clock.sleep(ROLE_POLL_MS);
+    const survey = await ports.ask(headId, SURVEY_SOURCE, { source });
+    if (!survey.ok || survey.value.primary !== null || ports.clock.nowMs() >= untilMs) return source;
+    await ports.clock.sleep(LOGIN_POLL_MS);
   }
 }

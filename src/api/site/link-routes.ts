@@ -12,7 +12,7 @@ import {
   LinkTokenSchema,
   UnlinkedSchema,
 } from "./link-documents.ts";
-import { followSite, spentByFile } from "./link-follow.ts";
+import { followSite, spentSecretsOfSpecFile } from "./link-follow.ts";
 
 export const linkRoutes = [
   action("POST /v1/site/link", {
@@ -40,8 +40,8 @@ export const linkRoutes = [
         );
       const [id, secret] = [ports.newId(), ports.newSecret()];
       const expiresAtMs = ports.clock.wallMs() + (body.ttlSeconds ?? 3600) * 1000;
-      const shared = body.sharedHash === undefined ? {} : { sharedHash: body.sharedHash };
-      await commit({ kind: "add-link", linkId: id, secret, expiresAtMs, ...shared });
+      const sharedHashField = body.sharedHash === undefined ? {} : { sharedHash: body.sharedHash };
+      await commit({ kind: "add-link", linkId: id, secret, expiresAtMs, ...sharedHashField });
       const caFingerprint = certificateFingerprint(state.authority.certificatePem);
       return {
         token: formatLinkToken({ id, secret, caFingerprint }),
@@ -60,7 +60,7 @@ export const linkRoutes = [
     change: async ({ ports, state }) => ({
       kind: "remove-link",
       linkId: state.link?.id ?? "",
-      ...(await spentByFile(ports)),
+      ...(await spentSecretsOfSpecFile(ports)),
     }),
     show: ({ state }) => ({ isLinked: state.link != null }),
   }),

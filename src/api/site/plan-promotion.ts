@@ -9,17 +9,17 @@ import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/f
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { SURVEY_SOURCE, WAL_END } from "../../cluster/site/calls.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { Following, SourceHost, SourcePrimary } from "../../cluster/site/following.ts";
-import { hasOwnData, otherData } from "../../cluster/site/site-major.ts";
+import type { SourceHost, SourcePrimary, StandbyClusterState } from "../../cluster/site/following.ts";
+import { differingSiteDataOf, hasSiteData } from "../../cluster/site/site-major.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { assessPromotion, promotableMembers } from "../../decision/site/assess-promotion.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
-import { hasSeal, sealOf } from "../http/seal.ts";
-import { describeDatabaseTroubles } from "../status/describe-fitness.ts";
-import { describeLastTrial, doubtsIn } from "./describe-readiness.ts";
+import { hasValidSignature, textSignatureOf } from "../http/seal.ts";
+import { describeDatabaseProblems } from "../status/describe-fitness.ts";
+import { describeLastReadinessTest, readinessDoubtsIn } from "./describe-readiness.ts";
 
 export interface PromotionPlan {
   /**
@@ -41,7 +41,7 @@ export interface PromotionPlan {
  */
 export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<PromotionPlan> {
   const { following, link, reign } = snapshot.state;
-  if (following != null) return planEnd(ports, snapshot, following);
+  if (following != null) return planStandbyClusterPromotion(ports, snapshot, following);
   const offer = link?.own.offer;
   if (offer == null || reign === null) throw outcomeProblem({ ok: false, code: "not-following" });
   const other = link?.other?.name;
@@ -50,98 +50,111 @@ export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot):
     position: { epoch: reign.epoch, timeline: offer.history.timeline, lsn: offer.lsn },
     findings: [
       `This site stopped its primary for a site switchover to ${other}, and does not know whether that site has taken over.`,
-      SUBSCRIPTIONS,
+      SUBSCRIPTIONS_PAUSED_NOTICE,
       ...(offer.slots === undefined
         ? []
         : [
             `These logical slots are dropped, because their consumers may have continued on ${other}: ${offer.slots.join(", ")}. The consumers must resynchronize from scratch.`,
           ]),
     ],
-    loss: `if ${other} has taken over, both sites accept writes until they reach each other again, and then every commit that ${other} has acknowledged is lost. ${ifBothPromoted(other)}`,
+    loss: `if ${other} has taken over, both sites accept writes until they reach each other again, and then every commit that ${other} has acknowledged is lost. ${describeDoublePromotion(other)}`,
   };
 }
 
-async function planEnd(
+async function planStandbyClusterPromotion(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
-  following: Following,
+  following: StandbyClusterState,
 ): Promise<PromotionPlan> {
   const { state } = snapshot;
-  const [best] = await endsOf(ports, snapshot);
+  const [furthest] = await walEndsOf(ports, snapshot);
   const source = sourceOf(state);
-  if (best === undefined || source === null)
+  if (furthest === undefined || source === null)
     throw conflict(
       "member-unsuitable",
       "No member that can be promoted is running with a copy of the data.",
       "'guacamole status' shows what each one waits for.",
     );
-  const { member, position, isShutdown } = best;
+  const { member, position, isShutdown } = furthest;
   const survey = await ports.ask(member.id, SURVEY_SOURCE, { source });
   const { hosts = [], primary = null } = survey.ok ? survey.value : {};
-  const major = lossOfOtherMajor(state, position, primary);
-  if (major !== null) {
+  const majorLoss = lossOfOtherMajor(state, position, primary);
+  if (majorLoss !== null) {
     const findings = [
       `This site has WAL up to ${formatPosition(position)}.`,
-      ...lastTrialOf(snapshot),
-      NOT_ALONG,
-      SUBSCRIPTIONS,
+      ...readinessFindingsOf(snapshot),
+      NOT_REPLICATED_NOTICE,
+      SUBSCRIPTIONS_PAUSED_NOTICE,
     ];
-    return { number: following.epoch, position, findings, loss: major };
+    return { number: following.epoch, position, findings, loss: majorLoss };
   }
   const { doubts, lackBytes, newest, lastSeenMs, isLossless } = assessPromotion(snapshot, following, {
-    ...best,
+    ...furthest,
     hosts,
     primary,
   });
-  const at = formatPosition(position);
+  const positionText = formatPosition(position);
   const other = state.link?.other?.name;
   const findings = [
-    `This site has WAL up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
+    `This site has WAL up to ${positionText}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
     ...(survey.ok ? hosts.map(describeHost) : [`${member.name} cannot query the source: ${survey.error}.`]),
     ...(primary === null && lastSeenMs !== null
       ? [`The source's primary was last seen at ${toInstant(lastSeenMs)}.`]
       : []),
     ...(newest > position.timeline ? [`The source has switched to timeline ${newest}.`] : []),
     ...doubts,
-    ...lastTrialOf(snapshot),
-    NOT_ALONG,
+    ...readinessFindingsOf(snapshot),
+    NOT_REPLICATED_NOTICE,
   ];
   const plan = { number: following.epoch, position, findings };
   if (isLossless) return { ...plan, loss: null };
-  const which = doubts.length === 0 ? `after ${at}` : `and that is not in this site's WAL up to ${at}`;
-  const lost = `every commit that ${other ?? "the source"} has acknowledged ${which}, or acknowledges from now on${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
-  const alive =
+  const commitsClause =
+    doubts.length === 0
+      ? `after ${positionText}`
+      : `and that is not in this site's WAL up to ${positionText}`;
+  const lossText = `every commit that ${other ?? "the source"} has acknowledged ${commitsClause}, or acknowledges from now on${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
+  const sourceWarning =
     other === undefined
       ? `Nothing stops the source${primary === null ? " if it comes back" : ", which accepts writes"}: keep clients away from it`
       : primary === null
-        ? `${other} stops its primary and becomes a standby cluster as soon as it reaches this site, unless it has been unlinked. ${ifBothPromoted(other)}`
+        ? `${other} stops its primary and becomes a standby cluster as soon as it reaches this site, unless it has been unlinked. ${describeDoublePromotion(other)}`
         : `${other} accepts writes now: 'guacamole site handover' there loses nothing`;
-  return { ...plan, findings: [...findings, SUBSCRIPTIONS], loss: `${lost}. ${alive}` };
+  return {
+    ...plan,
+    findings: [...findings, SUBSCRIPTIONS_PAUSED_NOTICE],
+    loss: `${lossText}. ${sourceWarning}`,
+  };
 }
 
 /**
  * Describes the loss if the linked site has data of another major version. Null if there is no evidence of
  * such data.
  */
-function lossOfOtherMajor(state: ClusterState, own: Position, primary: SourcePrimary | null): string | null {
-  const [name, other] = [state.link?.other?.name, otherData(state)];
-  const isOther = other !== null || (primary !== null && primary.systemIdentifier !== state.systemIdentifier);
-  if (name === undefined || !isOther) return null;
+function lossOfOtherMajor(
+  state: ClusterState,
+  walEnd: Position,
+  primary: SourcePrimary | null,
+): string | null {
+  const [name, other] = [state.link?.other?.name, differingSiteDataOf(state)];
+  const hasOtherData =
+    other !== null || (primary !== null && primary.systemIdentifier !== state.systemIdentifier);
+  if (name === undefined || !hasOtherData) return null;
   const from = other?.upgradedFrom?.systemIdentifier === state.systemIdentifier ? other.upgradedFrom : null;
-  const isWhole = from !== null && own.timeline === from.history.timeline && own.lsn > from.endLsn;
-  const which =
+  const hasAllOldWal = from !== null && walEnd.timeline === from.history.timeline && walEnd.lsn > from.endLsn;
+  const commitsClause =
     from === null
       ? "on its data, which is of another PostgreSQL major version"
       : `since its upgrade to PostgreSQL ${other?.major} at ${toInstant(from.atMs)}`;
-  const earlier = isWhole
+  const earlierLossClause = hasAllOldWal
     ? ""
-    : `, and those before that are not in this site's WAL up to ${formatPosition(own)}`;
-  return `every commit that ${name} has acknowledged ${which}, or acknowledges from now on${earlier}. ${name} stops its primary as soon as it reaches this site, and keeps its data for reading until 'guacamole site set --anew' there`;
+    : `, and those before that are not in this site's WAL up to ${formatPosition(walEnd)}`;
+  return `every commit that ${name} has acknowledged ${commitsClause}, or acknowledges from now on${earlierLossClause}. ${name} stops its primary as soon as it reaches this site, and keeps its data for reading until 'guacamole site set --anew' there`;
 }
 
-const NOT_ALONG = "Replication slots and the contents of unlogged tables were not replicated to this site.";
+const NOT_REPLICATED_NOTICE =
+  "Replication slots and the contents of unlogged tables were not replicated to this site.";
 
-const SUBSCRIPTIONS =
+const SUBSCRIPTIONS_PAUSED_NOTICE =
   "If the data has subscriptions, they are paused before any of them runs: their publishers do not send the lost changes again.";
 
 /**
@@ -149,28 +162,28 @@ const SUBSCRIPTIONS =
  * not delay a promotion. A new leader has no result yet, so the database problems that the members report are
  * listed instead.
  */
-function lastTrialOf(snapshot: ClusterSnapshot): readonly string[] {
-  const readiness = describeLastTrial(snapshot);
+function readinessFindingsOf(snapshot: ClusterSnapshot): readonly string[] {
+  const readiness = describeLastReadinessTest(snapshot);
   if (readiness === null) return [];
-  const troubles = readiness.triedAgoMs === null ? describeDatabaseTroubles(snapshot) : [];
+  const databaseProblems = readiness.triedAgoMs === null ? describeDatabaseProblems(snapshot) : [];
   return [
-    ...new Set([readiness.text, ...doubtsIn(readiness)]),
-    ...troubles.map(({ text, hint }) => `${text} ${hint}`),
+    ...new Set([readiness.text, ...readinessDoubtsIn(readiness)]),
+    ...databaseProblems.map(({ text, hint }) => `${text} ${hint}`),
   ];
 }
 
-function ifBothPromoted(other: string | undefined): string {
+function describeDoublePromotion(other: string | undefined): string {
   return `If an operator promotes ${other} too, one of the two sites is demoted when they meet and loses its writes, and it may be this one`;
 }
 
 /** Returns where the WAL ends on each member that may become primary, the furthest first. */
-async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
+async function walEndsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
   const ends = await Promise.all(
     promotableMembers(snapshot).map(async (member) => {
-      const asked = await ports.ask(member.id, WAL_END, null);
+      const answer = await ports.ask(member.id, WAL_END, null);
       const status = statusOf(snapshot, member.id);
       if (status == null) return [];
-      const end = (asked.ok ? asked.value : null) ?? endBesideCopy(snapshot.state, status);
+      const end = (answer.ok ? answer.value : null) ?? walEndDuringReclone(snapshot.state, status);
       if (end === null) return [];
       const { promises } = status;
       const { timeline, lsn, isShutdown } = end;
@@ -187,22 +200,22 @@ async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
  * version. If the source has become unresponsive, that clone waits for minutes. The member's old data has at
  * least its last checkpoint, and its pledge cancels the clone.
  */
-function endBesideCopy(state: ClusterState, status: MemberStatus) {
+function walEndDuringReclone(state: ClusterState, status: MemberStatus) {
   const postgres = status.besideClone ?? status.postgres;
-  const isInVain = state.following?.renewal !== undefined && status.source?.primary === null;
-  if (!isInVain || postgres.kind !== "stopped" || !hasOwnData(state, status)) return null;
+  const isRecloneStuck = state.following?.renewal !== undefined && status.source?.primary === null;
+  if (!isRecloneStuck || postgres.kind !== "stopped" || !hasSiteData(state, status)) return null;
   return { timeline: postgres.timeline, lsn: (postgres.checkpointLsn + 1) as Lsn, isShutdown: false };
 }
 
 function describeHost({ address, state, problem, position }: SourceHost): string {
-  const words = {
+  const stateTexts = {
     primary: "accepts writes",
     standby: `is a standby${position === undefined ? "" : `, with WAL up to ${formatPosition(position)}`}`,
     refused: "has no server listening",
     silent: "does not answer",
     failed: `cannot be queried: ${problem}`,
   };
-  return `${address} ${words[state]}.`;
+  return `${address} ${stateTexts[state]}.`;
 }
 
 /** How long an operator may accept a loss after it was shown. */
@@ -218,7 +231,7 @@ export function lossToken(
   expiresAtMs: number,
 ): string {
   const fields = [number, position.epoch, position.timeline, position.lsn, expiresAtMs].join(":");
-  return `${fields}:${sealOf("site-loss", fields, authority.privateKeyPem)}`;
+  return `${fields}:${textSignatureOf("site-loss", fields, authority.privateKeyPem)}`;
 }
 
 /**
@@ -226,18 +239,19 @@ export function lossToken(
  * @throws {ApiProblem} 422 if the token is not genuine, or 409 if it has expired, is for another epoch or
  * offer, or the site has less WAL than was shown.
  */
-export function requireAccepted(
+export function requireValidLossToken(
   { authority }: ClusterState,
   plan: PromotionPlan,
   token: string,
   wallMs: number,
 ): void {
   const [, fields = "", seal = ""] = /^((?:\d{1,16}:){4}\d{1,16}):([0-9a-f]{32})$/.exec(token) ?? [];
-  if (!hasSeal(seal, "site-loss", fields, authority.privateKeyPem))
+  if (!hasValidSignature(seal, "site-loss", fields, authority.privateKeyPem))
     throw invalidField("acceptLoss", "is not a token from 'guacamole site promote' of this cluster");
   const [number, epoch, timeline, lsn, expiresAtMs = 0] = fields.split(":").map(Number);
-  const shown = { epoch: epoch as Epoch, timeline: timeline as TimelineId, lsn: lsn as Lsn };
-  if (number === plan.number && wallMs <= expiresAtMs && compareWal(plan.position, shown) >= 0) return;
+  const shownPosition = { epoch: epoch as Epoch, timeline: timeline as TimelineId, lsn: lsn as Lsn };
+  if (number === plan.number && wallMs <= expiresAtMs && compareWal(plan.position, shownPosition) >= 0)
+    return;
   throw conflict(
     "stale-epoch",
     "The --accept-loss token is older than five minutes, or the possible data loss has changed since. Nothing was changed.",

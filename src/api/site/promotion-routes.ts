@@ -2,8 +2,8 @@ import { formatPosition } from "../../base/lsn.ts";
 import { operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { conflict } from "../http/problem.ts";
-import { describeLastTrial } from "./describe-readiness.ts";
-import { LOSS_TOKEN_MS, lossToken, planPromotion, requireAccepted } from "./plan-promotion.ts";
+import { describeLastReadinessTest } from "./describe-readiness.ts";
+import { LOSS_TOKEN_MS, lossToken, planPromotion, requireValidLossToken } from "./plan-promotion.ts";
 import { PromotionRequestSchema, PromotionSchema } from "./site-documents.ts";
 
 /** The routes that promote a site without the other site's cooperation. */
@@ -16,7 +16,7 @@ export const promotionRoutes = [
     async show({ ports, snapshot, state }) {
       const plan = await planPromotion(ports, snapshot);
       const expiresAtMs = ports.clock.wallMs() + LOSS_TOKEN_MS;
-      const readiness = state.following == null ? null : describeLastTrial(snapshot);
+      const readiness = state.following == null ? null : describeLastReadinessTest(snapshot);
       return {
         ...(readiness && { readiness }),
         position: formatPosition(plan.position),
@@ -44,7 +44,7 @@ export const promotionRoutes = [
           "'guacamole site promote --accept-loss' accepts that.",
         );
       if (loss !== null && acceptLoss !== undefined)
-        requireAccepted(state, plan, acceptLoss, ports.clock.wallMs());
+        requireValidLossToken(state, plan, acceptLoss, ports.clock.wallMs());
       if (state.following == null) return { kind: "reclaim", operationId, term: plan.number, loss };
       return { kind: "begin-promotion", operationId, epoch: state.following.epoch, position, loss };
     },

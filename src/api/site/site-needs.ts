@@ -2,15 +2,24 @@
  * Provides the primary site's part of the standby cluster's readiness test: the requirements of its primary,
  * and a search of its WAL archive.
  */
-import { isLogical } from "../../cluster/replication/logical-slots.ts";
-import { TRY_STORAGE } from "../../cluster/site/calls.ts";
+import { hasLogicalWalLevel } from "../../cluster/replication/logical-slots.ts";
+import { TEST_STORAGE } from "../../cluster/site/calls.ts";
 import { certificateNeedsOf } from "../../cluster/site/certificate-check.ts";
 import { mirrorHashOf } from "../../cluster/site/mirror.ts";
-import { type HandoverNeeds, type TrialAnswer, troubleKey } from "../../cluster/site/readiness.ts";
-import type { TrialFiles } from "../../cluster/site/trials.ts";
-import { possibleWriters } from "../../cluster/site/writer-checks.ts";
-import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../../decision/cluster-snapshot.ts";
-import { librariesOf } from "../../job-launch/try-site.ts";
+import {
+  databaseProblemKey,
+  type HandoverRequirements,
+  type ReadinessTestAnswer,
+} from "../../cluster/site/readiness.ts";
+import type { StorageTestFiles } from "../../cluster/site/trials.ts";
+import { possiblePrimaries } from "../../cluster/site/writer-checks.ts";
+import {
+  type ClusterSnapshot,
+  reachablePrimaryOf,
+  statusOf,
+  writability,
+} from "../../decision/cluster-snapshot.ts";
+import { preloadedLibrariesOf } from "../../job-launch/try-site.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
@@ -18,21 +27,24 @@ import { readSnapshot } from "../http/read-snapshot.ts";
  * Returns what the standby cluster must match to become the primary site, or a text that says why this site
  * cannot determine that.
  */
-export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<HandoverNeeds | string> {
+export async function handoverRequirementsOf(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+): Promise<HandoverRequirements | string> {
   const { state } = snapshot;
   const { reign, spec } = state;
   const [primary, status] = [
-    seenPrimary(snapshot),
+    reachablePrimaryOf(snapshot),
     reign === null ? null : statusOf(snapshot, reign.primaryId),
   ];
   if (primary === null || status === null || reign?.lineage == null)
     return `this site has no running primary (${writability(snapshot).reason})`;
   const { primaryId, lineage } = reign;
-  const libraries = await librariesOf(ports.ask, primaryId);
+  const libraries = await preloadedLibrariesOf(ports.ask, primaryId);
   if (libraries === null) return "this site's primary did not report its shared_preload_libraries";
   const limits = (kind: "running" | "wanted") =>
     Object.fromEntries(Object.entries(status.limits ?? {}).map(([name, each]) => [name, each[kind]]));
-  const hosts = possibleWriters(state)
+  const hosts = possiblePrimaries(state)
     .toSorted((one, other) => Number(other.id === primaryId) - Number(one.id === primaryId))
     .map((member) => ({ member, status: statusOf(snapshot, member.id) }));
   return {
@@ -43,11 +55,11 @@ export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promi
     limits: limits("running"),
     wantedLimits: limits("wanted"),
     libraries,
-    troubles: (status.databases?.troubles ?? []).map(troubleKey),
+    troubles: (status.databases?.troubles ?? []).map(databaseProblemKey),
     mirrorHash: mirrorHashOf(state),
     generation: state.generation,
     ...(state.reign?.doubtedLsn !== undefined && { doubtedLsn: state.reign.doubtedLsn }),
-    isLogical: isLogical(spec),
+    isLogical: hasLogicalWalLevel(spec),
     hasArchive: status.archive !== undefined,
     hasSchedule: spec.backups?.schedule !== undefined,
     hasBackups: hosts.some((host) => (host.status?.backupTool ?? "none") !== "none"),
@@ -59,11 +71,14 @@ export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promi
 }
 
 /** Asks the primary's host to search this site's WAL archive for the other site's test files. */
-export async function seekInArchive(ports: ApiPorts, files: TrialFiles): Promise<TrialAnswer> {
+export async function searchArchiveForTestFiles(
+  ports: ApiPorts,
+  files: StorageTestFiles,
+): Promise<ReadinessTestAnswer> {
   const { reign } = readSnapshot(ports).state;
   if (reign === null) return { whyNotSought: "the other site has no primary" };
-  const sought = await ports.ask(reign.primaryId, TRY_STORAGE, { step: "seek", ...files });
-  return sought.ok
-    ? { sought: sought.value }
-    : { whyNotSought: `the primary site cannot check its own archive: ${sought.error}` };
+  const searchResult = await ports.ask(reign.primaryId, TEST_STORAGE, { step: "seek", ...files });
+  return searchResult.ok
+    ? { sought: searchResult.value }
+    : { whyNotSought: `the primary site cannot check its own archive: ${searchResult.error}` };
 }

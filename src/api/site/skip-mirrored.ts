@@ -5,7 +5,7 @@
 import { isSameJson } from "../../base/json-hash.ts";
 import { ApiProblem } from "../http/problem.ts";
 import type { SpecCall } from "../spec/section.ts";
-import { SECTIONS, type SpecBody, targetOf } from "../spec/spec-body.ts";
+import { SECTIONS, type SpecBody, targetSpecOf } from "../spec/spec-body.ts";
 
 /**
  * On a linked standby cluster, returns the spec without the sections `access` and `declared`, with a notice
@@ -13,28 +13,28 @@ import { SECTIONS, type SpecBody, targetOf } from "../spec/spec-body.ts";
  */
 export function skipMirrored(
   call: SpecCall,
-  sent: SpecBody,
+  sentBody: SpecBody,
 ): { readonly body: SpecBody; readonly notices: readonly string[] } {
   const { link, following } = call.state;
-  if (link == null || following == null) return { body: sent, notices: [] };
-  const { access, declared, ...body } = sent;
-  const different = [
+  if (link == null || following == null) return { body: sentBody, notices: [] };
+  const { access, declared, ...body } = sentBody;
+  const differingSections = [
     ...(access !== undefined && differs(call, { access }) ? ["access"] : []),
     ...(declared !== undefined && differs(call, { declared }) ? ["declared"] : []),
   ];
-  if (different.length === 0) return { body, notices: [] };
+  if (differingSections.length === 0) return { body, notices: [] };
   const other = link.other?.name ?? "the other site";
   return {
     body,
     notices: [
-      `These sections of the file differ from this site's, but were skipped: ${different.join(", ")}. This site is a standby cluster of ${other}, and copies roles, databases and pg_hba.conf rules from there: apply the file there too.`,
+      `These sections of the file differ from this site's, but were skipped: ${differingSections.join(", ")}. This site is a standby cluster of ${other}, and copies roles, databases and pg_hba.conf rules from there: apply the file there too.`,
     ],
   };
 }
 
 function differs(call: SpecCall, body: SpecBody): boolean {
   try {
-    const target = targetOf(call, body);
+    const target = targetSpecOf(call, body);
     return SECTIONS.some(({ key, isSame = isSameJson }) => !isSame(call.state.spec[key], target[key]));
   } catch (error) {
     // A section that is refused here counts as different. It may name members or secrets that only the

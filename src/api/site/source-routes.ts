@@ -10,18 +10,18 @@ import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { splitHost } from "../../cluster/replication/logical-replication.ts";
 import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { Following, Source, SourcePrimary } from "../../cluster/site/following.ts";
+import type { Source, SourcePrimary, StandbyClusterState } from "../../cluster/site/following.ts";
 import type { SiteData } from "../../cluster/site/link.ts";
-import { otherData } from "../../cluster/site/site-major.ts";
+import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
-import { renewalOf } from "../../decision/site/decide-renewal.ts";
-import { awaitRoom } from "../adopt/await-room.ts";
+import { majorRecloneOf } from "../../decision/site/decide-renewal.ts";
+import { requireUsableDataDirectories } from "../adopt/await-room.ts";
 import { command, operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { namedMember } from "../http/read-snapshot.ts";
-import { firstPrimary } from "../members/initialize-routes.ts";
+import { defaultFirstPrimary } from "../members/initialize-routes.ts";
 import { describeSite } from "./describe-site.ts";
 import { FollowRequestSchema, SiteSchema, type SourceBody, SourceChangeSchema } from "./site-documents.ts";
 
@@ -35,17 +35,17 @@ export const sourceRoutes = [
     body: FollowRequestSchema,
     async change({ ports, snapshot, state, body }, operationId) {
       if (state.initialization !== null) throw outcomeProblem({ ok: false, code: "already-initialized" });
-      const source = sourceIn(body.source);
-      const head =
-        body.head === undefined ? firstPrimary(state, snapshot.selfId) : namedMember(state, body.head);
-      if (head.kind !== "data") throw outcomeProblem({ ok: false, code: "member-unsuitable" });
-      await awaitRoom(ports, head.id);
-      const { primary, notices } = await requireFollowable(ports, snapshot, head.id, source);
+      const source = parseSource(body.source);
+      const standbyLeader =
+        body.head === undefined ? defaultFirstPrimary(state, snapshot.selfId) : namedMember(state, body.head);
+      if (standbyLeader.kind !== "data") throw outcomeProblem({ ok: false, code: "member-unsuitable" });
+      await requireUsableDataDirectories(ports, standbyLeader.id);
+      const { primary, notices } = await requireFollowable(ports, snapshot, standbyLeader.id, source);
       const { address, systemIdentifier, timeline, ancestors, mark } = primary;
       return {
         kind: "follow",
         operationId,
-        headId: head.id,
+        headId: standbyLeader.id,
         systemIdentifier,
         address,
         history: { timeline, ancestors, mark },
@@ -64,9 +64,9 @@ export const sourceRoutes = [
       if (following == null) throw outcomeProblem({ ok: false, code: "not-following" });
       if (following.source === null && body.source !== undefined)
         throw outcomeProblem({ ok: false, code: "site-linked" });
-      const other = otherData(snapshot.state);
-      if (other !== null && body.anew === true) return copyOtherMajor(ports, snapshot, following, other);
-      const source = body.source === undefined ? following.source : sourceIn(body.source);
+      const other = differingSiteDataOf(snapshot.state);
+      if (other !== null && body.anew === true) return planMajorReclone(ports, snapshot, following, other);
+      const source = body.source === undefined ? following.source : parseSource(body.source);
       if (source !== null) await requireFollowable(ports, snapshot, following.headId, source);
       return { kind: "change-source", source, ...(body.anew === true ? { isAnew: true } : {}) };
     },
@@ -83,10 +83,10 @@ export const sourceRoutes = [
  * @throws {ApiProblem} 409 while this site keeps its data for the rollback window, or if the standby leader
  * finds no primary with the other site's data.
  */
-async function copyOtherMajor(
+async function planMajorReclone(
   ports: ApiPorts,
   { state }: ClusterSnapshot,
-  { epoch, headId }: Following,
+  { epoch, headId }: StandbyClusterState,
   other: SiteData,
 ): Promise<Change> {
   if (other.wayBackUntilMs !== undefined) throw outcomeProblem({ ok: false, code: "way-back-open" });
@@ -99,7 +99,7 @@ async function copyOtherMajor(
       `${memberName(state, headId)} finds no primary of PostgreSQL ${other.major} on the site ${state.link?.other?.name}${survey?.ok === false ? `: ${survey.error}` : ""}.`,
       "Nothing was changed. Run 'guacamole status' there.",
     );
-  return { kind: "begin-renewal", epoch, renewal: renewalOf(other, primary) };
+  return { kind: "begin-renewal", epoch, renewal: majorRecloneOf(other, primary) };
 }
 
 /**
@@ -107,7 +107,7 @@ async function copyOtherMajor(
  * @throws {ApiProblem} 422 if a port or the CA certificate is not valid, or the certificate does not match
  * the TLS mode.
  */
-function sourceIn({
+function parseSource({
   hosts,
   user = REPLICATION_ROLE,
   password,
@@ -115,15 +115,17 @@ function sourceIn({
   caCertificate,
   slot,
 }: SourceBody): Source {
-  const places = hosts.map(splitHost);
-  if (places.some(({ port }) => port < 1 || port > 65_535))
+  const addresses = hosts.map(splitHost);
+  if (addresses.some(({ port }) => port < 1 || port > 65_535))
     throw invalidField("source.hosts", "a port must be between 1 and 65535");
   if (tls.startsWith("verify") !== (caCertificate !== undefined))
     throw invalidField("source.caCertificate", "is needed with verify-ca and verify-full, and only then");
   const certificates = caCertificate === undefined ? null : certificatesIn(caCertificate);
   if (certificates?.ok === false) throw invalidField("source.caCertificate", certificates.error);
   return {
-    hosts: [...new Set(places.map(({ host, port }) => `${host.includes(":") ? `[${host}]` : host}:${port}`))],
+    hosts: [
+      ...new Set(addresses.map(({ host, port }) => `${host.includes(":") ? `[${host}]` : host}:${port}`)),
+    ],
     user,
     password: password ?? null,
     tls,
@@ -146,28 +148,30 @@ export async function requireFollowable(
   headId: MemberId,
   source: Source,
 ): Promise<{ readonly primary: SourcePrimary; readonly notices: readonly string[] }> {
-  const asked = snapshot.state.members.filter(
+  const testingMembers = snapshot.state.members.filter(
     ({ id, kind }) => kind === "data" && (id === headId || !isUnreachable(snapshot, id)),
   );
   const surveys = await Promise.all(
-    asked.map(async ({ id }) => ({ id, survey: await ports.ask(id, SURVEY_SOURCE, { source }) })),
+    testingMembers.map(async ({ id }) => ({ id, survey: await ports.ask(id, SURVEY_SOURCE, { source }) })),
   );
-  const flaws = surveys.flatMap(({ id, survey }) => {
+  const problems = surveys.flatMap(({ id, survey }) => {
     const name = memberName(snapshot.state, id);
     if (!survey.ok) return [{ name, flaw: `The source could not be tested: ${survey.error}.` }];
     const { primary, hosts, objections } = survey.value;
-    const seen = hosts
+    const hostStates = hosts
       .map(({ address, state, problem }) => `${address}: ${problem ?? `a ${state}`}`)
       .join("; ");
-    return (primary === null ? [`No host of the source accepts writes (${seen}).`] : objections).map(
+    return (primary === null ? [`No host of the source accepts writes (${hostStates}).`] : objections).map(
       (flaw) => ({ name, flaw }),
     );
   });
-  const found = surveys.find(({ id }) => id === headId)?.survey;
-  if (flaws.length === 0 && found?.ok === true && found.value.primary !== null)
-    return { primary: found.value.primary, notices: found.value.notices };
-  const sentences = [...Map.groupBy(flaws, ({ flaw }) => flaw)].map(([flaw, all]) =>
-    all.length === asked.length ? flaw : `On ${all.map(({ name }) => name).join(", ")}: ${flaw}`,
+  const standbyLeaderSurvey = surveys.find(({ id }) => id === headId)?.survey;
+  if (problems.length === 0 && standbyLeaderSurvey?.ok === true && standbyLeaderSurvey.value.primary !== null)
+    return { primary: standbyLeaderSurvey.value.primary, notices: standbyLeaderSurvey.value.notices };
+  const sentences = [...Map.groupBy(problems, ({ flaw }) => flaw)].map(([flaw, reports]) =>
+    reports.length === testingMembers.length
+      ? flaw
+      : `On ${reports.map(({ name }) => name).join(", ")}: ${flaw}`,
   );
   throw conflict(
     "source-unfit",

@@ -1,20 +1,20 @@
 /** Describes the versions of the spec for the API: their changes, and who last set each value. */
 
 import { isRecord } from "../../base/records.ts";
-import { type Hides, maskedAt } from "../../cluster/spec/secrets.ts";
+import { type HidingRule, maskedAt } from "../../cluster/spec/secrets.ts";
 import { blame, leavesOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecChange, SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { toInstant } from "../http/instant.ts";
 import type { SpecBlameDocument, SpecChangeDocument, SpecVersionDocument } from "./spec-documents.ts";
 
-const BLAMED_MAX = 2_000;
+const BLAME_VALUES_MAX = 2_000;
 
 /** Describes one version of the spec, with masked secrets. */
 export function describeVersion(
   state: ClusterState,
   version: SpecVersion,
-  hides: Hides,
+  hides: HidingRule,
 ): SpecVersionDocument {
   const { generation, checksum, parent, by, byName, reason, request, atMs, changes } = version;
   const at = toInstant(atMs);
@@ -38,12 +38,12 @@ export function describeVersion(
 export function describeChanges(
   state: ClusterState,
   changes: readonly SpecChange[],
-  hides: Hides,
+  hides: HidingRule,
 ): SpecChangeDocument[] {
   return changes
     .flatMap((change) => describeChange(change, hides))
     .filter(({ path }) => !isBookkeeping(path))
-    .map(({ path, ...rest }) => ({ ...rest, path: pathText(named(state, path)) }));
+    .map(({ path, ...rest }) => ({ ...rest, path: pathText(withMemberName(state, path)) }));
 }
 
 /**
@@ -56,9 +56,9 @@ function isBookkeeping([section, part, , last]: readonly string[]): boolean {
 }
 
 /** Replaces the member id in the path of a member's parameter with the member's name. */
-function named({ members }: ClusterState, path: readonly string[]): readonly string[] {
-  const isOfMember = path.slice(0, 3).join(".") === "postgres.parameters.members";
-  if (!isOfMember) return path;
+function withMemberName({ members }: ClusterState, path: readonly string[]): readonly string[] {
+  const isMemberParameter = path.slice(0, 3).join(".") === "postgres.parameters.members";
+  if (!isMemberParameter) return path;
   return path.map((key, at) => (at === 3 ? (members.find(({ id }) => id === key)?.name ?? key) : key));
 }
 
@@ -67,17 +67,27 @@ interface ShownChange extends Omit<SpecChangeDocument, "path"> {
 }
 
 /** Describes one change. An object that was added or removed is listed as one change for each value in it. */
-function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly ShownChange[] {
-  const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): ShownChange => {
-    const shown = { path: of, at: from, before: maskedAt(of, was, hides), after: maskedAt(of, is, hides) };
-    if (of[0] !== "declared" || is != null) return shown;
-    return { ...shown, absence: is === null ? "removed" : "undeclared" };
+function describeChange({ path, at, before, after }: SpecChange, hides: HidingRule): readonly ShownChange[] {
+  const describeValue = (
+    valuePath: readonly string[],
+    listIndex: number | null,
+    oldValue: unknown,
+    newValue: unknown,
+  ): ShownChange => {
+    const shown = {
+      path: valuePath,
+      at: listIndex,
+      before: maskedAt(valuePath, oldValue, hides),
+      after: maskedAt(valuePath, newValue, hides),
+    };
+    if (valuePath[0] !== "declared" || newValue != null) return shown;
+    return { ...shown, absence: newValue === null ? "removed" : "undeclared" };
   };
   if (before === undefined)
-    return shownLeaves(after, path).map((leaf) => described(leaf.path, null, undefined, leaf.value));
+    return shownLeaves(after, path).map((leaf) => describeValue(leaf.path, null, undefined, leaf.value));
   if (after === undefined)
-    return shownLeaves(before, path).map((leaf) => described(leaf.path, null, leaf.value, undefined));
-  return [described(path, at ?? null, before, after)];
+    return shownLeaves(before, path).map((leaf) => describeValue(leaf.path, null, leaf.value, undefined));
+  return [describeValue(path, at ?? null, before, after)];
 }
 
 /**
@@ -93,8 +103,8 @@ function shownLeaves(value: unknown, path: readonly string[]) {
 function withoutBookkeeping(value: unknown, path: readonly string[]): unknown {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
   const parts = Object.entries(value).flatMap(([key, part]) => {
-    const at = [...path, key];
-    return isBookkeeping(at) ? [] : [[key, withoutBookkeeping(part, at)] as const];
+    const partPath = [...path, key];
+    return isBookkeeping(partPath) ? [] : [[key, withoutBookkeeping(part, partPath)] as const];
   });
   return Object.fromEntries(parts);
 }
@@ -104,12 +114,12 @@ function isEmptyObject(value: unknown): boolean {
 }
 
 /** Describes which version and author last set each value whose path starts with `prefix`. */
-export function describeBlame(state: ClusterState, prefix: string, hides: Hides): SpecBlameDocument {
-  const all = blame(state)
+export function describeBlame(state: ClusterState, prefix: string, hides: HidingRule): SpecBlameDocument {
+  const entries = blame(state)
     .filter(({ path }) => !isBookkeeping(path))
-    .map((each) => ({ ...each, keys: each.path, path: pathText(named(state, each.path)) }))
+    .map((each) => ({ ...each, keys: each.path, path: pathText(withMemberName(state, each.path)) }))
     .filter(({ path }) => path.startsWith(prefix));
-  const values = all.slice(0, BLAMED_MAX).map(({ path, keys, value, version }) => ({
+  const values = entries.slice(0, BLAME_VALUES_MAX).map(({ path, keys, value, version }) => ({
     path,
     value: maskedAt(keys, value, hides),
     generation: version?.generation ?? null,
@@ -117,7 +127,7 @@ export function describeBlame(state: ClusterState, prefix: string, hides: Hides)
     by: version === null ? null : (version.byName ?? version.by),
     reason: version?.reason ?? null,
   }));
-  return { generation: state.generation, values, untold: all.length - values.length };
+  return { generation: state.generation, values, untold: entries.length - values.length };
 }
 
 function pathText(path: readonly string[]): string {

@@ -3,7 +3,7 @@
  * whatever their names are.
  */
 import { parseParameterName } from "../../cluster/parameters/parameters.ts";
-import { isSecretIn, newFromFiles } from "../../cluster/spec/secrets.ts";
+import { fromFilesFieldOf, isSecretIn } from "../../cluster/spec/secrets.ts";
 import { mayDo } from "../http/access.ts";
 import { contradiction, type SpecCall } from "./section.ts";
 
@@ -14,20 +14,20 @@ const NAMES_MAX = 1_000;
  * recorded and the new names together (`all`), and notices for the sender.
  * @throws {ApiProblem} 422 if there would be too many names.
  */
-export function readFromFiles({ state, caller: { scopes } }: SpecCall, sent = "") {
-  const named = new Set(sent.split(",").flatMap((name) => parseParameterName(name) ?? []));
-  const names = [...named].filter((name) => !isSecretIn(state, name));
-  const all = [...(state.fromFiles ?? []), ...names];
+export function parseFromFilesQuery({ state, caller: { scopes } }: SpecCall, sent = "") {
+  const sentNames = new Set(sent.split(",").flatMap((name) => parseParameterName(name) ?? []));
+  const newNames = [...sentNames].filter((name) => !isSecretIn(state, name));
+  const allNames = [...(state.fromFiles ?? []), ...newNames];
   // A caller with only the scope `viewer` may send a spec for comparison, but must not change the list of
   // secrets.
-  if (names.length === 0 || !(mayDo(scopes, "operator") || mayDo(scopes, "access")))
-    return { change: {}, all, notices: [] };
-  if (all.length > NAMES_MAX)
-    throw contradiction(names.join(", "), `at most ${NAMES_MAX} names can have values from files`);
-  const change = newFromFiles(state, names);
+  if (newNames.length === 0 || !(mayDo(scopes, "operator") || mayDo(scopes, "access")))
+    return { change: {}, all: allNames, notices: [] };
+  if (allNames.length > NAMES_MAX)
+    throw contradiction(newNames.join(", "), `at most ${NAMES_MAX} names can have values from files`);
+  const change = fromFilesFieldOf(state, newNames);
   const notice =
     change.fromFiles === undefined
-      ? `These values from files are not masked, because the guacamole upgrade is not finished: ${names.join(", ")}. Apply the file again after 'guacamole upgrade finish'.`
-      : `Values that are read from files count as secrets, and are masked from now on: ${names.join(", ")}.`;
-  return { change, all, notices: [notice] };
+      ? `These values from files are not masked, because the guacamole upgrade is not finished: ${newNames.join(", ")}. Apply the file again after 'guacamole upgrade finish'.`
+      : `Values that are read from files count as secrets, and are masked from now on: ${newNames.join(", ")}.`;
+  return { change, all: allNames, notices: [notice] };
 }

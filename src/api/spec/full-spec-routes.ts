@@ -2,7 +2,7 @@
 import { type Static, t } from "elysia";
 import { READ_ORIGIN } from "../../cluster/members/calls.ts";
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
-import { turnedAccess } from "../../cluster/site/mirror.ts";
+import { accessWithSitesSwapped } from "../../cluster/site/mirror.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -13,10 +13,10 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
 import { describeTags } from "../members/members-section.ts";
-import { hiddenInExport } from "../parameters/hidden-from.ts";
+import { hidingRuleForExport } from "../parameters/hidden-from.ts";
 import { describeSpec, SpecBodySchema } from "./spec-body.ts";
 
-const texts = (description: string) => t.Array(t.String(), { description });
+const stringList = (description: string) => t.Array(t.String(), { description });
 
 const FullSpecSchema = t.Object(
   {
@@ -35,13 +35,13 @@ const FullSpecSchema = t.Object(
       t.Object({
         other: t.String({ description: "The name of the linked cluster" }),
         isFollowing: t.Boolean({ description: "This cluster follows the other one" }),
-        hosts: texts("The APIs of the site that is followed"),
+        hosts: stringList("The APIs of the site that is followed"),
       }),
     ),
     source: orNull(
       t.Object(
         {
-          hosts: texts("host:port"),
+          hosts: stringList("host:port"),
           user: t.String(),
           tls: t.String({ description: "As libpq's sslmode" }),
           password: orNull(t.Literal(MASK)),
@@ -51,7 +51,7 @@ const FullSpecSchema = t.Object(
         { description: "The server that this cluster follows, if that is no linked site" },
       ),
     ),
-    notices: texts("What a cluster that is built from this would lack"),
+    notices: stringList("What a cluster that is built from this would lack"),
   },
   { title: "FullSpec" },
 );
@@ -66,13 +66,13 @@ export const fullSpecRoutes = [
       "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets are masked for every scope, and only `admin` gets the commands and connection strings that seem to hold none. With a link, the pg_hba.conf rules are those of the primary cluster.",
     answers: { 200: FullSpecSchema },
     async show({ ports, snapshot, state, caller }) {
-      const origin = await originOf(ports, snapshot);
+      const origin = await fetchDataOrigin(ports, snapshot);
       const tune = state.initialization?.options.tune;
       return {
         name: state.name,
         spec: {
           members: describeTags(state),
-          ...describeSpec(state, asWriterHas(state), hiddenInExport({ caller, state })),
+          ...describeSpec(state, specAsOnPrimarySite(state), hidingRuleForExport({ caller, state })),
         },
         initialize: origin && {
           encoding: origin.encoding,
@@ -94,19 +94,19 @@ export const fullSpecRoutes = [
  * @throws {ApiProblem} 503 if no member answers, because an export without these values would silently build
  * a cluster with another locale.
  */
-async function originOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<DataOrigin | null> {
+async function fetchDataOrigin(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<DataOrigin | null> {
   const { state } = snapshot;
   if (state.initialization === null) return null;
-  const silences: string[] = [];
+  const failures: string[] = [];
   for (const { id, name } of stayingDataMembers(state)) {
     const answer = isUnreachable(snapshot, id) ? null : await ports.ask(id, READ_ORIGIN, null);
     if (answer?.ok) return answer.value;
-    silences.push(`${name}: ${answer?.error ?? "it cannot be reached"}`);
+    failures.push(`${name}: ${answer?.error ?? "it cannot be reached"}`);
   }
   throw new ApiProblem({
     status: 503,
     code: "member-unreachable",
-    detail: `No PostgreSQL could report the locale and encoding of the data (${silences.join("; ")}).`,
+    detail: `No PostgreSQL could report the locale and encoding of the data (${failures.join("; ")}).`,
     hint: "Try again when one is running, or run 'guacamole spec export' without --full.",
     headers: { "retry-after": "1" },
   });
@@ -117,9 +117,9 @@ async function originOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<Dat
  * the member names in these rules from its own point of view, so the prefix for the other site must be
  * swapped.
  */
-function asWriterHas({ spec, link, following }: ClusterState): ClusterSpec {
+function specAsOnPrimarySite({ spec, link, following }: ClusterState): ClusterSpec {
   if (link == null || following == null || spec.access === undefined) return spec;
-  return { ...spec, access: { ...spec.access, ...turnedAccess(spec.access) } };
+  return { ...spec, access: { ...spec.access, ...accessWithSitesSwapped(spec.access) } };
 }
 
 function describeLink({ link, following, members }: ClusterState): FullSpecDocument["link"] {
@@ -142,14 +142,16 @@ function describeSource({ following }: ClusterState): FullSpecDocument["source"]
   };
 }
 
-function* noticesOf({ members, spec, requiresTls }: ClusterState, isWhole: boolean) {
-  if (!isWhole)
+function* noticesOf({ members, spec, requiresTls }: ClusterState, isLocaleExportable: boolean) {
+  if (!isLocaleExportable)
     yield "The data has another provider of locales than libc, or another lc_ctype, which 'initialize' cannot say. A new cluster would sort or compare text differently.";
   if (requiresTls === true) yield "This cluster was formed with --require-tls.";
   for (const { name, voting = "auto" } of members)
     if (voting !== "auto")
       yield `${name} is a ${voting} by choice: 'guacamole member set ${name} --voting ${voting}'.`;
-  const rotated = Object.entries(spec.declared?.roles ?? {}).filter(([, { logins }]) => logins !== undefined);
-  if (rotated.length > 0)
-    yield `These roles get their logins from 'guacamole role rotate ROLE': ${rotated.map(([name]) => name).join(", ")}.`;
+  const rotatedRoles = Object.entries(spec.declared?.roles ?? {}).filter(
+    ([, { logins }]) => logins !== undefined,
+  );
+  if (rotatedRoles.length > 0)
+    yield `These roles get their logins from 'guacamole role rotate ROLE': ${rotatedRoles.map(([name]) => name).join(", ")}.`;
 }

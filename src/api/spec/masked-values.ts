@@ -3,8 +3,8 @@
  * at the same path.
  */
 
-import { own } from "../../base/records.ts";
-import { type Hides, MASK, unmasked } from "../../cluster/spec/secrets.ts";
+import { ownProperty } from "../../base/records.ts";
+import { type HidingRule, MASK, unmasked } from "../../cluster/spec/secrets.ts";
 import { ApiProblem } from "../http/problem.ts";
 
 type Values = Readonly<Record<string, string | null>>;
@@ -15,19 +15,23 @@ type Values = Readonly<Record<string, string | null>>;
  * name, because the spec may be the export of a cluster in which other names are secret.
  * @throws {ApiProblem} 422 for a mask without a present value.
  */
-export function unmaskedValues(sent: Values = {}, present: Values = {}, hides: Hides = () => true): Values {
+export function unmaskedValues(
+  sent: Values = {},
+  present: Values = {},
+  hides: HidingRule = () => true,
+): Values {
   return Object.fromEntries(
-    Object.entries(sent).map(([name, given]) => {
-      if (given === null || (given === MASK && !hides(name))) return [name, given];
-      const value = unmasked(given, own(present, name) ?? undefined);
-      if (value === null) throw maskOfNothing(name);
+    Object.entries(sent).map(([name, sentValue]) => {
+      if (sentValue === null || (sentValue === MASK && !hides(name))) return [name, sentValue];
+      const value = unmasked(sentValue, ownProperty(present, name) ?? undefined);
+      if (value === null) throw maskWithoutValueProblem(name);
       return [name, value];
     }),
   );
 }
 
 /** Creates the 422 error for a mask that has no present value to stand for. */
-export function maskOfNothing(field: string): ApiProblem {
+export function maskWithoutValueProblem(field: string): ApiProblem {
   return new ApiProblem({
     status: 422,
     code: "invalid-request",

@@ -4,7 +4,7 @@
  * /v1/spec` and of a rollback. The section's own routes get the same checks by calling `changeSections`.
  */
 import type { Static, TSchema } from "@sinclair/typebox";
-import type { Hides } from "../../cluster/spec/secrets.ts";
+import type { HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
@@ -12,7 +12,7 @@ import type { ClusterCall } from "../http/endpoint.ts";
 import { type ApiProblem, invalidInput } from "../http/problem.ts";
 
 export type SectionKey = keyof ClusterSpec;
-type Stored<Key extends SectionKey> = NonNullable<ClusterSpec[Key]>;
+type StoredSection<Key extends SectionKey> = NonNullable<ClusterSpec[Key]>;
 
 export const SECTION_SCOPES = ["operator", "access", "admin"] as const;
 
@@ -48,18 +48,18 @@ export interface Section<Key extends SectionKey = SectionKey, Schema extends TSc
    * Returns the value to show while the section is not set. A newly introduced section must not have this
    * function, so that an upgrade of guacamole does not change the export.
    */
-  readonly whileUnset?: (spec: ClusterSpec) => Stored<Key> | null;
+  readonly whileUnset?: (spec: ClusterSpec) => StoredSection<Key> | null;
   /**
    * Converts the stored section to the form of a request, with masked secrets. `state.spec` is the spec that
    * is shown, which may be an earlier version.
    */
-  show(stored: Stored<Key>, state: ClusterState, hides: Hides): NoInfer<Static<Schema>>;
+  show(stored: StoredSection<Key>, state: ClusterState, hides: HidingRule): NoInfer<Static<Schema>>;
   /**
    * Converts a sent section to its stored form, or to null if it has only default values. A rollback does not
    * call this method.
    * @throws {ApiProblem} 422
    */
-  read(sent: NoInfer<NonNullable<Static<Schema>>>, call: SpecCall): Stored<Key> | null;
+  read(sent: NoInfer<NonNullable<Static<Schema>>>, call: SpecCall): StoredSection<Key> | null;
   /** Checks whether two stored forms of the section mean the same. If absent, they are compared as JSON. */
   isSame?(present: ClusterSpec[Key], wanted: ClusterSpec[Key]): boolean;
   /**
@@ -71,12 +71,12 @@ export interface Section<Key extends SectionKey = SectionKey, Schema extends TSc
    * Runs the checks that must ask the members. These checks take the longest, so they run after every
    * section's `check`.
    */
-  checkOnServers?(target: ClusterSpec, call: SpecCall): Promise<ServerCheck<Key>>;
+  checkOnServers?(target: ClusterSpec, call: SpecCall): Promise<ServerCheckResult<Key>>;
 }
 
-interface ServerCheck<Key extends SectionKey> {
+interface ServerCheckResult<Key extends SectionKey> {
   /** The value to store instead of the section in the target spec. */
-  readonly stored?: Stored<Key> | null;
+  readonly stored?: StoredSection<Key> | null;
   /** One sentence for each effect of the change that comes later. */
   readonly notices?: readonly string[];
   /** The members whose PostgreSQL has checked the `pg_hba.conf` rules. */
@@ -95,7 +95,7 @@ export function section<Key extends SectionKey, Schema extends TSchema>(
  */
 export type SectionValues = {
   readonly [Key in SectionKey]?: undefined extends ClusterSpec[Key]
-    ? Stored<Key> | null | undefined
+    ? StoredSection<Key> | null | undefined
     : ClusterSpec[Key];
 };
 

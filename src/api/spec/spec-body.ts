@@ -6,7 +6,7 @@ import type { Static, TOptional } from "@sinclair/typebox";
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { archiveSettingOf } from "../../cluster/backup/archive-setting.ts";
-import type { Hides } from "../../cluster/spec/secrets.ts";
+import type { HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { withoutArchiveCommands } from "../backup/archive-setting.ts";
@@ -18,7 +18,7 @@ import { identity } from "../identity/identity-section.ts";
 import { consensus } from "../members/consensus-section.ts";
 import { maintenance } from "../members/maintenance-section.ts";
 import { members } from "../members/members-section.ts";
-import { hiddenFrom, hiddenInExport } from "../parameters/hidden-from.ts";
+import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hidden-from.ts";
 import { postgres } from "../parameters/postgres-section.ts";
 import { pooler } from "../pooler/pooler-section.ts";
 import { cache } from "../replication/cache-section.ts";
@@ -28,7 +28,7 @@ import { declared } from "../roles/declared-section.ts";
 import { type Section, type SectionKey, type SpecCall, withSections } from "./section.ts";
 
 /** All sections, in the order in which the document lists them and in which they are checked. */
-const BY_KEY = {
+const SECTIONS_BY_KEY = {
   durability,
   failover,
   placement,
@@ -46,7 +46,7 @@ const BY_KEY = {
   identity,
 } satisfies { [Key in SectionKey]: Section<Key> };
 
-export const SECTIONS: readonly Section[] = Object.values(BY_KEY);
+export const SECTIONS: readonly Section[] = Object.values(SECTIONS_BY_KEY);
 
 /** The sections that a document can have: the members' tags, and the sections of the spec. */
 export const DOCUMENT_SECTIONS: readonly (Pick<Section, "scope" | "schema"> & { readonly key: string })[] = [
@@ -54,7 +54,7 @@ export const DOCUMENT_SECTIONS: readonly (Pick<Section, "scope" | "schema"> & { 
   ...SECTIONS,
 ];
 
-type Schemas = { [Key in SectionKey]: TOptional<(typeof BY_KEY)[Key]["schema"]> } & {
+type Schemas = { [Key in SectionKey]: TOptional<(typeof SECTIONS_BY_KEY)[Key]["schema"]> } & {
   members: TOptional<typeof members.schema>;
 };
 
@@ -89,13 +89,13 @@ export const SpecBodySchema = t.Object(
 export type SpecBody = Static<typeof SpecBodySchema>;
 
 /** Describes the present spec or an earlier version, with secrets and hidden parameters masked. */
-export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hides): SpecBody {
+export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: HidingRule): SpecBody {
   const [archive, rest] = [archiveSettingOf(spec), withoutArchiveCommands(spec)];
-  const shown = SECTIONS.flatMap(({ key, whileUnset, show }) => {
+  const shownSections = SECTIONS.flatMap(({ key, whileUnset, show }) => {
     const stored = rest[key] ?? whileUnset?.(spec);
     return stored === undefined ? [] : [[key, stored && show(stored, { ...state, spec }, hides)]];
   });
-  const body: SpecBody = Object.fromEntries(shown);
+  const body: SpecBody = Object.fromEntries(shownSections);
   return archive === null ? body : { ...body, backups: { archive, ...body.backups } };
 }
 
@@ -104,15 +104,15 @@ export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hide
  * it, keeps the identical object of the present spec.
  * @throws {ApiProblem} 422 for invalid values, and for a mask without a present value.
  */
-export function targetOf(call: SpecCall, body: SpecBody): ClusterSpec {
+export function targetSpecOf(call: SpecCall, body: SpecBody): ClusterSpec {
   const { state } = call;
-  const shown = [hiddenFrom(call), hiddenInExport(call)].map((hides) =>
+  const shownForms = [hidingRuleForCaller(call), hidingRuleForExport(call)].map((hides) =>
     describeSpec(state, state.spec, hides),
   );
-  const changed = SECTIONS.flatMap(({ key, read }) => {
+  const changedSections = SECTIONS.flatMap(({ key, read }) => {
     const sent = body[key];
-    const isChanged = sent !== undefined && !shown.some((each) => isSameJson(sent, each[key]));
+    const isChanged = sent !== undefined && !shownForms.some((each) => isSameJson(sent, each[key]));
     return isChanged ? [[key, sent && read(sent, call)]] : [];
   });
-  return withSections(state.spec, Object.fromEntries(changed));
+  return withSections(state.spec, Object.fromEntries(changedSections));
 }

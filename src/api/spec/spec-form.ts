@@ -11,8 +11,12 @@ import { SourceSchema } from "../site/site-documents.ts";
 import { InitializeRequestSchema } from "../status/cluster-documents.ts";
 import { SpecBodySchema } from "./spec-body.ts";
 
-const line = (description: string) => t.String({ maxLength: 4096, pattern: ONE_LINE, description });
-const inFile = t.Object({ file: line("a path") }, { ...closed, description: "{file: PATH}" });
+const singleLineString = (description: string) =>
+  t.String({ maxLength: 4096, pattern: ONE_LINE, description });
+const fileReference = t.Object(
+  { file: singleLineString("a path") },
+  { ...closed, description: "{file: PATH}" },
+);
 const { hosts, slot } = SourceSchema.properties;
 const { encoding, locale, walSegmentMb, primary, tune } = InitializeRequestSchema.properties;
 
@@ -25,13 +29,16 @@ const SiteSchema = t.Object(
         [
           t.Object(
             {
-              site: line("the other cluster's name"),
+              site: singleLineString("the other cluster's name"),
               hosts: { ...hosts, description: "the hosts of its API" },
-              secret: inFile,
+              secret: fileReference,
             },
             closed,
           ),
-          t.Object({ source: line("a connection string"), password: t.Optional(inFile), slot }, closed),
+          t.Object(
+            { source: singleLineString("a connection string"), password: t.Optional(fileReference), slot },
+            closed,
+          ),
         ],
         { description: "either site, hosts and secret, or source, password and slot" },
       ),
@@ -48,13 +55,13 @@ export interface SpecForm {
   flawsIn(site: object): NonNullable<ProblemDocument["errors"]>;
 }
 
-const check = bodyCheck(SiteSchema);
+const checkSite = bodyCheck(SiteSchema);
 
 export const SPEC_FORM: SpecForm = {
   schema: SiteSchema,
   flawsIn(site) {
     try {
-      check(site);
+      checkSite(site);
       return [];
     } catch (error) {
       if (error instanceof ApiProblem) return error.parts.errors ?? [];

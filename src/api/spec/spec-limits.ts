@@ -8,7 +8,7 @@ import { isSecretParameter } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, scopesText } from "../http/access.ts";
-import { type BodyLimits, BULK_LIMITS, maySendBulk, USUAL_LIMITS } from "../http/body-limits.ts";
+import { type BodyLimits, BULK_LIMITS, DEFAULT_BODY_LIMITS, maySendBulk } from "../http/body-limits.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeSpec } from "./spec-body.ts";
 import { SPEC_BYTES_MAX } from "./spec-size.ts";
@@ -17,21 +17,21 @@ import { SPEC_BYTES_MAX } from "./spec-size.ts";
  * How many times larger than in the API's answer the present spec may be in a request. A request may spell
  * out defaults, have verifiers in place of masks, and be indented.
  */
-const SPELLING = { bytes: 10, entries: 4 } as const;
+const EXPANSION_FACTORS = { bytes: 10, entries: 4 } as const;
 
 /**
  * Caches the allowance for each spec. Measuring takes as long as describing the spec, and a refused request
  * must not cost that time again and again.
  */
-const rooms = new WeakMap<ClusterSpec, BodyLimits>();
+const cachedAllowances = new WeakMap<ClusterSpec, BodyLimits>();
 
 export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
   const state = ports.consensus()?.state;
-  const room = state === undefined ? { bytes: 0, entries: 0 } : roomForPresent(state);
-  if (maySendBulk(caller)) return { bytes: SPEC_BYTES_MAX, entries: room.entries + BULK_LIMITS.entries };
+  const allowance = state === undefined ? { bytes: 0, entries: 0 } : allowanceForPresentSpec(state);
+  if (maySendBulk(caller)) return { bytes: SPEC_BYTES_MAX, entries: allowance.entries + BULK_LIMITS.entries };
   return {
-    bytes: Math.min(SPEC_BYTES_MAX, room.bytes + USUAL_LIMITS.bytes),
-    entries: room.entries + USUAL_LIMITS.entries,
+    bytes: Math.min(SPEC_BYTES_MAX, allowance.bytes + DEFAULT_BODY_LIMITS.bytes),
+    entries: allowance.entries + DEFAULT_BODY_LIMITS.entries,
     refusal: {
       status: 403,
       code: "scope-insufficient",
@@ -41,14 +41,14 @@ export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
 }
 
 /** Returns how many bytes and entries a request may use to repeat the present spec. */
-function roomForPresent(state: ClusterState): BodyLimits {
-  const known = rooms.get(state.spec);
-  if (known !== undefined) return known;
+function allowanceForPresentSpec(state: ClusterState): BodyLimits {
+  const cached = cachedAllowances.get(state.spec);
+  if (cached !== undefined) return cached;
   const text = JSON.stringify(describeSpec(state, state.spec, isSecretParameter));
-  const room = {
-    bytes: SPELLING.bytes * Buffer.byteLength(text),
-    entries: SPELLING.entries * countEntries(text),
+  const allowance = {
+    bytes: EXPANSION_FACTORS.bytes * Buffer.byteLength(text),
+    entries: EXPANSION_FACTORS.entries * countEntries(text),
   };
-  rooms.set(state.spec, room);
-  return room;
+  cachedAllowances.set(state.spec, allowance);
+  return allowance;
 }

@@ -1,5 +1,5 @@
 import { t } from "elysia";
-import { hiddenIn } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
@@ -10,15 +10,15 @@ import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeTags, members, readTags } from "../members/members-section.ts";
-import { hiddenFrom, hiddenInExport } from "../parameters/hidden-from.ts";
-import { keepingArchive } from "../parameters/postgres-section.ts";
+import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hidden-from.ts";
+import { withCurrentArchiving } from "../parameters/postgres-section.ts";
 import { withoutPastDrops, withPresentLogins } from "../roles/declared-section.ts";
 import { withVerifiers } from "../roles/role-requests.ts";
 import { skipMirrored } from "../site/skip-mirrored.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
-import { readFromFiles } from "./from-files.ts";
+import { parseFromFilesQuery } from "./from-files.ts";
 import { SECTION_SCOPES } from "./section.ts";
-import { DOCUMENT_SECTIONS, describeSpec, SpecBodySchema, targetOf } from "./spec-body.ts";
+import { DOCUMENT_SECTIONS, describeSpec, SpecBodySchema, targetSpecOf } from "./spec-body.ts";
 import {
   SpecAppliedSchema,
   SpecAtSchema,
@@ -31,10 +31,12 @@ import {
 import { specLimits } from "./spec-limits.ts";
 import { validateSpec } from "./validate-spec.ts";
 
-const generationOf = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
+const generationSchema = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
 
-const FROM_FILES = "Settings whose values are secrets from now on, separated by commas";
-const EXPORT = { export: queryFlag("Mask the secrets for `admin` too, as `guacamole spec export` does") };
+const FROM_FILES_DESCRIPTION = "Settings whose values are secrets from now on, separated by commas";
+const EXPORT_QUERY = {
+  export: queryFlag("Mask the secrets for `admin` too, as `guacamole spec export` does"),
+};
 
 const sectionsByScope = SECTION_SCOPES.map((scope) => {
   const keys = DOCUMENT_SECTIONS.filter((each) => each.scope === scope).map(({ key }) => key);
@@ -52,13 +54,13 @@ export const specRoutes = [
     summary: "Show all settings of the cluster",
     description:
       "In the form that `PUT /v1/spec` accepts. Passwords are masked; a masked value that is sent back stays unchanged. Other secrets and commands are shown to `admin` only.",
-    query: EXPORT,
+    query: EXPORT_QUERY,
     answers: { 200: SpecSchema },
     show: ({ snapshot, state, caller, query }) => ({
       generation: state.generation,
-      spec: describeSpec(state, state.spec, hiddenFrom({ caller, state }, query.export)),
+      spec: describeSpec(state, state.spec, hidingRuleForCaller({ caller, state }, query.export)),
       checksum: state.specHistory?.at(-1)?.checksum ?? null,
-      members: describeInForce(snapshot),
+      members: describeAppliedVersions(snapshot),
     }),
   }),
   specChange("PUT /v1/spec", {
@@ -74,7 +76,7 @@ export const specRoutes = [
       passwords: queryFlag(
         "Take passwords in plain text. Without it they are refused, so that none is kept in a file of settings. Sending the present one changes nothing",
       ),
-      fromFiles: t.Optional(t.String({ maxLength: 8_000, description: FROM_FILES })),
+      fromFiles: t.Optional(t.String({ maxLength: 8_000, description: FROM_FILES_DESCRIPTION })),
       keepArchive: queryFlag(
         "Keep `archive_mode`, `archive_command`, `archive_library`, `archive_timeout` and `restore_command`, unless they are sent",
       ),
@@ -83,22 +85,27 @@ export const specRoutes = [
     limits: specLimits,
     answers: { 200: SpecAppliedSchema },
     repeatAs: "spec",
-    async change(asked) {
-      const hasPasswords = asked.query.passwords === "true";
-      const hashed = hasPasswords ? await withVerifiers(asked, asked.body) : asked.body;
-      const { body, notices: skipped } = skipMirrored({ ...asked, hasPasswords }, hashed);
+    async change(originalCall) {
+      const hasPasswords = originalCall.query.passwords === "true";
+      const bodyWithVerifiers = hasPasswords
+        ? await withVerifiers(originalCall, originalCall.body)
+        : originalCall.body;
+      const { body, notices: skipNotices } = skipMirrored(
+        { ...originalCall, hasPasswords },
+        bodyWithVerifiers,
+      );
       // The state that is passed on already has the sent tags, so that the other sections are checked against
       // the new tags.
-      const { tags, state, notices: ofNames } = readTags(asked.state, body.members);
-      const call = { ...asked, state, snapshot: { ...asked.snapshot, state } };
+      const { tags, state, notices: tagNotices } = readTags(originalCall.state, body.members);
+      const call = { ...originalCall, state, snapshot: { ...originalCall.snapshot, state } };
       const { query } = call;
-      const files = readFromFiles(call, query.fromFiles);
+      const files = parseFromFilesQuery(call, query.fromFiles);
       const declaresSettings = query.declare === "true";
-      const sent = targetOf({ ...call, hasPasswords }, body);
-      const kept = query.keepArchive === "true" ? keepingArchive(state, sent) : sent;
-      const { target, notices: untried } = await withArchiveSetting(
+      const sent = targetSpecOf({ ...call, hasPasswords }, body);
+      const withKeptArchive = query.keepArchive === "true" ? withCurrentArchiving(state, sent) : sent;
+      const { target, notices: archiveNotices } = await withArchiveSetting(
         { ...call, isDryRun: query.dryRun === "true" },
-        kept,
+        withKeptArchive,
         body.backups?.archive,
       );
       const { change, after, notices, tried } = await validateSpec(
@@ -107,14 +114,14 @@ export const specRoutes = [
         tags,
       );
       const differences = [
-        ...changesBetween(describeTags(asked.state), describeTags(state), [members.key]),
+        ...changesBetween(describeTags(originalCall.state), describeTags(state), [members.key]),
         ...changesBetween(state.spec, after),
       ];
       // The list of changes ends up in the log of whichever tool applies the file, so it is masked in the
       // same way for every caller, even for `admin`.
-      const changes = describeChanges(state, differences, hiddenIn({ fromFiles: files.all }));
-      const told = [...skipped, ...ofNames, ...notices, ...untried, ...files.notices];
-      return { change, result: { changes, notices: told, tried } };
+      const changes = describeChanges(state, differences, defaultHidingRule({ fromFiles: files.all }));
+      const allNotices = [...skipNotices, ...tagNotices, ...notices, ...archiveNotices, ...files.notices];
+      return { change, result: { changes, notices: allNotices, tried } };
     },
     show: ({ state, query }, result) => ({
       generation: state.generation,
@@ -130,14 +137,14 @@ export const specRoutes = [
       "Each version has the checksum of the one before. The latest two hundred are kept, or fewer if they are very large. Secrets are masked.",
     query: {
       limit: t.Optional(t.Integer({ minimum: 1, maximum: 200, default: 50 })),
-      before: t.Optional(generationOf("Only versions older than this: `next` of the previous page")),
+      before: t.Optional(generationSchema("Only versions older than this: `next` of the previous page")),
     },
     answers: { 200: SpecHistorySchema },
     show({ state, caller, query: { limit = 50, before = Number.POSITIVE_INFINITY } }) {
-      const older = requireChain(state)
+      const older = requireVerifiedVersions(state)
         .toReversed()
         .filter(({ generation }) => generation < before);
-      const hides = hiddenInExport({ caller, state });
+      const hides = hidingRuleForExport({ caller, state });
       const versions = older.slice(0, limit).map((version) => describeVersion(state, version, hides));
       const next = older.length > limit ? (versions.at(-1)?.generation ?? null) : null;
       return { generation: state.generation, versions, next };
@@ -147,11 +154,11 @@ export const specRoutes = [
     scope: "viewer",
     group: "spec",
     summary: "Show one version of the spec",
-    params: { generation: generationOf("The number of a stored version") },
-    query: EXPORT,
+    params: { generation: generationSchema("The number of a stored version") },
+    query: EXPORT_QUERY,
     answers: { 200: SpecAtSchema },
     show({ state, caller, query, params: { generation } }) {
-      const hides = hiddenFrom({ caller, state }, query.export);
+      const hides = hidingRuleForCaller({ caller, state }, query.export);
       return { generation, spec: describeSpec(state, requireVersion(state, generation), hides) };
     },
   }),
@@ -160,13 +167,13 @@ export const specRoutes = [
     group: "spec",
     summary: "Compare two versions of the spec",
     query: {
-      from: generationOf("The number of a stored version"),
-      to: t.Optional(generationOf("The other version. Absent: the present one")),
+      from: generationSchema("The number of a stored version"),
+      to: t.Optional(generationSchema("The other version. Absent: the present one")),
     },
     answers: { 200: SpecDiffSchema },
     show({ state, caller, query: { from, to = state.generation } }) {
       const changes = changesBetween(requireVersion(state, from), requireVersion(state, to));
-      return { from, to, changes: describeChanges(state, changes, hiddenInExport({ caller, state })) };
+      return { from, to, changes: describeChanges(state, changes, hidingRuleForExport({ caller, state })) };
     },
   }),
   read("GET /v1/spec/blame", {
@@ -183,8 +190,8 @@ export const specRoutes = [
     },
     answers: { 200: SpecBlameSchema },
     show({ state, caller, query }) {
-      requireChain(state);
-      return describeBlame(state, query.path ?? "", hiddenInExport({ caller, state }));
+      requireVerifiedVersions(state);
+      return describeBlame(state, query.path ?? "", hidingRuleForExport({ caller, state }));
     },
   }),
   specChange("POST /v1/spec/history/:generation/rollback", {
@@ -193,23 +200,27 @@ export const specRoutes = [
     summary: "Roll back to an earlier version",
     description:
       "As a new version, with the checks of every change. Roles that were added since then are no longer managed, and stay on the server.",
-    params: { generation: generationOf("The version to restore") },
+    params: { generation: generationSchema("The version to restore") },
     answers: { 200: SpecHistorySchema },
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
     async change(call) {
       const { generation } = call.params;
       const earlier = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
-      const { target, notices: ofDrops } = withoutPastDrops(earlier, call.state.spec);
+      const { target, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
       // The parameters of an earlier version were accepted at that time, so an unknown name is not a typing
       // error.
       const { change, notices } = await validateSpec({ ...call, declaresSettings: true }, target);
-      return { change, reason: `rollback to spec version ${generation}`, result: [...ofDrops, ...notices] };
+      return {
+        change,
+        reason: `rollback to spec version ${generation}`,
+        result: [...dropNotices, ...notices],
+      };
     },
     show: ({ state, caller }, notices) => ({
       generation: state.generation,
-      versions: requireChain(state)
+      versions: requireVerifiedVersions(state)
         .slice(-1)
-        .map((version) => describeVersion(state, version, hiddenInExport({ caller, state }))),
+        .map((version) => describeVersion(state, version, hidingRuleForExport({ caller, state }))),
       next: null,
       notices: notices ?? [],
     }),
@@ -220,7 +231,7 @@ export const specRoutes = [
  * Returns all stored versions, oldest first, after verifying their hash chain.
  * @throws {ApiProblem} 500 if the checksums do not match.
  */
-function requireChain(state: ClusterState): readonly SpecVersion[] {
+function requireVerifiedVersions(state: ClusterState): readonly SpecVersion[] {
   const versions = versionsOf(state);
   if (versions.ok) return versions.value;
   throw new ApiProblem({
@@ -231,7 +242,7 @@ function requireChain(state: ClusterState): readonly SpecVersion[] {
 }
 
 /** Describes for each member whether it has applied the present version of the spec. */
-function describeInForce(snapshot: ClusterSnapshot): SpecDocument["members"] {
+function describeAppliedVersions(snapshot: ClusterSnapshot): SpecDocument["members"] {
   const { generation, specHistory } = snapshot.state;
   const checksum = specHistory?.at(-1)?.checksum ?? null;
   return snapshot.state.members.map(({ id, name }) => {
@@ -264,12 +275,12 @@ function requireVersion(state: ClusterState, generation: number): ClusterSpec {
       detail: `The spec versions between ${state.generation} and ${generation} do not match their checksums.`,
     });
   }
-  const kept = (state.specHistory ?? []).map((version) => version.generation);
+  const storedGenerations = (state.specHistory ?? []).map((version) => version.generation);
   throw notFound(
     "not-found",
     `Spec version ${generation} is not stored.`,
-    kept.length === 0
+    storedGenerations.length === 0
       ? "No version is stored yet, because the settings have not changed."
-      : `The stored versions are ${kept[0]} to ${kept.at(-1)}: see 'guacamole spec history'.`,
+      : `The stored versions are ${storedGenerations[0]} to ${storedGenerations.at(-1)}: see 'guacamole spec history'.`,
   );
 }

@@ -4,17 +4,17 @@ import type { Change } from "../../cluster/command.ts";
 import type { TagChange } from "../../cluster/member.ts";
 import { changedDeclaration, type DeclaredChanges } from "../../cluster/roles/declared.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import { requireHarmless } from "../backup/describe-recovered.ts";
+import { requireSafeForDrill } from "../backup/describe-recovered.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
-import { type Prepared, toSpec } from "../http/change-spec.ts";
+import { type PreparedChange, toSpec } from "../http/change-spec.ts";
 import { lacksScope } from "../http/problem.ts";
 import { members } from "../members/members-section.ts";
 import { declaredChanges } from "../roles/declared-section.ts";
 import { SECTION_SCOPES, type Section, type SectionValues, type SpecCall, withSections } from "./section.ts";
 import { SECTIONS } from "./spec-body.ts";
 
-interface Validated {
+interface ValidatedSpec {
   /** The change to propose. Null if the target does not differ from the present spec. */
   readonly change: Change | null;
   /** The spec after the change. */
@@ -34,27 +34,36 @@ export async function validateSpec(
   call: SpecCall,
   target: ClusterSpec,
   tags: readonly TagChange[] = [],
-): Promise<Validated> {
+): Promise<ValidatedSpec> {
   const { state, caller } = call;
   const { spec: present, generation } = state;
-  const changed = SECTIONS.filter(({ key, isSame = isSameJson }) => !isSame(present[key], target[key]));
-  requireScopes(caller, tags.length === 0 ? changed : [members, ...changed]);
-  requireHarmless(state, target);
-  for (const { check } of changed) check?.(target, call);
+  const changedSections = SECTIONS.filter(
+    ({ key, isSame = isSameJson }) => !isSame(present[key], target[key]),
+  );
+  requireScopes(caller, tags.length === 0 ? changedSections : [members, ...changedSections]);
+  requireSafeForDrill(state, target);
+  for (const { check } of changedSections) check?.(target, call);
   let spec = present;
   const notices: string[] = [];
   const tried: HbaDocument["tried"] = [];
-  for (const { key, checkOnServers } of changed) {
-    const { stored = target[key], ...found } = (await checkOnServers?.(target, call)) ?? {};
+  for (const { key, checkOnServers } of changedSections) {
+    const { stored = target[key], ...checkResult } = (await checkOnServers?.(target, call)) ?? {};
     spec = withSections(spec, { [key]: stored });
-    notices.push(...(found.notices ?? []));
-    tried.push(...(found.tried ?? []));
+    notices.push(...(checkResult.notices ?? []));
+    tried.push(...(checkResult.tried ?? []));
   }
   // There may be thousands of roles, so the command carries only the declarations that differ.
-  const declares = declaredChanges(present.declared, target.declared);
-  const change = changeTo(call, withSections(spec, { declared: present.declared }), declares, tags);
+  const declarationChanges = declaredChanges(present.declared, target.declared);
+  const change = buildChange(
+    call,
+    withSections(spec, { declared: present.declared }),
+    declarationChanges,
+    tags,
+  );
   const declared =
-    declares === null ? present.declared : changedDeclaration(present.declared, declares, generation + 1);
+    declarationChanges === null
+      ? present.declared
+      : changedDeclaration(present.declared, declarationChanges, generation + 1);
   return { change, after: withSections(spec, { declared }), notices, tried };
 }
 
@@ -62,26 +71,29 @@ export async function validateSpec(
  * Prepares the change for a section's own route, with the same checks as for a whole spec. It returns a
  * change even if nothing differs, which increases the generation. The route's result is the list of notices.
  */
-export async function changeSections(call: SpecCall, values: SectionValues): Promise<Prepared<string[]>> {
+export async function changeSections(
+  call: SpecCall,
+  values: SectionValues,
+): Promise<PreparedChange<string[]>> {
   const { state } = call;
   const { change, notices } = await validateSpec(call, withSections(state.spec, values));
   return { ...(change === null ? toSpec(state, state.spec) : { change }), result: notices };
 }
 
-function changeTo(
+function buildChange(
   { state, fromFiles }: SpecCall,
   spec: ClusterSpec,
-  declares: DeclaredChanges | null,
+  declarationChanges: DeclaredChanges | null,
   tags: readonly TagChange[],
 ): Change | null {
   const { generation } = state;
   if (tags.length === 0 && fromFiles === undefined && isSameJson(spec, state.spec))
-    return declares === null ? null : { kind: "declare", generation, changes: declares };
+    return declarationChanges === null ? null : { kind: "declare", generation, changes: declarationChanges };
   return {
     kind: "change-spec",
     generation,
     spec,
-    ...(declares === null ? {} : { declares }),
+    ...(declarationChanges === null ? {} : { declares: declarationChanges }),
     ...(tags.length === 0 ? {} : { tags }),
     ...(fromFiles && { fromFiles }),
   };
@@ -92,9 +104,11 @@ function requireScopes(
   caller: Caller,
   sections: readonly { readonly key: string; readonly scope: Section["scope"] }[],
 ): void {
-  const needed = SECTION_SCOPES.filter((scope) => !mayDo(caller.scopes, scope))
+  const missingScopeTexts = SECTION_SCOPES.filter((scope) => !mayDo(caller.scopes, scope))
     .flatMap((lacking) => sections.filter(({ scope }) => scope === lacking))
     .map(({ key, scope }) => `${key} needs a token of scope '${scope}'`);
-  if (needed.length === 0) return;
-  throw lacksScope(`Changing ${needed.join(", ")}; this one has ${scopesText(caller)}. Nothing was changed.`);
+  if (missingScopeTexts.length === 0) return;
+  throw lacksScope(
+    `Changing ${missingScopeTexts.join(", ")}; this one has ${scopesText(caller)}. Nothing was changed.`,
+  );
 }

@@ -8,8 +8,8 @@ import { SEVERITIES, WARNING_CODES } from "../../cluster/monitoring/warning-code
 import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
-import { CohortSchema, DurabilitySchema, zoneName } from "../failover/policy-documents.ts";
-import { PriceSchema } from "../http/price-document.ts";
+import { DurabilitySchema, SyncStandbysSchema, zoneName } from "../failover/policy-documents.ts";
+import { ImpactSchema } from "../http/price-document.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
@@ -24,15 +24,15 @@ export const FreshnessSchema = t.Object(
   { title: "Freshness" },
 );
 
-export const ReignSchema = t.Object(
+export const EpochStateSchema = t.Object(
   {
     epoch: t.Number(),
     primary: t.String(),
     since: instant,
     reason: t.String(),
     timeline: orNull(t.Number()),
-    cohort: CohortSchema,
-    pendingCohort: orNull(CohortSchema),
+    cohort: SyncStandbysSchema,
+    pendingCohort: orNull(SyncStandbysSchema),
     fence: orNull(t.Object({ reason: t.String(), since: instant })),
   },
   { title: "Reign", description: "One primary's term of office (an epoch)" },
@@ -56,7 +56,7 @@ export const ScheduledSwitchoverSchema = t.Object(
     to: orNull(t.String({ description: "Null: the best standby at that time" })),
     by: t.String({ description: "Who asked for it" }),
     askedAt: instant,
-    price: t.Optional(PriceSchema),
+    price: t.Optional(ImpactSchema),
   },
   {
     title: "ScheduledSwitchover",
@@ -92,7 +92,7 @@ export const ClusterSchema = t.Object(
       description:
         "The answering member reaches no Raft leader, and the voters that it cannot reach are a majority: they may have another primary",
     }),
-    reign: orNull(ReignSchema),
+    reign: orNull(EpochStateSchema),
     site: t.Optional(SiteSchema),
     durability: DurabilitySchema,
     preferredZone: t.Optional(t.String({ description: "Where the primary should be. Absent: anywhere" })),

@@ -8,15 +8,15 @@ import { describeCluster } from "./describe-cluster.ts";
 /**
  * How long a cluster document is reused. The ages in a reused document are too low by less than this time.
  */
-export const SHARED_MS = 20;
+export const CLUSTER_CACHE_MS = 20;
 
-interface Built {
-  readonly sources: readonly unknown[];
+interface CachedDocument {
+  readonly inputs: readonly unknown[];
   readonly atMs: number;
   readonly document: ClusterDocument;
 }
 
-const recent = new WeakMap<ApiPorts, Built>();
+const documentCache = new WeakMap<ApiPorts, CachedDocument>();
 
 export const clusterRoutes = [
   read("GET /v1/cluster", {
@@ -27,7 +27,7 @@ export const clusterRoutes = [
     show: ({ snapshot, ports, query }) =>
       query.consistency === "linearizable"
         ? describeCluster(snapshot, ports, "linearizable")
-        : recentCluster(snapshot, ports),
+        : describeClusterCached(snapshot, ports),
   }),
 ];
 
@@ -39,19 +39,19 @@ export const clusterRoutes = [
  * Returns what `describeCluster` returns with `local` consistency, from the cache if possible. Comparing the
  * inputs by identity is enough, because an input that changes is replaced, never modified.
  */
-export function recentCluster(snapshot: ClusterSnapshot, ports: ApiPorts): ClusterDocument {
+export function describeClusterCached(snapshot: ClusterSnapshot, ports: ApiPorts): ClusterDocument {
   const { nowMs, nowWallMs: _wall, observations, ...others } = snapshot;
-  const sources: unknown[] = Object.values(others);
+  const inputs: unknown[] = Object.values(others);
   for (const { status, isConnected, isPast } of observations.values())
-    sources.push(status, isConnected, isPast);
-  const built = recent.get(ports);
-  const isRecent = built !== undefined && nowMs - built.atMs < SHARED_MS;
-  if (isRecent && isSame(built.sources, sources)) return built.document;
+    inputs.push(status, isConnected, isPast);
+  const cached = documentCache.get(ports);
+  const isRecent = cached !== undefined && nowMs - cached.atMs < CLUSTER_CACHE_MS;
+  if (isRecent && hasSameElements(cached.inputs, inputs)) return cached.document;
   const document = describeCluster(snapshot, ports, "local");
-  recent.set(ports, { sources, atMs: nowMs, document });
+  documentCache.set(ports, { inputs, atMs: nowMs, document });
   return document;
 }
 
-function isSame(some: readonly unknown[], others: readonly unknown[]): boolean {
+function hasSameElements(some: readonly unknown[], others: readonly unknown[]): boolean {
   return some.length === others.length && some.every((each, index) => each === others[index]);
 }

@@ -1,11 +1,11 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stateOf } from "../members/describe-member.ts";
-import { describeScheduled } from "./describe-cluster.ts";
+import { describeScheduledSwitchover } from "./describe-cluster.ts";
 
 /**
  * Builds the documents of `/patroni`, `/cluster`, `/config` and `/history` with Patroni's field names, so
@@ -31,7 +31,7 @@ export function describeForMonitoring(
     return { state: "uninitialized", role: "uninitialized", ...products };
   const { postgres } = status;
   const startedAtMs = "startedAtMs" in postgres ? postgres.startedAtMs : undefined;
-  const running = "version" in postgres ? postgres.version : status.postgresMajor?.toString();
+  const serverVersion = "version" in postgres ? postgres.version : status.postgresMajor?.toString();
   const common = {
     state: postgres.kind === "primary" || postgres.kind === "standby" ? "running" : postgres.kind,
     role:
@@ -40,11 +40,11 @@ export function describeForMonitoring(
         : snapshot.state.following?.headId === snapshot.selfId
           ? "standby_leader"
           : "replica",
-    cluster_unlocked: reignFollowedBy(snapshot.state)?.fence !== null,
+    cluster_unlocked: followedEpochStateOf(snapshot.state)?.fence !== null,
     database_system_identifier: snapshot.state.systemIdentifier,
-    tags: compatibleTags(snapshot.state.members.find(({ id }) => id === snapshot.selfId)),
-    ...(startedAtMs === undefined ? {} : { postmaster_start_time: compatibleTime(startedAtMs) }),
-    ...(running === undefined ? {} : { server_version: versionNumber(running) }),
+    tags: describePatroniTags(snapshot.state.members.find(({ id }) => id === snapshot.selfId)),
+    ...(startedAtMs === undefined ? {} : { postmaster_start_time: formatPatroniTime(startedAtMs) }),
+    ...(serverVersion === undefined ? {} : { server_version: versionNumber(serverVersion) }),
     ...((status.pendingRestart ?? []).length === 0 ? {} : { pending_restart: true }),
     ...((snapshot.state.pauses ?? []).length === 0 ? {} : { pause: true }),
     // Without a Raft leader `dcs_last_seen` is omitted. The metrics show that as 0, which fires alerts that
@@ -74,7 +74,7 @@ export function describeForMonitoring(
         paused: postgres.isPaused === true,
       },
       ...(postgres.walReceiver === null ? {} : { replication_state: postgres.walReceiver.status }),
-      ...(isInCohort(snapshot, status.memberId) ? { quorum_standby: true } : {}),
+      ...(isSyncStandby(snapshot, status.memberId) ? { quorum_standby: true } : {}),
     };
   }
   return common;
@@ -89,7 +89,7 @@ function versionNumber(version: string): number {
 }
 
 /** Formats a time as PostgreSQL does in UTC: with a space between date and time, and a numeric offset. */
-function compatibleTime(ms: number): string {
+function formatPatroniTime(ms: number): string {
   return new Date(ms).toISOString().replace("T", " ").replace("Z", "+00:00");
 }
 
@@ -108,10 +108,10 @@ export function describeClusterForMonitoring(snapshot: ClusterSnapshot | null): 
   return {
     members: state.members
       .filter(({ kind }) => kind === "data")
-      .map((member) => compatibleMember(snapshot, member)),
+      .map((member) => describePatroniMember(snapshot, member)),
     pause: (state.pauses ?? []).length > 0,
     scope: state.name,
-    ...compatibleSchedule(state),
+    ...describePatroniSchedule(state),
   };
 }
 
@@ -119,19 +119,19 @@ export function describeClusterForMonitoring(snapshot: ClusterSnapshot | null): 
  * Describes the scheduled switchover with Patroni's time format: a numeric offset, and fractional seconds
  * only if they are not zero.
  */
-function compatibleSchedule(state: ClusterState): Record<string, unknown> {
-  const scheduled = describeScheduled(state);
+function describePatroniSchedule(state: ClusterState): Record<string, unknown> {
+  const scheduled = describeScheduledSwitchover(state);
   if (scheduled === null) return {};
   const { at, from, to } = scheduled;
   const when = at.replace(/(\.000)?Z$/, "+00:00");
   return { scheduled_switchover: { at: when, from, ...(to === null ? {} : { to }) } };
 }
 
-function compatibleMember(snapshot: ClusterSnapshot, member: Member): Record<string, unknown> {
+function describePatroniMember(snapshot: ClusterSnapshot, member: Member): Record<string, unknown> {
   const status = statusOf(snapshot, member.id);
   const postgres = status?.postgres;
   const lag = lagOf(snapshot, status);
-  const split = member.postgresAddress.lastIndexOf(":");
+  const colonIndex = member.postgresAddress.lastIndexOf(":");
   const isPrimary = snapshot.state.reign?.primaryId === member.id;
   return {
     name: member.name,
@@ -139,13 +139,13 @@ function compatibleMember(snapshot: ClusterSnapshot, member: Member): Record<str
       ? "leader"
       : snapshot.state.following?.headId === member.id
         ? "standby_leader"
-        : isInCohort(snapshot, member.id)
+        : isSyncStandby(snapshot, member.id)
           ? "quorum_standby"
           : "replica",
     state: stateOf(snapshot, member, status),
     api_url: `https://${member.apiAddress}/patroni`,
-    host: member.postgresAddress.slice(0, split),
-    port: Number(member.postgresAddress.slice(split + 1)),
+    host: member.postgresAddress.slice(0, colonIndex),
+    port: Number(member.postgresAddress.slice(colonIndex + 1)),
     ...(postgres !== undefined && "timeline" in postgres ? { timeline: postgres.timeline } : {}),
     ...(postgres?.kind === "primary" ? { lsn: formatLsn(postgres.writtenLsn) } : {}),
     ...(isPrimary
@@ -155,16 +155,16 @@ function compatibleMember(snapshot: ClusterSnapshot, member: Member): Record<str
           receive_lag: lag?.receivedBytes ?? "unknown",
           replay_lag: lag?.replayedBytes ?? "unknown",
         }),
-    tags: compatibleTags(member),
+    tags: describePatroniTags(member),
   };
 }
 
 /** Checks whether the member is one of the synchronous standbys, for which commits may wait. */
-function isInCohort({ state }: ClusterSnapshot, memberId: MemberId): boolean {
+function isSyncStandby({ state }: ClusterSnapshot, memberId: MemberId): boolean {
   return state.reign?.cohort.standbyIds.includes(memberId) ?? false;
 }
 
-function compatibleTags(member: Member | undefined): Record<string, unknown> {
+function describePatroniTags(member: Member | undefined): Record<string, unknown> {
   if (member === undefined) return {};
   return {
     ...member.tags.custom,

@@ -1,17 +1,17 @@
 /** Builds the document of `GET /v1/cluster`. */
 
 import type { MemberId } from "../../base/ids.ts";
-import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
+import { type ClusterState, memberName, type SyncStandbys } from "../../cluster/state.ts";
 import {
+  adviceWithoutPrimary,
   type ClusterSnapshot,
-  firstStep,
-  leadingOf,
+  leaderActivityOf,
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
 import { explain } from "../../decision/failover/explain.ts";
 import { isReason } from "../../decision/reasons.ts";
-import { wayOutOf } from "../../decision/ways-out.ts";
+import { holdRemedyOf } from "../../decision/ways-out.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
 import { isStanzaPending } from "../backup/describe-stanza.ts";
@@ -22,7 +22,7 @@ import { upgradeOf } from "../members/describe-releases.ts";
 import { describeRestartWindow } from "../members/describe-window.ts";
 import { describeSite } from "../site/describe-site.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
-import { wayPastObstacles } from "./describe-obstacles.ts";
+import { remedyForObstacles } from "./describe-obstacles.ts";
 import { describeRecentFailover } from "./describe-recent-failover.ts";
 import { describeAdvice, describeWarnings } from "./warnings.ts";
 
@@ -60,9 +60,9 @@ export function describeCluster(
             since: toInstant(reign.appointedAtWallMs),
             reason: reign.reason,
             timeline: reign.lineage?.timeline ?? null,
-            cohort: describeCohort(snapshot, reign.cohort),
+            cohort: describeSyncStandbys(snapshot, reign.cohort),
             pendingCohort:
-              reign.pendingCohort === null ? null : describeCohort(snapshot, reign.pendingCohort),
+              reign.pendingCohort === null ? null : describeSyncStandbys(snapshot, reign.pendingCohort),
             fence:
               reign.fence === null
                 ? null
@@ -89,7 +89,7 @@ export function describeCluster(
             to: memberName(state, switchover.targetId),
             phase: reign?.fence == null ? "stop" : "appoint",
           },
-    scheduledSwitchover: describeScheduled(state),
+    scheduledSwitchover: describeScheduledSwitchover(state),
     ...describeRestartWindow(state, clock.wallMs()),
     pauses: (state.pauses ?? []).map(({ reason }) => reason),
     archive: describeArchive(snapshot),
@@ -113,12 +113,12 @@ export function describeCluster(
  * `isConnected` reflects this member's own connections.
  */
 function isCutOff({ raft, selfId, observations }: ClusterSnapshot): boolean {
-  const isUnheard = (id: MemberId) => id !== selfId && observations.get(id)?.isConnected !== true;
-  return raft.leaderId === null && 2 * raft.voterIds.filter(isUnheard).length > raft.voterIds.length;
+  const isDisconnected = (id: MemberId) => id !== selfId && observations.get(id)?.isConnected !== true;
+  return raft.leaderId === null && 2 * raft.voterIds.filter(isDisconnected).length > raft.voterIds.length;
 }
 
 /** Describes the scheduled switchover. Returns null if none is scheduled. */
-export function describeScheduled(state: ClusterState): ScheduledSwitchoverDocument | null {
+export function describeScheduledSwitchover(state: ClusterState): ScheduledSwitchoverDocument | null {
   const scheduled = state.scheduledSwitchover;
   if (scheduled == null) return null;
   const { id, primaryId, targetId, dueAtMs, by, atMs } = scheduled;
@@ -141,24 +141,30 @@ const ADVICE_AFTER_MS = 5_000;
 /** Describes the decision that the leader reports, and what an operator can do about it. */
 function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"] {
   const { leaderId } = snapshot.raft;
-  const leading = leadingOf(snapshot);
+  const leading = leaderActivityOf(snapshot);
   if (leaderId === null || leading === null) return null;
-  const { heldMs = Number.POSITIVE_INFINITY, returnWaits: _inWarning, ...said } = leading;
-  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(snapshot, leading.reason);
-  return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
+  const { heldMs = Number.POSITIVE_INFINITY, returnWaits: _inWarning, ...reported } = leading;
+  const remedy = heldMs < ADVICE_AFTER_MS ? null : remedyForHold(snapshot, leading.reason);
+  return { by: memberName(snapshot.state, leaderId), ...reported, wayOut: remedy };
 }
 
 /**
  * Returns the remedy for the leader's current hold, or null if there is none. Whether it suggests accepting
  * data loss depends on the same explanation that `guacamole failover --accept-loss` requests.
  */
-export function presentWayOut(snapshot: ClusterSnapshot, reason: string): string | null {
-  if (reason === "not-initialized") return `${firstStep(snapshot)}.`;
-  const hasWayOut = isReason(reason) && wayOutOf(reason, true) !== null;
-  const wayOut = hasWayOut ? wayOutOf(reason, explain(snapshot, []).offer !== null) : null;
-  return wayPastObstacles(snapshot, reason, wayOut);
+export function remedyForHold(snapshot: ClusterSnapshot, reason: string): string | null {
+  if (reason === "not-initialized") return `${adviceWithoutPrimary(snapshot)}.`;
+  const hasRemedy = isReason(reason) && holdRemedyOf(reason, true) !== null;
+  const remedy = hasRemedy ? holdRemedyOf(reason, explain(snapshot, []).offer !== null) : null;
+  return remedyForObstacles(snapshot, reason, remedy);
 }
 
-export function describeCohort(snapshot: ClusterSnapshot, cohort: Cohort): { standbys: string[]; k: number } {
-  return { standbys: cohort.standbyIds.map((id) => memberName(snapshot.state, id)).sort(), k: cohort.k };
+export function describeSyncStandbys(
+  snapshot: ClusterSnapshot,
+  syncStandbys: SyncStandbys,
+): { standbys: string[]; k: number } {
+  return {
+    standbys: syncStandbys.standbyIds.map((id) => memberName(snapshot.state, id)).sort(),
+    k: syncStandbys.k,
+  };
 }

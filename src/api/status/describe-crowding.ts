@@ -8,7 +8,7 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import type { Warning } from "./warning.ts";
 
 /** Checks only the primary, because its standbys replay the same locks. */
-export function describeCrowding(snapshot: ClusterSnapshot): Warning[] {
+export function describeResourceContention(snapshot: ClusterSnapshot): Warning[] {
   const id = snapshot.state.reign?.primaryId;
   if (id === undefined || isUnreachable(snapshot, id)) return [];
   const member = memberName(snapshot.state, id);
@@ -16,16 +16,16 @@ export function describeCrowding(snapshot: ClusterSnapshot): Warning[] {
   const warnings: Warning[] = [];
   if (checks?.lockWait !== undefined) {
     const { catalog, holderPid } = checks.lockWait;
-    const held = holderPid === null ? "" : `, which process ${holderPid} holds`;
-    const end =
+    const holderClause = holderPid === null ? "" : `, which process ${holderPid} holds`;
+    const terminateAdvice =
       holderPid === null
         ? "terminate the lock's holder (see pg_locks)"
         : `run SELECT pg_terminate_backend(${holderPid})`;
     warnings.push({
       code: "catalog-locked",
       member,
-      text: `guacamole's logins on ${member} wait for a lock on ${catalog ?? "a catalog"}${held}. PostgreSQL works and is not replaced, but new sessions of applications may wait, too.`,
-      hint: `Wait for the end of that VACUUM FULL, REINDEX or transaction, or ${end} from a session that is already connected.`,
+      text: `guacamole's logins on ${member} wait for a lock on ${catalog ?? "a catalog"}${holderClause}. PostgreSQL works and is not replaced, but new sessions of applications may wait, too.`,
+      hint: `Wait for the end of that VACUUM FULL, REINDEX or transaction, or ${terminateAdvice} from a session that is already connected.`,
     });
   }
   if (senders !== undefined)
@@ -57,6 +57,6 @@ export function adviseOnSessions(snapshot: ClusterSnapshot, id: MemberId, limit:
   const hasPoolers = snapshot.state.members.some(
     (member) => statusOf(snapshot, member.id)?.pooler !== undefined,
   );
-  const pooler = hasPoolers ? "check the poolers' share with 'guacamole pooler show'" : "use a pooler";
-  return `Terminate sessions that are not needed (pg_stat_activity), ${pooler}, or raise ${limit}.`;
+  const poolerAdvice = hasPoolers ? "check the poolers' share with 'guacamole pooler show'" : "use a pooler";
+  return `Terminate sessions that are not needed (pg_stat_activity), ${poolerAdvice}, or raise ${limit}.`;
 }

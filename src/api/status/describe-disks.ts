@@ -2,16 +2,16 @@
 import { renderBytes } from "../../base/byte-size.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import {
-  type DiskPlace,
+  type DiskRole,
   isFull,
   type LowDisk,
-  type RoomTaker,
-  type Taken,
+  type SpaceCategory,
+  type SpaceUsage,
 } from "../../cluster/status/disk-room.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
-const PLACES: Readonly<Record<DiskPlace, string>> = {
+const CONTENT_LABELS: Readonly<Record<DiskRole, string>> = {
   data: "PostgreSQL's data",
   wal: "WAL",
   tablespace: "a tablespace",
@@ -21,7 +21,7 @@ const PLACES: Readonly<Record<DiskPlace, string>> = {
 };
 
 /** What happens when a disk is full, for each kind of content that it holds. */
-const HARMS: Readonly<Record<DiskPlace, string>> = {
+const FULL_DISK_EFFECTS: Readonly<Record<DiskRole, string>> = {
   data: "PostgreSQL cannot write there",
   wal: "PostgreSQL cannot write there",
   tablespace: "PostgreSQL cannot write there",
@@ -31,7 +31,7 @@ const HARMS: Readonly<Record<DiskPlace, string>> = {
   backups: "backups fail",
 };
 
-const TAKERS: Readonly<Record<RoomTaker, string>> = {
+const CONSUMER_LABELS: Readonly<Record<SpaceCategory, string>> = {
   tables: "tables and indexes",
   temporary: "temporary files of queries",
   wal: "WAL",
@@ -42,15 +42,15 @@ const TAKERS: Readonly<Record<RoomTaker, string>> = {
   other: "other files",
 };
 
-const TAKERS_TOLD = 4;
+const CONSUMERS_LISTED_MAX = 4;
 /** The share of a disk's used space below which a consumer is not mentioned. */
-const SHARE_TOLD = 1 / 50;
+const LISTED_SHARE_MIN = 1 / 50;
 
 export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
-    const isPast = isUnreachable(snapshot, id);
-    return status?.lowDisks?.map((disk) => describeDisk(name, status, disk, isPast)) ?? [];
+    const isOutdated = isUnreachable(snapshot, id);
+    return status?.lowDisks?.map((disk) => describeDisk(name, status, disk, isOutdated)) ?? [];
   });
 }
 
@@ -58,16 +58,16 @@ export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
  * Returns the unreachable members whose last status showed that the disk with guacamole's own files was full,
  * or almost full.
  */
-export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
+export function unreachableWithFullDisk(snapshot: ClusterSnapshot): readonly string[] {
   return snapshot.state.members
     .filter(({ id }) => isUnreachable(snapshot, id))
-    .filter(({ id }) => statusOf(snapshot, id)?.lowDisks?.some(isOwnUsedUp))
+    .filter(({ id }) => statusOf(snapshot, id)?.lowDisks?.some(isMemberDiskExhausted))
     .map(({ name }) => name);
 }
 
 /** Checks whether the member reports a full disk that PostgreSQL needs in order to start. */
-export function lacksRoomToStart({ lowDisks = [] }: MemberStatus): boolean {
-  const isNeeded = (place: DiskPlace) => place !== "member" && place !== "backups";
+export function lacksSpaceToStart({ lowDisks = [] }: MemberStatus): boolean {
+  const isNeeded = (place: DiskRole) => place !== "member" && place !== "backups";
   return lowDisks.some((disk) => isFull(disk) && disk.places.some(isNeeded));
 }
 
@@ -76,27 +76,27 @@ export function lacksRoomToStart({ lowDisks = [] }: MemberStatus): boolean {
  * full, because a member of an earlier release deletes its reserve on a full disk, which shows as free space
  * for a while.
  */
-function isOwnUsedUp(disk: LowDisk): boolean {
+function isMemberDiskExhausted(disk: LowDisk): boolean {
   return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);
 }
 
-function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isPast: boolean): Warning {
+function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isOutdated: boolean): Warning {
   const { path, places, lacks, freeBytes, usedBytes, freeInodes, totalInodes } = disk;
-  const state = `${isPast ? "was" : "is"} ${isFull(disk) ? "full" : "nearly full"}${isPast ? " at its last report" : ""}`;
-  const left =
+  const state = `${isOutdated ? "was" : "is"} ${isFull(disk) ? "full" : "nearly full"}${isOutdated ? " at its last report" : ""}`;
+  const freeText =
     lacks === "bytes"
       ? `${renderBytes(freeBytes)} of ${renderBytes(freeBytes + usedBytes)} free`
       : `${freeInodes} of ${totalInodes} inodes free`;
-  const takers = takersTold(disk);
-  const taken = takers.map(
-    ({ by, amount }) => `${TAKERS[by] ?? by} ${lacks === "bytes" ? renderBytes(amount) : amount}`,
+  const consumers = largestConsumersOf(disk);
+  const consumerTexts = consumers.map(
+    ({ by, amount }) => `${CONSUMER_LABELS[by] ?? by} ${lacks === "bytes" ? renderBytes(amount) : amount}`,
   );
   const sentences = [
-    `The disk of ${name} with ${listed(places, PLACES, ", ")} (${path}) ${state}: ${left}.`,
-    ...(taken.length === 0 ? [] : [`Used by: ${taken.join(", ")}.`]),
-    `${isFull(disk) ? "Until it has room" : "When it is full"}, ${listed(places, HARMS, "; ")}.`,
+    `The disk of ${name} with ${joinTextsFor(places, CONTENT_LABELS, ", ")} (${path}) ${state}: ${freeText}.`,
+    ...(consumerTexts.length === 0 ? [] : [`Used by: ${consumerTexts.join(", ")}.`]),
+    `${isFull(disk) ? "Until it has room" : "When it is full"}, ${joinTextsFor(places, FULL_DISK_EFFECTS, "; ")}.`,
   ];
-  const remedies = takers.flatMap((each) => remedyFor(each, disk, status) ?? []);
+  const remedies = consumers.flatMap((each) => remedyFor(each, disk, status) ?? []);
   return {
     code: isFull(disk) ? "disk-full" : "disk-low",
     member: name,
@@ -110,19 +110,19 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isPast:
  * Joins the distinct texts for a disk's kinds of content. Unknown kinds, which a newer release may report,
  * are skipped.
  */
-function listed(places: readonly DiskPlace[], words: typeof PLACES, separator: string): string {
-  return [...new Set(places.flatMap((place) => words[place] ?? []))].join(separator);
+function joinTextsFor(places: readonly DiskRole[], texts: typeof CONTENT_LABELS, separator: string): string {
+  return [...new Set(places.flatMap((place) => texts[place] ?? []))].join(separator);
 }
 
-function takersTold({ takers = [] }: LowDisk): readonly Taken[] {
-  const all = takers.reduce((sum, { amount }) => sum + amount, 0);
-  return takers.filter(({ amount }) => amount >= SHARE_TOLD * all).slice(0, TAKERS_TOLD);
+function largestConsumersOf({ takers = [] }: LowDisk): readonly SpaceUsage[] {
+  const total = takers.reduce((sum, { amount }) => sum + amount, 0);
+  return takers.filter(({ amount }) => amount >= LISTED_SHARE_MIN * total).slice(0, CONSUMERS_LISTED_MAX);
 }
 
-function remedyFor({ by, path }: Taken, disk: LowDisk, status: MemberStatus): string | null {
+function remedyFor({ by, path }: SpaceUsage, disk: LowDisk, status: MemberStatus): string | null {
   switch (by) {
     case "wal":
-      return `Never delete files in pg_wal: ${whyWalIsKept(status)}.`;
+      return `Never delete files in pg_wal: ${whyWalIsRetained(status)}.`;
     case "temporary":
       return "temp_file_limit limits temporary files.";
     case "logs":
@@ -140,9 +140,9 @@ function remedyFor({ by, path }: Taken, disk: LowDisk, status: MemberStatus): st
   }
 }
 
-function whyWalIsKept({ archiveFailure, idleSlots = [], slots, keptWal }: MemberStatus): string {
+function whyWalIsRetained({ archiveFailure, idleSlots = [], slots, keptWal }: MemberStatus): string {
   const [slot] = [...idleSlots, ...(slots?.slots ?? [])]
-    .filter(({ keptBytes }) => keptBytes >= SLOT_BYTES_TOLD)
+    .filter(({ keptBytes }) => keptBytes >= LISTED_SLOT_BYTES_MIN)
     .sort((one, other) => other.keptBytes - one.keptBytes);
   const reasons = [
     ...(archiveFailure === undefined ? [] : ["WAL is kept until the archive accepts it again"]),
@@ -162,4 +162,4 @@ function whyWalIsKept({ archiveFailure, idleSlots = [], slots, keptWal }: Member
  * A slot that retains less WAL than this is not mentioned, because even an active slot is always a little
  * behind.
  */
-const SLOT_BYTES_TOLD = 16 * 2 ** 20;
+const LISTED_SLOT_BYTES_MIN = 16 * 2 ** 20;

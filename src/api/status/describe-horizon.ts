@@ -11,7 +11,7 @@ import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { SITE_SLOT } from "../../cluster/site/carried-slots.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
-import { type Holder, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
+import { type HorizonHolder, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
@@ -22,7 +22,7 @@ export interface SlotWarning extends Warning {
 }
 
 /** A holder of the xmin horizon, with the name of the member on whose server it is. */
-interface Placed extends Holder {
+interface LocatedHolder extends HorizonHolder {
   readonly member: string;
 }
 
@@ -31,8 +31,8 @@ interface Placed extends Holder {
  * `template0`.
  */
 function vacuumAdvice(wraparound: Wraparound): string {
-  const what = stopsWrites(wraparound) ? "Writes resume" : "The warning ends";
-  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} once autovacuum has also frozen template0.`;
+  const outcome = stopsWrites(wraparound) ? "Writes resume" : "The warning ends";
+  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${outcome} once autovacuum has also frozen template0.`;
 }
 
 export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
@@ -42,15 +42,16 @@ export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
   const { kind, database, left, holder } = wraparound;
   const primary = memberName(snapshot.state, reign.primaryId);
   const refused = kind === "transaction" ? "all writes" : "row locks shared by several transactions";
-  const when = left === 0 ? `refuses ${refused}` : `will refuse ${refused} after ${left} more ${kind} IDs`;
-  const held =
-    holder === null ? null : describeHolder(snapshot.state, follow(snapshot, reign.primaryId, holder));
-  const cause = held === null ? "" : `, and cannot while ${held.cause}`;
+  const refusalText =
+    left === 0 ? `refuses ${refused}` : `will refuse ${refused} after ${left} more ${kind} IDs`;
+  const holderText =
+    holder === null ? null : describeHolder(snapshot.state, traceHolder(snapshot, reign.primaryId, holder));
+  const cause = holderText === null ? "" : `, and cannot while ${holderText.cause}`;
   return [
     {
       code: "wraparound",
-      text: `PostgreSQL ${when}, to prevent a wraparound: VACUUM has not frozen the old rows of database ${database}${cause}. A failover does not help.`,
-      hint: `${held === null ? "On" : `${held.remedy} Then, on`} ${primary}: ${vacuumAdvice(wraparound)}`,
+      text: `PostgreSQL ${refusalText}, to prevent a wraparound: VACUUM has not frozen the old rows of database ${database}${cause}. A failover does not help.`,
+      hint: `${holderText === null ? "On" : `${holderText.remedy} Then, on`} ${primary}: ${vacuumAdvice(wraparound)}`,
     },
   ];
 }
@@ -60,27 +61,30 @@ export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
  * already names the holder, that warning is extended instead. If the wraparound warning names a holder,
  * nothing is added.
  */
-export function withHeldHorizon(
+export function withHorizonWarning(
   snapshot: ClusterSnapshot,
-  ofSlots: readonly SlotWarning[],
+  slotWarnings: readonly SlotWarning[],
 ): readonly Warning[] {
   const { reign } = snapshot.state;
   const { horizon, wraparound } =
     (reign === null ? null : statusOf(snapshot, reign.primaryId))?.obstacles ?? {};
-  if (reign === null || horizon === undefined || wraparound?.holder != null) return ofSlots;
-  const holder = follow(snapshot, reign.primaryId, horizon.holder);
-  const lasted = formatDuration(Math.floor(horizon.forMs / 60_000) * 60_000);
-  const isOfCatalogs = holder.kind === "slot" && holder.database !== null;
-  const harm = `For ${lasted} VACUUM has had to keep deleted and updated rows${isOfCatalogs ? " of the system catalogs" : ""}`;
+  if (reign === null || horizon === undefined || wraparound?.holder != null) return slotWarnings;
+  const holder = traceHolder(snapshot, reign.primaryId, horizon.holder);
+  const duration = formatDuration(Math.floor(horizon.forMs / 60_000) * 60_000);
+  const holdsOnlyCatalogs = holder.kind === "slot" && holder.database !== null;
+  const effect = `For ${duration} VACUUM has had to keep deleted and updated rows${holdsOnlyCatalogs ? " of the system catalogs" : ""}`;
   const { cause, remedy } = describeHolder(snapshot.state, holder);
-  const same = ofSlots.find(
+  const warningOfSlot = slotWarnings.find(
     ({ keeping }) =>
       holder.kind === "slot" && keeping?.member === holder.member && keeping.slots.includes(holder.name),
   );
-  if (same === undefined)
-    return [...ofSlots, { code: "vacuum-held-back", text: `${harm}, because ${cause}.`, hint: remedy }];
-  return ofSlots.map((each) =>
-    each === same ? { ...each, text: `${each.text} ${harm} for the slot ${holder.name}.` } : each,
+  if (warningOfSlot === undefined)
+    return [
+      ...slotWarnings,
+      { code: "vacuum-held-back", text: `${effect}, because ${cause}.`, hint: remedy },
+    ];
+  return slotWarnings.map((each) =>
+    each === warningOfSlot ? { ...each, text: `${each.text} ${effect} for the slot ${holder.name}.` } : each,
   );
 }
 
@@ -88,17 +92,18 @@ export function withHeldHorizon(
  * Traces a holder through the members' `hot_standby_feedback` to the server on which the cause is. A
  * standby's oldest holder is the cause only if it has the same xid as the feedback.
  */
-function follow(
+function traceHolder(
   snapshot: ClusterSnapshot,
   id: MemberId,
-  holder: Holder,
-  passed: readonly MemberId[] = [],
-): Placed {
-  const next = memberBehind(snapshot.state, holder);
-  const isHeard = next !== undefined && !passed.includes(next.id) && !isUnreachable(snapshot, next.id);
-  const theirs = isHeard ? statusOf(snapshot, next.id)?.obstacles?.holder : undefined;
-  return next !== undefined && theirs !== undefined && theirs.xid === holder.xid
-    ? follow(snapshot, next.id, theirs, [...passed, id])
+  holder: HorizonHolder,
+  visitedIds: readonly MemberId[] = [],
+): LocatedHolder {
+  const standby = feedbackSenderOf(snapshot.state, holder);
+  const canTrace =
+    standby !== undefined && !visitedIds.includes(standby.id) && !isUnreachable(snapshot, standby.id);
+  const standbyHolder = canTrace ? statusOf(snapshot, standby.id)?.obstacles?.holder : undefined;
+  return standby !== undefined && standbyHolder !== undefined && standbyHolder.xid === holder.xid
+    ? traceHolder(snapshot, standby.id, standbyHolder, [...visitedIds, id])
     : { ...holder, member: memberName(snapshot.state, id) };
 }
 
@@ -106,7 +111,7 @@ function follow(
  * Returns the member whose `hot_standby_feedback` the holder represents. Undefined if the holder is neither a
  * member's slot nor a member's replication connection.
  */
-function memberBehind(state: ClusterState, { kind, name }: Holder): Member | undefined {
+function feedbackSenderOf(state: ClusterState, { kind, name }: HorizonHolder): Member | undefined {
   return state.members.find(({ id }) =>
     kind === "slot"
       ? name === memberSlotOf(id)
@@ -117,11 +122,11 @@ function memberBehind(state: ClusterState, { kind, name }: Holder): Member | und
 /** Describes a holder of the xmin horizon. In the result, `cause` is a clause and `remedy` is a sentence. */
 function describeHolder(
   state: ClusterState,
-  holder: Placed,
+  holder: LocatedHolder,
 ): { readonly cause: string; readonly remedy: string } {
   const { kind, name, database, role, member } = holder;
   const literal = `'${name.replaceAll("'", "''")}'`;
-  const standby = memberBehind(state, holder)?.name;
+  const standby = feedbackSenderOf(state, holder)?.name;
   if (standby !== undefined)
     return {
       cause: `the standby ${standby} still needs them (hot_standby_feedback)`,
@@ -144,18 +149,18 @@ function describeHolder(
         ...declaredSlots(state.spec),
         ...declaredLogicalSlots(state.spec.declared).map((each) => each.name),
       ];
-      const isOfPrimary = state.reign !== null && member === memberName(state, state.reign.primaryId);
-      const drop =
-        isOfPrimary && declared.includes(name)
+      const isOnPrimary = state.reign !== null && member === memberName(state, state.reign.primaryId);
+      const dropCommand =
+        isOnPrimary && declared.includes(name)
           ? `'guacamole slot remove ${name}'`
           : `SELECT pg_drop_replication_slot(${literal}) on ${member}`;
-      const first =
+      const firstRemedy =
         database === null
           ? "Start the slot's standby, or end its oldest transaction"
           : "Let the slot's consumer catch up";
       return {
         cause: `the replication slot ${name} on ${member} needs them`,
-        remedy: `${first}. If nothing needs the slot: ${drop}.`,
+        remedy: `${firstRemedy}. If nothing needs the slot: ${dropCommand}.`,
       };
     }
     case "session":

@@ -11,40 +11,48 @@ import type { Obstacles, UnresolvedName } from "../../cluster/status/obstacles.t
 import {
   type ClusterSnapshot,
   isUnreachable,
-  seenPrimary,
+  reachablePrimaryOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
-import { lacksRoomToStart } from "./describe-disks.ts";
+import { lacksSpaceToStart } from "./describe-disks.ts";
 import { describeWraparound } from "./describe-horizon.ts";
 import type { Warning } from "./warning.ts";
 
 export function describeObstacles(snapshot: ClusterSnapshot): Warning[] {
-  return [...describeNames(snapshot), ...describeUpstreams(snapshot), ...describeWraparound(snapshot)];
+  return [
+    ...describeUnresolvedNames(snapshot),
+    ...describeUnreachableUpstream(snapshot),
+    ...describeWraparound(snapshot),
+  ];
 }
 
 /** Returns the obstacles that each reachable member reports. */
-function foundBy(snapshot: ClusterSnapshot): readonly (Obstacles & { readonly member: string })[] {
+function reportedObstacles(snapshot: ClusterSnapshot): readonly (Obstacles & { readonly member: string })[] {
   return snapshot.state.members
     .filter(({ id }) => !isUnreachable(snapshot, id))
     .map(({ id, name }) => ({ member: name, ...statusOf(snapshot, id)?.obstacles }));
 }
 
-const NAMES_HINT =
+const UNRESOLVED_NAMES_HINT =
   "Fix DNS on these hosts, or add the names to /etc/hosts; guacamole then reconnects automatically. The name of a stopped container resolves again when the container starts.";
 
-function describeNames(snapshot: ClusterSnapshot): Warning[] {
-  const told = foundBy(snapshot).flatMap(({ member, names = [] }) =>
+function describeUnresolvedNames(snapshot: ClusterSnapshot): Warning[] {
+  const clauses = reportedObstacles(snapshot).flatMap(({ member, names = [] }) =>
     names.length === 0
       ? []
       : [`${member} cannot resolve ${names.map(({ host }) => host).join(", ")} (${names[0]?.why})`],
   );
-  if (told.length === 0) return [];
-  const effect = foundBy(snapshot).every(({ names = [] }) => names.every(({ isRemembered }) => isRemembered))
+  if (clauses.length === 0) return [];
+  const effect = reportedObstacles(snapshot).every(({ names = [] }) =>
+    names.every(({ isRemembered }) => isRemembered),
+  )
     ? "guacamole uses the last known addresses, so it cannot find a member whose address changes."
     : "Open connections still work, but a failover or a restart needs new ones.";
-  const text = `${told.join("; ")}. ${effect}`;
-  const reporters = foundBy(snapshot).flatMap(({ member, names = [] }) => (names.length === 0 ? [] : member));
-  return [{ code: "name-unresolved", reporters, text, hint: NAMES_HINT }];
+  const text = `${clauses.join("; ")}. ${effect}`;
+  const reporters = reportedObstacles(snapshot).flatMap(({ member, names = [] }) =>
+    names.length === 0 ? [] : member,
+  );
+  return [{ code: "name-unresolved", reporters, text, hint: UNRESOLVED_NAMES_HINT }];
 }
 
 /** Checks whether the host in `address` (`host:port`) does not resolve, and has no cached address either. */
@@ -56,9 +64,10 @@ function lacksAddress(names: readonly UnresolvedName[], address: string): boolea
  * Returns the member from which the standbys stream: the primary, or the standby leader in a standby cluster.
  * Null if its PostgreSQL is not seen running.
  */
-function runningFeederId(snapshot: ClusterSnapshot): MemberId | null {
+function runningUpstreamId(snapshot: ClusterSnapshot): MemberId | null {
   const { reign, following } = snapshot.state;
-  if (following == null) return reign === null || seenPrimary(snapshot) === null ? null : reign.primaryId;
+  if (following == null)
+    return reign === null || reachablePrimaryOf(snapshot) === null ? null : reign.primaryId;
   const { headId } = following;
   return !isUnreachable(snapshot, headId) && statusOf(snapshot, headId)?.postgres.kind === "standby"
     ? headId
@@ -69,70 +78,74 @@ function runningFeederId(snapshot: ClusterSnapshot): MemberId | null {
  * Warns of standbys that cannot connect to the primary or standby leader. There is no warning while that
  * server is down, because then it refuses everybody, which is reported elsewhere.
  */
-function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
-  const feederId = runningFeederId(snapshot);
-  if (feederId === null) return [];
-  const primary = memberName(snapshot.state, feederId);
+function describeUnreachableUpstream(snapshot: ClusterSnapshot): Warning[] {
+  const upstreamId = runningUpstreamId(snapshot);
+  if (upstreamId === null) return [];
+  const primary = memberName(snapshot.state, upstreamId);
   const { following } = snapshot.state;
-  const ofPassword =
+  const passwordHint =
     following?.source == null
       ? "The members' password is set by the primary site: both sites need release 0.5.0 or later, and 'guacamole upgrade finish'."
       : `Members use the password of the source's login. Set the current one with 'guacamole site set', and let the source store it for ${REPLICATION_ROLE} with password_encryption = 'scram-sha-256'.`;
-  return foundBy(snapshot).flatMap(({ member, upstream, names = [] }) => {
+  return reportedObstacles(snapshot).flatMap(({ member, upstream, names = [] }) => {
     if (upstream === undefined || lacksAddress(names, upstream.address)) return [];
     return [
       {
         code: "primary-unreachable",
         member,
         text: `${member} gets no WAL, because it cannot connect to PostgreSQL on ${primary}: ${upstream.why}`,
-        hint: `${following != null && upstream.why.includes("password") ? ofPassword : "Fix that error: check the firewall, the address and the certificates."} ${member} keeps trying, and resumes streaming automatically.`,
+        hint: `${following != null && upstream.why.includes("password") ? passwordHint : "Fix that error: check the firewall, the address and the certificates."} ${member} keeps trying, and resumes streaming automatically.`,
       },
     ];
   });
 }
 
-const WAITS_FOR_STANDBYS: readonly string[] = ["quorum-lost", "commits-stalled", "cohort-settling"];
+const STANDBY_WAIT_REASONS: readonly string[] = ["quorum-lost", "commits-stalled", "cohort-settling"];
 
 /**
  * Returns a more specific remedy for a hold in which the leader waits for members, if it is known what delays
  * them.
  *
- * @param usual is the general remedy for `reason`, which is returned otherwise.
+ * @param generalRemedy is the general remedy for `reason`, which is returned otherwise.
  */
-export function wayPastObstacles(
+export function remedyForObstacles(
   snapshot: ClusterSnapshot,
   reason: string,
-  usual: string | null,
+  generalRemedy: string | null,
 ): string | null {
-  const isForStandbys = WAITS_FOR_STANDBYS.includes(reason);
-  if (!isForStandbys && reason !== "waiting-for-pledges") return usual;
-  const way = isForStandbys ? wayToPrimary(snapshot) : null;
-  return way ?? wayToRoom(snapshot, usual) ?? wayThroughRecovery(snapshot, usual);
+  const isWaitingForStandbys = STANDBY_WAIT_REASONS.includes(reason);
+  if (!isWaitingForStandbys && reason !== "waiting-for-pledges") return generalRemedy;
+  const connectionRemedy = isWaitingForStandbys ? remedyForUnreachablePrimary(snapshot) : null;
+  return (
+    connectionRemedy ??
+    remedyForFullDisk(snapshot, generalRemedy) ??
+    remedyDuringRecovery(snapshot, generalRemedy)
+  );
 }
 
 /**
  * Returns the remedy for members with a full disk, or null if there are none. The general remedy is appended,
  * in case space cannot be freed soon.
  */
-function wayToRoom(snapshot: ClusterSnapshot, usual: string | null): string | null {
+function remedyForFullDisk(snapshot: ClusterSnapshot, generalRemedy: string | null): string | null {
   const names = snapshot.state.members
     .filter(({ id, kind }) => {
       const status = statusOf(snapshot, id);
-      return kind === "data" && !isUnreachable(snapshot, id) && status != null && lacksRoomToStart(status);
+      return kind === "data" && !isUnreachable(snapshot, id) && status != null && lacksSpaceToStart(status);
     })
     .map(({ name }) => name);
   if (names.length === 0) return null;
-  return `Enlarge the full disk of ${names.join(", ")}, or free space on it.${usual === null ? "" : ` Otherwise: ${usual}`}`;
+  return `Enlarge the full disk of ${names.join(", ")}, or free space on it.${generalRemedy === null ? "" : ` Otherwise: ${generalRemedy}`}`;
 }
 
-function wayToPrimary(snapshot: ClusterSnapshot): string | null {
+function remedyForUnreachablePrimary(snapshot: ClusterSnapshot): string | null {
   const primary = snapshot.state.members.find(({ id }) => id === snapshot.state.reign?.primaryId);
   if (primary === undefined) return null;
-  const isUnresolved = foundBy(snapshot).some(
+  const isUnresolved = reportedObstacles(snapshot).some(
     ({ member, names = [] }) => member !== primary.name && lacksAddress(names, primary.postgresAddress),
   );
   if (isUnresolved) return `Make the host name of ${primary.name} resolve on its standbys: see the warning.`;
-  return describeUpstreams(snapshot).length === 0
+  return describeUnreachableUpstream(snapshot).length === 0
     ? null
     : `Let the standbys connect to ${primary.name}: the warning says why they cannot.`;
 }
@@ -141,12 +154,12 @@ function wayToPrimary(snapshot: ClusterSnapshot): string | null {
  * Advises waiting if members are replaying WAL after a start. The general remedy is appended, for an operator
  * who cannot wait.
  */
-function wayThroughRecovery(snapshot: ClusterSnapshot, usual: string | null): string | null {
+function remedyDuringRecovery(snapshot: ClusterSnapshot, generalRemedy: string | null): string | null {
   const names = snapshot.state.members
     .filter(({ id }) => !isUnreachable(snapshot, id) && isRecovering(statusOf(snapshot, id)))
     .map(({ name }) => name);
-  if (names.length === 0 || usual === null) return usual;
-  return `Wait: PostgreSQL on ${names.join(", ")} is starting and replays its WAL. After a crash that can take long, and a restart only delays it. Otherwise: ${usual}`;
+  if (names.length === 0 || generalRemedy === null) return generalRemedy;
+  return `Wait: PostgreSQL on ${names.join(", ")} is starting and replays its WAL. After a crash that can take long, and a restart only delays it. Otherwise: ${generalRemedy}`;
 }
 
 /**
@@ -165,7 +178,7 @@ function isRecovering(status: MemberStatus | null): boolean {
  * Returns the advice on DNS with which the hint for a lost majority starts. Empty if this member resolves all
  * host names.
  */
-export function namesBeforeMajority({ selfStatus }: ClusterSnapshot): string {
+export function dnsHintForLostMajority({ selfStatus }: ClusterSnapshot): string {
   return selfStatus?.obstacles?.names === undefined
     ? ""
     : "First make the names of the other members resolve on this host. If that is not enough: ";

@@ -3,13 +3,13 @@
  * day of it.
  */
 import { renderDuration } from "../../base/duration.ts";
-import { pauseOf } from "../../cluster/failover/write-pause.ts";
+import { writeDowntimeMsOf } from "../../cluster/failover/write-pause.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
-import { toInstant, toSecond } from "../http/instant.ts";
+import { toInstant, toWholeSecondInstant } from "../http/instant.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 
-const RECENT_MS = 24 * 3_600_000;
+const RECENT_FAILOVER_MS = 24 * 3_600_000;
 
 /**
  * Checks whether a record is that of an automatic or manual failover. Switchovers, restores and major
@@ -23,22 +23,24 @@ export function describeRecentFailover(
   wallMs: number,
 ): NonNullable<ClusterDocument["recentFailover"]> | null {
   const record = failovers.findLast(isFailover);
-  if (record === undefined || wallMs - record.atMs > RECENT_MS) return null;
+  if (record === undefined || wallMs - record.atMs > RECENT_FAILOVER_MS) return null;
   const { number, from, to, atMs, reason, loss, lost } = record;
-  const what =
+  const headline =
     to === from ? `Restart of the primary ${from}` : `Failover from ${from}${to === null ? "" : ` to ${to}`}`;
-  const last = failovers.at(-1);
-  const downtimeMs = pauseOf(failovers, record);
+  const latestRecord = failovers.at(-1);
+  const downtimeMs = writeDowntimeMsOf(failovers, record);
   const { count = 0, first = [] } = lost?.emptied ?? {};
   const more = count > first.length ? `, and ${count - first.length} more` : "";
   const sentences = [
-    `${what} at ${toSecond(atMs)}${to === null ? ", not finished" : ""}.`,
+    `${headline} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
     isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
     downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
     loss === null && to !== null && "No synchronous commit was lost.",
     count > 0 && `These unlogged tables were emptied: ${first.join(", ")}${more}.`,
-    last?.to != null && last.to !== to && `Since then ${last.to} has become primary by a planned change.`,
+    latestRecord?.to != null &&
+      latestRecord.to !== to &&
+      `Since then ${latestRecord.to} has become primary by a planned change.`,
   ];
   return { number, at: toInstant(atMs), text: sentences.filter(Boolean).join(" ") };
 }

@@ -2,7 +2,7 @@
  * Warnings about the service as a whole: the cluster accepts no writes, could not fail over, or has members
  * that do not respond.
  */
-import { heardStatus } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
 import { isPausedForUpgrade } from "../../cluster/site/exchange.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, writability } from "../../decision/cluster-snapshot.ts";
@@ -23,9 +23,9 @@ export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean
     return [];
   const writes = writability(snapshot);
   const failover = isQuorumLost ? null : failoverReadiness(snapshot);
-  const found: Warning[] = [];
+  const warnings: Warning[] = [];
   if (!writes.isWritable)
-    found.push({
+    warnings.push({
       code: "not-writable",
       reporters: [],
       text: `The cluster accepts no writes${isQuorumLost ? `, as far as ${memberName(state, selfId)} can tell` : ""}: ${writes.reason}.`,
@@ -34,15 +34,15 @@ export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean
   // While a major upgrade pauses writes, the standbys are stopped on purpose, and the warning `not-writable`
   // already explains that.
   if (failover?.isPossible === false && (writes.isWritable || !isPausedForUpgrade(state))) {
-    const down = unreachableNames(snapshot).join(", ");
-    found.push({
+    const unreachableList = unreachableNames(snapshot).join(", ");
+    warnings.push({
       code: "no-failover",
       reporters: [],
-      text: `The cluster would not recover by itself from a failure of its current primary${down === "" ? "" : `, while ${down} cannot be reached`}. ${failover.reason}`,
-      hint: `${down === "" ? "" : `Bring ${down} back. `}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
+      text: `The cluster would not recover by itself from a failure of its current primary${unreachableList === "" ? "" : `, while ${unreachableList} cannot be reached`}. ${failover.reason}`,
+      hint: `${unreachableList === "" ? "" : `Bring ${unreachableList} back. `}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
     });
   }
-  return found;
+  return warnings;
 }
 
 export function describeUnreachable(snapshot: ClusterSnapshot): Warning[] {
@@ -61,6 +61,6 @@ export function describeUnreachable(snapshot: ClusterSnapshot): Warning[] {
 function unreachableNames(snapshot: ClusterSnapshot): readonly string[] {
   return snapshot.state.members
     .filter(({ id, stopped }) => id !== snapshot.selfId && stopped?.isHostAway !== true)
-    .filter(({ id }) => heardStatus(snapshot, id) === null)
+    .filter(({ id }) => currentStatusOf(snapshot, id) === null)
     .map(({ name }) => name);
 }

@@ -12,7 +12,7 @@ export function wantsPage(request: Request): boolean {
   return (request.headers.get("accept") ?? "").includes("text/html");
 }
 
-interface Told {
+interface PageInput {
   readonly member: string;
   /** Null if the member belongs to no cluster yet. */
   readonly snapshot: ClusterSnapshot | null;
@@ -28,9 +28,10 @@ interface Told {
 const REFRESH_SECONDS = 5;
 
 /** Renders the page at a member's address, with the state of the cluster and some links. */
-export function frontPage({ member, snapshot, verdict, status }: Told): Response {
+export function renderLandingPage({ member, snapshot, verdict, status }: PageInput): Response {
   const name = Bun.escapeHTML(member);
-  const whose = snapshot === null ? "" : ` of the cluster <b>${Bun.escapeHTML(snapshot.state.name)}</b>`;
+  const clusterClause =
+    snapshot === null ? "" : ` of the cluster <b>${Bun.escapeHTML(snapshot.state.name)}</b>`;
   const html = `<!doctype html>
 <html lang="en">
 <head>
@@ -47,8 +48,8 @@ table { border-collapse: collapse; margin: 2em 0; } th, td { padding: .3em 1.5em
 </head>
 <body>
 <h1>guacamole</h1>
-<p>This is <b>${name}</b>${whose}. Does it take writes? <b>${verdict.isOk ? "Yes" : "No"}</b>: ${Bun.escapeHTML(verdict.reason)}.</p>
-${snapshot === null ? "" : membersTable(snapshot)}<dl>
+<p>This is <b>${name}</b>${clusterClause}. Does it take writes? <b>${verdict.isOk ? "Yes" : "No"}</b>: ${Bun.escapeHTML(verdict.reason)}.</p>
+${snapshot === null ? "" : renderMembersTable(snapshot)}<dl>
 <dt><a href="/console">/console</a></dt><dd>The console; <code>guacamole console</code> prints a link that signs in</dd>
 <dt><a href="/swagger">/swagger</a></dt><dd>The whole API, to read and to try out</dd>
 <dt><a href="/cluster">/cluster</a></dt><dd>The same for programs (JSON)</dd>
@@ -65,7 +66,7 @@ ${snapshot === null ? "" : membersTable(snapshot)}<dl>
  * Renders the table of members. The page needs no token, so the table must show only what `/cluster` also
  * shows without one.
  */
-function membersTable(snapshot: ClusterSnapshot): string {
+function renderMembersTable(snapshot: ClusterSnapshot): string {
   const rows = snapshot.state.members.map((each) => {
     const { name, role, state, lagBytes, postgresAddress } = describeMember(snapshot, each);
     const lag = lagBytes === null ? "" : `${lagBytes} bytes`;

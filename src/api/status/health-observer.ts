@@ -1,21 +1,21 @@
 import type { Lsn } from "../../base/lsn.ts";
-import { doubtOf } from "../../cluster/failover/known-data.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { asFarAsKnown } from "../../cluster/replication/standby-progress.ts";
+import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
 import { memberById } from "../../cluster/state.ts";
 import { balancingOf } from "../../cluster/status/balancing.ts";
-import { turnsReadersAway } from "../../cluster/status/fitness.ts";
+import { refusesSomeReaders } from "../../cluster/status/fitness.ts";
 import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
 import { asLastAnswered, type LastAnswer, lastAnswerAfter } from "../../cluster/status/last-answer.ts";
-import { keepsAllOut } from "../../cluster/status/refusal.ts";
+import { refusesAllClients } from "../../cluster/status/refusal.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
   newestLsnOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
-import { isPoolerOut } from "../../decision/kubernetes/pooler-out.ts";
+import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-out.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 
@@ -44,29 +44,33 @@ export class HealthObserver {
     const { selfId, selfStatus, state, nowMs } = snapshot;
     this.#lastAnswer = selfStatus && lastAnswerAfter(this.#lastAnswer, selfStatus, state, nowMs);
     const self = selfStatus && { memberId: selfId, ...asLastAnswered(selfStatus, this.#lastAnswer) };
-    const existing = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
+    const unmanagedServer = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
     return {
       selfId,
       self:
         self?.postgres.kind === "standby"
-          ? { ...self, postgres: asFarAsKnown(snapshot, selfId, self.postgres) }
+          ? { ...self, postgres: withLatestKnownPositions(snapshot, selfId, self.postgres) }
           : self,
       state: healthStateOf(state),
       primaryLsn: this.#primaryLsn,
       isPrimarySeen: newestLsn !== null,
-      diskMs: patienceOf(state.spec).diskMs,
-      hostMs: patienceOf(state.spec).hostMs,
+      diskMs: failureTimeoutsOf(state.spec).diskMs,
+      hostMs: failureTimeoutsOf(state.spec).hostMs,
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
-      ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
-      ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
-      ...(leavesReadersToOthers(snapshot, selfStatus) ? { isUnfit: true } : {}),
+      ...(selfStatus !== null && whyDataUnknown(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
+      ...(refusesAllClients(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
+      ...(shouldRedirectReaders(snapshot, selfStatus) ? { isUnfit: true } : {}),
       ...(selfStatus?.pooler === undefined ? {} : { pooler: selfStatus.pooler.state }),
       ...(selfStatus?.pooler?.closedFor === undefined
         ? {}
         : { poolerClosedFor: selfStatus.pooler.closedFor }),
-      ...(isPoolerOut(snapshot) ? { isPoolerOut: true } : {}),
-      balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
+      ...(isUnreadyForPooler(snapshot) ? { isPoolerOut: true } : {}),
+      balancing: balancingOf(
+        this.#ports.balancing,
+        memberById(state, selfId)?.tags,
+        unmanagedServer?.balancing,
+      ),
     };
   }
 }
@@ -78,13 +82,13 @@ export class HealthObserver {
  * A health check names no database, so failing it also turns away the readers of the other databases. The
  * standby therefore fails it only if another standby can serve all of them.
  */
-function leavesReadersToOthers(snapshot: ClusterSnapshot, self: MemberStatus | null): boolean {
-  if (!turnsReadersAway(snapshot, self)) return false;
+function shouldRedirectReaders(snapshot: ClusterSnapshot, self: MemberStatus | null): boolean {
+  if (!refusesSomeReaders(snapshot, self)) return false;
   return snapshot.state.members.some(({ id, tags }) => {
     const status = statusOf(snapshot, id);
     if (status?.postgres.kind !== "standby" || isUnreachable(snapshot, id)) return false;
     const isExcluded = tags.isNoLoadBalance === true || status.isNoLoadBalance === true;
     const isCurrent = status.postgres.whyShut === undefined && status.postgres.late === undefined;
-    return isCurrent && !isExcluded && !turnsReadersAway(snapshot, status);
+    return isCurrent && !isExcluded && !refusesSomeReaders(snapshot, status);
   });
 }

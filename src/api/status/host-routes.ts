@@ -3,7 +3,7 @@
  */
 import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
-import { isOpen } from "../../cluster/observation.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
 import { READ_USAGE, SURVEY_HOST } from "../../cluster/status/calls.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
@@ -11,8 +11,8 @@ import type { ApiPorts } from "../http/ports.ts";
 import { type HostDocument, HostSchema, type UsageDocument, UsageSchema } from "./host-documents.ts";
 
 export function hostRoutes() {
-  const hosts = inRounds<HostDocument[]>(SURVEY_HOST.deadlineMs);
-  const usage = inRounds<UsageDocument[]>(READ_USAGE.deadlineMs);
+  const cachedHosts = createRoundCache<HostDocument[]>(SURVEY_HOST.deadlineMs);
+  const cachedUsage = createRoundCache<UsageDocument[]>(READ_USAGE.deadlineMs);
   return [
     read("GET /v1/hosts", {
       scope: "viewer",
@@ -22,7 +22,7 @@ export function hostRoutes() {
         "Each host is asked now, and has a second to answer. Requests within a second get the same answer. It needs no majority.",
       answers: { 200: t.Array(HostSchema) },
       show: ({ ports, state: { members }, snapshot: { nowMs } }) =>
-        hosts(nowMs, () => Promise.all(members.map((member) => describeHost(ports, member, members)))),
+        cachedHosts(nowMs, () => Promise.all(members.map((member) => describeHost(ports, member, members)))),
     }),
     read("GET /v1/postgres/usage", {
       scope: "viewer",
@@ -31,7 +31,7 @@ export function hostRoutes() {
       description:
         "Each running server is asked now; requests within three seconds get the same answer. A member is left out if it does not answer in that time, or runs a release before 0.6.0.",
       answers: { 200: t.Array(UsageSchema) },
-      show: ({ ports, snapshot }) => usage(snapshot.nowMs, () => describeUsage(ports, snapshot)),
+      show: ({ ports, snapshot }) => cachedUsage(snapshot.nowMs, () => describeUsage(ports, snapshot)),
     }),
   ];
 }
@@ -40,17 +40,17 @@ export function hostRoutes() {
  * Creates a cache that calls the hosts at most once in `roundMs`, however many requests arrive. `roundMs` is
  * the deadline of the call, so calls to a frozen host do not pile up.
  */
-function inRounds<Answer>(roundMs: number) {
-  let round: { readonly beganAtMs: number; readonly answer: Promise<Answer> } | null = null;
+function createRoundCache<Answer>(roundMs: number) {
+  let round: { readonly startedAtMs: number; readonly answer: Promise<Answer> } | null = null;
   return (nowMs: number, ask: () => Promise<Answer>): Promise<Answer> => {
-    if (round === null || nowMs - round.beganAtMs >= roundMs) round = { beganAtMs: nowMs, answer: ask() };
+    if (round === null || nowMs - round.startedAtMs >= roundMs) round = { startedAtMs: nowMs, answer: ask() };
     return round.answer;
   };
 }
 
 async function describeUsage(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<UsageDocument[]> {
   const answers = snapshot.state.members.map(async ({ id, name: member }) => {
-    if (isUnreachable(snapshot, id) || !isOpen(statusOf(snapshot, id)?.postgres)) return [];
+    if (isUnreachable(snapshot, id) || !acceptsSessions(statusOf(snapshot, id)?.postgres)) return [];
     const answer = await ports.ask(id, READ_USAGE, null);
     return answer.ok ? [{ member, ...answer.value }] : [];
   });

@@ -12,17 +12,20 @@ import {
   describeForMonitoring,
   describeHistoryForMonitoring,
 } from "./compatible-reads.ts";
-import { frontPage, wantsPage } from "./front-page.ts";
+import { renderLandingPage, wantsPage } from "./front-page.ts";
 import type { HealthObserver } from "./health-observer.ts";
 
-const AS_PATRONI = { additionalProperties: true, description: "With the field names of Patroni's answer" };
+const PATRONI_SCHEMA_OPTIONS = {
+  additionalProperties: true,
+  description: "With the field names of Patroni's answer",
+};
 const MEMBER_FIELDS = {
   state: t.String({ description: "Of PostgreSQL, like `running`" }),
   role: t.String({ description: "`primary`, `replica` or `uninitialized`" }),
 };
 const HealthSchema = t.Object(
   { ...MEMBER_FIELDS, reason: t.String({ description: "Why the check passed or failed" }) },
-  { ...AS_PATRONI, title: "HealthCheck" },
+  { ...PATRONI_SCHEMA_OPTIONS, title: "HealthCheck" },
 );
 
 interface CompatibleRead {
@@ -37,13 +40,16 @@ interface CompatibleRead {
 const COMPATIBLE_READS: Readonly<Record<string, CompatibleRead>> = {
   "/patroni": {
     summary: "This member, in Patroni's format",
-    schema: t.Object(MEMBER_FIELDS, AS_PATRONI),
+    schema: t.Object(MEMBER_FIELDS, PATRONI_SCHEMA_OPTIONS),
     read: (snapshot, { name, version, clock }) =>
       describeForMonitoring(snapshot, name, version, clock.wallMs()),
   },
   "/cluster": {
     summary: "All members, in Patroni's format",
-    schema: t.Object({ scope: t.String(), members: t.Array(t.Object({}, AS_PATRONI)) }, AS_PATRONI),
+    schema: t.Object(
+      { scope: t.String(), members: t.Array(t.Object({}, PATRONI_SCHEMA_OPTIONS)) },
+      PATRONI_SCHEMA_OPTIONS,
+    ),
     read: describeClusterForMonitoring,
   },
   "/config": {
@@ -79,7 +85,7 @@ export function isHealthCheck(method: string, path: string): boolean {
  * monitoring.
  */
 export function probeRoutes(observer: HealthObserver) {
-  const open = { scope: "none", group: "health" } as const;
+  const publicRoute = { scope: "none", group: "health" } as const;
   const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {
     const handle = ({ ports, request }: Call) => {
       const snapshot = tryReadSnapshot(ports);
@@ -87,26 +93,26 @@ export function probeRoutes(observer: HealthObserver) {
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status });
       if (path === "/" && wantsPage(request))
-        return frontPage({ member: ports.name, snapshot, verdict, status });
+        return renderLandingPage({ member: ports.name, snapshot, verdict, status });
       const member = describeForMonitoring(snapshot, ports.name, ports.version, ports.clock.wallMs());
       return Response.json({ ...member, reason: verdict.reason }, { status });
     };
-    const declared = { ...open, summary: HEALTH_MEANINGS[path] ?? path, handle };
+    const declaration = { ...publicRoute, summary: HEALTH_MEANINGS[path] ?? path, handle };
     return [
       plain(`GET ${path}`, {
-        ...declared,
+        ...declaration,
         answers: { 200: HealthSchema, 503: HealthSchema, ...(path === "/pooler" && { 404: HealthSchema }) },
         ...(path === "/" && { produces: "text/html" }),
       }),
-      plain(`HEAD ${path}`, { ...declared, group: null }),
-      plain(`OPTIONS ${path}`, { ...declared, group: null }),
+      plain(`HEAD ${path}`, { ...declaration, group: null }),
+      plain(`OPTIONS ${path}`, { ...declaration, group: null }),
     ];
   });
   return [
     ...checks,
     ...Object.entries(COMPATIBLE_READS).map(([path, { summary, schema, read }]) =>
       plain(`GET ${path}`, {
-        ...open,
+        ...publicRoute,
         summary,
         answers: { 200: schema },
         handle: ({ ports }) => Response.json(read(tryReadSnapshot(ports), ports)),

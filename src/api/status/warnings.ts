@@ -1,64 +1,64 @@
 /** Collects the warnings that `guacamole status` shows. Each has a code, a text and a hint. */
 
 import { SEVERITIES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
-import { copyWayOut } from "../../cluster/replication/copies.ts";
+import { copyRemedyOf } from "../../cluster/replication/copies.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
 import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../../cluster/replication/slot-advice.ts";
 import { expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
-import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
+import { loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
-import { ENDS_AT_START, RUNS_AS_BEFORE } from "../../cluster/status/start-failure.ts";
+import { EXITS_AT_START_PREFIX, OLD_PARAMETERS_SUFFIX } from "../../cluster/status/start-failure.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
-import { describeJobTroubles, describeOwedBackup } from "../backup/describe-jobs.ts";
+import { describeJobProblems, describeOutdatedBackups } from "../backup/describe-jobs.ts";
 import { adviceOnBackups, describeMissingArchive } from "../backup/describe-protections.ts";
-import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
-import { describeRetentionTroubles } from "../backup/describe-retention.ts";
-import { describeStanzaTroubles } from "../backup/describe-stanza.ts";
+import { describeUnreadableWal } from "../backup/describe-restorable.ts";
+import { describeRetentionProblems } from "../backup/describe-retention.ts";
+import { describeStanzaProblems } from "../backup/describe-stanza.ts";
 import { describeMissingKey } from "../backup/describe-state-keys.ts";
 import { describePlacement } from "../failover/describe-placement.ts";
 import { describeVanishedWal } from "../failover/describe-vanished-wal.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
 import { describeDifferentTls } from "../identity/describe-own-tls.ts";
-import { describeKubernetesTroubles } from "../kubernetes/describe-kubernetes.ts";
+import { describeKubernetesProblems } from "../kubernetes/describe-kubernetes.ts";
 import { describeFormerMembers } from "../members/describe-former-members.ts";
-import { describeKeptData } from "../members/describe-kept-data.ts";
+import { describeRetainedData } from "../members/describe-kept-data.ts";
 import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
-import { adviceOnAltered } from "../parameters/describe-altered.ts";
+import { adviceOnAlterSystem } from "../parameters/describe-altered.ts";
 import { describeBudgetWaits } from "../pooler/describe-budget.ts";
 import { adviceOnUnwatched, describeLostCommits } from "../pooler/describe-deallocate.ts";
 import { describeUnchosenMode } from "../pooler/describe-modes.ts";
-import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
-import { describeTurnedAway, describeUnverifiedServers } from "../pooler/describe-pooler-access.ts";
+import { describePoolerProblems } from "../pooler/describe-pooler.ts";
+import { describeRefusedRoles, describeUnverifiedServers } from "../pooler/describe-pooler-access.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
-import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
-import { describeKeptWal } from "../replication/describe-kept-wal.ts";
-import { describeLeftSlots } from "../replication/describe-left-slots.ts";
+import { describeConsumers, INVALIDATED_SLOT_PROBLEM } from "../replication/describe-consumers.ts";
+import { describeRetainedWal } from "../replication/describe-kept-wal.ts";
+import { describeLeftoverSlots } from "../replication/describe-left-slots.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
 import { describeHeldReplay } from "../replication/describe-replay.ts";
 import { describeSlots } from "../replication/describe-slots.ts";
 import { describeStoppedWrites } from "../replication/describe-stopped-writes.ts";
-import { describeSubscriptionTroubles } from "../replication/describe-subscriptions.ts";
+import { describeSubscriptionProblems } from "../replication/describe-subscriptions.ts";
 import { describeLockouts } from "../roles/describe-lockouts.ts";
 import { describeUnreadySite } from "../site/describe-readiness.ts";
-import { describeSiteTroubles } from "../site/describe-site.ts";
-import { describeUncopied } from "../site/handover-slots.ts";
+import { describeSiteWarnings } from "../site/describe-site.ts";
+import { describeUnsynchronizedSlots } from "../site/handover-slots.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeMixedChecksums } from "./describe-checksums.ts";
-import { describeCrowding } from "./describe-crowding.ts";
-import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
-import { describeDamage, describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
-import { type SlotWarning, withHeldHorizon } from "./describe-horizon.ts";
+import { describeResourceContention } from "./describe-crowding.ts";
+import { describeDisks, lacksSpaceToStart, unreachableWithFullDisk } from "./describe-disks.ts";
+import { describeDamage, describeDatabaseProblems, describeRefusedSessions } from "./describe-fitness.ts";
+import { type SlotWarning, withHorizonWarning } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
-import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
+import { describeObstacles, dnsHintForLostMajority } from "./describe-obstacles.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
 import { describeService, describeUnreachable } from "./describe-service.ts";
 import { logPathOf } from "./log-path.ts";
@@ -83,60 +83,60 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeUnreachable(snapshot),
     ...describeFormerMembers(snapshot),
     ...describeDisks(snapshot),
-    ...describeSiteTroubles(snapshot, Date.parse(now)),
+    ...describeSiteWarnings(snapshot, Date.parse(now)),
     ...describeUnreadySite(snapshot),
-    ...describeKubernetesTroubles(snapshot),
+    ...describeKubernetesProblems(snapshot),
     ...describeLostCommits(snapshot),
-    ...describeUnguarded(snapshot),
+    ...describeAsyncCommitOverrides(snapshot),
     ...describeReadOnly(snapshot),
     ...describeObstacles(snapshot),
-    ...describeRivals(snapshot),
-    ...describeDeclared(snapshot),
+    ...describeSharedStandbyNames(snapshot),
+    ...describeDeclaredDrift(snapshot),
     ...describePausedSubscriptions(snapshot),
     ...describeStoppedWrites(snapshot),
-    ...describeLeftSlots(snapshot),
-    ...describeSubscriptionTroubles(snapshot),
-    ...describeOverlaps(snapshot.state, now),
+    ...describeLeftoverSlots(snapshot),
+    ...describeSubscriptionProblems(snapshot),
+    ...describePasswordOverlaps(snapshot.state, now),
     ...describeLockouts(snapshot.state, Date.parse(now)),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
     ...describeConfigProblems(snapshot),
-    ...describeDebiansReach(snapshot),
-    ...describeCopyTroubles(snapshot),
+    ...describeDebianPurgeRisk(snapshot),
+    ...describeFailingClones(snapshot),
     ...describeMissedWindow(snapshot, now),
     ...describePlacement(snapshot),
-    ...describeEntryProblems(snapshot),
-    ...describeRefusals(snapshot),
-    ...describeCrowding(snapshot),
+    ...describeSuperuserLoginProblems(snapshot),
+    ...describeRefusedSessions(snapshot),
+    ...describeResourceContention(snapshot),
     ...describeDamage(snapshot),
-    ...describeDatabaseTroubles(snapshot),
+    ...describeDatabaseProblems(snapshot),
     ...describeMixedChecksums(snapshot),
-    ...describePoolerTroubles(snapshot),
+    ...describePoolerProblems(snapshot),
     ...describeUnchosenMode(snapshot.state),
     ...describeBudgetWaits(snapshot),
     ...describePoolerRules(snapshot.state),
-    ...describeTurnedAway(snapshot),
+    ...describeRefusedRoles(snapshot),
     ...describeUnverifiedServers(snapshot),
-    ...describeStopped(snapshot),
+    ...describeStoppedMembers(snapshot),
     ...describeVanishedWal(snapshot),
     ...describeHeldReplay(snapshot),
-    ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
-    ...describeKeptWal(snapshot),
+    ...withHorizonWarning(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
+    ...describeRetainedWal(snapshot),
     ...describeLostSlots(snapshot),
-    ...describeUncopied(snapshot),
+    ...describeUnsynchronizedSlots(snapshot),
     ...describeUnconfirmed(snapshot.state),
     ...describeMissingArchive(snapshot),
-    ...describeStanzaTroubles(snapshot),
+    ...describeStanzaProblems(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
     ...describeForeignTimeline(snapshot),
-    ...describeUnreturnedWal(snapshot),
-    ...describeJobTroubles(snapshot.state, Date.parse(now)),
-    ...describeOwedBackup(snapshot),
-    ...describeRetentionTroubles(snapshot),
+    ...describeUnreadableWal(snapshot),
+    ...describeJobProblems(snapshot.state, Date.parse(now)),
+    ...describeOutdatedBackups(snapshot),
+    ...describeRetentionProblems(snapshot),
     ...describeMissingKey(snapshot),
     ...describeDamagedPages(snapshot),
-    ...describeKeptData(snapshot),
+    ...describeRetainedData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeDifferentTls(snapshot),
     ...describeSyslogProblems(snapshot),
@@ -155,19 +155,26 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
 export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   const { state, raft, selfId, observations } = snapshot;
   const others = state.members.filter(({ id }) => id !== selfId);
-  const heard = raft.voterIds.filter((id) => id === selfId || observations.get(id)?.isConnected === true);
-  if (raft.leaderId !== null || 2 * heard.length > raft.voterIds.length) return [];
-  const known = others.map(({ name, peerAddress }) => `${name} at ${peerAddress}`).join(", ");
-  const moved = state.members.map(({ name }) => `${name}=ADDRESS`).join(" ");
-  const full = goneWithLowDisk(snapshot).join(", ");
-  const cause = full === "" ? "" : ` The likely cause: guacamole's own disk had no room left on ${full}.`;
-  const first =
-    full === "" ? "Start the other members." : `Free space on ${full}, and start guacamole there.`;
+  const connectedVoterIds = raft.voterIds.filter(
+    (id) => id === selfId || observations.get(id)?.isConnected === true,
+  );
+  if (raft.leaderId !== null || 2 * connectedVoterIds.length > raft.voterIds.length) return [];
+  const peerAddresses = others.map(({ name, peerAddress }) => `${name} at ${peerAddress}`).join(", ");
+  const addressArguments = state.members.map(({ name }) => `${name}=ADDRESS`).join(" ");
+  const fullDiskNames = unreachableWithFullDisk(snapshot).join(", ");
+  const cause =
+    fullDiskNames === ""
+      ? ""
+      : ` The likely cause: guacamole's own disk had no room left on ${fullDiskNames}.`;
+  const firstRemedy =
+    fullDiskNames === ""
+      ? "Start the other members."
+      : `Free space on ${fullDiskNames}, and start guacamole there.`;
   return [
     {
       code: "majority-lost",
-      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It tries the Raft ports of ${known}.${cause}`,
-      hint: `${namesBeforeMajority(snapshot)}${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
+      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It tries the Raft ports of ${peerAddresses}.${cause}`,
+      hint: `${dnsHintForLostMajority(snapshot)}${firstRemedy} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${addressArguments}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
     },
   ];
 }
@@ -181,7 +188,7 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
     ...adviceOnTls(snapshot.state),
     ...adviceOnConsumers(snapshot),
     ...adviceOnReadOnly(snapshot),
-    ...adviceOnAltered(snapshot),
+    ...adviceOnAlterSystem(snapshot),
     ...adviceOnBackups(snapshot),
     ...adviceOnUnwatched(snapshot),
   ];
@@ -191,7 +198,7 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
   if (snapshot.state.following != null) return [];
   return describeConsumers(snapshot).flatMap(({ slot, problem }) =>
     // A lost slot is reported as a warning instead.
-    problem === null || problem === LOST
+    problem === null || problem === INVALIDATED_SLOT_PROBLEM
       ? []
       : [
           {
@@ -219,27 +226,27 @@ function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): Warning[
     .filter(({ ended }) => ended === null)
     .map((grant) => {
       const who = tokens.find(({ id }) => id === grant.by)?.name ?? grant.by;
-      const what = `for ${who} from ${grant.address}`;
+      const grantee = `for ${who} from ${grant.address}`;
       const until = expiresAtMs(grant);
       return until === null
         ? {
             code: "break-glass-waiting",
             about: grant.id,
             reporters: [],
-            text: `Break-glass access ${what} waits for an approval: ${grant.reason}`,
+            text: `Break-glass access ${grantee} waits for an approval: ${grant.reason}`,
             hint: `Somebody else can approve it: 'guacamole break-glass approve ${grant.id}'.`,
           }
         : {
             code: "break-glass-open",
             about: grant.id,
             reporters: [],
-            text: `Break-glass access is open ${what} until ${toInstant(until)}: ${grant.reason}`,
+            text: `Break-glass access is open ${grantee} until ${toInstant(until)}: ${grant.reason}`,
             hint: `'guacamole break-glass revoke ${grant.id}' ends it.`,
           };
     });
 }
 
-function describeUnguarded(snapshot: ClusterSnapshot): Warning[] {
+function describeAsyncCommitOverrides(snapshot: ClusterSnapshot): Warning[] {
   const { reign, spec } = snapshot.state;
   const postgres = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.postgres;
   const unguarded = postgres?.kind === "primary" ? (postgres.unguarded ?? []) : [];
@@ -253,7 +260,7 @@ function describeUnguarded(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-function describeRivals(snapshot: ClusterSnapshot): Warning[] {
+function describeSharedStandbyNames(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const postgres = state.reign === null ? undefined : statusOf(snapshot, state.reign.primaryId)?.postgres;
   if (postgres?.kind !== "primary") return [];
@@ -274,7 +281,7 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-function describeDeclared(snapshot: ClusterSnapshot): Warning[] {
+function describeDeclaredDrift(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const declared = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared;
   const { impossible = 0, drift = 0 } = declared ?? {};
@@ -288,33 +295,34 @@ function describeDeclared(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-const OVERLAPS_TOLD = 5;
+const OVERLAPS_LISTED_MAX = 5;
 
-function describeOverlaps({ spec }: ClusterState, now: string): Warning[] {
-  const told = Object.entries(spec.declared?.roles ?? {}).flatMap(([role, { logins, isAbsent }]) => {
-    if (logins === undefined || isAbsent === true || previousState(logins, now) === "ended") return [];
+function describePasswordOverlaps({ spec }: ClusterState, now: string): Warning[] {
+  const overlaps = Object.entries(spec.declared?.roles ?? {}).flatMap(([role, { logins, isAbsent }]) => {
+    if (logins === undefined || isAbsent === true || previousLoginState(logins, now) === "ended") return [];
     const { newest, previous } = logins;
     return [
       `${role} until ${previous.until} (login ${loginName(role, previous.login)}; the new one is ${loginName(role, newest)})`,
     ];
   });
-  if (told.length === 0) return [];
-  const more = told.length > OVERLAPS_TOLD ? `; and ${told.length - OVERLAPS_TOLD} more` : "";
+  if (overlaps.length === 0) return [];
+  const more =
+    overlaps.length > OVERLAPS_LISTED_MAX ? `; and ${overlaps.length - OVERLAPS_LISTED_MAX} more` : "";
   return [
     {
       code: "passwords-overlap",
       reporters: [],
-      text: `The previous password still works for ${told.slice(0, OVERLAPS_TOLD).join("; ")}${more}.`,
+      text: `The previous password still works for ${overlaps.slice(0, OVERLAPS_LISTED_MAX).join("; ")}${more}.`,
       hint: "'guacamole role overlap ROLE' ends or extends that overlap.",
     },
   ];
 }
 
-function describeCopyTroubles(snapshot: ClusterSnapshot): Warning[] {
+function describeFailingClones(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const why = statusOf(snapshot, id)?.copyTrouble?.why;
     if (why === undefined) return [];
-    return [{ code: "clone-failing", member: name, text: `${name}: ${why}.`, hint: copyWayOut(why, name) }];
+    return [{ code: "clone-failing", member: name, text: `${name}: ${why}.`, hint: copyRemedyOf(why, name) }];
   });
 }
 
@@ -327,15 +335,15 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     // itself, and on file names.
     const repair = `Fix that error on ${name}: PostgreSQL then starts automatically.`;
     let hint = `${repair} If that is a parameter, see 'guacamole config show'. The port and the socket are postgres.listen and postgres.socket-dir in its file.`;
-    if (lacksRoomToStart(status))
+    if (lacksSpaceToStart(status))
       hint = `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts automatically.`;
-    else if (why.startsWith(ENDS_AT_START))
+    else if (why.startsWith(EXITS_AT_START_PREFIX))
       hint = `${repair} Only if its data is at fault, run 'guacamole member reinit ${name}'.`;
     // A clone gets `postgresql.auto.conf` from its source, whose PostgreSQL may be a later minor version with
     // more parameters.
     else if (why.includes("postgresql.auto.conf"))
       hint = `Remove that line from the file on ${name}: PostgreSQL then starts automatically. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`;
-    else if (why.endsWith(RUNS_AS_BEFORE))
+    else if (why.endsWith(OLD_PARAMETERS_SUFFIX))
       hint = "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
   });
@@ -351,11 +359,13 @@ function describeConfigProblems(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-function describeDebiansReach(snapshot: ClusterSnapshot): Warning[] {
+function describeDebianPurgeRisk(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
-    const way = statusOf(snapshot, id)?.debiansReach;
-    if (way === undefined) return [];
-    return [{ code: "purge-deletes-data", member: name, text: `On ${name}, ${way.what}.`, hint: way.remedy }];
+    const risk = statusOf(snapshot, id)?.debiansReach;
+    if (risk === undefined) return [];
+    return [
+      { code: "purge-deletes-data", member: name, text: `On ${name}, ${risk.what}.`, hint: risk.remedy },
+    ];
   });
 }
 
@@ -363,17 +373,17 @@ function describeDebiansReach(snapshot: ClusterSnapshot): Warning[] {
  * Warns if guacamole cannot log in as superuser. Roles and databases are replicated, so most members report
  * the same problem, which is shown once.
  */
-function describeEntryProblems(snapshot: ClusterSnapshot): Warning[] {
+function describeSuperuserLoginProblems(snapshot: ClusterSnapshot): Warning[] {
   const problems = snapshot.state.members.flatMap(({ id, name }) => {
     const entry = statusOf(snapshot, id)?.entry;
     return entry === undefined ? [] : [{ name, ...entry }];
   });
-  return [...Map.groupBy(problems, ({ why }) => why).values()].map((same) => {
-    const [{ why, remedy } = { why: "", remedy: "" }] = same;
+  return [...Map.groupBy(problems, ({ why }) => why).values()].map((group) => {
+    const [{ why, remedy } = { why: "", remedy: "" }] = group;
     return {
       code: "superuser-locked-out",
-      reporters: same.map(({ name }) => name),
-      text: `guacamole cannot log in to PostgreSQL as superuser on ${same.map(({ name }) => name).join(", ")}: ${why}. Failover works, but changes to managed roles and break-glass access do not.`,
+      reporters: group.map(({ name }) => name),
+      text: `guacamole cannot log in to PostgreSQL as superuser on ${group.map(({ name }) => name).join(", ")}: ${why}. Failover works, but changes to managed roles and break-glass access do not.`,
       hint: `As another superuser, on the primary: ${remedy}.`,
     };
   });
@@ -383,21 +393,23 @@ function describeEntryProblems(snapshot: ClusterSnapshot): Warning[] {
  * Warns of members that an operator has stopped. They are easily forgotten, and meanwhile the cluster
  * survives one failure fewer.
  */
-function describeStopped(snapshot: ClusterSnapshot): Warning[] {
+function describeStoppedMembers(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
     const { name } = member;
     const stopped = describeStop(snapshot.state, member);
     if (stopped === null) return [];
     const { by, at, reason, isHostAway } = stopped;
-    const what = isHostAway ? `The host of ${name} is out of service` : `PostgreSQL on ${name} is stopped`;
-    const isKept = snapshot.state.wayBack?.memberId === member.id;
-    const command = isKept ? "postgres finish" : `${isHostAway ? "maintenance off" : "member start"} ${name}`;
+    const subject = isHostAway ? `The host of ${name} is out of service` : `PostgreSQL on ${name} is stopped`;
+    const isKeptForRollback = snapshot.state.wayBack?.memberId === member.id;
+    const command = isKeptForRollback
+      ? "postgres finish"
+      : `${isHostAway ? "maintenance off" : "member start"} ${name}`;
     return [
       {
         code: "member-stopped",
         member: name,
         reporters: [],
-        text: `${what}, by ${by} since ${at}${reason === null ? "" : `: ${reason}`}.`,
+        text: `${subject}, by ${by} since ${at}${reason === null ? "" : `: ${reason}`}.`,
         hint: `'guacamole ${command}' brings it back.`,
       },
     ];
@@ -408,7 +420,7 @@ function describeStopped(snapshot: ClusterSnapshot): Warning[] {
  * The retained WAL from which a slot on the primary gets a warning. With less, its consumer may just be about
  * to reconnect.
  */
-const KEPT_BYTES_TOLD = 2 ** 30;
+const RETAINED_WAL_WARNING_BYTES = 2 ** 30;
 
 /**
  * Warns of inactive replication slots that guacamole does not manage. PostgreSQL does not copy them to other
@@ -416,22 +428,24 @@ const KEPT_BYTES_TOLD = 2 ** 30;
  */
 function describeIdleSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   const { members, reign } = snapshot.state;
-  const ours = describeSlots(snapshot).map(({ name }) => name);
-  const isOurs = (name: string) => ours.includes(name) || isMemberSlot(name);
+  const managedNames = describeSlots(snapshot).map(({ name }) => name);
+  const isManaged = (name: string) => managedNames.includes(name) || isMemberSlot(name);
   return members.flatMap(({ id, name }) => {
     const isPrimary = reign?.primaryId === id;
-    const told = (statusOf(snapshot, id)?.idleSlots ?? []).filter(
-      (slot) => !isOurs(slot.name) && (!isPrimary || slot.keptBytes >= KEPT_BYTES_TOLD),
+    const reportedSlots = (statusOf(snapshot, id)?.idleSlots ?? []).filter(
+      (slot) => !isManaged(slot.name) && (!isPrimary || slot.keptBytes >= RETAINED_WAL_WARNING_BYTES),
     );
-    const [first] = told;
+    const [first] = reportedSlots;
     if (first === undefined) return [];
-    const slots = told.map(({ name, keptBytes }) => `${name} (${Math.round(keptBytes / 2 ** 20)} MB)`);
+    const slots = reportedSlots.map(
+      ({ name, keptBytes }) => `${name} (${Math.round(keptBytes / 2 ** 20)} MB)`,
+    );
     const where = isPrimary ? `${name}, the primary,` : `${name}, a standby,`;
     return [
       {
         code: "slot-unused",
         member: name,
-        keeping: { member: name, slots: told.map((slot) => slot.name) },
+        keeping: { member: name, slots: reportedSlots.map((slot) => slot.name) },
         text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. A slot does not move to the new primary in a failover or switchover.`,
         hint: idleSlotHint(snapshot.state, first, name, isPrimary),
       },
@@ -440,13 +454,13 @@ function describeIdleSlots(snapshot: ClusterSnapshot): SlotWarning[] {
 }
 
 function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, isPrimary: boolean): string {
-  const drop = `If it is not needed there: ${dropSlotsSql([slot.name])} on ${member}.`;
+  const dropHint = `If it is not needed there: ${dropSlotsSql([slot.name])} on ${member}.`;
   if (!declaredLogicalSlots(spec.declared).some(({ name }) => name === slot.name))
-    return `${drop} If its consumer must survive a failover, let guacamole manage the slot: '${slotAddCommand(slot)}'.`;
+    return `${dropHint} If its consumer must survive a failover, let guacamole manage the slot: '${slotAddCommand(slot)}'.`;
   // Dropping a declared slot by SQL does not help on the primary, because guacamole creates it again.
   return isPrimary
     ? `Start its consumer. If nothing needs it: 'guacamole slot remove ${slot.name}'.`
-    : `${drop} It is a managed slot, so guacamole creates it on each new primary.`;
+    : `${dropHint} It is a managed slot, so guacamole creates it on each new primary.`;
 }
 
 /**
@@ -458,9 +472,9 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   const primary = reign === null ? null : memberName(snapshot.state, reign.primaryId);
   return describeSlots(snapshot).flatMap(({ name, owner, isDeclared, members }) => {
     const problem = members.find((each) => isDeclared && each.problem !== null);
-    const kept = members.find((each) => each.member === primary)?.keptBytes ?? 0;
+    const retainedBytes = members.find((each) => each.member === primary)?.keptBytes ?? 0;
     const slot = owner === null ? name : `for ${owner}`;
-    const remove =
+    const removeCommand =
       owner === null ? `'guacamole slot remove ${name}'` : "'guacamole topology set --member-slots auto'";
     const warnings = [
       ...(problem === undefined
@@ -469,16 +483,16 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
             {
               member: problem.member,
               text: `The replication slot ${slot} is missing on ${problem.member}: ${problem.problem}.`,
-              hint: `guacamole keeps trying to create it. If it is not needed: ${remove}.`,
+              hint: `guacamole keeps trying to create it. If it is not needed: ${removeCommand}.`,
             },
           ]),
-      ...(kept < KEPT_BYTES_TOLD
+      ...(retainedBytes < RETAINED_WAL_WARNING_BYTES
         ? []
         : [
             {
               keeping: { member: primary ?? "", slots: [name] },
-              text: `The replication slot ${slot} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "its consumer"} is lagging or disconnected.`,
-              hint: `If nothing needs it: ${remove}. PostgreSQL keeps at most max_slot_wal_keep_size ('guacamole config show').`,
+              text: `The replication slot ${slot} keeps ${Math.round(retainedBytes / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "its consumer"} is lagging or disconnected.`,
+              hint: `If nothing needs it: ${removeCommand}. PostgreSQL keeps at most max_slot_wal_keep_size ('guacamole config show').`,
             },
           ]),
     ];
@@ -496,18 +510,18 @@ function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
   const failure = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.archiveFailure;
   if (reign === null || failure === undefined) return [];
   const { wal, lastTakenAt, isStalled } = failure;
-  const how =
+  const failureText =
     isStalled === true
       ? "has waited for minutes (the command hangs, is empty or is not found)"
       : "was rejected by archive_command or archive_library";
-  const last =
+  const lastSuccessText =
     lastTakenAt === null
       ? "nothing was archived yet"
       : `the last success was at ${toInstant(lastTakenAt * 1_000)}`;
   return [
     {
       code: "archive-failing",
-      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} ${how}; ${last}. Until that is repaired, WAL fills its disk.`,
+      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} ${failureText}; ${lastSuccessText}. Until that is repaired, WAL fills its disk.`,
       hint: `The error is in ${logPathOf(snapshot, reign.primaryId)} on that host. 'guacamole config show archive_command' shows the command.`,
     },
   ];
@@ -543,8 +557,8 @@ function describeCertificateProblems(snapshot: ClusterSnapshot): Warning[] {
 }
 
 function describeFailingLoops(snapshot: ClusterSnapshot): Warning[] {
-  const heard = snapshot.state.members.filter(({ id }) => !isUnreachable(snapshot, id));
-  return heard.flatMap(({ id, name: member }) =>
+  const reachableMembers = snapshot.state.members.filter(({ id }) => !isUnreachable(snapshot, id));
+  return reachableMembers.flatMap(({ id, name: member }) =>
     (statusOf(snapshot, id)?.failingLoops ?? []).map(({ name, problem }) => ({
       code: "loop-failing",
       member,
@@ -574,7 +588,7 @@ function describeSyslogProblems(snapshot: ClusterSnapshot): Warning[] {
             {
               about: "lost",
               text: `${name}: up to ${lost} entries of the audit trail did not reach ${target}`,
-              hint: LOST_HINT,
+              hint: LOST_AUDIT_ENTRIES_HINT,
             },
           ]),
     ].map((warning) => ({ code: "audit-syslog", member: name, ...warning }));
@@ -583,5 +597,5 @@ function describeSyslogProblems(snapshot: ClusterSnapshot): Warning[] {
 
 const SYSLOG_HINT = "Sending resumes automatically when the syslog daemon responds. Nothing else is blocked.";
 
-const LOST_HINT =
+const LOST_AUDIT_ENTRIES_HINT =
   "'guacamole audit' still lists all changes, and each member's log has the refused requests (audit.refused).";

@@ -11,12 +11,12 @@ import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
 import { renderExisting, renderPlan } from "./render-takeover.ts";
 
-const PATH = "/v1/cluster/takeover";
+const COMPLETION_PATH = "/v1/cluster/takeover";
 /**
  * The timeout of `--complete`. The member asks the hosts for their facts twice, and has them test the
  * parameters in between.
  */
-const DEADLINE_MS = 120_000;
+const COMPLETION_DEADLINE_MS = 120_000;
 
 /** Defines `guacamole adopt`. */
 export function adoptCommand(ports: CliPorts) {
@@ -51,12 +51,12 @@ export function adoptCommand(ports: CliPorts) {
           "Example: guacamole adopt m1 --dry-run",
         );
       const client = await openClient(ports, options);
-      if (member === undefined) return completeTakeover(ports, client, options);
+      if (member === undefined) return completeAdoption(ports, client, options);
       const { durability, emptyUnlogged } = options;
       const existing = await client.get("/v1/members/:name/existing-server", {
         params: { name: member },
         query: { durability, emptyUnlogged },
-        deadlineMs: LOOK_MS,
+        deadlineMs: PLAN_DEADLINE_MS,
       });
       if (options.dryRun === true) {
         printResult(ports, options.output, existing, renderExisting);
@@ -70,11 +70,13 @@ export function adoptCommand(ports: CliPorts) {
         );
       if (options.yes !== true) await confirm(ports, member, existing);
       else ports.terminal.err(renderLines(existing.price?.sentences ?? []));
-      const begun = await client.post("/v1/cluster/initialize", {
+      const startedOperation = await client.post("/v1/cluster/initialize", {
         body: { method: "existing", primary: member, durability, emptyUnlogged },
-        deadlineMs: LOOK_MS,
+        deadlineMs: PLAN_DEADLINE_MS,
       });
-      const operation = options.wait ? await followTakeover(ports, client, begun, existing.toDo) : begun;
+      const operation = options.wait
+        ? await followAdoption(ports, client, startedOperation, existing.toDo)
+        : startedOperation;
       printResult(ports, options.output, operation, (value) =>
         options.wait ? renderAdopted(member, existing) : renderOperation(value),
       );
@@ -82,43 +84,43 @@ export function adoptCommand(ports: CliPorts) {
 }
 
 function renderAdopted(member: string, { toDo }: ExistingServerDocument): string {
-  const done = `The PostgreSQL on ${member} is the cluster's primary. 'guacamole status' shows the others.`;
-  return renderLines([done, ...toDo]);
+  const summary = `The PostgreSQL on ${member} is the cluster's primary. 'guacamole status' shows the others.`;
+  return renderLines([summary, ...toDo]);
 }
 
 /**
  * The timeout of a request that computes the plan. The member waits for the hosts' facts, and then for their
  * tests of the parameters.
  */
-const LOOK_MS = 60_000;
+const PLAN_DEADLINE_MS = 60_000;
 
 async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
-  const what = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for a few seconds`;
+  const consequence = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for a few seconds`;
   if (!ports.terminal.isInteractive)
     throw new CliError(
       EXIT.usage,
-      `${what}. It needs a confirmation; nothing was changed`,
+      `${consequence}. It needs a confirmation; nothing was changed`,
       "In a script, check with --dry-run first, then add --yes.",
     );
   ports.terminal.err(`${renderExisting(existing)}\n`);
-  const typed = await ports.readLine(`${what}. Take it over? [y/N] `);
-  if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
+  const reply = await ports.readLine(`${consequence}. Take it over? [y/N] `);
+  if (reply?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }
 
 /** Runs `guacamole adopt --complete`. It restarts nothing, so it asks for no confirmation. */
-async function completeTakeover(
+async function completeAdoption(
   ports: CliPorts,
   client: Client,
   options: { readonly dryRun?: true; readonly output: OutputFormat },
 ): Promise<void> {
   const isDryRun = options.dryRun === true;
   const answer = isDryRun
-    ? await client.get(PATH, { deadlineMs: DEADLINE_MS })
-    : await client.post(PATH, { takesKey: false, deadlineMs: DEADLINE_MS });
+    ? await client.get(COMPLETION_PATH, { deadlineMs: COMPLETION_DEADLINE_MS })
+    : await client.post(COMPLETION_PATH, { takesKey: false, deadlineMs: COMPLETION_DEADLINE_MS });
   printResult(ports, options.output, answer, (plan) => {
     const isComplete = plan.obstacles.length === 0 && (!isDryRun || plan.changes.length === 0);
-    const shown = renderPlan({ ...plan, toDo: [], obstacles: isDryRun ? plan.obstacles : [] }).trimStart();
-    return `${shown}${isComplete ? "The takeover is complete.\n" : ""}`;
+    const planText = renderPlan({ ...plan, toDo: [], obstacles: isDryRun ? plan.obstacles : [] }).trimStart();
+    return `${planText}${isComplete ? "The takeover is complete.\n" : ""}`;
   });
   if (!isDryRun && answer.obstacles.length > 0)
     throw new CliError(EXIT.failed, answer.obstacles.join(" "), "Fix that, and run the command again.");
@@ -128,14 +130,14 @@ async function completeTakeover(
  * Follows the operation as `followOperation` does, but also prints the remaining manual tasks if it fails.
  * The primary may have been adopted anyway, and a dry run can then not show the tasks again.
  */
-async function followTakeover(
+async function followAdoption(
   ports: CliPorts,
   client: Client,
-  begun: OperationDocument,
+  startedOperation: OperationDocument,
   toDo: readonly string[],
 ): Promise<OperationDocument> {
   try {
-    return await followOperation(ports, client, begun);
+    return await followOperation(ports, client, startedOperation);
   } catch (error) {
     if (error instanceof CliError && toDo.length > 0) {
       const lines = toDo.map((line) => `  ${withoutControls(line)}\n`).join("");

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { outputOption, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { MEMBER_CONFIG } from "../client/member-config.ts";
+import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Released } from "./released.ts";
@@ -14,7 +14,7 @@ export function releaseCommand(ports: CliPorts) {
       "Stops the PostgreSQL and the pooler on this host, and writes PostgreSQL's configuration to the usual files in its data directory, so that it starts without guacamole. An adopted Debian cluster gets its configuration in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
     )
     .addOption(outputOption())
-    .option(...MEMBER_CONFIG)
+    .option(...MEMBER_CONFIG_OPTION)
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
@@ -29,11 +29,11 @@ export function releaseCommand(ports: CliPorts) {
 }
 
 async function confirm(ports: CliPorts): Promise<void> {
-  const what = "A release stops PostgreSQL on this host, and guacamole then no longer manages it";
+  const consequence = "A release stops PostgreSQL on this host, and guacamole then no longer manages it";
   if (!ports.terminal.isInteractive)
-    throw new CliError(EXIT.usage, `${what}; nothing was changed`, "In a script, confirm with --yes.");
-  const typed = await ports.readLine(`${what}. Release it? [y/N] `);
-  if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
+    throw new CliError(EXIT.usage, `${consequence}; nothing was changed`, "In a script, confirm with --yes.");
+  const reply = await ports.readLine(`${consequence}. Release it? [y/N] `);
+  if (reply?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }
 
 function renderReleased({

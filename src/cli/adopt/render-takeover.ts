@@ -10,23 +10,23 @@ export function renderExisting(server: ExistingServerDocument): string {
   const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
   const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
   const names = databases.map(({ name }) => name).join(", ");
-  const about = [
+  const summaryLines = [
     `PostgreSQL ${version}${service === null ? "" : `, started by ${service}`}`,
     `databases: ${names} (${renderBytes(bytes)})`,
-    ...list("tablespaces", tablespaces),
-    ...list("extensions (needed on every host)", extensions),
-    ...list(
+    ...labelledList("tablespaces", tablespaces),
+    ...labelledList("extensions (needed on every host)", extensions),
+    ...labelledList(
       "streams to",
       standbys.map(({ name, address, state }) => `${name} (${address ?? "this host"}, ${state})`),
     ),
-    ...list(
+    ...labelledList(
       "replication slots",
       slots.map(({ name, usedBy }) => `${name} (${usedBy === null ? "unused" : `used by ${usedBy}`})`),
     ),
     ...(refusedWal === null ? [] : [`archiving is failing at ${refusedWal}`]),
   ];
   return [
-    renderLines(about),
+    renderLines(summaryLines),
     section(
       "These settings are kept:",
       server.kept.map(({ name, value }) => `${name} = ${value === "" ? "''" : value}`),
@@ -43,8 +43,8 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
     (a ?? "").localeCompare(b ?? ""),
   );
   return [
-    ...byMember.map(([member, those]) =>
-      section(member === null ? "This changes:" : `This changes on ${member}:`, linesOf(those)),
+    ...byMember.map(([member, groupedChanges]) =>
+      section(member === null ? "This changes:" : `This changes on ${member}:`, linesOf(groupedChanges)),
     ),
     section("Warnings:", warnings),
     section("Left for you to do:", toDo),
@@ -54,14 +54,14 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
 
 /** Renders changes with the same reason together, followed by that reason. */
 function linesOf(changes: Plan["changes"]): readonly string[] {
-  return [...Map.groupBy(changes, ({ why }) => why)].flatMap(([why, those]) => [
-    ...those.map(({ subject, before, after }) => `${subject}: ${before} -> ${after}`),
+  return [...Map.groupBy(changes, ({ why }) => why)].flatMap(([why, groupedChanges]) => [
+    ...groupedChanges.map(({ subject, before, after }) => `${subject}: ${before} -> ${after}`),
     `    (${why})`,
   ]);
 }
 
-function list(title: string, all: readonly string[]): readonly string[] {
-  return all.length === 0 ? [] : [`${title}: ${all.join(", ")}`];
+function labelledList(title: string, items: readonly string[]): readonly string[] {
+  return items.length === 0 ? [] : [`${title}: ${items.join(", ")}`];
 }
 
 function section(title: string, texts: readonly string[]): string {

@@ -13,14 +13,14 @@ import { renderRestorable } from "../status/render-status.ts";
 import { expireCommand } from "./expire-command.ts";
 import { keyCommand } from "./key-commands.ts";
 import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
-import { rehearseCommand } from "./rehearsal-commands.ts";
+import { restoreTestCommand } from "./rehearsal-commands.ts";
 
 const POLL_MS = 500;
 /**
  * The deadline for starting a backup. It is long because the primary may have to write a checkpoint first.
  */
 const BEGIN_DEADLINE_MS = 70_000;
-const OTHER_MAJOR =
+const OTHER_MAJOR_NOTE =
   "Backups of another major version cannot be restored into this cluster, and the retention does not remove them. Remove them and their WAL when you no longer need them.";
 
 /** Builds the command `guacamole backup`. */
@@ -36,7 +36,7 @@ export function backupCommand(ports: CliPorts) {
     .addCommand(setPolicyCommand(ports))
     .addCommand(showPolicyCommand(ports))
     .addCommand(expireCommand(ports))
-    .addCommand(rehearseCommand(ports));
+    .addCommand(restoreTestCommand(ports));
 }
 
 function createCommand(ports: CliPorts) {
@@ -59,29 +59,29 @@ function createCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const begun = await client.post("/v1/backups", {
+      const started = await client.post("/v1/backups", {
         body: { member: options.member, type: options.type },
         deadlineMs: BEGIN_DEADLINE_MS,
       });
-      const backups = options.wait ? await untilMade(ports, client, begun) : begun;
+      const backups = options.wait ? await waitForBackup(ports, client, started) : started;
       printResult(ports, options.output, backups, renderBackups);
     });
 }
 
-async function untilMade(
+async function waitForBackup(
   ports: CliPorts,
   client: Client,
-  begun: BegunBackupDocument,
+  started: BegunBackupDocument,
 ): Promise<BackupsDocument> {
-  if (begun.operation !== undefined) {
-    const operation = await client.get("/v1/operations/:id", { params: { id: begun.operation } });
+  if (started.operation !== undefined) {
+    const operation = await client.get("/v1/operations/:id", { params: { id: started.operation } });
     await followOperation(ports, client, operation);
     return client.get("/v1/backups");
   }
   // A member of release 0.3.0 does not send the new backup's name. It only lists the backups that are
   // running.
-  const { name = begun.running.at(-1)?.name } = begun;
-  let backups: BackupsDocument = begun;
+  const { name = started.running.at(-1)?.name } = started;
+  let backups: BackupsDocument = started;
   while (backups.running.some((each) => each.name === name)) {
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(EXIT.unknown, "The backup is still running.", "'guacamole backup list' shows it.");
@@ -89,12 +89,12 @@ async function untilMade(
   }
   // pgBackRest gives a backup its final name only at the end, so any new backup of the same member is
   // accepted.
-  const maker = begun.running.find((each) => each.name === name)?.member;
-  const known = new Set(begun.backups.map((each) => each.name));
-  const isMade = backups.backups.some(
-    (each) => each.name === name || (each.member === maker && !known.has(each.name)),
+  const backupHost = started.running.find((each) => each.name === name)?.member;
+  const earlierNames = new Set(started.backups.map((each) => each.name));
+  const isComplete = backups.backups.some(
+    (each) => each.name === name || (each.member === backupHost && !earlierNames.has(each.name)),
   );
-  if (isMade) return backups;
+  if (isComplete) return backups;
   const problems = backups.problems.map(({ member, problem }) => `${member}: ${problem}`);
   throw new CliError(EXIT.failed, `The backup failed: ${problems.join("; ") || "it was interrupted"}`);
 }
@@ -109,7 +109,7 @@ function listCommand(ports: CliPorts) {
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups));
 }
 
-function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
+function renderBackups({ backups, running, problems, ...recoveryWindow }: BackupsDocument): string {
   const rows = backups.map(
     ({
       name,
@@ -132,8 +132,8 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
     ],
   );
   const notes = [
-    renderRestorable(known),
-    ...(backups.some(({ isOfOtherMajor }) => isOfOtherMajor) ? [OTHER_MAJOR] : []),
+    renderRestorable(recoveryWindow),
+    ...(backups.some(({ isOfOtherMajor }) => isOfOtherMajor) ? [OTHER_MAJOR_NOTE] : []),
     ...running.map(({ member, name }) => `${member} is taking the backup ${name}.`),
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];

@@ -3,7 +3,7 @@ import { parseInstant, toLocalTime, withZone } from "../../api/http/instant.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { isWatched } from "../client/warn-first.ts";
+import { shouldAskUser } from "../client/warn-first.ts";
 
 /**
  * Formats a target time in UTC and in this host's time zone, with how long ago it was, so that a wrong zone
@@ -12,12 +12,12 @@ import { isWatched } from "../client/warn-first.ts";
  * @throws {CliError} if the text is not a valid time and a person would be prompted. A script gets the
  * member's refusal instead.
  */
-export function describeTime(ports: CliPorts, options: { readonly yes?: true }, text: string): string {
+export function describeTargetTime(ports: CliPorts, options: { readonly yes?: true }, text: string): string {
   const at = parseInstant(withZone(text));
-  if (!at.ok && isWatched(ports, options)) throw new CliError(EXIT.refused, `--to ${at.error}`);
+  if (!at.ok && shouldAskUser(ports, options)) throw new CliError(EXIT.refused, `--to ${at.error}`);
   if (!at.ok) return text;
-  const backMs = Math.trunc((ports.clock.wallMs() - at.value) / 1_000) * 1_000;
-  const distance = backMs < 0 ? "in the future" : `${formatDuration(backMs)} ago`;
+  const agoMs = Math.trunc((ports.clock.wallMs() - at.value) / 1_000) * 1_000;
+  const distance = agoMs < 0 ? "in the future" : `${formatDuration(agoMs)} ago`;
   const utc = toLocalTime(at.value, "UTC").replace("+00:00", "UTC");
   return `${utc} (local time ${toLocalTime(at.value)}), ${distance}`;
 }

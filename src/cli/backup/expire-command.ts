@@ -15,10 +15,10 @@ import { pause } from "../client/wait.ts";
 const DEADLINE_MS = 70_000;
 const POLL_MS = 2_000;
 /** The reasons which mean that a backup has expired, but that its removal has to wait. */
-const AWAITED: readonly (KeepReason | undefined)[] = ["unproven", "clock", "held"];
+const POSTPONED_REASONS: readonly (KeepReason | undefined)[] = ["unproven", "clock", "held"];
 
 /** Asks what this retention policy would retain and remove, without changing anything. */
-export function tryRetention(client: Client, query: NonNullable<BackupPolicy["retention"]>) {
+export function previewRetention(client: Client, query: NonNullable<BackupPolicy["retention"]>) {
   return client.get("/v1/backups/expiry", { query, deadlineMs: DEADLINE_MS });
 }
 
@@ -37,8 +37,8 @@ export async function expireAtOnce(client: Client): Promise<readonly string[]> {
 }
 
 /** Returns the expired backups that will be removed as soon as nothing blocks their removal. */
-export function heldBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
-  return backups.filter(({ stays }) => [...AWAITED, "standby"].includes(stays?.reason));
+export function postponedBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
+  return backups.filter(({ stays }) => [...POSTPONED_REASONS, "standby"].includes(stays?.reason));
 }
 
 /** Builds the command `guacamole backup expire`. */
@@ -52,14 +52,14 @@ export function expireCommand(ports: CliPorts) {
     .addHelpText("after", "\nExamples:\n  guacamole backup expire --dry-run\n  guacamole backup expire")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const look = () => client.get("/v1/backups/expiry", { deadlineMs: DEADLINE_MS });
-      const before = await look();
+      const fetchExpiry = () => client.get("/v1/backups/expiry", { deadlineMs: DEADLINE_MS });
+      const before = await fetchExpiry();
       if (options.dryRun === true) return printResult(ports, options.output, before, renderExpiry);
       let after = await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
-      while (isUnderWay(after)) {
+      while (isRemovalInProgress(after)) {
         if (!(await pause(ports, POLL_MS)))
           throw new CliError(EXIT.unknown, "The removal is still running.", "See 'guacamole events'.");
-        after = await look();
+        after = await fetchExpiry();
       }
       // If a host has not answered, the backups that are missing from the list are not known to be removed.
       const removed = (after.isComplete ? before.backups : [])
@@ -69,7 +69,7 @@ export function expireCommand(ports: CliPorts) {
       const [failure] = after.failures;
       if (failure !== undefined)
         throw new CliError(EXIT.failed, `The removal is incomplete: ${failure.why}.`, failure.remedy);
-      if (!after.isComplete || after.backups.some(({ stays }) => AWAITED.includes(stays?.reason)))
+      if (!after.isComplete || after.backups.some(({ stays }) => POSTPONED_REASONS.includes(stays?.reason)))
         throw new CliError(
           EXIT.failed,
           "Some expired backups or WAL are not removed yet.",
@@ -82,7 +82,13 @@ export function expireCommand(ports: CliPorts) {
  * Checks whether the removal is still in progress. The leader continues by itself until all expired files are
  * gone, unless a step fails or is blocked.
  */
-function isUnderWay({ isRunning, isComplete, backups, hasOldWal, failures }: ExpiryDocument): boolean {
+function isRemovalInProgress({
+  isRunning,
+  isComplete,
+  backups,
+  hasOldWal,
+  failures,
+}: ExpiryDocument): boolean {
   return (
     failures.length === 0 &&
     isComplete &&

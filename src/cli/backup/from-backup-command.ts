@@ -7,16 +7,16 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
-import { isWatched, warnFirst, YES } from "../client/warn-first.ts";
+import { shouldAskUser, warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { joinCommandOf } from "../members/member-commands.ts";
-import { describeTime } from "./describe-target.ts";
+import { describeTargetTime } from "./describe-target.ts";
 import { readKeyFile } from "./key-file.ts";
 import { parseTimeline } from "./restore-commands.ts";
 
 const POLL_MS = 250;
-const PROGRESS_MS = 5_000;
-const ANSWER_MS = 30_000;
-const AGAIN = "Run the same command again.";
+const PROGRESS_INTERVAL_MS = 5_000;
+const REQUEST_DEADLINE_MS = 30_000;
+const RERUN_HINT = "Run the same command again.";
 
 /** Builds the command `guacamole recover from-backup`. */
 export function fromBackupCommand(ports: CliPorts) {
@@ -58,7 +58,7 @@ export function fromBackupCommand(ports: CliPorts) {
       "--ignore-address <host:port...>",
       "ignore this address of a former member, because something else now answers there",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'\n  guacamole recover from-backup --key orders.key --drill",
@@ -66,12 +66,12 @@ export function fromBackupCommand(ports: CliPorts) {
     .action(async (options) => {
       // Only a target time needs a confirmation. Recovering to the end of the archive loses nothing, and a
       // drill replaces no cluster.
-      const words =
+      const lossWarning =
         options.to === undefined || options.drill === true
           ? null
-          : `This recovers the cluster to ${describeTime(ports, options, options.to)}, without anything that was committed later.`;
+          : `This recovers the cluster to ${describeTargetTime(ports, options, options.to)}, without anything that was committed later.`;
       // The prompt comes first, because reading the key may consume all of standard input.
-      if (words !== null) await askFirst(ports, options, words);
+      if (lossWarning !== null) await askFirst(ports, options, lossWarning);
       const keys = [...(await readKeyFile(options.key))];
       const { targets } = await resolveConnection(ports, options);
       if (targets.some(({ kind }) => kind !== "unix"))
@@ -96,21 +96,22 @@ export function fromBackupCommand(ports: CliPorts) {
         confirm: options.confirm,
       };
       await client.post("/v1/recover", { body, takesKey: false });
-      if (words !== null && !isWatched(ports, options)) ports.terminal.err(renderLines([words]));
-      const made = await untilMade(ports, client, async (question) => {
-        await requireMeant(ports, question);
+      if (lossWarning !== null && !shouldAskUser(ports, options))
+        ports.terminal.err(renderLines([lossWarning]));
+      const newCluster = await waitForNewCluster(ports, client, async (question) => {
+        await requireConfirmation(ports, question);
         // The request is repeated without the header `X-Keep-Protections`, by which an interactive client has
         // the member wait for a confirmation.
         await client.transport.post("/v1/recover", body, {});
       });
       const joinCommands: string[] = [];
       try {
-        for (const _other of made.joinsByItself ? [] : made.formerMembers.slice(1))
+        for (const _other of newCluster.joinsByItself ? [] : newCluster.formerMembers.slice(1))
           joinCommands.push(joinCommandOf(await client.post("/v1/members", { takesKey: false })));
       } finally {
         // The result is printed even if creating a join command fails, because this is the only report of
         // where recovery ended.
-        printResult(ports, options.output, { ...made, joinCommands }, renderNewCluster);
+        printResult(ports, options.output, { ...newCluster, joinCommands }, renderNewCluster);
       }
     });
 }
@@ -119,7 +120,7 @@ export function fromBackupCommand(ports: CliPorts) {
  * Asks whether to continue although another server seems to write to the archive.
  * @throws {CliError} unless the operator still wants a real cluster.
  */
-async function requireMeant(ports: CliPorts, question: string): Promise<void> {
+async function requireConfirmation(ports: CliPorts, question: string): Promise<void> {
   // Piped input has supplied the key, and cannot answer a prompt.
   if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, question);
   const typed = await ports.readLine(`${question}\nContinue, and write to that archive? [y/N] `);
@@ -131,59 +132,62 @@ async function requireMeant(ports: CliPorts, question: string): Promise<void> {
   );
 }
 
-async function untilMade(
+async function waitForNewCluster(
   ports: CliPorts,
   client: Client,
-  answer: (question: string) => Promise<void>,
+  confirm: (question: string) => Promise<void>,
 ): Promise<NewClusterDocument> {
-  let shown = { progress: "", atMs: 0 };
+  let lastPrinted = { progress: "", atMs: 0 };
   const stepOf = (progress: string) => progress.split(":")[0];
   while (true) {
     const { progress, failure, question, result } = await client.transport
-      .get<FromBackupDocument>("/v1/recover", ANSWER_MS)
+      .get<FromBackupDocument>("/v1/recover", REQUEST_DEADLINE_MS)
       .catch((error: unknown) => {
         if (!(error instanceof CliError)) throw error;
         throw new CliError(
           EXIT.unknown,
           `The progress of the recovery can no longer be read: ${error.message}`,
-          `Check that guacamole is running on this host. ${AGAIN}`,
+          `Check that guacamole is running on this host. ${RERUN_HINT}`,
         );
       });
     if (result !== null) return result;
-    if (question !== undefined) await answer(question);
+    if (question !== undefined) await confirm(question);
     if (failure !== null) {
-      const said = failure.output.split("\n").filter((line) => line.trim() !== "");
-      const lines = said.map((line) => `command output: ${line}`);
+      const outputLines = failure.output.split("\n").filter((line) => line.trim() !== "");
+      const lines = outputLines.map((line) => `command output: ${line}`);
       throw new CliError(EXIT.failed, failure.message, failure.hint, null, lines);
     }
     const nowMs = ports.clock.nowMs();
-    const isDue = stepOf(progress) !== stepOf(shown.progress) || nowMs - shown.atMs >= PROGRESS_MS;
-    if (progress !== shown.progress && isDue) {
+    const isDue =
+      stepOf(progress) !== stepOf(lastPrinted.progress) || nowMs - lastPrinted.atMs >= PROGRESS_INTERVAL_MS;
+    if (progress !== lastPrinted.progress && isDue) {
       ports.terminal.err(renderLines([progress]));
-      shown = { progress, atMs: nowMs };
+      lastPrinted = { progress, atMs: nowMs };
     }
     if (!(await pause(ports, POLL_MS)))
-      throw new CliError(EXIT.unknown, "The recovery continues in the background.", AGAIN);
+      throw new CliError(EXIT.unknown, "The recovery continues in the background.", RERUN_HINT);
   }
 }
 
-function renderNewCluster(made: NewClusterDocument & { readonly joinCommands: readonly string[] }): string {
-  const joining = made.joinsByItself
+function renderNewCluster(
+  newCluster: NewClusterDocument & { readonly joinCommands: readonly string[] },
+): string {
+  const joinInstructions = newCluster.joinsByItself
     ? ['The other hosts join automatically (init = "auto").']
     : [
-        `The former members were ${made.formerMembers.join(", ")}. On each other host, start guacamole and run the join command that 'guacamole member add' prints${made.joinCommands.length === 0 ? "." : ", such as one of these:"}`,
-        ...made.joinCommands.map((command) => `  ${command}`),
+        `The former members were ${newCluster.formerMembers.join(", ")}. On each other host, start guacamole and run the join command that 'guacamole member add' prints${newCluster.joinCommands.length === 0 ? "." : ", such as one of these:"}`,
+        ...newCluster.joinCommands.map((command) => `  ${command}`),
       ];
   return renderLines([
-    `${made.isDrill === true ? `A drill of '${made.cluster}' is running` : `The cluster '${made.cluster}' is recovered`}: ${made.member} is primary, and accepts writes.`,
+    `${newCluster.isDrill === true ? `A drill of '${newCluster.cluster}' is running` : `The cluster '${newCluster.cluster}' is recovered`}: ${newCluster.member} is primary, and accepts writes.`,
     "",
-    `  backup   ${made.backup}`,
-    `  data     up to ${made.endLsn}, along timeline ${made.timeline}: ${made.reached}`,
-    `  CA       ${made.caFingerprint}`,
+    `  backup   ${newCluster.backup}`,
+    `  data     up to ${newCluster.endLsn}, along timeline ${newCluster.timeline}: ${newCluster.reached}`,
+    `  CA       ${newCluster.caFingerprint}`,
     "",
-    ...(made.missing === null ? [] : [`Data is missing: ${made.missing}.`]),
-    ...made.notes,
+    ...(newCluster.missing === null ? [] : [`Data is missing: ${newCluster.missing}.`]),
+    ...newCluster.notes,
     "",
-    ...joining,
+    ...joinInstructions,
   ]);
 }

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { createSecretKey, publicKeyOf } from "../../api/backup/sealed-state.ts";
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
-import { YES_TO_ENDS } from "../client/ask-of-ends.ts";
+import { YES_TO_DISABLING_PROTECTION } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -92,7 +92,7 @@ function listCommand(ports: CliPorts) {
     .summary("list keys and the backups that each one decrypts")
     .description("Lists the keys in the spec, and removed keys that existing backups still need.")
     .addHelpText("after", "\nExample:\n  guacamole backup key list")
-    .action((options) => askAndPrint(ports, options, readUse, renderUse));
+    .action((options) => askAndPrint(ports, options, readKeyUse, renderKeyUse));
 }
 
 function checkCommand(ports: CliPorts) {
@@ -113,8 +113,13 @@ function checkCommand(ports: CliPorts) {
           `${newest === undefined ? "No backup" : `The newest backup, ${newest.name},`} has ${newest === undefined ? "the" : "no"} cluster state for the key ${ids.join(" or ")}.`,
           "'guacamole backup key list' shows the keys. If the spec has this one, run 'guacamole backup create'.",
         );
-      const fit = { id, backup: newest.name };
-      printResult(ports, options.output, fit, () => `The key ${id} is intact, and matches ${newest.name}.\n`);
+      const match = { id, backup: newest.name };
+      printResult(
+        ports,
+        options.output,
+        match,
+        () => `The key ${id} is intact, and matches ${newest.name}.\n`,
+      );
     });
 }
 
@@ -125,33 +130,35 @@ function removeCommand(ports: CliPorts) {
       "Removes a public key from the spec. Existing backups are not changed, and the key still decrypts them.",
     )
     .argument("<id>", "the key's id, as 'guacamole backup key list' shows it")
-    .option(...YES_TO_ENDS)
+    .option(...YES_TO_DISABLING_PROTECTION)
     .addHelpText("after", "\nExample:\n  guacamole backup key remove 3f9c2a71be04")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
       await client.delete("/v1/backups/keys/:id", { params: { id } });
-      printResult(ports, options.output, await readUse(client), renderUse);
+      printResult(ports, options.output, await readKeyUse(client), renderKeyUse);
     });
 }
 
-async function readUse(client: Client): Promise<KeyUse> {
-  const inSpec = (await client.get("/v1/backups/keys")).map(({ id }) => id);
+async function readKeyUse(client: Client): Promise<KeyUse> {
+  const specKeyIds = (await client.get("/v1/backups/keys")).map(({ id }) => id);
   const { backups, problems } = await client.get("/v1/backups");
-  const ids = new Set([...inSpec, ...backups.flatMap(({ stateKeys = [] }) => stateKeys)]);
+  const ids = new Set([...specKeyIds, ...backups.flatMap(({ stateKeys = [] }) => stateKeys)]);
   const keys = [...ids].map((id) => {
-    const opened = backups.filter(({ stateKeys }) => stateKeys?.includes(id));
-    const stranded = opened.filter(({ stateKeys }) => !stateKeys?.some((each) => inSpec.includes(each)));
+    const decryptable = backups.filter(({ stateKeys }) => stateKeys?.includes(id));
+    const stranded = decryptable.filter(
+      ({ stateKeys }) => !stateKeys?.some((each) => specKeyIds.includes(each)),
+    );
     return {
       id,
-      isInSpec: inSpec.includes(id),
-      backups: opened.map(({ name }) => name),
+      isInSpec: specKeyIds.includes(id),
+      backups: decryptable.map(({ name }) => name),
       stranded: stranded.map(({ name }) => name),
     };
   });
   return { keys, problems: problems.map(({ member, problem }) => `${member}: ${problem}`) };
 }
 
-function renderUse({ keys, problems }: KeyUse): string {
+function renderKeyUse({ keys, problems }: KeyUse): string {
   const rows = keys.map(({ id, isInSpec, backups }) => [
     id,
     isInSpec ? "yes" : "no",

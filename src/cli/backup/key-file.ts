@@ -1,7 +1,7 @@
 /** Writes and reads the file with the secret key that decrypts the cluster state in backups. */
 import { open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import { createSecretKey, isWholeKey, publicKeyOf, SECRET_KEY } from "../../api/backup/sealed-state.ts";
+import { createSecretKey, isIntactKey, publicKeyOf, SECRET_KEY } from "../../api/backup/sealed-state.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { KEYS_MAX, keyIdOf, PUBLIC_KEY_PREFIX } from "../../cluster/backup/state-keys.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -17,7 +17,7 @@ export async function writeKeyPair(file: string, publicKeyFile: string): Promise
   const publicKey = publicKeyOf(secretKey);
   await writeKeyFile(file, secretKey, null);
   try {
-    await writeNew(publicKeyFile, `${publicKey}\n`);
+    await writeNewFile(publicKeyFile, `${publicKey}\n`);
   } catch (error) {
     await rm(file);
     throw error;
@@ -39,15 +39,15 @@ export async function writeKeyFile(file: string, secretKey: string, cluster: str
     secretKey,
     "",
   ].join("\n");
-  await writeNew(file, text);
+  await writeNewFile(file, text);
 }
 
-async function writeNew(file: string, text: string): Promise<void> {
+async function writeNewFile(file: string, text: string): Promise<void> {
   const handle = await open(file, "wx", 0o600).catch((error: unknown) => {
     const exists = error instanceof Error && "code" in error && error.code === "EEXIST";
     throw exists
       ? new CliError(EXIT.usage, `${file} already exists`, "Choose another file: backups may need this one.")
-      : notWritten(file, error);
+      : writeFailure(file, error);
   });
   try {
     await handle.writeFile(text);
@@ -56,13 +56,13 @@ async function writeNew(file: string, text: string): Promise<void> {
     await directory.sync().finally(() => directory.close());
   } catch (error) {
     await rm(file, { force: true });
-    throw notWritten(file, error);
+    throw writeFailure(file, error);
   } finally {
     await handle.close();
   }
 }
 
-function notWritten(file: string, error: unknown): CliError {
+function writeFailure(file: string, error: unknown): CliError {
   return new CliError(EXIT.usage, `${file} cannot be written: ${messageOf(error)}`, "Nothing was changed.");
 }
 
@@ -75,18 +75,18 @@ export async function readKeyFile(file: string): Promise<readonly string[]> {
   // The key may come from an email, a password manager or paper, and so may be wrapped, indented, quoted or
   // in capitals.
   const text = (await readText(file)).toLowerCase().replace(/\s+/g, "");
-  const found = [...new Set(text.match(/gcm_backup_secret\.(?:[0-9a-f]{64}\.[0-9a-f]{64})?/g) ?? [])];
+  const keys = [...new Set(text.match(/gcm_backup_secret\.(?:[0-9a-f]{64}\.[0-9a-f]{64})?/g) ?? [])];
   const refuse = (why: string) =>
     new CliError(
       EXIT.usage,
       `${nameOfFile(file)} ${why}`,
       "Use the file that 'guacamole backup key create FILE' wrote.",
     );
-  if (found.length === 0)
+  if (keys.length === 0)
     throw refuse(text.includes(PUBLIC_KEY_PREFIX) ? "has only a public key" : "has no backup key");
-  if (found.length > KEYS_MAX) throw refuse(`has more than ${KEYS_MAX} keys`);
-  for (const key of found)
-    if (!SECRET_KEY.test(key) || !(await isWholeKey(key)))
+  if (keys.length > KEYS_MAX) throw refuse(`has more than ${KEYS_MAX} keys`);
+  for (const key of keys)
+    if (!SECRET_KEY.test(key) || !(await isIntactKey(key)))
       throw refuse("has a damaged key: a character is wrong or missing");
-  return found;
+  return keys;
 }

@@ -6,23 +6,23 @@ import type { Command } from "@commander-js/extra-typings";
 import { toInstant, toLocalTime } from "../../api/http/instant.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import { parseDuration } from "../../base/duration.ts";
-import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { numberFromOne, seconds } from "../client/typed-values.ts";
+import { positiveInteger, seconds } from "../client/typed-values.ts";
 import {
   WRITE_DEADLINE_MS as deadlineMs,
   recoveryCommand,
-  recoveryOf,
+  recoveryFieldsOf,
   renderRestores,
   untilRecovered,
 } from "./restore-commands.ts";
 
 /** Adds the subcommands `find`, `open` and `close` to `guacamole restore`. */
-export function withLookBack(restore: Command, ports: CliPorts) {
+export function withSearchAndCopyCommands(restore: Command, ports: CliPorts) {
   return restore
     .addCommand(findCommand(ports))
     .addCommand(openCommand(ports))
@@ -37,36 +37,41 @@ function findCommand(ports: CliPorts) {
     )
     .option("--since <time>", "how long ago, or a time, UTC unless it names a zone", "2h")
     .option("--until <time>", "the end of the period (default: now)")
-    .option("--min-rows <count>", "leave out smaller deletes and updates (default: 1000)", numberFromOne)
+    .option("--min-rows <count>", "leave out smaller deletes and updates (default: 1000)", positiveInteger)
     .option("--member <member>", "the member whose host searches (default: the primary)")
     .addHelpText("after", "\nExample:\n  guacamole restore find --since 30m --min-rows 10")
     .action(async (options) => {
       // This client ignores Ctrl-C, so that it can still send the cancellation afterwards.
       const client = await openClient({ ...ports, interrupted: new AbortController().signal }, options);
       const { since, until, minRows, member } = options;
-      const body = { since: timeOf(ports, since), until: until && timeOf(ports, until), minRows, member };
-      const begun = await client.post("/v1/restore/searches", { body, deadlineMs });
-      const params = { id: begun.id };
-      await followOperation(ports, client, begun).catch(async (error: unknown) => {
+      const body = {
+        since: resolveRelativeTime(ports, since),
+        until: until && resolveRelativeTime(ports, until),
+        minRows,
+        member,
+      };
+      const operation = await client.post("/v1/restore/searches", { body, deadlineMs });
+      const params = { id: operation.id };
+      await followOperation(ports, client, operation).catch(async (error: unknown) => {
         if (!ports.interrupted.aborted) throw error;
         await client.post("/v1/operations/:id/cancel", { params });
         throw new CliError(EXIT.failed, "The search is cancelled.");
       });
-      const found = await client.get("/v1/restore/searches/:id", { params });
-      printResult(ports, options.output, found, renderSearch);
+      const searchResult = await client.get("/v1/restore/searches/:id", { params });
+      printResult(ports, options.output, searchResult, renderSearch);
     });
 }
 
 /** Converts a duration into the time that long ago. Any other text is left for the member to parse. */
-function timeOf({ clock }: CliPorts, text: string): string {
+function resolveRelativeTime({ clock }: CliPorts, text: string): string {
   const ago = parseDuration(text);
   return ago.ok ? toInstant(Math.max(0, clock.wallMs() - ago.value)) : text;
 }
 
 function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:id"]["answer"]): string {
   const warnings = notes.map((note) => `Warning: ${note}`);
-  const none = "No such change was found. Try an earlier --since, or a lower --min-rows.";
-  if (changes.length === 0) return renderLines([none, ...warnings]);
+  const nothingFound = "No such change was found. Try an earlier --since, or a lower --min-rows.";
+  if (changes.length === 0) return renderLines([nothingFound, ...warnings]);
   const rows = changes.map(({ at, kind, isUncertain, database, tables, rows }) => {
     return [
       toLocalTime(Date.parse(at)),
@@ -76,22 +81,22 @@ function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:i
       tables.join(", ") || "-",
     ];
   });
-  const [head = "", ...lines] = renderTable(
+  const [header = "", ...lines] = renderTable(
     ["committed", "change", "database", "rows", "tables"],
     rows,
   ).split("\n");
-  const listed = changes.flatMap(({ kind, toLsn, database, relations }, at) => {
+  const changeLines = changes.flatMap(({ kind, toLsn, database, relations }, at) => {
     // An UPDATE gets no `--table`. Inserting the old rows does not undo it, and duplicates each row whose key
     // it has changed.
     const table = relations.length === 0 || kind === "update" ? "" : ` --table ${relations}`;
     return [
       lines[at] ?? "",
-      `  guacamole restore open --to-lsn ${toLsn} --database ${shellWord(database)}${table}`,
+      `  guacamole restore open --to-lsn ${toLsn} --database ${quoteShellArgument(database)}${table}`,
     ];
   });
   const legend =
     "Each command opens a copy from just before the change above it. A change with ? may be harmless, such as VACUUM FULL.";
-  return renderLines([head, ...listed, legend, ...warnings]);
+  return renderLines([header, ...changeLines, legend, ...warnings]);
 }
 
 function openCommand(ports: CliPorts) {
@@ -108,11 +113,11 @@ function openCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { member, database, table, for: forSeconds } = options;
-      const body = { ...recoveryOf(options), member, database, table, forSeconds };
-      const begun = await client.post("/v1/restore/copies", { body, deadlineMs });
-      const awaited = { member: begun.member, operation: begun.id, isTemporary: true } as const;
-      const open = await untilRecovered(ports, client, awaited);
-      printResult(ports, options.output, open, () => renderRestores([open]));
+      const body = { ...recoveryFieldsOf(options), member, database, table, forSeconds };
+      const operation = await client.post("/v1/restore/copies", { body, deadlineMs });
+      const expectedCopy = { member: operation.member, operation: operation.id, isTemporary: true } as const;
+      const openedCopy = await untilRecovered(ports, client, expectedCopy);
+      printResult(ports, options.output, openedCopy, () => renderRestores([openedCopy]));
     });
 }
 
@@ -124,7 +129,7 @@ function closeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole restore close m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
-      const left = await client.delete("/v1/restore/copies/:member", { params: { member }, deadlineMs });
-      printResult(ports, options.output, left, () => `No temporary copy is left on ${member}.\n`);
+      const remaining = await client.delete("/v1/restore/copies/:member", { params: { member }, deadlineMs });
+      printResult(ports, options.output, remaining, () => `No temporary copy is left on ${member}.\n`);
     });
 }

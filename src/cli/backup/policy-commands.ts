@@ -5,18 +5,18 @@
 import { Option } from "@commander-js/extra-typings";
 import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
-import { toSecond } from "../../api/http/instant.ts";
+import { toWholeSecondInstant } from "../../api/http/instant.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
-import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
-import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
-import { numberFromOne } from "../client/typed-values.ts";
+import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
+import { positiveInteger } from "../client/typed-values.ts";
 import { waitUntil } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
-import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-commands.ts";
-import { expireAtOnce, heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
+import { awaitParametersInEffect, RESTART_OPTION, warnOfRestart } from "../parameters/config-commands.ts";
+import { expireAtOnce, postponedBackups, previewRetention, renderExpiry } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
 
 /** The option value that removes a setting. */
@@ -26,7 +26,7 @@ const STANZA_PENDING = "The stanza is not ready yet. 'guacamole status' warns if
  * The deadline for changing the archive. It is doubled because the hosts first test the archive, and then the
  * parameters.
  */
-const ARCHIVE_DEADLINE_MS = 2 * TRIAL_DEADLINE_MS;
+const ARCHIVE_DEADLINE_MS = 2 * VALIDATION_DEADLINE_MS;
 
 export function setPolicyCommand(ports: CliPorts) {
   return clientCommand("set")
@@ -56,7 +56,7 @@ export function setPolicyCommand(ports: CliPorts) {
     .option(
       "--keep-full <count>",
       "number of full backups to keep; older backups and WAL are REMOVED",
-      (text) => (text === OFF ? OFF : numberFromOne(text)),
+      (text) => (text === OFF ? OFF : positiveInteger(text)),
     )
     .addOption(
       new Option("--clone-from <source>", "where a new standby is cloned from (default: primary)").choices([
@@ -66,16 +66,16 @@ export function setPolicyCommand(ports: CliPorts) {
       ] as const),
     )
     .option("--dry-run", "change nothing, and show what the retention would remove")
-    .addOption(new Option(...RESTART).conflicts("dryRun"))
-    .option(...YES)
-    .option(...REASON)
+    .addOption(new Option(...RESTART_OPTION).conflicts("dryRun"))
+    .option(...YES_OPTION)
+    .option(...REASON_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole backup set --archive-dir /backup/wal --restart\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep 7d --dry-run",
     )
     .action(async (options) => {
       const { full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom } = options;
-      const archive = archiveIn(options);
+      const archive = archiveSettingFromOptions(options);
       if (
         [archive, full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom].every(
           (each) => each === undefined,
@@ -88,13 +88,13 @@ export function setPolicyCommand(ports: CliPorts) {
         );
       const client = await openClient(ports, options);
       const { generation, spec } = await client.get("/v1/spec");
-      const { archive: _archive, ...present } = spec.backups ?? {};
+      const { archive: _archive, ...currentPolicy } = spec.backups ?? {};
       const backups = {
-        ...changed(present, { timeZone, cloneFrom }),
+        ...withChanges(currentPolicy, { timeZone, cloneFrom }),
         ...(archive === undefined ? {} : { archive }),
-        schedule: changed(present.schedule, { full, differential, incremental }),
-        retention: changed(present.retention, { window: keep, fullBackups: keepFull }),
-        rehearsal: changed(present.rehearsal, { schedule: rehearse }),
+        schedule: withChanges(currentPolicy.schedule, { full, differential, incremental }),
+        retention: withChanges(currentPolicy.retention, { window: keep, fullBackups: keepFull }),
+        rehearsal: withChanges(currentPolicy.rehearsal, { schedule: rehearse }),
       };
       const put = (dryRun: true | undefined) =>
         client.put("/v1/spec", {
@@ -104,33 +104,38 @@ export function setPolicyCommand(ports: CliPorts) {
           reason: options.reason,
           ...(archive === undefined ? {} : { deadlineMs: ARCHIVE_DEADLINE_MS }),
         });
-      const tried = await put(true);
-      const isNew = (keep ?? keepFull) !== undefined && Object.keys(backups.retention).length > 0;
-      const expiry = isNew ? await tryRetention(client, backups.retention) : null;
+      const dryRunResult = await put(true);
+      const isRetentionChanged =
+        (keep ?? keepFull) !== undefined && Object.keys(backups.retention).length > 0;
+      const expiry = isRetentionChanged ? await previewRetention(client, backups.retention) : null;
       if (options.dryRun === true)
-        return printResult(ports, options.output, { notices: tried.notices, expiry }, renderTrial);
+        return printResult(ports, options.output, { notices: dryRunResult.notices, expiry }, renderDryRun);
       const loss = expiry === null ? "" : describeLoss(expiry);
       if (loss !== "") await askFirst(ports, options, "This changes the retention policy.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
-      const former = options.restart === true ? await primaryOf(client) : undefined;
+      const formerPrimary = options.restart === true ? await primaryOf(client) : undefined;
       const changes = await put(undefined);
       // The preview has retained the last backup that passed a restore test. If this change turns restore
       // tests off, that backup expires too, although the user has not seen that. So the grace period of one
       // day then applies.
-      const isAsTried = isNew && (rehearse !== OFF || present.rehearsal?.schedule === undefined);
-      const notices = [...changes.notices, ...(isAsTried ? await expireAtOnce(client) : [])];
-      const isPending =
+      const isAsPreviewed =
+        isRetentionChanged && (rehearse !== OFF || currentPolicy.rehearsal?.schedule === undefined);
+      const notices = [...changes.notices, ...(isAsPreviewed ? await expireAtOnce(client) : [])];
+      const isRestartPending =
         (archive !== undefined || options.restart === true) &&
-        (await settleParameters(ports, client, options, ["archive_mode", "archive_command"]));
-      const primary = former === undefined ? undefined : await primaryOf(client);
-      if (primary !== undefined && primary !== former)
-        ports.terminal.err(`The primary is now ${primary}; it was ${former}.\n`);
-      const pending = `Archiving ${archive === null ? "stops" : "starts"} after a restart of PostgreSQL: 'guacamole restart --pending-only'.`;
+        (await awaitParametersInEffect(ports, client, options, ["archive_mode", "archive_command"]));
+      const primary = formerPrimary === undefined ? undefined : await primaryOf(client);
+      if (primary !== undefined && primary !== formerPrimary)
+        ports.terminal.err(`The primary is now ${primary}; it was ${formerPrimary}.\n`);
+      const restartNotice = `Archiving ${archive === null ? "stops" : "starts"} after a restart of PostgreSQL: 'guacamole restart --pending-only'.`;
       // The server's notice that `archive_mode` needs a restart may be outdated by this point.
-      const left = notices.filter((notice) => !notice.startsWith("archive_mode:"));
-      if (archive?.stanza !== undefined) left.push(...(await stanzaTroubles(ports, client)));
-      const shown = { ...(await readPolicy(client)), notices: isPending ? [...left, pending] : left };
-      printResult(ports, options.output, shown, renderPolicy);
+      const remainingNotices = notices.filter((notice) => !notice.startsWith("archive_mode:"));
+      if (archive?.stanza !== undefined) remainingNotices.push(...(await awaitStanzaNotices(ports, client)));
+      const result = {
+        ...(await readPolicy(client)),
+        notices: isRestartPending ? [...remainingNotices, restartNotice] : remainingNotices,
+      };
+      printResult(ports, options.output, result, renderPolicy);
     });
 }
 
@@ -138,12 +143,17 @@ export function setPolicyCommand(ports: CliPorts) {
  * Waits for the stanza, and returns notices about its problems. The primary creates the stanza after the
  * change, and retries by itself, so the setting remains saved even if a failure is reported.
  */
-async function stanzaTroubles(ports: CliPorts, client: Client): Promise<readonly string[]> {
+async function awaitStanzaNotices(ports: CliPorts, client: Client): Promise<readonly string[]> {
   const read = () => client.get("/v1/cluster");
-  const seen = await waitUntil(ports, TRIAL_DEADLINE_MS, read, (each) => each.isStanzaPending !== true);
-  if (seen.isStanzaPending === true) return [STANZA_PENDING];
-  const troubles = seen.warnings.filter(({ code }) => code === "stanza-unusable");
-  return troubles.map(({ text, hint }) => `warning: The setting is saved, but ${text} ${hint}`);
+  const cluster = await waitUntil(
+    ports,
+    VALIDATION_DEADLINE_MS,
+    read,
+    (each) => each.isStanzaPending !== true,
+  );
+  if (cluster.isStanzaPending === true) return [STANZA_PENDING];
+  const stanzaWarnings = cluster.warnings.filter(({ code }) => code === "stanza-unusable");
+  return stanzaWarnings.map(({ text, hint }) => `warning: The setting is saved, but ${text} ${hint}`);
 }
 
 async function primaryOf(client: Client): Promise<string | undefined> {
@@ -154,7 +164,7 @@ async function primaryOf(client: Client): Promise<string | undefined> {
  * Returns the archive setting that the options ask for: undefined to leave it unchanged, and null to turn
  * archiving off.
  */
-function archiveIn(options: {
+function archiveSettingFromOptions(options: {
   readonly archiveDir?: string;
   readonly archiveStanza?: string;
 }): BackupPolicy["archive"] {
@@ -171,16 +181,19 @@ function archiveIn(options: {
 function describeLoss(expiry: ExpiryDocument): string {
   if (!expiry.isComplete)
     return " It is not known whether the new retention removes any backup, because not every host could list its backups.";
-  const [going, held] = [expiry.backups.filter(({ stays }) => stays === null), heldBackups(expiry)];
-  const some = (list: typeof going) =>
-    `${list.length} of ${expiry.backups.length} backups with their WAL, the newest from ${toSecond(list.at(-1)?.endedAt ?? 0)}`;
-  const now = going.length === 0 ? "" : ` This REMOVES ${some(going)}.`;
-  return held.length === 0
-    ? now
-    : `${now} Later it removes ${some(held)}. They are kept for now: ${held[0]?.stays?.why}.`;
+  const [removedNow, removedLater] = [
+    expiry.backups.filter(({ stays }) => stays === null),
+    postponedBackups(expiry),
+  ];
+  const describeShare = (list: typeof removedNow) =>
+    `${list.length} of ${expiry.backups.length} backups with their WAL, the newest from ${toWholeSecondInstant(list.at(-1)?.endedAt ?? 0)}`;
+  const removalSentence = removedNow.length === 0 ? "" : ` This REMOVES ${describeShare(removedNow)}.`;
+  return removedLater.length === 0
+    ? removalSentence
+    : `${removalSentence} Later it removes ${describeShare(removedLater)}. They are kept for now: ${removedLater[0]?.stays?.why}.`;
 }
 
-function renderTrial({
+function renderDryRun({
   notices,
   expiry,
 }: {
@@ -197,12 +210,12 @@ type Changes<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | typeof
  * Applies changes to a group of settings. An undefined value leaves a field unchanged, and `OFF` removes the
  * field.
  */
-function changed<Fields extends object>(
+function withChanges<Fields extends object>(
   present: Fields | undefined,
   changes: Changes<NoInfer<Fields>>,
 ): Fields {
-  const named = Object.entries(changes).filter(([, value]) => value !== undefined);
-  const all = Object.entries({ ...present, ...Object.fromEntries(named) });
+  const givenChanges = Object.entries(changes).filter(([, value]) => value !== undefined);
+  const all = Object.entries({ ...present, ...Object.fromEntries(givenChanges) });
   return Object.fromEntries(all.filter(([, value]) => value !== OFF)) as Fields;
 }
 
@@ -229,14 +242,14 @@ async function readPolicy(client: Client) {
   return { policy, backup, rehearsal };
 }
 
-type Shown = Awaited<ReturnType<typeof readPolicy>> & { readonly notices: readonly string[] };
+type PolicyResult = Awaited<ReturnType<typeof readPolicy>> & { readonly notices: readonly string[] };
 
-const FIRST_BACKUP =
+const FIRST_BACKUP_NOTE =
   "  if no backup exists yet, the first one starts earlier: see 'guacamole operation list'";
 
-function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
+function renderPolicy({ policy, backup, rehearsal, notices }: PolicyResult): string {
   const { schedule = {}, retention = {}, timeZone = "UTC" } = policy;
-  const kept = [
+  const retentionParts = [
     retention.window ?? [],
     retention.fullBackups === undefined ? [] : `${retention.fullBackups} full`,
   ].flat();
@@ -248,16 +261,18 @@ function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
     incremental: schedule.incremental,
     rehearse: policy.rehearsal?.schedule ?? "on request",
     "time zone": timeZone,
-    keep: kept.join(", and at least ") || "guacamole removes nothing",
+    keep: retentionParts.join(", and at least ") || "guacamole removes nothing",
     "clone from": policy.cloneFrom,
   };
   const jobs = Object.entries({ backup, "restore test": rehearsal }).flatMap(([label, job]) => {
     if (job === null) return [];
     const failure =
-      job.failed === null ? [] : `  latest failure at ${toSecond(job.failed.endedAt)}: ${job.failed.text}`;
-    const isFirst =
+      job.failed === null
+        ? []
+        : `  latest failure at ${toWholeSecondInstant(job.failed.endedAt)}: ${job.failed.text}`;
+    const awaitsFirstBackup =
       label === "backup" && job.succeeded === null && job.failed === null && job.nextAt !== null;
-    return [renderJob(label, job), failure, isFirst ? FIRST_BACKUP : []].flat();
+    return [renderJob(label, job), failure, awaitsFirstBackup ? FIRST_BACKUP_NOTE : []].flat();
   });
   const settings = Object.entries(rows).flatMap(([name, value]) =>
     value === undefined ? [] : `  ${name.padEnd(14)}${value}`,

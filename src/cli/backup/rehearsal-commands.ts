@@ -9,7 +9,7 @@ import type { CliPorts } from "../client/ports.ts";
 const BEGIN_DEADLINE_MS = 120_000;
 
 /** Builds the command `guacamole backup rehearse`, which runs a restore test. */
-export function rehearseCommand(ports: CliPorts) {
+export function restoreTestCommand(ports: CliPorts) {
   return clientCommand("rehearse")
     .summary("restore test: restore the newest backup to a temporary copy and verify it")
     .description(
@@ -28,7 +28,7 @@ export function rehearseCommand(ports: CliPorts) {
         body: { member: options.member, backup: options.backup },
         deadlineMs: BEGIN_DEADLINE_MS,
       });
-      const begun = await client.get("/v1/operations/:id", { params: { id } });
-      await finishOperation(ports, client, begun, options);
+      const startedOperation = await client.get("/v1/operations/:id", { params: { id } });
+      await finishOperation(ports, client, startedOperation, options);
     });
 }

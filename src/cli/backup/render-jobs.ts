@@ -1,5 +1,5 @@
 import type { JobDocument } from "../../api/backup/job-documents.ts";
-import { toSecond } from "../../api/http/instant.ts";
+import { toWholeSecondInstant } from "../../api/http/instant.ts";
 import { formatDuration } from "../../base/duration.ts";
 
 /**
@@ -8,9 +8,9 @@ import { formatDuration } from "../../base/duration.ts";
  */
 export function renderJob(label: string, { succeeded, nextAt }: JobDocument): string {
   const took = formatDuration(Math.max(1, Math.round((succeeded?.tookMs ?? 0) / 1_000)) * 1_000);
-  const last =
+  const lastSuccessText =
     succeeded === null
       ? "none has succeeded yet"
-      : `the last succeeded at ${toSecond(succeeded.endedAt)} on ${succeeded.member}, in ${took}`;
-  return `${label}: ${last}${nextAt === null ? "" : `; the next is due at ${toSecond(nextAt)}`}`;
+      : `the last succeeded at ${toWholeSecondInstant(succeeded.endedAt)} on ${succeeded.member}, in ${took}`;
+  return `${label}: ${lastSuccessText}${nextAt === null ? "" : `; the next is due at ${toWholeSecondInstant(nextAt)}`}`;
 }

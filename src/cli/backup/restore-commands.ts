@@ -9,8 +9,8 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
-import { isWatched, YES } from "../client/warn-first.ts";
-import { describeTime } from "./describe-target.ts";
+import { shouldAskUser, YES_OPTION } from "../client/warn-first.ts";
+import { describeTargetTime } from "./describe-target.ts";
 
 const POLL_MS = 500;
 /**
@@ -18,12 +18,12 @@ const POLL_MS = 500;
  * or remove data before they answer.
  */
 export const WRITE_DEADLINE_MS = 200_000;
-const PROGRESS_MS = 5_000;
+const PROGRESS_INTERVAL_MS = 5_000;
 /** How long the restore may be missing from the cluster's answers before the command stops waiting. */
-const SILENCE_MS_MAX = 60_000;
-const NO_SECOND_QUESTION =
+const UNREPORTED_MS_MAX = 60_000;
+const NO_SECOND_PROMPT_NOTE =
   "That happens as soon as the backup is recovered. To check the result first, use --only-recover.";
-const LOSS =
+const LOSS_WARNING =
   "Everything committed after that is lost, in all databases. Every session ends, and writes wait until another member is cloned.";
 
 /** Builds the command `guacamole restore`. */
@@ -61,7 +61,7 @@ export function recoveryCommand(name: string) {
 }
 
 /** Converts the options of `recoveryCommand` into the fields of a request. */
-export function recoveryOf(options: ReturnType<ReturnType<typeof recoveryCommand>["opts"]>) {
+export function recoveryFieldsOf(options: ReturnType<ReturnType<typeof recoveryCommand>["opts"]>) {
   const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command } = options;
   return { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command };
 }
@@ -74,7 +74,7 @@ function beginCommand(ports: CliPorts) {
     )
     .option("--member <member>", "the standby to restore first (default: guacamole chooses)")
     .option("--only-recover", "stop once the backup is recovered, and leave the cluster unchanged")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole restore begin --to '2027-01-31 14:03'\n  guacamole restore begin --latest --command 'pgbackrest --stanza=orders --pg1-path=%p --target-timeline=current restore'",
@@ -84,22 +84,22 @@ function beginCommand(ports: CliPorts) {
       const { to, toLsn, toName, from, member } = options;
       const point =
         toLsn ?? (toName === undefined ? "the end of the archive" : `the restore point ${toName}`);
-      const target = to === undefined ? point : describeTime(ports, options, to);
-      const words = `This restores the cluster to ${withoutControls(target)}.\n${LOSS}`;
-      const adopts = options.onlyRecover !== true;
-      if (adopts) await askFirst(ports, options, `${words}\n${NO_SECOND_QUESTION}`);
-      const begun = await client.post("/v1/restore", {
-        body: { ...recoveryOf(options), member },
+      const target = to === undefined ? point : describeTargetTime(ports, options, to);
+      const lossWarning = `This restores the cluster to ${withoutControls(target)}.\n${LOSS_WARNING}`;
+      const shouldAdopt = options.onlyRecover !== true;
+      if (shouldAdopt) await askFirst(ports, options, `${lossWarning}\n${NO_SECOND_PROMPT_NOTE}`);
+      const started = await client.post("/v1/restore", {
+        body: { ...recoveryFieldsOf(options), member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
       // A script gets the warning only after the request was accepted. So a refused script finds only the
       // problem on standard error, as JSON if it has asked for JSON.
-      if (adopts && !isWatched(ports, options)) ports.terminal.err(`${words}\n`);
-      if (from === undefined && begun.backup !== undefined)
-        printProgress(ports, `${begun.member} is restoring ${begun.backup}`);
-      const ready = await untilRecovered(ports, client, begun);
-      printRecovered(ports, ready);
-      if (adopts) await adopt(ports, client, ready.member);
+      if (shouldAdopt && !shouldAskUser(ports, options)) ports.terminal.err(`${lossWarning}\n`);
+      if (from === undefined && started.backup !== undefined)
+        printProgress(ports, `${started.member} is restoring ${started.backup}`);
+      const recovered = await untilRecovered(ports, client, started);
+      printRecovered(ports, recovered);
+      if (shouldAdopt) await adopt(ports, client, recovered.member);
       printResult(ports, options.output, await restoresOf(client), renderRestores);
     });
 }
@@ -111,21 +111,26 @@ function adoptCommand(ports: CliPorts) {
       "Switches the cluster to the data that a member has restored: after 'restore begin --only-recover', or after a backup was restored manually into the member's data directory. That member becomes primary, and the others are cloned from it, whatever data they have: EVERYTHING WRITTEN SINCE IS LOST.",
     )
     .argument("<member>", "name of the member")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole restore adopt m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
-      const ready = (await restoresOf(client)).find((each) => each.member === member);
-      if (ready?.reached != null && ready.phase !== "failed") printRecovered(ports, ready);
+      const recovered = (await restoresOf(client)).find((each) => each.member === member);
+      if (recovered?.reached != null && recovered.phase !== "failed") printRecovered(ports, recovered);
       else
         printProgress(
           ports,
           `${member} has no recovered backup. The contents of its data directory will be used, if they were restored or replaced by hand`,
         );
-      const isWaiting = ready?.phase === "ready" || ready?.phase === "in-place";
-      const to = isWaiting ? /^time (.+)/.exec(ready.target)?.[1] : undefined;
-      const target = to === undefined ? `the data of ${member}` : describeTime(ports, options, to);
-      await askFirst(ports, options, "", `This restores the cluster to ${withoutControls(target)}.\n${LOSS}`);
+      const awaitsAdoption = recovered?.phase === "ready" || recovered?.phase === "in-place";
+      const to = awaitsAdoption ? /^time (.+)/.exec(recovered.target)?.[1] : undefined;
+      const target = to === undefined ? `the data of ${member}` : describeTargetTime(ports, options, to);
+      await askFirst(
+        ports,
+        options,
+        "",
+        `This restores the cluster to ${withoutControls(target)}.\n${LOSS_WARNING}`,
+      );
       await adopt(ports, client, member);
       printResult(ports, options.output, await restoresOf(client), renderRestores);
     });
@@ -177,7 +182,7 @@ function forgetCommand(ports: CliPorts) {
       "Removes the data that a member had before a restore, or data that was recovered and not used.",
     )
     .argument("<member>", "name of the member")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole restore forget m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
@@ -186,11 +191,11 @@ function forgetCommand(ports: CliPorts) {
         options,
         `This permanently removes the data that ${member} had before the restore.`,
       );
-      const left = await client.delete("/v1/restore/:member", {
+      const remaining = await client.delete("/v1/restore/:member", {
         params: { member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
-      printResult(ports, options.output, left, (restores) =>
+      printResult(ports, options.output, remaining, (restores) =>
         restores.some((each) => each.member === member && !each.isTemporary)
           ? renderRestores(restores)
           : `Any data that ${member} had kept from a restore is removed. The data in use is unchanged.\n`,
@@ -201,36 +206,39 @@ function forgetCommand(ports: CliPorts) {
 export async function untilRecovered(
   ports: CliPorts,
   client: Client,
-  begun: Pick<RestoreDocument, "member" | "operation" | "isTemporary">,
+  started: Pick<RestoreDocument, "member" | "operation" | "isTemporary">,
 ): Promise<RestoreDocument> {
-  const { member, operation } = begun;
-  let shown = { phase: "", line: "", atMs: 0 };
-  let heardAtMs = ports.clock.nowMs();
+  const { member, operation } = started;
+  let lastPrinted = { phase: "", line: "", atMs: 0 };
+  let lastReportedAtMs = ports.clock.nowMs();
   while (true) {
-    const all = await client.get("/v1/restore");
-    const restore = all.find((each) => each.member === member && each.operation === operation);
+    const restores = await client.get("/v1/restore");
+    const restore = restores.find((each) => each.member === member && each.operation === operation);
     if (restore?.phase === "failed") throw failureOf(restore);
     if (restore !== undefined && restore.phase !== "copying" && restore.phase !== "recovering")
       return restore;
     const nowMs = ports.clock.nowMs();
-    if (restore !== undefined) heardAtMs = nowMs;
+    if (restore !== undefined) lastReportedAtMs = nowMs;
     const { phase = "not responding, or the restore no longer exists", progress } = restore ?? {};
     const line = `${member}: ${phase}${progress === undefined ? "" : ` (${progress})`}`;
-    if (nowMs - heardAtMs > SILENCE_MS_MAX)
+    if (nowMs - lastReportedAtMs > UNREPORTED_MS_MAX)
       throw new CliError(
         EXIT.unknown,
         `${line}; the cluster is unchanged.`,
         "'guacamole operation list' shows the result.",
       );
-    if (phase !== shown.phase || (line !== shown.line && nowMs - shown.atMs >= PROGRESS_MS)) {
+    if (
+      phase !== lastPrinted.phase ||
+      (line !== lastPrinted.line && nowMs - lastPrinted.atMs >= PROGRESS_INTERVAL_MS)
+    ) {
       printProgress(ports, line);
-      shown = { phase, line, atMs: nowMs };
+      lastPrinted = { phase, line, atMs: nowMs };
     }
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
         "The backup is still being recovered; the cluster is unchanged.",
-        `'guacamole restore status' shows the result, and ${begun.isTemporary ? `'guacamole restore close ${member}'` : `'guacamole restore forget ${member}'`} cancels it.`,
+        `'guacamole restore status' shows the result, and ${started.isTemporary ? `'guacamole restore close ${member}'` : `'guacamole restore forget ${member}'`} cancels it.`,
       );
   }
 }
@@ -241,15 +249,15 @@ function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliErr
     `${member} could not recover the backup: ${problem}`,
     `The cluster is unchanged.${copyIn === undefined ? "" : ` 'guacamole restore forget ${member}' removes ${copyIn}.`}`,
     null,
-    saidIn(output),
+    commandOutputLines(output),
   );
 }
 
-function saidIn(output: string | undefined): readonly string[] {
+function commandOutputLines(output: string | undefined): readonly string[] {
   return (output?.trim().split("\n") ?? []).map((line) => `command output: ${line}`);
 }
 
-const ONE_COPY =
+const ONLY_COPY_WARNING =
   "It has the only copy of the restored data until another member is cloned: 'guacamole operation list' shows when that is done.";
 
 /**
@@ -264,7 +272,7 @@ async function untilWritable(
   formerEpoch: number | undefined,
 ): Promise<void> {
   printProgress(ports, `${member} becomes primary, and the others are cloned from it`);
-  let shown = { why: "", atMs: ports.clock.nowMs() };
+  let lastPrinted = { why: "", atMs: ports.clock.nowMs() };
   while (true) {
     const cluster = await client.get("/v1/cluster").catch(messageOf);
     const isKnown = typeof cluster !== "string";
@@ -274,7 +282,7 @@ async function untilWritable(
         : undefined;
     if (primary === member) {
       if (isKnown && cluster.reign?.cohort.k === 0 && cluster.members.length > 1)
-        printProgress(ports, `${member} accepts writes. ${ONE_COPY}`);
+        printProgress(ports, `${member} accepts writes. ${ONLY_COPY_WARNING}`);
       return;
     }
     if (primary !== undefined)
@@ -283,10 +291,10 @@ async function untilWritable(
         `${primary} is primary now, not ${member}.`,
         "'guacamole operation list' shows whether it has the restored data.",
       );
-    const why = isKnown ? waitsOf(cluster) : cluster;
-    if (why !== shown.why && ports.clock.nowMs() - shown.atMs >= PROGRESS_MS) {
+    const why = isKnown ? describeWhyNotWritable(cluster) : cluster;
+    if (why !== lastPrinted.why && ports.clock.nowMs() - lastPrinted.atMs >= PROGRESS_INTERVAL_MS) {
       printProgress(ports, `not writable yet: ${why}`);
-      shown = { why, atMs: ports.clock.nowMs() };
+      lastPrinted = { why, atMs: ports.clock.nowMs() };
     }
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(
@@ -297,34 +305,36 @@ async function untilWritable(
   }
 }
 
-function waitsOf({ writableReason, members, decision }: ClusterDocument): string {
-  const waits = members.flatMap(({ name, reason, detail }) =>
+function describeWhyNotWritable({ writableReason, members, decision }: ClusterDocument): string {
+  const memberReasons = members.flatMap(({ name, reason, detail }) =>
     (detail ?? reason) === null ? [] : [`${name}: ${detail ?? reason}`],
   );
   return [
     writableReason,
     ...(decision?.wayOut == null ? [] : [`${decision.text} ${decision.wayOut}`]),
-    ...waits,
+    ...memberReasons,
   ].join("; ");
 }
 
-export function renderRestores(all: readonly RestoreDocument[]): string {
-  if (all.length === 0) return "No member reports a restore, or data that is kept from one.\n";
-  const rows = all.map(({ member, phase, target }) => [member, phase, target]);
+export function renderRestores(restores: readonly RestoreDocument[]): string {
+  if (restores.length === 0) return "No member reports a restore, or data that is kept from one.\n";
+  const rows = restores.map(({ member, phase, target }) => [member, phase, target]);
   // Sentences and paths are printed below the table, because they would make every row hundreds of columns
   // wide.
-  const notes = all.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn, output }) => [
-    ...((problem ?? progress ?? reached) == null ? [] : [`${member}: ${problem ?? progress ?? reached}`]),
-    ...saidIn(output),
-    ...(missing === undefined ? [] : [`Data of ${member} may be missing: ${missing}.`]),
-    ...(keptIn == null ? [] : [`The data that ${member} had before is in ${keptIn}.`]),
-    ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
-  ]);
+  const notes = restores.flatMap(
+    ({ member, reached, problem, progress, keptIn, missing, copyIn, output }) => [
+      ...((problem ?? progress ?? reached) == null ? [] : [`${member}: ${problem ?? progress ?? reached}`]),
+      ...commandOutputLines(output),
+      ...(missing === undefined ? [] : [`Data of ${member} may be missing: ${missing}.`]),
+      ...(keptIn == null ? [] : [`The data that ${member} had before is in ${keptIn}.`]),
+      ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
+    ],
+  );
   const table = renderTable(["member", "state", "target"], rows);
-  const uses = all.flatMap(({ member, instructions }) =>
+  const instructionLines = restores.flatMap(({ member, instructions }) =>
     instructions
       ? [`Run these on ${member}, and 'guacamole restore close ${member}' at the end.`, ...instructions]
       : [],
   );
-  return `${table}${renderLines([...notes, ...uses])}`;
+  return `${table}${renderLines([...notes, ...instructionLines])}`;
 }

@@ -4,7 +4,7 @@
  */
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
-const INSTEAD: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
+const EXIT_CODES_AFTER_CHANGE: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
   [EXIT.usage]: EXIT.failed,
   [EXIT.refused]: EXIT.failed,
   [EXIT.unreachable]: EXIT.unknown,
@@ -14,9 +14,9 @@ const INSTEAD: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
  * Adjusts the exit code and the message of an error that occurs after the command has already made a change.
  */
 export function afterChange(error: CliError): CliError {
-  const exitCode = INSTEAD[error.exitCode];
+  const exitCode = EXIT_CODES_AFTER_CHANGE[error.exitCode];
   if (exitCode === undefined) return error;
-  const { message, hint, others } = error;
+  const { message, hint, furtherErrors: others } = error;
   const problem = error.problem === null ? null : { ...error.problem, isPartlyDone: true as const };
   const text = `An earlier step was carried out, and stays in effect. The next step reported: ${message}`;
   return new CliError(exitCode, text, hint, problem, others);

@@ -7,13 +7,13 @@
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { withoutControls } from "./render-table.ts";
-import type { AskOfEnds } from "./typed-client.ts";
-import { isWatched, warnFirst } from "./warn-first.ts";
+import type { ProtectionPrompt } from "./typed-client.ts";
+import { shouldAskUser, warnFirst } from "./warn-first.ts";
 
 /**
  * The `--yes` option of a command that can lock a role out of the poolers, and has no other use for `--yes`.
  */
-export const YES_TO_PUTTING_OUT = [
+export const YES_TO_POOLER_LOCKOUT = [
   "--yes",
   "do not ask on a terminal before this locks a role out of the poolers",
 ] as const;
@@ -21,13 +21,13 @@ export const YES_TO_PUTTING_OUT = [
 /**
  * The `--yes` option of a command that can lock a role out of the poolers, and also asks about unknown names.
  */
-export const YES_TO_NAMES = [
+export const YES_TO_UNKNOWN_NAMES = [
   "--yes",
   "do not ask on a terminal about an unknown name, or before this locks a role out of the poolers",
 ] as const;
 
 /** The `--yes` option of a command that can turn off a protection, and has no other use for `--yes`. */
-export const YES_TO_ENDS = [
+export const YES_TO_DISABLING_PROTECTION = [
   "--yes",
   "do not ask on a terminal before this turns off a data protection, such as archiving",
 ] as const;
@@ -38,22 +38,22 @@ export const YES_TO_ENDS = [
  * `--yes` may be meant for another question, so it confirms nothing, and the warning in `guacamole status`
  * remains.
  */
-export function askOfEnds(
+export function consequencePromptOf(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
-): AskOfEnds | undefined {
-  if (!isWatched(ports, options)) return undefined;
+): ProtectionPrompt | undefined {
+  if (!shouldAskUser(ports, options)) return undefined;
   return async (send, confirm) => {
     try {
       return await send(true);
     } catch (error) {
       if (!(error instanceof CliError) || error.problem?.ends === undefined) throw error;
-      const isConfirmed = await askIfMeant(ports, withoutControls(error.message));
+      const isConfirmed = await askToContinue(ports, withoutControls(error.message));
       const answer = await send(false);
       // Only the protections that the user was shown are confirmed. If the spec has changed meanwhile, the
       // warning about any other protection remains.
       if (isConfirmed && error.problem.ends.length > 0)
-        await confirm([...error.problem.ends]).catch((failure) => tellUnconfirmed(ports, failure));
+        await confirm([...error.problem.ends]).catch((failure) => reportUnconfirmed(ports, failure));
       return answer;
     }
   };
@@ -65,10 +65,10 @@ export function askOfEnds(
  * nobody has cancelled the countdown.
  * @throws {CliError} `refused` if the user declines.
  */
-export async function askIfMeant(ports: CliPorts, words: string): Promise<boolean> {
+export async function askToContinue(ports: CliPorts, warningText: string): Promise<boolean> {
   // Piped input contains a spec or the rest of a script, not an answer, so a countdown replaces the question.
-  if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, words).then(() => false);
-  const typed = await ports.readLine(`${words}\nContinue? [y/N] `);
+  if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, warningText).then(() => false);
+  const typed = await ports.readLine(`${warningText}\nContinue? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return true;
   throw new CliError(EXIT.refused, "Nothing was changed.");
 }
@@ -78,15 +78,15 @@ export async function askIfMeant(ports: CliPorts, words: string): Promise<boolea
  * that, so on a terminal the user must answer a question.
  */
 export const askFirst: typeof warnFirst = async (ports, options, what, loss = "") => {
-  await (isWatched(ports, options)
-    ? askIfMeant(ports, `${what}${loss}`)
+  await (shouldAskUser(ports, options)
+    ? askToContinue(ports, `${what}${loss}`)
     : warnFirst(ports, options, what, loss));
 };
 
 /**
  * Reports that the confirmation could not be recorded. The change itself was made, so the command continues.
  */
-function tellUnconfirmed({ terminal }: CliPorts, error: unknown): void {
+function reportUnconfirmed({ terminal }: CliPorts, error: unknown): void {
   if (!(error instanceof CliError)) throw error;
   terminal.err(`The change is made, but 'guacamole status' may still ask to confirm it: ${error.message}\n`);
 }

@@ -1,13 +1,13 @@
 import { clientCommand } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
-import { COMMITTED, waitUntil, withWait } from "./wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "./wait.ts";
 
 /**
  * How long a command waits for the primary to apply a declaration. A healthy primary needs less than a
  * second.
  */
-export const DECLARED_MS_MAX = 15_000;
+export const DECLARED_WAIT_MS_MAX = 15_000;
 
 /**
  * The fields of a declared role, database, publication or subscription that show whether the primary has
@@ -20,7 +20,7 @@ export interface DeclaredDocument {
 
 /** Creates a command that changes a declared object, with the options `--wait` and `--no-wait`. */
 export function declaringCommand(name: string) {
-  return withWait(clientCommand(name), "the primary has the change", COMMITTED);
+  return withWait(clientCommand(name), "the primary has the change", CHANGE_IS_COMMITTED);
 }
 
 /**
@@ -36,17 +36,17 @@ export async function awaitDeclared<T extends DeclaredDocument>(
   read: () => Promise<T>,
 ): Promise<T> {
   const isFinal = ({ state }: T) => state === "in-force" || state === "impossible";
-  const found = await waitUntil(ports, DECLARED_MS_MAX, read, isFinal);
-  if (found.state === "in-force") return found;
-  if (found.state === "impossible")
+  const document = await waitUntil(ports, DECLARED_WAIT_MS_MAX, read, isFinal);
+  if (document.state === "in-force") return document;
+  if (document.state === "impossible")
     throw new CliError(
       EXIT.failed,
-      `The change is saved in the spec, but PostgreSQL cannot apply it: ${found.reason}`,
+      `The change is saved in the spec, but PostgreSQL cannot apply it: ${document.reason}`,
       "The primary tries again until it works, or until you change the spec.",
     );
   throw new CliError(
     EXIT.unknown,
-    `The change is saved in the spec, but the primary has not confirmed it yet (${found.reason ?? found.state}).`,
+    `The change is saved in the spec, but the primary has not confirmed it yet (${document.reason ?? document.state}).`,
     `'guacamole ${noun} list' shows its state.`,
   );
 }

@@ -4,7 +4,7 @@
  */
 import { didYouMean } from "../../base/nearest.ts";
 import type { ObjectNames } from "../../cluster/roles/catalog.ts";
-import { askIfMeant } from "./ask-of-ends.ts";
+import { askToContinue } from "./ask-of-ends.ts";
 import { CliError } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderLines } from "./render-table.ts";
@@ -19,7 +19,7 @@ import type { Client } from "./typed-client.ts";
  * - `need`: The change would wait for the object, so a user on a terminal is asked.
  * - `change`: The command would create the object, so a user on a terminal is asked.
  */
-export type Named = readonly [
+export type NameToCheck = readonly [
   use: "hint" | "tell" | "need" | "change",
   kind: keyof ObjectNames,
   name: string,
@@ -29,8 +29,12 @@ export type Named = readonly [
  * Builds the entries for the values of options that may be absent or repeated, all with the same use and
  * kind.
  */
-export function named(use: Named[0], kind: Named[1], ...names: (string | readonly string[] | undefined)[]) {
-  return names.flatMap((each) => each ?? []).map((name): Named => [use, kind, name]);
+export function namesToCheck(
+  use: NameToCheck[0],
+  kind: NameToCheck[1],
+  ...names: (string | readonly string[] | undefined)[]
+) {
+  return names.flatMap((each) => each ?? []).map((name): NameToCheck => [use, kind, name]);
 }
 
 /**
@@ -45,37 +49,38 @@ export async function checkNames(
   ports: CliPorts,
   client: Client,
   options: { readonly output: string; readonly yes?: true | undefined },
-  ...all: readonly Named[]
+  ...checkedNames: readonly NameToCheck[]
 ): Promise<boolean | undefined> {
-  const database = all.find(([, kind]) => kind === "database")?.[2];
+  const database = checkedNames.find(([, kind]) => kind === "database")?.[2];
   const { names } = await client.get("/v1/access/names", { query: { database } }).catch((error: unknown) => {
     // An earlier release lacks this route. Any other refusal is ignored too, because the command's own
     // request will report it.
     if (error instanceof CliError && error.problem !== null) return { names: null };
     throw error;
   });
-  const found = all.flatMap(([use, kind, name]) => {
+  const findings = checkedNames.flatMap(([use, kind, name]) => {
     if (names === null && use === "change")
       return {
         use,
         text: `The primary does not say whether the ${kind} '${name}' exists. If not, this creates it.`,
       };
-    const known = names?.[kind];
+    const existingNames = names?.[kind];
     // In privileges, `public` stands for every role.
-    if (known === undefined || known.includes(name) || (kind === "role" && name === "public")) return [];
-    const similar = didYouMean(name, known);
+    if (existingNames === undefined || existingNames.includes(name) || (kind === "role" && name === "public"))
+      return [];
+    const suggestion = didYouMean(name, existingNames);
     const effect = use === "change" ? ", so this creates it" : "";
-    return use === "hint" && similar === ""
+    return use === "hint" && suggestion === ""
       ? []
-      : { use, text: `There is no ${kind} '${name}'${effect}.${similar}` };
+      : { use, text: `There is no ${kind} '${name}'${effect}.${suggestion}` };
   });
-  const words = renderLines([...new Set(found.map(({ text }) => text))]);
-  const isDoubtful = found.some(({ use }) => use === "need" || use === "change");
-  if (isDoubtful && options.yes !== true && ports.terminal.isInteractive)
-    await askIfMeant(ports, words.trimEnd());
+  const message = renderLines([...new Set(findings.map(({ text }) => text))]);
+  const needsConfirmation = findings.some(({ use }) => use === "need" || use === "change");
+  if (needsConfirmation && options.yes !== true && ports.terminal.isInteractive)
+    await askToContinue(ports, message.trimEnd());
   // With JSON output the message is held back until the command succeeds, because after a refusal standard
   // error must contain only the JSON document.
-  else if (options.output === "json") ports.tellOnSuccess?.(words);
-  else ports.terminal.err(words);
-  return all[0] && names?.[all[0][1]]?.includes(all[0][2]);
+  else if (options.output === "json") ports.printOnSuccess?.(message);
+  else ports.terminal.err(message);
+  return checkedNames[0] && names?.[checkedNames[0][1]]?.includes(checkedNames[0][2]);
 }

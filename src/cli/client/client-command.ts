@@ -1,7 +1,7 @@
 /** The options, the connection and the output that all commands which connect to a member have in common. */
 import { Command, Option } from "@commander-js/extra-typings";
 import { stringify } from "yaml";
-import { askOfEnds } from "./ask-of-ends.ts";
+import { consequencePromptOf } from "./ask-of-ends.ts";
 import { ApiClient } from "./client.ts";
 import { type ConnectionOptions, resolveConnection } from "./connection.ts";
 import type { CliPorts } from "./ports.ts";
@@ -22,8 +22,8 @@ export interface WaitOptions extends ClientOptions {
 }
 
 /** The flags and help texts of options that several commands share. */
-export const REASON = ["--reason <text>", "the reason, for the history and the audit trail"] as const;
-export const LINEARIZABLE = [
+export const REASON_OPTION = ["--reason <text>", "the reason, for the history and the audit trail"] as const;
+export const LINEARIZABLE_OPTION = [
   "--linearizable",
   "wait until this member knows every committed change",
 ] as const;
@@ -71,10 +71,10 @@ export async function openClient(
   ports: CliPorts,
   options: ConnectionOptions & { readonly yes?: true | undefined },
 ): Promise<Client> {
-  const ask = askOfEnds(ports, options);
-  const tell = (notice: string) => ports.terminal.err(renderLines([notice]));
-  const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange, tell);
-  return new Client(transport, () => ports.newId(), ports.interrupted, ask);
+  const consequencePrompt = consequencePromptOf(ports, options);
+  const printNotice = (notice: string) => ports.terminal.err(renderLines([notice]));
+  const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange, printNotice);
+  return new Client(transport, () => ports.newId(), ports.interrupted, consequencePrompt);
 }
 
 /** The complete action of a simple command: it connects, sends a request, and prints the answer. */

@@ -2,10 +2,10 @@
  * The command line's HTTP transport: deadlines, failover between endpoints, and the mapping of failures to
  * exit codes.
  */
-import { isAway, Patience } from "../../api/http/away.ts";
-import { KEEP_PROTECTIONS } from "../../api/http/keep-protections.ts";
+import { isTemporaryRefusal, RetryWindow } from "../../api/http/away.ts";
+import { KEEP_PROTECTIONS_HEADER } from "../../api/http/keep-protections.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
-import { jsonObjectIn, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import { parseJson, parseJsonObject, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
 import { err, type Result } from "../../base/result.ts";
 import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../system/http.ts";
 import { isChange } from "./after-change.ts";
@@ -26,9 +26,9 @@ const STREAM_DEADLINE_MS = 120_000;
  * How long a request is repeated while the members answer that they are starting. A member that restarts or
  * is busy recovers sooner.
  */
-const AWAY_MS = 3_000;
+const STARTING_RETRY_MS_MAX = 3_000;
 /** The limit on a response's size, which is many times the size of the largest spec. */
-const BYTES_MAX = 256 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface WriteOptions {
   readonly idempotencyKey?: string | undefined;
@@ -39,7 +39,7 @@ export interface WriteOptions {
   readonly deadlineMs?: number | undefined;
   /**
    * If true, the member refuses a change with harmful consequences, so that the user can be asked first (see
-   * `KEEP_PROTECTIONS`). Members of earlier releases ignore it.
+   * `KEEP_PROTECTIONS_HEADER`). Members of earlier releases ignore it.
    */
   readonly keepsProtections?: boolean;
 }
@@ -97,17 +97,17 @@ export class ApiClient {
       headers: {
         ...(idempotencyKey === undefined ? {} : { "idempotency-key": idempotencyKey }),
         ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
-        ...(options.keepsProtections === true ? { [KEEP_PROTECTIONS]: "true" } : {}),
+        ...(options.keepsProtections === true ? { [KEEP_PROTECTIONS_HEADER]: "true" } : {}),
         ...(reason === undefined ? {} : { "x-reason": encodeURIComponent(reason) }),
       },
       isRepeatable: idempotencyKey !== undefined,
     });
     const notice = answer.headers.get("x-notice");
-    const unescaped = (_all: string, code: string) => String.fromCharCode(Number.parseInt(code, 16));
+    const decodeEscape = (_all: string, code: string) => String.fromCharCode(Number.parseInt(code, 16));
     // `keepsProtections` is false only when a request is repeated after the user was asked, and the user has
     // then read the notice already.
     if (notice !== null && options.keepsProtections !== false)
-      this.#onNotice?.(notice.replace(/\\u([0-9a-f]{4})/g, unescaped));
+      this.#onNotice?.(notice.replace(/\\u([0-9a-f]{4})/g, decodeEscape));
     return readAnswer<T>(answer);
   }
 
@@ -119,9 +119,14 @@ export class ApiClient {
   async stream(
     path: string,
     signal: AbortSignal,
-    sent: Outgoing["headers"] = {},
+    requestHeaders: OutgoingRequest["headers"] = {},
   ): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly headers: Headers }> {
-    const request = { deadlineMs: STREAM_DEADLINE_MS, signal, headers: sent, reads: "stream" } as const;
+    const request = {
+      deadlineMs: STREAM_DEADLINE_MS,
+      signal,
+      headers: requestHeaders,
+      reads: "stream",
+    } as const;
     const { stream, headers } = await this.#send("GET", path, request);
     if (stream === undefined) throw new CliError(EXIT.failed, "the answer has no body");
     return { body: stream, headers };
@@ -130,15 +135,15 @@ export class ApiClient {
   async #send(
     method: string,
     path: string,
-    request: Outgoing,
-    patience = new Patience(AWAY_MS),
+    request: OutgoingRequest,
+    retryTimer = new RetryWindow(STARTING_RETRY_MS_MAX),
   ): Promise<HttpAnswer> {
     const failures: string[] = [];
     let isAllUntrusted = true;
-    let away: CliError | null = null;
+    let startingError: CliError | null = null;
     let mayHaveArrived = false;
     for (const target of this.#connection.targets) {
-      const answer = unlessRedirected(await this.#ask(target, method, path, request));
+      const answer = unlessRedirected(await this.#sendTo(target, method, path, request));
       if (!answer.ok) {
         const { kind, cause, why } = answer.error;
         request.signal?.throwIfAborted();
@@ -162,8 +167,8 @@ export class ApiClient {
         failures.push(`${targetName(target)}: ${problem.message}`);
         break;
       }
-      if (!isAway(answer.value)) throw problem;
-      away ??= problem;
+      if (!isTemporaryRefusal(answer.value)) throw problem;
+      startingError ??= problem;
     }
     if (mayHaveArrived) {
       throw new CliError(
@@ -172,10 +177,10 @@ export class ApiClient {
         "It may have happened, or may still happen. Check 'guacamole status' and 'guacamole operation list' before you repeat it.",
       );
     }
-    if (away !== null) {
-      const isOver = request.signal?.aborted === true || !(await patience.wait());
-      if (isOver) throw away;
-      return this.#send(method, path, request, patience);
+    if (startingError !== null) {
+      const shouldGiveUp = request.signal?.aborted === true || !(await retryTimer.wait());
+      if (shouldGiveUp) throw startingError;
+      return this.#send(method, path, request, retryTimer);
     }
     throw new CliError(
       EXIT.unreachable,
@@ -186,15 +191,21 @@ export class ApiClient {
     );
   }
 
-  #ask(
+  #sendTo(
     target: Target,
     method: string,
     path: string,
-    request: Outgoing,
+    request: OutgoingRequest,
   ): Promise<Result<HttpAnswer, HttpFailure>> {
     const { token } = this.#connection;
     const headers = { ...request.headers, ...(token === null ? {} : { authorization: `Bearer ${token}` }) };
-    const common = { reads: BYTES_MAX, ...request, method, headers, reusesConnection: true } as const;
+    const common = {
+      reads: RESPONSE_BYTES_MAX,
+      ...request,
+      method,
+      headers,
+      reusesConnection: true,
+    } as const;
     if (target.kind === "unix")
       return http({ ...common, url: `http://localhost${path}`, route: { unixSocket: target.path } });
     const tls = { ...(target.caPem === null ? {} : { ca: target.caPem }), ...target.shown };
@@ -202,7 +213,7 @@ export class ApiClient {
   }
 }
 
-interface Outgoing extends Pick<HttpRequest, "deadlineMs" | "body" | "headers" | "signal" | "reads"> {
+interface OutgoingRequest extends Pick<HttpRequest, "deadlineMs" | "body" | "headers" | "signal" | "reads"> {
   readonly isRepeatable?: boolean;
 }
 
@@ -217,28 +228,31 @@ function unlessRedirected(answer: Result<HttpAnswer, HttpFailure>): Result<HttpA
 }
 
 function explainProblem({ status, text }: HttpAnswer): CliError {
-  const said = jsonObjectIn<ProblemDocument>(text);
-  const problem = said !== null && "code" in said && "detail" in said ? said : null;
+  const document = parseJsonObject<ProblemDocument>(text);
+  const problem = document !== null && "code" in document && "detail" in document ? document : null;
   const exitCode = exitCodeOf(status);
   // The runtime rejects a request that is far too large with status 413, and without a problem document.
   if (problem === null && status === 413)
     return new CliError(exitCode, "The request is too large for a member (HTTP 413); nothing was changed.");
   if (problem === null)
     return new CliError(exitCode, `Something other than guacamole answered, with HTTP status ${status}.`);
-  return new CliError(exitCode, problem.detail, problem.hint ?? null, problem, otherFaults(problem));
+  return new CliError(exitCode, problem.detail, problem.hint ?? null, problem, otherErrorsOf(problem));
 }
 
 /** The maximum number of further errors that are printed, so that they fit on a terminal. */
-const FAULTS_SHOWN = 20;
+const ERRORS_SHOWN_MAX = 20;
 
 /**
  * Returns one line for each validation error after the first. The problem's message has only the first error
  * and the number of the others, but correcting a file takes all of them.
  */
-function otherFaults({ errors = [] }: ProblemDocument): readonly string[] {
+function otherErrorsOf({ errors = [] }: ProblemDocument): readonly string[] {
   const others = errors.slice(1).map(({ field, message }) => `${field}: ${message}`);
-  const hidden = others.length - FAULTS_SHOWN;
-  return [...others.slice(0, FAULTS_SHOWN), ...(hidden > 0 ? [`and ${hidden} more: --output json`] : [])];
+  const hiddenCount = others.length - ERRORS_SHOWN_MAX;
+  return [
+    ...others.slice(0, ERRORS_SHOWN_MAX),
+    ...(hiddenCount > 0 ? [`and ${hiddenCount} more: --output json`] : []),
+  ];
 }
 
 /** Parses the JSON of a response. @throws {CliError} if the response is not JSON, or is nested too deeply. */
@@ -246,7 +260,7 @@ function readAnswer<T>({ text }: HttpAnswer): T {
   try {
     return parseJson(text) as T;
   } catch (error) {
-    const why = error instanceof TooDeepError ? TOO_DEEP : "is not JSON";
+    const why = error instanceof TooDeepError ? TOO_DEEP_MESSAGE : "is not JSON";
     throw new CliError(EXIT.failed, `The answer ${why}.`, "Is this the address of guacamole's API?");
   }
 }

@@ -4,13 +4,13 @@
  */
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { hiddenCharacter, plainValue } from "../../base/plain-text.ts";
+import { describeHiddenCharacter, plainValue } from "../../base/plain-text.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { readCertificates, readText } from "./read-text.ts";
 
 /** The keys of an entry in clusters.toml, each with the command-line option for which it provides a value. */
-const KEYS = {
+const OPTIONS_BY_KEY = {
   endpoint: "endpoint",
   token: "token",
   ca: "ca",
@@ -27,7 +27,7 @@ interface NamedCluster {
   readonly clientKey?: string;
 }
 
-const FILES: ReadonlySet<string> = new Set(["ca", "client-cert", "client-key"]);
+const PATH_KEYS: ReadonlySet<string> = new Set(["ca", "client-cert", "client-key"]);
 
 /** A Unix socket, or an HTTPS address with the CA to trust. */
 export type Target =
@@ -59,43 +59,46 @@ export interface ConnectionOptions {
   readonly config?: string | undefined;
 }
 
-const USUAL_SOCKETS = ["/run/guacamole/api.sock", "/var/lib/guacamole/api.sock"] as const;
+const DEFAULT_SOCKETS = ["/run/guacamole/api.sock", "/var/lib/guacamole/api.sock"] as const;
 
 /**
  * Chooses the members to connect to: `--endpoint`, or else a socket on this host.
  *
  * @throws {CliError} for an endpoint, a CA file or a configuration that cannot be used.
  */
-export async function resolveConnection(ports: CliPorts, given: ConnectionOptions): Promise<Connection> {
-  const env = plainEnvironment(ports.env);
-  const options = await withCluster(ports, given, env["GUACAMOLE_CLUSTER"]);
+export async function resolveConnection(
+  ports: CliPorts,
+  givenOptions: ConnectionOptions,
+): Promise<Connection> {
+  const env = trimmedEnvironment(ports.env);
+  const options = await withCluster(ports, givenOptions, env["GUACAMOLE_CLUSTER"]);
   const givenToken = options.token ?? env["GUACAMOLE_TOKEN"];
   const token = givenToken === undefined ? null : plainToken(givenToken);
   const reason = env["GUACAMOLE_REASON"]?.trim() ?? "";
-  const asked = { token, ...(reason === "" ? {} : { reason }) };
-  const isSocketMeant = options.socket !== undefined || options.config !== undefined;
-  const fromEnv = isSocketMeant
+  const tokenAndReason = { token, ...(reason === "" ? {} : { reason }) };
+  const isSocketRequested = options.socket !== undefined || options.config !== undefined;
+  const fromEnv = isSocketRequested
     ? []
     : (env["GUACAMOLE_ENDPOINT"] ?? "").split(",").filter((each) => each.trim() !== "");
   const endpoints = options.endpoint ?? fromEnv;
   if (endpoints.length > 0) {
     const caPath = options.ca ?? env["GUACAMOLE_CA"];
     const caPem = caPath === undefined ? null : await readCertificates(caPath);
-    const shown = await clientCertificate(
+    const certificate = await clientCertificate(
       options.clientCert ?? env["GUACAMOLE_CLIENT_CERTIFICATE"],
       options.clientKey ?? env["GUACAMOLE_CLIENT_KEY"],
     );
     return {
-      ...asked,
+      ...tokenAndReason,
       targets: endpoints.map((each) => ({
         kind: "https",
         origin: parseEndpoint(each),
         caPem,
-        ...(shown === null ? {} : { shown }),
+        ...(certificate === null ? {} : { shown: certificate }),
       })),
     };
   }
-  return { ...asked, targets: [{ kind: "unix", path: await findSocket(ports, options) }] };
+  return { ...tokenAndReason, targets: [{ kind: "unix", path: await findSocket(ports, options) }] };
 }
 
 /**
@@ -105,13 +108,13 @@ export async function resolveConnection(ports: CliPorts, given: ConnectionOption
 async function withCluster(
   ports: CliPorts,
   options: ConnectionOptions,
-  usual: string | undefined,
+  clusterFromEnv: string | undefined,
 ): Promise<ConnectionOptions> {
-  const isSocketMeant = options.socket !== undefined || options.config !== undefined;
-  if (options.cluster !== undefined && isSocketMeant)
+  const isSocketRequested = options.socket !== undefined || options.config !== undefined;
+  if (options.cluster !== undefined && isSocketRequested)
     throw new CliError(EXIT.usage, "--cluster cannot be combined with --socket or --config");
-  const isElsewhere = isSocketMeant || options.endpoint !== undefined;
-  const name = options.cluster ?? (isElsewhere || usual === "" ? undefined : usual);
+  const hasExplicitTarget = isSocketRequested || options.endpoint !== undefined;
+  const name = options.cluster ?? (hasExplicitTarget || clusterFromEnv === "" ? undefined : clusterFromEnv);
   if (name === undefined) return options;
   const defined = Object.entries(options).filter(([, value]) => value !== undefined);
   return { ...(await namedCluster(ports, name)), ...Object.fromEntries(defined) };
@@ -128,19 +131,19 @@ export async function findSocket(ports: CliPorts, options: ConnectionOptions): P
     if (!path.ok) throw new CliError(EXIT.usage, path.error);
     return path.value;
   }
-  const fromEnv = plainEnvironment(ports.env)["GUACAMOLE_SOCKET"];
+  const fromEnv = trimmedEnvironment(ports.env)["GUACAMOLE_SOCKET"];
   if (fromEnv !== undefined && fromEnv !== "") return fromEnv;
-  const [first] = USUAL_SOCKETS;
-  return USUAL_SOCKETS.find((path) => existsSync(path)) ?? first;
+  const [first] = DEFAULT_SOCKETS;
+  return DEFAULT_SOCKETS.find((path) => existsSync(path)) ?? first;
 }
 
 /**
  * Returns the GUACAMOLE_* variables without surrounding whitespace, such as the line ends that an environment
  * file from Windows adds.
  */
-function plainEnvironment(env: CliPorts["env"]): CliPorts["env"] {
-  const ours = Object.entries(env).filter(([name]) => name.startsWith("GUACAMOLE_"));
-  return Object.fromEntries(ours.map(([name, text]) => [name, text && plainValue(text)]));
+function trimmedEnvironment(env: CliPorts["env"]): CliPorts["env"] {
+  const guacamoleVariables = Object.entries(env).filter(([name]) => name.startsWith("GUACAMOLE_"));
+  return Object.fromEntries(guacamoleVariables.map(([name, text]) => [name, text && plainValue(text)]));
 }
 
 /**
@@ -149,12 +152,12 @@ function plainEnvironment(env: CliPorts["env"]): CliPorts["env"] {
  */
 export function plainToken(text: string): string {
   const token = plainValue(text);
-  const strange = /[^\x21-\x7e]/u.exec(token);
-  if (strange === null) return token;
-  const what = hiddenCharacter(strange[0]) ?? `'${strange[0]}'`;
+  const invalidCharacter = /[^\x21-\x7e]/u.exec(token);
+  if (invalidCharacter === null) return token;
+  const what = describeHiddenCharacter(invalidCharacter[0]) ?? `'${invalidCharacter[0]}'`;
   throw new CliError(
     EXIT.usage,
-    `character ${strange.index + 1} of the token is ${what}, which no token contains`,
+    `character ${invalidCharacter.index + 1} of the token is ${what}, which no token contains`,
     "Copy the token again.",
   );
 }
@@ -180,12 +183,12 @@ async function clientCertificate(
 export function parseEndpoint(typed: string): string {
   const text = plainValue(typed);
   const withScheme = text.includes("://") ? text : `https://${text}`;
-  const bad = () =>
+  const invalidEndpoint = () =>
     new CliError(EXIT.usage, `'${text}' is not an endpoint, like 10.0.0.1:8008 or https://m1.example:8008`);
-  if (!URL.canParse(withScheme)) throw bad();
+  if (!URL.canParse(withScheme)) throw invalidEndpoint();
   const url = new URL(withScheme);
   if (url.protocol !== "https:" || url.pathname !== "/" || url.search !== "" || url.username !== "")
-    throw bad();
+    throw invalidEndpoint();
   const isPortGiven = /:[0-9]+\/?$/.test(withScheme);
   return `https://${url.hostname}:${isPortGiven ? url.port || "443" : "8008"}`;
 }
@@ -204,19 +207,22 @@ export async function namedCluster(ports: CliPorts, name: string): Promise<Named
   if (!read.ok)
     throw new CliError(EXIT.usage, read.error, "See 'All clusters in one file' in docs/daily-work.md.");
   const { path, clusters } = read.value;
-  const found = clusters[name];
-  if (typeof found !== "object" || found === null) {
+  const entry = clusters[name];
+  if (typeof entry !== "object" || entry === null) {
     const names = Object.keys(clusters);
     const others = names.length === 0 ? "The file has none." : `The file has ${names.join(", ")}.`;
     throw new CliError(EXIT.usage, `${path} has no cluster '${name}'`, others);
   }
-  const options = Object.entries(found).map(([key, value]) => {
+  const options = Object.entries(entry).map(([key, value]) => {
     const texts = key === "endpoint" && Array.isArray(value) ? value : [value];
-    const fault = faultIn(key, texts);
+    const fault = whyInvalidEntry(key, texts);
     if (fault !== null) throw new CliError(EXIT.usage, `${path}: ${key} of [${name}] ${fault}`);
     // Paths are relative to the directory of clusters.toml, not to the working directory.
-    const plain = FILES.has(key) ? resolve(dirname(path), String(value)) : value;
-    return [KEYS[key as keyof typeof KEYS], key === "endpoint" ? texts : plain] as const;
+    const resolvedValue = PATH_KEYS.has(key) ? resolve(dirname(path), String(value)) : value;
+    return [
+      OPTIONS_BY_KEY[key as keyof typeof OPTIONS_BY_KEY],
+      key === "endpoint" ? texts : resolvedValue,
+    ] as const;
   });
   const { endpoint, ...others }: Partial<NamedCluster> = Object.fromEntries(options);
   if (endpoint === undefined || endpoint.length === 0)
@@ -229,7 +235,7 @@ export async function namedCluster(ports: CliPorts, name: string): Promise<Named
 }
 
 /** Returns what is wrong with a key of an entry or with its values, or null if they are valid. */
-function faultIn(key: string, texts: readonly unknown[]): string | null {
-  if (!(key in KEYS)) return `is unknown: the keys are ${Object.keys(KEYS).join(", ")}`;
+function whyInvalidEntry(key: string, texts: readonly unknown[]): string | null {
+  if (!(key in OPTIONS_BY_KEY)) return `is unknown: the keys are ${Object.keys(OPTIONS_BY_KEY).join(", ")}`;
   return texts.every((each) => typeof each === "string" && each !== "") ? null : "must be text";
 }

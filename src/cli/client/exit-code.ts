@@ -22,17 +22,17 @@ export class CliError extends Error {
   /** The API's problem document, or null if the error has none. */
   readonly problem: ProblemDocument | null;
   /** Further error messages, one line each. The first error is in `message`. */
-  readonly others: readonly string[];
+  readonly furtherErrors: readonly string[];
 
   constructor(
     exitCode: ExitCode,
     message: string,
     hint: string | null = null,
     problem: ProblemDocument | null = null,
-    others: readonly string[] = [],
+    furtherErrors: readonly string[] = [],
   ) {
     super(shortened(message));
-    this.others = others;
+    this.furtherErrors = furtherErrors;
     this.exitCode = exitCode;
     this.hint = hint === null ? null : shortened(hint);
     this.problem = problem;

@@ -13,7 +13,7 @@ const POLL_MS = 250;
  * How long the command keeps polling while no member is reachable. This is longer than an election or the
  * restart of a member takes.
  */
-const SILENCE_MS_MAX = 30_000;
+const UNREACHABLE_MS_MAX = 30_000;
 
 /**
  * Polls an operation until it finishes, and prints its progress: on a terminal with a status line that is
@@ -25,30 +25,31 @@ const SILENCE_MS_MAX = 30_000;
 export async function followOperation(
   ports: CliPorts,
   client: Client,
-  first: OperationDocument,
+  initial: OperationDocument,
 ): Promise<OperationDocument> {
   const progress = createProgress(ports);
-  let operation = first;
-  let silentSinceMs: number | null = null;
+  let operation = initial;
+  let unreachableSinceMs: number | null = null;
   while (true) {
     progress.show(operation);
     if (operation.status !== "running") break;
-    if (!(await pause(ports, POLL_MS))) throw stopped(operation, "interrupted");
+    if (!(await pause(ports, POLL_MS))) throw stoppedFollowingError(operation, "interrupted");
     try {
       operation = await client.get("/v1/operations/:id", { params: { id: operation.id } });
-      silentSinceMs = null;
+      unreachableSinceMs = null;
     } catch (error) {
       if (!(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
-      silentSinceMs ??= ports.clock.nowMs();
-      if (ports.clock.nowMs() - silentSinceMs > SILENCE_MS_MAX) throw stopped(operation, error.message);
+      unreachableSinceMs ??= ports.clock.nowMs();
+      if (ports.clock.nowMs() - unreachableSinceMs > UNREACHABLE_MS_MAX)
+        throw stoppedFollowingError(operation, error.message);
     }
   }
   progress.end();
   if (operation.status === "failed") {
-    const last = operation.log.at(-1)?.message ?? operation.phase;
+    const lastMessage = operation.log.at(-1)?.message ?? operation.phase;
     throw new CliError(
       EXIT.failed,
-      `The ${nameOfOperation(operation)} failed: ${last}`,
+      `The ${nameOfOperation(operation)} failed: ${lastMessage}`,
       `'guacamole operation show ${operation.id}' has its log.`,
     );
   }
@@ -59,17 +60,22 @@ export async function followOperation(
 export async function finishOperation(
   ports: CliPorts,
   client: Client,
-  begun: OperationDocument,
+  started: OperationDocument,
   options: WaitOptions,
 ): Promise<void> {
-  if (!options.wait) return printResult(ports, options.output, begun, renderOperation);
-  const ended = await followOperation(ports, client, begun);
+  if (!options.wait) return printResult(ports, options.output, started, renderOperation);
+  const finished = await followOperation(ports, client, started);
   // Only the answer that starts an operation reports its impact (`price`), so the field is copied from that
   // answer.
-  printResult(ports, options.output, { ...ended, price: begun.price }, () => `${resultOfOperation(ended)}\n`);
+  printResult(
+    ports,
+    options.output,
+    { ...finished, price: started.price },
+    () => `${resultOfOperation(finished)}\n`,
+  );
 }
 
-function stopped(operation: OperationDocument, reason: string): CliError {
+function stoppedFollowingError(operation: OperationDocument, reason: string): CliError {
   return new CliError(
     EXIT.unknown,
     `The ${nameOfOperation(operation)} continues, but this command no longer follows it (${reason}).`,
@@ -81,14 +87,14 @@ const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", 
 const CLEAR_LINE = "\r\u001b[K";
 
 function createProgress({ terminal }: CliPorts): { show(operation: OperationDocument): void; end(): void } {
-  let shown = 0;
+  let printedLineCount = 0;
   let frame = 0;
   let lastLine = "";
   const showLog = (operation: OperationDocument) => {
-    const news = operation.log.slice(shown);
-    for (const { message } of news) terminal.err(`${message}\n`);
-    shown = operation.log.length;
-    return news.length > 0;
+    const newLines = operation.log.slice(printedLineCount);
+    for (const { message } of newLines) terminal.err(`${message}\n`);
+    printedLineCount = operation.log.length;
+    return newLines.length > 0;
   };
   if (terminal.isInteractive) {
     return {
@@ -106,9 +112,9 @@ function createProgress({ terminal }: CliPorts): { show(operation: OperationDocu
     show(operation) {
       // A new line in the operation's log is more precise than the phase, so the phase is printed only if the
       // log has no new line.
-      const hasNews = showLog(operation);
+      const hasNewLines = showLog(operation);
       const line = operation.status === "running" ? operation.phase : lastLine;
-      if (line !== lastLine && !hasNews) terminal.err(`${line}\n`);
+      if (line !== lastLine && !hasNewLines) terminal.err(`${line}\n`);
       lastLine = line;
     },
     end() {

@@ -29,7 +29,7 @@ export interface CliPorts {
    * Queues text for standard error, which is printed only if the command succeeds. `runCommandLine` supplies
    * the callback.
    */
-  readonly tellOnSuccess?: (words: string) => void;
+  readonly printOnSuccess?: (text: string) => void;
   /** Returns a new UUID, for an Idempotency-Key. */
   newId(): string;
   /** Reads a member's configuration file, and returns the path of the API's Unix socket. */
@@ -56,12 +56,12 @@ export interface CliPorts {
   edit(text: string): Promise<string | null>;
   /**
    * Creates a certificate signing request.
-   * @param presentKeyPem the existing private key, or null to generate a new key.
+   * @param existingKeyPem the existing private key, or null to generate a new key.
    * @throws if the key is invalid.
    */
   certificateRequest(
     commonName: string,
-    presentKeyPem: string | null,
+    existingKeyPem: string | null,
   ): Promise<{ readonly privateKeyPem: string; readonly csrPem: string }>;
   /** The tools of `guacamole recover`, which work on this host's files without a running member. */
   readonly recover: RecoverPorts;
@@ -85,7 +85,7 @@ export interface CliPorts {
   /** The orderly shutdown of this host. `cancel` returns whether a shutdown had been started. */
   readonly shutdown: {
     run(request: ShutdownRequest): Promise<ShutdownOutcome>;
-    cancel(host: HostToEnd): Promise<Result<boolean, string>>;
+    cancel(host: ShutdownTarget): Promise<Result<boolean, string>>;
   };
   /** This method and the next three resolve with the process's exit code. */
   accessLocally(options: LocalAccessOptions): Promise<number>;
@@ -113,14 +113,14 @@ export interface LocalAccessOptions {
   readonly arguments: readonly string[];
 }
 
-export interface HostToEnd {
+export interface ShutdownTarget {
   /** The configuration file, or null for the default one. */
   readonly configPath: string | null;
   /** The path of the supervisor's socket. If null, the path is taken from the configuration. */
   readonly supervisorSocket: string | null;
 }
 
-export interface ShutdownRequest extends HostToEnd {
+export interface ShutdownRequest extends ShutdownTarget {
   readonly withinMs: number;
   /**
    * The time limit for running transactions. If undefined, the supervisor derives the limit from `withinMs`.
@@ -129,7 +129,7 @@ export interface ShutdownRequest extends HostToEnd {
   /** Whether the member and the supervisor are stopped, too (`--final`). */
   readonly isFinal: boolean;
   /** Called with each progress message, which says what the shutdown is waiting for. */
-  readonly tell: (sentence: string) => void;
+  readonly onProgress: (sentence: string) => void;
 }
 
 /**

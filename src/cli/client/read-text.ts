@@ -13,7 +13,7 @@ import { CliError, EXIT } from "./exit-code.ts";
  */
 export const TEXT_BYTES_MAX = 1024 * 1024;
 
-const PIPE = "standard input";
+const STDIN_NAME = "standard input";
 const CHUNK_BYTES = 64 * 1024;
 
 /**
@@ -21,12 +21,12 @@ const CHUNK_BYTES = 64 * 1024;
  */
 export function readTextFile(path: string, bytesMax = TEXT_BYTES_MAX): Result<string, string> {
   const bytes = readBytes(path, bytesMax);
-  return bytes.ok ? decoded(bytes.value, path) : bytes;
+  return bytes.ok ? decodeInput(bytes.value, path) : bytes;
 }
 
 /** Reads a file, or standard input for '-'. @throws {CliError} */
 export async function readText(file: string, bytesMax = TEXT_BYTES_MAX): Promise<string> {
-  const text = file === "-" ? await readPipe(bytesMax) : readTextFile(file, bytesMax);
+  const text = file === "-" ? await readStdin(bytesMax) : readTextFile(file, bytesMax);
   if (!text.ok) throw new CliError(EXIT.usage, text.error);
   return text.value;
 }
@@ -48,18 +48,18 @@ export async function readPipedLine(): Promise<string> {
 
 /** Returns the name by which messages refer to the file. */
 export function nameOfFile(file: string): string {
-  return file === "-" ? PIPE : file;
+  return file === "-" ? STDIN_NAME : file;
 }
 
-async function readPipe(bytesMax: number): Promise<Result<string, string>> {
+async function readStdin(bytesMax: number): Promise<Result<string, string>> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of Bun.stdin.stream()) {
     chunks.push(chunk);
     length += chunk.length;
-    if (length > bytesMax) return err(tooLarge(PIPE, bytesMax));
+    if (length > bytesMax) return err(describeTooLarge(STDIN_NAME, bytesMax));
   }
-  return decoded(Buffer.concat(chunks), PIPE);
+  return decodeInput(Buffer.concat(chunks), STDIN_NAME);
 }
 
 /** Reads a file in chunks, because the size of a pipe or device is not known in advance. */
@@ -74,7 +74,7 @@ function readBytes(path: string, bytesMax: number): Result<Uint8Array, string> {
       if (count === 0) return ok(Buffer.concat(chunks));
       chunks.push(chunk.subarray(0, count));
       length += count;
-      if (length > bytesMax) return err(tooLarge(path, bytesMax));
+      if (length > bytesMax) return err(describeTooLarge(path, bytesMax));
     }
   } catch (error) {
     return err(`${path} cannot be read: ${messageOf(error)}`);
@@ -83,11 +83,11 @@ function readBytes(path: string, bytesMax: number): Result<Uint8Array, string> {
   }
 }
 
-function decoded(bytes: Uint8Array, name: string): Result<string, string> {
+function decodeInput(bytes: Uint8Array, name: string): Result<string, string> {
   const text = decodeText(bytes);
   return text.ok ? text : err(`${name} ${text.error}`);
 }
 
-function tooLarge(name: string, bytesMax: number): string {
+function describeTooLarge(name: string, bytesMax: number): string {
   return `${name} is larger than ${bytesMax / 1024 / 1024} MiB, which is the limit`;
 }

@@ -6,10 +6,10 @@ import { withoutControls } from "./render-table.ts";
 
 /** Renders an operation with its log. */
 export function renderOperation(operation: OperationDocument): string {
-  const head = `${operation.kind} of ${operation.member}: ${operation.status}, ${operation.phase} (operation ${operation.id}, by ${operation.by})`;
+  const headline = `${operation.kind} of ${operation.member}: ${operation.status}, ${operation.phase} (operation ${operation.id}, by ${operation.by})`;
   const log = operation.log.map(({ at, message }) => `  ${at}  ${message}`);
   const members = (operation.restart?.members ?? []).map(({ member, state }) => `  ${member}: ${state}`);
-  return `${[head, ...log, ...members].map(withoutControls).join("\n")}\n`;
+  return `${[headline, ...log, ...members].map(withoutControls).join("\n")}\n`;
 }
 
 /** Renders the current step of an operation in one line. */

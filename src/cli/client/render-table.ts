@@ -1,6 +1,6 @@
 import Table from "cli-table3";
 
-const PLAIN = {
+const NO_BORDERS = {
   top: "",
   "top-mid": "",
   "top-left": "",
@@ -22,10 +22,10 @@ const PLAIN = {
  * Renders a table without borders, which `awk` can read, too. The text ends with a line break, and no line
  * has trailing spaces.
  */
-export function renderTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+export function renderTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
   const table = new Table({
-    head: head.map((each) => each.toUpperCase()),
-    chars: PLAIN,
+    head: headers.map((each) => each.toUpperCase()),
+    chars: NO_BORDERS,
     style: { head: [], border: [], "padding-left": 0, "padding-right": 0, compact: true },
   });
   table.push(...rows.map((row) => row.map(withoutControls)));
@@ -41,7 +41,7 @@ export interface Column<Row> {
   readonly head: string;
   readonly text: (row: Row) => string;
   /** Columns are omitted in descending order of this number. If absent, the column is never omitted. */
-  readonly leftOut?: number;
+  readonly omitRank?: number;
 }
 
 /**
@@ -49,32 +49,32 @@ export interface Column<Row> {
  * note below the table names the omitted columns.
  *
  * @param widthMax the terminal's width in columns. Null means no limit, for files and programs.
- * @param where the command or option that shows all columns. It completes the sentence "To see them: …".
+ * @param howToSeeAll the command or option that shows all columns. It completes the sentence "To see them: …".
  */
-export function renderFitting<Row>(
+export function renderFittingTable<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
   widthMax: number | null,
-  where: string,
+  howToSeeAll: string,
 ): string {
-  let shown = columns;
+  let visibleColumns = columns;
   const render = () =>
     renderTable(
-      shown.map(({ head }) => head),
-      rows.map((row) => shown.map(({ text }) => text(row))),
+      visibleColumns.map(({ head }) => head),
+      rows.map((row) => visibleColumns.map(({ text }) => text(row))),
     );
   let table = render();
   while (widthMax !== null && widthOf(table) > widthMax) {
-    const [next] = shown
-      .filter(({ leftOut }) => leftOut !== undefined)
-      .toSorted((a, b) => (b.leftOut ?? 0) - (a.leftOut ?? 0));
-    if (next === undefined) break;
-    shown = shown.filter((column) => column !== next);
+    const [columnToOmit] = visibleColumns
+      .filter(({ omitRank }) => omitRank !== undefined)
+      .toSorted((a, b) => (b.omitRank ?? 0) - (a.omitRank ?? 0));
+    if (columnToOmit === undefined) break;
+    visibleColumns = visibleColumns.filter((column) => column !== columnToOmit);
     table = render();
   }
-  const missing = columns.filter((column) => !shown.includes(column)).map(({ head }) => head);
-  if (missing.length === 0) return table;
-  return `${table}\nThe terminal is too narrow for: ${missing.join(", ")}.\nTo see them: ${where}.\n`;
+  const omittedHeaders = columns.filter((column) => !visibleColumns.includes(column)).map(({ head }) => head);
+  if (omittedHeaders.length === 0) return table;
+  return `${table}\nThe terminal is too narrow for: ${omittedHeaders.join(", ")}.\nTo see them: ${howToSeeAll}.\n`;
 }
 
 /** Returns the width of the longest line, in terminal columns. */

@@ -11,11 +11,11 @@ export async function* readServerSentEvents(
   stream: ReadableStream<Uint8Array>,
 ): AsyncGenerator<ServerSentEvent> {
   const decoder = new TextDecoder();
-  let rest = "";
+  let unparsed = "";
   for await (const chunk of stream) {
-    rest += decoder.decode(chunk, { stream: true });
-    const blocks = rest.split("\n\n");
-    rest = blocks.pop() ?? "";
+    unparsed += decoder.decode(chunk, { stream: true });
+    const blocks = unparsed.split("\n\n");
+    unparsed = blocks.pop() ?? "";
     for (const block of blocks) {
       const event = parseBlock(block);
       if (event !== null) yield event;

@@ -20,14 +20,14 @@ import { readServerSentEvents } from "./server-sent-events.ts";
  * The deadline for a slow request, such as a change that every member's PostgreSQL validates before it is
  * committed.
  */
-export const TRIAL_DEADLINE_MS = 45_000;
+export const VALIDATION_DEADLINE_MS = 45_000;
 
 type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 type Path<M extends Method, Route = keyof Contracts> = Route extends `${M} ${infer P}` ? P : never;
 type ContractOf<M extends Method, P extends string> = Contracts[`${M} ${P}` & keyof Contracts];
 type Answer<M extends Method, P extends string> = Promise<ContractOf<M, P>["answer"]>;
 
-interface Write {
+interface WriteFields {
   /** The generation of the spec on which the change is based. It is sent as `If-Match`. */
   readonly ifMatch?: number | undefined;
   /**
@@ -42,18 +42,20 @@ interface Write {
  * the endpoint takes no key, a retry could take effect twice, for example by creating a second token, so the
  * caller has to pass `takesKey: false`.
  */
-type Key<TakesKey> = TakesKey extends true ? { readonly takesKey?: never } : { readonly takesKey: false };
+type KeyOption<TakesKey> = TakesKey extends true
+  ? { readonly takesKey?: never }
+  : { readonly takesKey: false };
 
 type Request<M extends Method, C extends Contract> = RequestParts<C> & {
   readonly deadlineMs?: number;
-} & (M extends "GET" ? unknown : Write & Key<C["takesKey"]>);
+} & (M extends "GET" ? unknown : WriteFields & KeyOption<C["takesKey"]>);
 
 /** The arguments after the path. The request may be omitted if it has no required field. */
 type Arguments<M extends Method, P extends string, R = Request<M, ContractOf<M, P>>> = NoInfer<
   Record<never, never> extends R ? [request?: R] : [request: R]
 >;
 
-interface AnyRequest extends Write, AnyParts {
+interface AnyRequest extends WriteFields, AnyParts {
   readonly deadlineMs?: number;
   readonly takesKey?: false;
 }
@@ -66,7 +68,7 @@ interface AnyRequest extends Write, AnyParts {
  *
  * @throws {CliError}
  */
-export type AskOfEnds = (
+export type ProtectionPrompt = (
   send: (keepsProtections: boolean) => Promise<unknown>,
   confirm: (subjects: Protection[]) => Promise<unknown>,
 ) => Promise<unknown>;
@@ -80,14 +82,19 @@ export class Client {
   readonly transport: ApiClient;
   readonly #newKey: () => string;
   readonly #interrupted: AbortSignal | undefined;
-  readonly #askOfEnds: AskOfEnds | undefined;
+  readonly #protectionPrompt: ProtectionPrompt | undefined;
 
   /**
    * @param interrupted is aborted by Ctrl-C. After that no further write is sent, no matter which wait was
    * interrupted.
    */
-  constructor(transport: ApiClient, newKey: () => string, interrupted?: AbortSignal, askOfEnds?: AskOfEnds) {
-    this.#askOfEnds = askOfEnds;
+  constructor(
+    transport: ApiClient,
+    newKey: () => string,
+    interrupted?: AbortSignal,
+    protectionPrompt?: ProtectionPrompt,
+  ) {
+    this.#protectionPrompt = protectionPrompt;
     this.#interrupted = interrupted;
     this.transport = transport;
     this.#newKey = newKey;
@@ -134,8 +141,8 @@ export class Client {
   }
 
   #write(request: AnyRequest, send: (options: WriteOptions) => Promise<unknown>): Promise<unknown> {
-    if (this.#askOfEnds === undefined) return send(this.#optionsOf(request));
-    return this.#askOfEnds(
+    if (this.#protectionPrompt === undefined) return send(this.#optionsOf(request));
+    return this.#protectionPrompt(
       (keepsProtections) => send({ ...this.#optionsOf(request), keepsProtections }),
       (subjects) => this.post("/v1/confirmations", { body: { subjects }, reason: request.reason }),
     );

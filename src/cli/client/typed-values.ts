@@ -10,7 +10,7 @@ import { CliError, EXIT } from "./exit-code.ts";
  * @throws {InvalidArgumentError}
  */
 export function seconds(text: string): number {
-  const durationMs = orInvalid(parseDuration(text));
+  const durationMs = requireValid(parseDuration(text));
   if (durationMs % 1_000 !== 0) throw new InvalidArgumentError("Must be whole seconds.");
   return durationMs / 1_000;
 }
@@ -20,12 +20,12 @@ export function seconds(text: string): number {
  * unit.
  * @throws {InvalidArgumentError}
  */
-export function secondsOrCount(text: string): number {
+export function secondsWithOptionalUnit(text: string): number {
   return /^\d{1,7}$/.test(text) ? Number(text) : seconds(text);
 }
 
 /** The smallest positive number without a unit that is accepted as milliseconds, as in release 0.2.0. */
-const PLAINLY_MS = 500;
+const UNITLESS_MS_MIN = 500;
 
 /**
  * Parses a duration into milliseconds. A number without a unit means milliseconds, but a small positive
@@ -34,16 +34,16 @@ const PLAINLY_MS = 500;
  * @throws {InvalidArgumentError}
  */
 export function milliseconds(text: string): number {
-  const plain = text.trim();
-  if (!/^\d{1,9}$/.test(plain)) return orInvalid(parseDuration(plain));
-  const count = Number(plain);
-  if (count === 0 || count >= PLAINLY_MS) return count;
+  const trimmed = text.trim();
+  if (!/^\d{1,9}$/.test(trimmed)) return requireValid(parseDuration(trimmed));
+  const count = Number(trimmed);
+  if (count === 0 || count >= UNITLESS_MS_MIN) return count;
   throw new InvalidArgumentError(`The unit is missing: ${count}s is in seconds, ${count}ms in milliseconds.`);
 }
 
 /** @throws {InvalidArgumentError} */
 export function bytes(text: string): number {
-  return orInvalid(parseByteSize(text));
+  return requireValid(parseByteSize(text));
 }
 
 /** @throws {InvalidArgumentError} */
@@ -56,7 +56,7 @@ export function wholeNumber(text: string): number {
  * Parses a positive integer, such as a generation of the spec or a number of versions.
  * @throws {InvalidArgumentError}
  */
-export function numberFromOne(text: string): number {
+export function positiveInteger(text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
   return value;
@@ -81,19 +81,19 @@ export function list(text: string): readonly string[] {
 export function pairs(
   texts: readonly string[] = [],
   separator = "=",
-  missing?: string,
+  defaultValue?: string,
 ): Readonly<Record<string, string>> {
   const entries = texts.map((text) => {
-    const at = text.indexOf(separator);
-    if (at === -1 && missing !== undefined) return [text, missing] as const;
-    if (at < 1) throw new CliError(EXIT.usage, `'${text}' is not name${separator}value`);
-    return [text.slice(0, at).trim(), text.slice(at + 1).trim()] as const;
+    const separatorIndex = text.indexOf(separator);
+    if (separatorIndex === -1 && defaultValue !== undefined) return [text, defaultValue] as const;
+    if (separatorIndex < 1) throw new CliError(EXIT.usage, `'${text}' is not name${separator}value`);
+    return [text.slice(0, separatorIndex).trim(), text.slice(separatorIndex + 1).trim()] as const;
   });
   return Object.fromEntries(entries);
 }
 
 /** Returns a record that maps each name to the same value. */
-export function each<T>(names: readonly string[] = [], value: T): Readonly<Record<string, T>> {
+export function mapNamesTo<T>(names: readonly string[] = [], value: T): Readonly<Record<string, T>> {
   return Object.fromEntries(names.map((name) => [name, value]));
 }
 
@@ -107,11 +107,11 @@ export function settings(
   reset: readonly string[] | undefined,
 ): Readonly<Record<string, string | null>> {
   const entries = Object.entries(pairs(set)).map(([name, value]) => [name.toLowerCase(), value] as const);
-  return { ...Object.fromEntries(entries), ...each(reset, null) };
+  return { ...Object.fromEntries(entries), ...mapNamesTo(reset, null) };
 }
 
 /** Returns the fields that the user has given, that is, without undefined values and empty records. */
-export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
+export function givenFields<T extends object>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
   const isGiven = (value: unknown) =>
     value !== undefined && !(value?.constructor === Object && Object.keys(value).length === 0);
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => isGiven(value))) as {
@@ -134,7 +134,7 @@ export function emptyAsNull(text: string | undefined): string | null | undefined
   return text === "" ? null : text;
 }
 
-function orInvalid<T>(parsed: Result<T, string>): T {
+function requireValid<T>(parsed: Result<T, string>): T {
   if (parsed.ok) return parsed.value;
   throw new InvalidArgumentError(`${parsed.error.charAt(0).toUpperCase()}${parsed.error.slice(1)}.`);
 }

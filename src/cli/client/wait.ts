@@ -4,7 +4,7 @@ import type { CliPorts } from "./ports.ts";
 const POLL_MS = 200;
 
 /** The help text that says when most commands return with `--no-wait`. */
-export const COMMITTED = "the change is committed";
+export const CHANGE_IS_COMMITTED = "the change is committed";
 
 /**
  * Adds the options `--wait`, which is the default, and `--no-wait`. `until` and `once` complete their help
@@ -19,16 +19,16 @@ export function withWait<Args extends unknown[], Options extends OptionValues>(
 }
 
 /**
- * Polls `read` until the answer is final, `msMax` has passed, or Ctrl-C is pressed. Returns the last answer
+ * Polls `read` until the answer is final, `timeoutMs` has passed, or Ctrl-C is pressed. Returns the last answer
  * in each case.
  */
 export async function waitUntil<T>(
   ports: CliPorts,
-  msMax: number,
+  timeoutMs: number,
   read: () => Promise<T>,
   isFinal: (answer: T) => boolean,
 ): Promise<T> {
-  const untilMs = ports.clock.nowMs() + msMax;
+  const untilMs = ports.clock.nowMs() + timeoutMs;
   while (true) {
     const answer = await read();
     if (isFinal(answer) || ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS))) return answer;

@@ -4,15 +4,15 @@ import { CliError, EXIT } from "./exit-code.ts";
  * Expands a prefix to the one id that starts with it. An operation is preferred to its steps, whose ids start
  * with the operation's id: a restart is preferred to its switchover.
  *
- * @param where the command that lists the ids.
+ * @param listCommand the command that lists the ids.
  * @throws {CliError} if no id matches, or more than one.
  */
-export function wholeId(typed: string, ids: readonly string[], where: string): string {
-  if (ids.includes(typed)) return typed;
-  const found = ids.filter((id) => id.startsWith(typed));
-  const meant = found.filter((id) => !found.some((other) => id.startsWith(`${other}-`)));
-  const [only] = meant;
-  if (meant.length === 1 && only !== undefined) return only;
-  const what = meant.length === 0 ? "No id begins" : `${meant.length} ids begin`;
-  throw new CliError(EXIT.refused, `${what} with '${typed}'.`, `See '${where}'.`);
+export function expandIdPrefix(prefix: string, ids: readonly string[], listCommand: string): string {
+  if (ids.includes(prefix)) return prefix;
+  const matches = ids.filter((id) => id.startsWith(prefix));
+  const topLevelMatches = matches.filter((id) => !matches.some((other) => id.startsWith(`${other}-`)));
+  const [only] = topLevelMatches;
+  if (topLevelMatches.length === 1 && only !== undefined) return only;
+  const problem = topLevelMatches.length === 0 ? "No id begins" : `${topLevelMatches.length} ids begin`;
+  throw new CliError(EXIT.refused, `${problem} with '${prefix}'.`, `See '${listCommand}'.`);
 }

@@ -12,7 +12,11 @@ export function consoleCommand(ports: CliPorts) {
       "Prints a link to the web console of the member that answers. The link works once, within five minutes, even without a quorum. The session has your permissions, up to the operator scope, and lasts at most 12 hours.",
     )
     .option("--read-only", "make the session read-only")
-    .option("--address <host:port>", "the address for the link, such as that of an SSH tunnel", hostAndPort)
+    .option(
+      "--address <host:port>",
+      "the address for the link, such as that of an SSH tunnel",
+      parseHostAndPort,
+    )
     .addOption(
       new Option(
         "--sign-out-all",
@@ -26,7 +30,7 @@ export function consoleCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       if (options.signOutAll === true) {
-        const ended = await client.delete("/v1/console/sessions").catch(explainOlder);
+        const ended = await client.delete("/v1/console/sessions").catch(explainOlderRelease);
         printResult(
           ports,
           options.output,
@@ -35,23 +39,23 @@ export function consoleCommand(ports: CliPorts) {
         );
         return;
       }
-      const made = await client
+      const createdLink = await client
         .post("/v1/console/links", { body: { isReadOnly: options.readOnly }, takesKey: false })
-        .catch(explainOlder);
-      const link = options.address === undefined ? made : at(options.address, made);
+        .catch(explainOlderRelease);
+      const link = options.address === undefined ? createdLink : withAddress(options.address, createdLink);
       printResult(ports, options.output, link, ({ url }) => `${url}\n`);
       if (options.output === "table") ports.terminal.err(renderNote(link));
     });
 }
 
-function hostAndPort(text: string): string {
+function parseHostAndPort(text: string): string {
   const isAddress =
     /^(?:[\w.-]{1,253}|\[[0-9a-f:.]+\]):[1-9]\d*$/i.test(text) && URL.canParse(`https://${text}`);
   if (!isAddress) throw new InvalidArgumentError("Must be a host and a port, like localhost:8008.");
   return text;
 }
 
-function at(address: string, link: LinkDocument): LinkDocument {
+function withAddress(address: string, link: LinkDocument): LinkDocument {
   return { ...link, url: link.url.replace(/^https:\/\/[^/]+/, `https://${address}`) };
 }
 
@@ -65,7 +69,7 @@ function renderNote({ member, scope }: LinkDocument): string {
 }
 
 /** Rethrows an error, with an explanation if the member's release has no console. @throws {CliError} */
-function explainOlder(error: unknown): never {
+function explainOlderRelease(error: unknown): never {
   if (!isProblem(error, "path-unknown")) throw error;
   throw new CliError(
     EXIT.refused,

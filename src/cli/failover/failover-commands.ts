@@ -1,19 +1,19 @@
 /** The commands `guacamole history`, `guacamole explain` and `guacamole failover`. */
 import { Command } from "@commander-js/extra-typings";
 import type { ExplanationDocument, LossOfferDocument } from "../../api/failover/failover-documents.ts";
-import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
+import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/price.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { isWatched, warnFirst, YES } from "../client/warn-first.ts";
+import { shouldAskUser, warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { renderFailover, renderFailovers } from "./render-history.ts";
-import { oneName } from "./switchover-commands.ts";
-import { readPrice } from "./tell-price.ts";
+import { targetNameOf } from "./switchover-commands.ts";
+import { readImpact } from "./tell-price.ts";
 
-const NO_MAJORITY =
+const NO_MAJORITY_NOTICE =
   "There is no Raft majority, so no failover and no change of settings is possible. Start members until more than half of the voters are running.";
 
 /** `guacamole history` */
@@ -81,8 +81,8 @@ interface Hypothesis {
  * @throws {CliError} if `--if` names no member, or the options name more than one zone.
  */
 function hypothesisOf(options: Hypothesis) {
-  const words = (options.if ?? "").trim().replace(/(^|[\s,])(are |is |were |was )?lost$/, "");
-  const parts = words
+  const ifText = (options.if ?? "").trim().replace(/(^|[\s,])(are |is |were |was )?lost$/, "");
+  const parts = ifText
     .replaceAll(/\bzone(\s*=\s*|\s+)/g, "zone=")
     .split(/[\s,]+/)
     .filter((word) => word !== "" && word !== "and");
@@ -94,8 +94,8 @@ function hypothesisOf(options: Hypothesis) {
     );
   const isZone = (part: string) => part.startsWith("zone=");
   const zones = [...(options.zone === undefined ? [] : [options.zone]), ...parts.filter(isZone).map(zoneOf)];
-  const [zone, other] = [...new Set(zones)];
-  if (other !== undefined)
+  const [zone, secondZone] = [...new Set(zones)];
+  if (secondZone !== undefined)
     throw new CliError(
       EXIT.usage,
       "only one zone can be named",
@@ -111,7 +111,8 @@ function zoneOf(part: string): string {
   return part.slice("zone=".length);
 }
 
-const REPLACES = "This replaces the primary. Its sessions end, and writes wait for the new primary.";
+const REPLACEMENT_WARNING =
+  "This replaces the primary. Its sessions end, and writes wait for the new primary.";
 /** The deadline for reading the cluster's status. It is short because the member answers from its memory. */
 const STATUS_DEADLINE_MS = 1_000;
 /**
@@ -133,28 +134,28 @@ export function failoverCommand(ports: CliPorts) {
       "--accept-loss [token]",
       "accept data loss: asks on a terminal, or takes the token from 'guacamole explain'",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole failover m2\n  guacamole explain --output json | jq -r .lossOffer.token\n  guacamole failover --accept-loss TOKEN",
     )
     .action(async (member, options) => {
-      const to = oneName(member, options.to);
+      const to = targetNameOf(member, options.to);
       const client = await openClient(ports, options);
       const { acceptLoss } = options;
       // An operator who has confirmed the loss by typing the member's name is not warned a second time.
-      const token = acceptLoss === true ? await confirmedLoss(ports, client) : acceptLoss;
-      const impact = acceptLoss === undefined ? await impactOnWritable(client, to) : null;
-      if (impact !== null) await askFirst(ports, options, impact.trimEnd());
-      else if (acceptLoss !== true) await warnFirst(ports, options, REPLACES);
+      const token = acceptLoss === true ? await confirmLossOffer(ports, client) : acceptLoss;
+      const impactText = acceptLoss === undefined ? await renderImpactIfWritable(client, to) : null;
+      if (impactText !== null) await askFirst(ports, options, impactText.trimEnd());
+      else if (acceptLoss !== true) await warnFirst(ports, options, REPLACEMENT_WARNING);
       const answer = await client
         .post("/v1/failover", { body: { to, acceptLoss: token } })
         .catch((error: unknown) => {
-          throw withOffer(error);
+          throw withLossOffer(error);
         });
       // A script gets the impact only after the request has succeeded. After a refusal its standard error
       // thus contains only the problem, as JSON if the script asked for JSON.
-      if (impact !== null && !isWatched(ports, options)) ports.terminal.err(impact);
+      if (impactText !== null && !shouldAskUser(ports, options)) ports.terminal.err(impactText);
       printResult(
         ports,
         options.output,
@@ -169,7 +170,7 @@ export function failoverCommand(ports: CliPorts) {
  * Renders the impact of replacing a primary that still accepts writes.
  * @returns null if the primary is not known to accept writes. No PostgreSQL server is queried in that case.
  */
-async function impactOnWritable(client: Client, to: string | undefined): Promise<string | null> {
+async function renderImpactIfWritable(client: Client, to: string | undefined): Promise<string | null> {
   const cluster = await client.get("/v1/cluster", { deadlineMs: STATUS_DEADLINE_MS }).catch((error) => {
     // The error is ignored, because the failover request itself has a longer deadline and reports what is
     // wrong.
@@ -177,18 +178,18 @@ async function impactOnWritable(client: Client, to: string | undefined): Promise
     throw error;
   });
   if (cluster?.isWritable !== true) return null;
-  const price = await readPrice(client, { members: to }, IMPACT_DEADLINE_MS);
+  const impact = await readImpact(client, { members: to }, IMPACT_DEADLINE_MS);
   return renderLines([
-    `The primary ${cluster.reign?.primary} accepts writes. ${REPLACES}`,
+    `The primary ${cluster.reign?.primary} accepts writes. ${REPLACEMENT_WARNING}`,
     // Only risks and losses are shown. The other sentences describe a switchover's downtime and its pause of
     // the poolers, which do not apply to a failover.
-    ...("losses" in price ? [...(price.risks ?? []), ...price.losses] : price.sentences),
+    ...("losses" in impact ? [...(impact.risks ?? []), ...impact.losses] : impact.sentences),
     "For a planned change, with a clean shutdown, use 'guacamole switchover'.",
   ]);
 }
 
 /** If a refusal includes a loss that the operator could accept, adds that offer to the error's hint. */
-function withOffer(error: unknown): unknown {
+function withLossOffer(error: unknown): unknown {
   if (!(error instanceof CliError)) return error;
   const { exitCode, message, hint, problem } = error;
   const lossOffer = problem?.lossOffer ?? null;
@@ -202,7 +203,7 @@ function withOffer(error: unknown): unknown {
  * @returns the token that accepts the loss.
  * @throws {CliError} if no loss can be accepted, there is no terminal, or the operator does not confirm.
  */
-async function confirmedLoss(ports: CliPorts, client: Client): Promise<string> {
+async function confirmLossOffer(ports: CliPorts, client: Client): Promise<string> {
   const { lossOffer, sentence, wayOut } = await client.get("/v1/explain");
   if (lossOffer === null) {
     throw new CliError(
@@ -230,14 +231,14 @@ async function confirmedLoss(ports: CliPorts, client: Client): Promise<string> {
  */
 export function renderExplanation(explanation: ExplanationDocument): string {
   const { lost, sentence, wayOut, passedOver, cohort, successor, leader, lossOffer } = explanation;
-  const isAsked = lost.length > 0;
-  const isStopped = ["commits-wait", "held", "failover"].includes(explanation.outcome);
+  const isHypothetical = lost.length > 0;
+  const areWritesStopped = ["commits-wait", "held", "failover"].includes(explanation.outcome);
   const warnings = (explanation.warnings ?? [])
-    .filter(({ code }) => !(isStopped && code === "not-writable"))
+    .filter(({ code }) => !(areWritesStopped && code === "not-writable"))
     .flatMap(({ text, hint }) => [`Warning: ${text}`, `  ${hint}`]);
   const lines = [
-    ...(isStopped ? [] : warnings),
-    ...(isAsked ? [`If ${lost.join(" and ")} ${lost.length === 1 ? "was" : "were"} lost now:`] : []),
+    ...(areWritesStopped ? [] : warnings),
+    ...(isHypothetical ? [`If ${lost.join(" and ")} ${lost.length === 1 ? "was" : "were"} lost now:`] : []),
     sentence,
     ...(wayOut === null ? [] : [`What to do: ${wayOut}`]),
     ...(successor === null || cohort === null
@@ -248,17 +249,17 @@ export function renderExplanation(explanation: ExplanationDocument): string {
       .map(({ member, reason }) => `${member} is not chosen: ${reason}.`),
     ...(explanation.isMajorityLeft
       ? []
-      : [isAsked ? "Too few voters would be left for a Raft majority." : NO_MAJORITY]),
-    ...(isStopped ? warnings : []),
-    ...(isAsked || leader === null || leader.reason === "steady"
+      : [isHypothetical ? "Too few voters would be left for a Raft majority." : NO_MAJORITY_NOTICE]),
+    ...(areWritesStopped ? warnings : []),
+    ...(isHypothetical || leader === null || leader.reason === "steady"
       ? []
       : ["", `The Raft leader ${leader.by} reports: ${leader.text}`]),
-    ...(isAsked || leader?.wayOut == null || leader.wayOut === wayOut
+    ...(isHypothetical || leader?.wayOut == null || leader.wayOut === wayOut
       ? []
       : [`What to do: ${leader.wayOut}`]),
-    ...(isAsked || explanation.recentFailover == null ? [] : [explanation.recentFailover.text]),
-    ...(isAsked || explanation.archive == null ? [] : [explanation.archive]),
-    ...(explanation.price?.losses ?? lossesByOlder(explanation)),
+    ...(isHypothetical || explanation.recentFailover == null ? [] : [explanation.recentFailover.text]),
+    ...(isHypothetical || explanation.archive == null ? [] : [explanation.archive]),
+    ...(explanation.price?.losses ?? lossesFromOlderRelease(explanation)),
     ...(lossOffer === null ? [] : ["", ...renderLossOffer(lossOffer)]),
   ];
   const text = `${lines.map(withoutControls).join("\n")}\n`;
@@ -270,13 +271,13 @@ export function renderExplanation(explanation: ExplanationDocument): string {
 /**
  * Members of older releases send no `price`, so the losses are derived from `unlogged` and `consumersLost`.
  */
-function lossesByOlder({ unlogged, consumersLost = [] }: ExplanationDocument): readonly string[] {
+function lossesFromOlderRelease({ unlogged, consumersLost = [] }: ExplanationDocument): readonly string[] {
   if (unlogged === undefined) return [];
   const slots = consumersLost.flatMap(({ member, slots: names }) =>
     names.map((name) => ({ name, isLogical: true, lostOn: [member] })),
   );
   const parts = { kind: "switchover", emptied: unlogged, slots, areSlotsKnown: true } as const;
-  return [...wordLosses(parts), ...wordUnknown(parts)];
+  return [...describeKnownLosses(parts), ...describeUnknownLosses(parts)];
 }
 
 /** Renders the loss that an operator could accept, and the command that accepts it. */

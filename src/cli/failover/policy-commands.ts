@@ -42,7 +42,7 @@ function showCommand(ports: CliPorts) {
  * Builds the command `topology set` without its action, so that `changeOf` can derive the types of the
  * options from it.
  */
-function setOptions() {
+function setCommandWithOptions() {
   return clientCommand("set")
     .summary("change the replication mode, the topology and failover settings")
     .description(
@@ -57,7 +57,7 @@ function setOptions() {
     .option(
       "--synchronous-standbys <k>",
       "quorum: the number of standbys that must acknowledge each commit",
-      whole,
+      parseWholeNumber,
     )
     .addOption(
       new Option(
@@ -78,7 +78,7 @@ function setOptions() {
     .option(
       "--return-after <duration>",
       "automatic failback to that zone once a member there has been healthy for this long: 5m; or never",
-      returnAfter,
+      parseReturnAfter,
     )
     .option(
       "--max-lag <size>",
@@ -105,7 +105,7 @@ function setOptions() {
     .option(
       "--crash-loop-count <n>",
       "once this many primaries have crashed in a row, delay each further failover, by 5 minutes at most",
-      whole,
+      parseWholeNumber,
     )
     .option(
       "--crash-loop <duration>",
@@ -115,7 +115,7 @@ function setOptions() {
     .option(
       "--patience <duration>",
       "heartbeat timeout: how long to wait for an unresponsive host, disk or network, from 1s to 1m; a crash is handled immediately",
-      patience,
+      parseHeartbeatTimeout,
     )
     .option(
       "--disk-stall <duration>",
@@ -136,12 +136,12 @@ function setOptions() {
     .option(
       "--upstream <standby=upstream>",
       "cascading replication: the server that a standby streams from, as a member's name, nearest (in its zone) or primary; can be repeated",
-      upstream,
+      parseUpstream,
     )
     .option(
       "--apply-delay <standby=duration>",
       "delayed standby: replay WAL this much later, so that deleted data can be recovered: m4=4h; m4=0 removes the delay; can be repeated",
-      applyDelay,
+      parseApplyDelay,
     )
     .option(
       "--clone-rate-max <size>",
@@ -163,23 +163,24 @@ function setOptions() {
 }
 
 function setCommand(ports: CliPorts) {
-  return setOptions().action(async (options) => {
+  return setCommandWithOptions().action(async (options) => {
     const client = await openClient(ports, options);
     const present = await client.get("/v1/topology");
     const change = changeOf(options, present);
-    const isLosing = change.durability?.mode === "async" && present.durability.mode === "quorum";
-    if (isLosing && options.yes !== true) await confirmLoss(ports);
+    const isSwitchToAsync = change.durability?.mode === "async" && present.durability.mode === "quorum";
+    if (isSwitchToAsync && options.yes !== true) await confirmAsyncMode(ports);
     const changed = await client.patch("/v1/topology", { body: change });
-    const isSafer = copiesOf(changed) > copiesOf(present);
-    const shown = isSafer && !isInForce(changed) ? await untilCommitsWait(ports, client) : changed;
-    printResult(ports, options.output, shown, renderTopology);
+    const isSafer = configuredSyncCountOf(changed) > configuredSyncCountOf(present);
+    const finalTopology =
+      isSafer && !isModeInEffect(changed) ? await awaitModeInEffect(ports, client) : changed;
+    printResult(ports, options.output, finalTopology, renderTopology);
   });
 }
 
-const IN_FORCE_MS_MAX = 20_000;
+const IN_EFFECT_WAIT_MS_MAX = 20_000;
 
 /** Returns how many standbys must acknowledge each commit by the configured replication mode. */
-function copiesOf({ durability }: TopologyDocument): number {
+function configuredSyncCountOf({ durability }: TopologyDocument): number {
   return durability.mode === "async" ? 0 : durability.synchronousStandbys;
 }
 
@@ -187,13 +188,15 @@ function copiesOf({ durability }: TopologyDocument): number {
  * Checks whether the replication mode is in effect: no change is in progress, and commits wait for as many
  * standbys as are configured, or for all eligible standbys that stream from the primary if those are fewer.
  */
-function isInForce(topology: TopologyDocument): boolean {
+function isModeInEffect(topology: TopologyDocument): boolean {
   const { primary, cohort, members, isChanging } = topology;
   if (cohort === null) return true;
-  const able = members.filter(
+  const eligibleStandbys = members.filter(
     ({ follows, isNoSync, delay }) => follows === primary && !isNoSync && delay === null,
   );
-  return isChanging !== true && cohort.k >= Math.min(copiesOf(topology), able.length);
+  return (
+    isChanging !== true && cohort.k >= Math.min(configuredSyncCountOf(topology), eligibleStandbys.length)
+  );
 }
 
 /**
@@ -202,39 +205,45 @@ function isInForce(topology: TopologyDocument): boolean {
  *
  * @throws {CliError} `unknown` if the mode is not in effect in time.
  */
-async function untilCommitsWait(ports: CliPorts, client: Client): Promise<TopologyDocument> {
-  const seen = await waitUntil(ports, IN_FORCE_MS_MAX, () => client.get("/v1/topology"), isInForce);
-  const { cohort, durability, isChanging } = seen;
+async function awaitModeInEffect(ports: CliPorts, client: Client): Promise<TopologyDocument> {
+  const topology = await waitUntil(
+    ports,
+    IN_EFFECT_WAIT_MS_MAX,
+    () => client.get("/v1/topology"),
+    isModeInEffect,
+  );
+  const { cohort, durability, isChanging } = topology;
   const mayDegrade = durability.mode === "quorum" && durability.onQuorumLoss === "degrade";
   // With `degrade` it is correct that commits do not wait for a slow standby, and the printed topology shows
   // that.
-  if (isInForce(seen) || (mayDegrade && isChanging !== true && !ports.interrupted.aborted)) return seen;
+  if (isModeInEffect(topology) || (mayDegrade && isChanging !== true && !ports.interrupted.aborted))
+    return topology;
   throw new CliError(
     EXIT.unknown,
-    `The change is committed, but commits still wait for ${cohort?.k} of the standbys, not for ${copiesOf(seen)}.`,
+    `The change is committed, but commits still wait for ${cohort?.k} of the standbys, not for ${configuredSyncCountOf(topology)}.`,
     "The change takes effect automatically. 'guacamole status' shows what the cluster is waiting for.",
   );
 }
 
-type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
+type SetOptions = ReturnType<ReturnType<typeof setCommandWithOptions>["opts"]>;
 
 type Delays = NonNullable<TopologyChange["delays"]>;
 
 /** Parses one `--apply-delay` value such as `m4=4h`, and adds it to the earlier values of the option. */
-function applyDelay(text: string, before: Delays = {}): Delays {
+function parseApplyDelay(text: string, earlierValues: Delays = {}): Delays {
   const [, standby, duration = ""] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
   if (standby === undefined) throw new InvalidArgumentError("Must be STANDBY=DURATION, such as m4=4h.");
-  if (duration === "0") return { ...before, [standby]: null };
+  if (duration === "0") return { ...earlierValues, [standby]: null };
   const ms = parseDuration(duration);
   if (!ms.ok) throw new InvalidArgumentError(`${ms.error}.`);
-  return { ...before, [standby]: { ms: ms.value } };
+  return { ...earlierValues, [standby]: { ms: ms.value } };
 }
 
 /**
  * Parses `--patience`, the heartbeat timeout. The value is limited because replication connections close
  * after two minutes of silence, whatever the heartbeat timeout is.
  */
-function patience(text: string): number {
+function parseHeartbeatTimeout(text: string): number {
   const ms = milliseconds(text);
   if (ms < 1_000 || ms > 60_000) throw new InvalidArgumentError("Must be from 1s to 1m, such as 10s.");
   return ms;
@@ -244,7 +253,7 @@ function patience(text: string): number {
  * Parses `--return-after`. The value `never` stays a string, because Commander does not accept null from a
  * parser.
  */
-function returnAfter(text: string): number | "never" {
+function parseReturnAfter(text: string): number | "never" {
   if (text === "never") return text;
   const ms = parseDuration(text);
   if (!ms.ok) throw new InvalidArgumentError(`${ms.error}; or 'never'.`);
@@ -252,71 +261,74 @@ function returnAfter(text: string): number | "never" {
 }
 
 /** Parses one `--upstream` value such as `m4=m3`, and adds it to the earlier values of the option. */
-function upstream(text: string, before: Record<string, string | null> = {}): Record<string, string | null> {
-  const [, standby, followed] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
-  if (standby === undefined || followed === undefined)
+function parseUpstream(
+  text: string,
+  earlierValues: Record<string, string | null> = {},
+): Record<string, string | null> {
+  const [, standby, upstreamName] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
+  if (standby === undefined || upstreamName === undefined)
     throw new InvalidArgumentError("Must be STANDBY=UPSTREAM, such as m4=m3.");
-  return { ...before, [standby]: followed === "primary" ? null : followed };
+  return { ...earlierValues, [standby]: upstreamName === "primary" ? null : upstreamName };
 }
 
-function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<TopologyChange> {
-  const { maxLag, synchronousStandbys, onQuorumLoss, staleReads, acrossZones, memberSlots } = wanted;
-  const ofQuorum = {
+function changeOf(options: SetOptions, { durability }: TopologyDocument): Sent<TopologyChange> {
+  const { maxLag, synchronousStandbys, onQuorumLoss, staleReads, acrossZones, memberSlots } = options;
+  const quorumSettings = {
     synchronousStandbys,
     onQuorumLoss,
     staleReads,
     acrossZones: acrossZones && acrossZones === "yes",
   };
-  const isOfQuorum = !isEmpty(ofQuorum);
-  const mode = wanted.durability ?? durability.mode;
-  if (mode === "async" && isOfQuorum)
+  const hasQuorumOptions = !isEmpty(quorumSettings);
+  const mode = options.durability ?? durability.mode;
+  if (mode === "async" && hasQuorumOptions)
     throw new CliError(
       EXIT.usage,
       "--synchronous-standbys, --on-quorum-loss, --stale-reads and --across-zones belong to --durability quorum",
     );
   if (mode === "quorum" && maxLag !== undefined)
     throw new CliError(EXIT.usage, "--max-lag belongs to --durability async");
-  const times = {
-    suspectMs: wanted.patience,
-    isPatient: wanted.patience === undefined ? undefined : true,
-    leaseMs: wanted.lease,
+  const timingSettings = {
+    suspectMs: options.patience,
+    isPatient: options.patience === undefined ? undefined : true,
+    leaseMs: options.lease,
   };
-  if (wanted.timing !== undefined && !isEmpty(times)) {
-    const [flag, what] = wanted.lease === undefined ? ["--patience", "all times"] : ["--lease", "a lease"];
+  if (options.timing !== undefined && !isEmpty(timingSettings)) {
+    const [flag, what] = options.lease === undefined ? ["--patience", "all times"] : ["--lease", "a lease"];
     throw new CliError(
       EXIT.usage,
       `--timing and ${flag} cannot be combined, because --timing sets ${what}`,
       `Set --timing first, then ${flag} with a second command.`,
     );
   }
-  const isNamed = wanted.durability !== undefined || isOfQuorum || maxLag !== undefined;
+  const changesDurability = options.durability !== undefined || hasQuorumOptions || maxLag !== undefined;
   const failover: Sent<NonNullable<TopologyChange["failover"]>> = {
-    onCrash: wanted.onCrash,
-    restartMsMax: wanted.restartMax,
-    calmMs: wanted.calm,
-    crashLoopCount: wanted.crashLoopCount,
-    crashLoopMs: wanted.crashLoop,
-    diskStallMs: wanted.diskStall,
+    onCrash: options.onCrash,
+    restartMsMax: options.restartMax,
+    calmMs: options.calm,
+    crashLoopCount: options.crashLoopCount,
+    crashLoopMs: options.crashLoop,
+    diskStallMs: options.diskStall,
   };
   const change: Sent<TopologyChange> = {
-    ...(isNamed
-      ? { durability: mode === "async" ? { mode, maxLagBytes: maxLag } : { mode, ...ofQuorum } }
+    ...(changesDurability
+      ? { durability: mode === "async" ? { mode, maxLagBytes: maxLag } : { mode, ...quorumSettings } }
       : {}),
     failover: isEmpty(failover) ? undefined : failover,
-    timing: isEmpty(times) ? wanted.timing && { profile: wanted.timing } : times,
-    preferredZone: emptyAsNull(wanted.preferredZone),
-    returnAfterMs: wanted.returnAfter === "never" ? null : wanted.returnAfter,
-    upstreams: wanted.upstream,
-    delays: wanted.applyDelay,
-    cloneRateMax: wanted.cloneRateMax === 0 ? null : wanted.cloneRateMax,
+    timing: isEmpty(timingSettings) ? options.timing && { profile: options.timing } : timingSettings,
+    preferredZone: emptyAsNull(options.preferredZone),
+    returnAfterMs: options.returnAfter === "never" ? null : options.returnAfter,
+    upstreams: options.upstream,
+    delays: options.applyDelay,
+    cloneRateMax: options.cloneRateMax === 0 ? null : options.cloneRateMax,
     memberSlots: memberSlots === "auto" ? null : memberSlots && memberSlots === "yes",
-    warmStandbys: wanted.warmStandbys && wanted.warmStandbys === "yes",
+    warmStandbys: options.warmStandbys && options.warmStandbys === "yes",
   };
   requireChange(change, "See 'guacamole topology set --help'.");
   return change;
 }
 
-async function confirmLoss(ports: CliPorts): Promise<void> {
+async function confirmAsyncMode(ports: CliPorts): Promise<void> {
   const { terminal } = ports;
   const why = "with asynchronous replication a failover may lose acknowledged commits";
   if (!terminal.isInteractive)
@@ -327,7 +339,7 @@ async function confirmLoss(ports: CliPorts): Promise<void> {
 
 function renderTopology(topology: TopologyDocument): string {
   const { durability, failover, placement, timing, notice } = topology;
-  const commits =
+  const commitsText =
     durability.mode === "async"
       ? `asynchronous; a standby that is more than ${renderBytes(durability.maxLagBytes)} behind is not promoted`
       : [
@@ -344,7 +356,7 @@ function renderTopology(topology: TopologyDocument): string {
     ? `PostgreSQL is restarted; failover if that takes more than ${renderDuration(failover.restartMsMax)}`
     : "failover";
   const lines = [
-    `commits    ${commits}`,
+    `commits    ${commitsText}`,
     `on crash   ${onCrash} (${failover.onCrash})`,
     `failovers  for ${renderDuration(failover.calmMs)} after one, the heartbeat timeout is doubled; delayed if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
     ...(placement === undefined ? [] : [`zone       ${renderPlacement(placement)}`]),
@@ -368,7 +380,7 @@ function renderTopology(topology: TopologyDocument): string {
   ];
   const table = renderTable(
     ["member", "role", "follows", "synchronous", "priority", "tags"],
-    inTree(topology.members).map(({ member, depth }) => [
+    orderAsTree(topology.members).map(({ member, depth }) => [
       `${"  ".repeat(depth)}${member.name}`,
       member.role,
       renderUpstream(member),
@@ -384,31 +396,34 @@ function renderPlacement({
   preferredZone,
   returnAfterMs,
 }: NonNullable<TopologyDocument["placement"]>): string {
-  const back =
+  const failbackText =
     returnAfterMs === undefined
       ? "only on request"
       : `once a member there has been healthy for ${formatDuration(returnAfterMs)}`;
-  return `the primary should be in ${preferredZone}; it returns ${back}`;
+  return `the primary should be in ${preferredZone}; it returns ${failbackText}`;
 }
 
 type ShownMember = TopologyDocument["members"][number];
 
 /** Orders the members as a tree, in which each member is listed below its upstream. */
-function inTree(
+function orderAsTree(
   members: readonly ShownMember[],
 ): readonly { readonly member: ShownMember; readonly depth: number }[] {
-  const isBelow = (member: ShownMember, name: string | null) =>
+  const isChildOf = (member: ShownMember, name: string | null) =>
     (members.some((each) => each.name === member.follows) ? member.follows : null) === name;
-  const below = (name: string | null, depth: number): readonly { member: ShownMember; depth: number }[] =>
+  const subtreeOf = (
+    name: string | null,
+    depth: number,
+  ): readonly { member: ShownMember; depth: number }[] =>
     depth > members.length
       ? []
       : members
-          .filter((member) => isBelow(member, name))
-          .flatMap((member) => [{ member, depth }, ...below(member.name, depth + 1)]);
-  const shown = below(null, 0);
+          .filter((member) => isChildOf(member, name))
+          .flatMap((member) => [{ member, depth }, ...subtreeOf(member.name, depth + 1)]);
+  const treeRows = subtreeOf(null, 0);
   // Two members can briefly stream from each other. The tree does not reach them, so they are appended.
-  const left = members.filter((member) => !shown.some((each) => each.member === member));
-  return [...shown, ...left.map((member) => ({ member, depth: 0 }))];
+  const unreachedMembers = members.filter((member) => !treeRows.some((each) => each.member === member));
+  return [...treeRows, ...unreachedMembers.map((member) => ({ member, depth: 0 }))];
 }
 
 /**
@@ -417,15 +432,15 @@ function inTree(
  */
 function renderUpstream({
   follows,
-  upstream,
+  upstream: upstreamAddress,
   configuredUpstream = "primary",
   delay = null,
 }: ShownMember): string {
   if (delay !== null)
     return delay.until === undefined ? `${formatDuration(delay.ms)} late` : `until ${delay.until}`;
-  const now = follows ?? upstream ?? "-";
-  const isOther = configuredUpstream !== "primary" && configuredUpstream !== now;
-  return isOther ? `${now} (${configuredUpstream})` : now;
+  const presentUpstream = follows ?? upstreamAddress ?? "-";
+  const differsFromConfigured = configuredUpstream !== "primary" && configuredUpstream !== presentUpstream;
+  return differsFromConfigured ? `${presentUpstream} (${configuredUpstream})` : presentUpstream;
 }
 
 /** `guacamole pause` */
@@ -466,7 +481,7 @@ function renderPauses(pauses: PausesDocument): string {
   return `Automatic failover is paused:\n\n${renderTable(["reason", "by", "since"], rows)}`;
 }
 
-function whole(text: string): number {
+function parseWholeNumber(text: string): number {
   const value = Number(text);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(value))
     throw new InvalidArgumentError("Must be a whole number.");

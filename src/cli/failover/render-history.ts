@@ -1,16 +1,16 @@
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
 import {
+  elapsedMsAtPhaseEnd,
   kindsOfLoss,
   renderBasis,
-  renderLost,
+  renderDowntime,
   renderMs,
-  renderPause,
+  renderOtherLosses,
   type Step,
-  sinceFirstSign,
   stepsOf,
 } from "../../api/failover/failover-steps.ts";
-import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
-import { type Column, renderFitting, renderTable, withoutControls } from "../client/render-table.ts";
+import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
+import { type Column, renderFittingTable, renderTable, withoutControls } from "../client/render-table.ts";
 
 /**
  * Renders all changes of primary as a table, with one row for each change.
@@ -26,27 +26,30 @@ export function renderFailovers(
   const hasLoss = failovers.some((row) => kindsOfLoss(row).length > 0);
   const columns: readonly Column<FailoverDocument>[] = [
     { head: "no", text: ({ number }) => String(number) },
-    { head: "when", text: ({ at }) => at.replace(/\.\d+Z$/, "Z"), leftOut: 1 },
-    { head: "kind", text: ({ kind }) => kind, leftOut: 3 },
+    { head: "when", text: ({ at }) => at.replace(/\.\d+Z$/, "Z"), omitRank: 1 },
+    { head: "kind", text: ({ kind }) => kind, omitRank: 3 },
     { head: "from", text: ({ from }) => from },
     { head: "to", text: ({ to }) => to ?? "-" },
-    { head: "reason", text: ({ reason, loss }) => (loss === RESTORED_LOSS ? `${reason} (restore)` : reason) },
-    { head: "downtime", text: renderPause, leftOut: 2 },
-    { head: "rejoined after", text: (row) => renderMs(sinceFirstSign(row, "rejoined")), leftOut: 5 },
+    {
+      head: "reason",
+      text: ({ reason, loss }) => (loss === RESTORE_LOSS_TEXT ? `${reason} (restore)` : reason),
+    },
+    { head: "downtime", text: renderDowntime, omitRank: 2 },
+    { head: "rejoined after", text: (row) => renderMs(elapsedMsAtPhaseEnd(row, "rejoined")), omitRank: 5 },
     {
       head: "loss",
       text: lossInBrief,
-      ...(hasLoss ? {} : { leftOut: 4 }),
+      ...(hasLoss ? {} : { omitRank: 4 }),
     },
   ];
-  return renderFitting(columns, failovers, widthMax, "'guacamole history show NO', or --output json");
+  return renderFittingTable(columns, failovers, widthMax, "'guacamole history show NO', or --output json");
 }
 
 function lossInBrief(failover: FailoverDocument): string {
   const kinds = kindsOfLoss(failover);
   if (kinds.length > 0) return kinds.join(", ");
   if (failover.to === null) return "not known";
-  return renderLost(failover).length === 0 ? "none" : "no commits";
+  return renderOtherLosses(failover).length === 0 ? "none" : "no commits";
 }
 
 /**
@@ -62,73 +65,77 @@ const BAR_WIDTH = 30;
  */
 export function renderFailover(failover: FailoverDocument): string {
   const { number, kind, from, to, reason, reasonText, at, by } = failover;
-  const asked = by === "leader" ? "" : `, by ${by}`;
-  const head = [
+  const requestedBy = by === "leader" ? "" : `, by ${by}`;
+  const headerLines = [
     `No. ${number}, ${kind === "switchover" ? kind : `${kind} failover`}: ${from} -> ${to ?? "not chosen yet"}`,
-    `${at}${asked}`,
+    `${at}${requestedBy}`,
     `${reason}: ${reasonText}`,
   ];
   const basis = renderBasis(failover);
   const evidence = failover.evidence.map((each) => `  ${each}`);
   const parts = [
-    ...head,
+    ...headerLines,
     ...(basis === null ? [] : [basis]),
     ...(evidence.length === 0 ? [] : ["", "Evidence:", ...evidence]),
     "",
-    ...timeline(failover),
+    ...renderStepBars(failover),
     "",
-    ...positions(failover),
+    ...renderPositions(failover),
     "",
-    ...(failover.pauseMs === undefined || sinceFirstSign(failover, "writable") === null
+    ...(failover.pauseMs === undefined || elapsedMsAtPhaseEnd(failover, "writable") === null
       ? []
-      : [`Writes were unavailable for ${renderPause(failover)}.`]),
-    ...losses(failover),
+      : [`Writes were unavailable for ${renderDowntime(failover)}.`]),
+    ...renderLosses(failover),
   ];
   return `${parts.map(withoutControls).join("\n").trimEnd()}\n`;
 }
 
-function losses(failover: FailoverDocument): readonly string[] {
-  const besides = renderLost(failover);
-  if (failover.loss !== null) return [`Possible loss: ${failover.loss}.`, ...besides];
+function renderLosses(failover: FailoverDocument): readonly string[] {
+  const otherLosses = renderOtherLosses(failover);
+  if (failover.loss !== null) return [`Possible loss: ${failover.loss}.`, ...otherLosses];
   if (failover.to === null) return ["Whether a commit is lost is not known until a successor is chosen."];
-  return besides.length === 0
+  return otherLosses.length === 0
     ? ["No acknowledged commit was lost."]
-    : [...besides, "No acknowledged commit to a logged table was lost."];
+    : [...otherLosses, "No acknowledged commit to a logged table was lost."];
 }
 
-function timeline(failover: FailoverDocument): readonly string[] {
+function renderStepBars(failover: FailoverDocument): readonly string[] {
   const steps = stepsOf(failover);
   if (steps.length === 0) return ["  no phase has finished yet"];
-  const early = steps.filter(({ isLate }) => !isLate);
-  const late = steps.filter(({ isLate }) => isLate);
-  const earlyMs = Math.max(1, ...early.map(({ toMs }) => toMs));
+  const downtimeSteps = steps.filter(({ isLate }) => !isLate);
+  const laterSteps = steps.filter(({ isLate }) => isLate);
+  const downtimeMs = Math.max(1, ...downtimeSteps.map(({ toMs }) => toMs));
   const width = Math.max(...steps.map(({ label }) => label.length));
   const line = (step: Step, bar: string) => {
-    const took = `+${renderMs(step.toMs - step.fromMs)}`.padStart(10);
-    return `  ${step.label.padEnd(width)} ${bar.padEnd(BAR_WIDTH)} ${took}  ${renderMs(step.toMs)}`;
+    const durationText = `+${renderMs(step.toMs - step.fromMs)}`.padStart(10);
+    return `  ${step.label.padEnd(width)} ${bar.padEnd(BAR_WIDTH)} ${durationText}  ${renderMs(step.toMs)}`;
   };
   return [
-    ...early.map((step) => line(step, scaled(step, earlyMs))),
-    ...late.map((step) => line(step, `${" ".repeat(BAR_WIDTH - 3)}...`)),
+    ...downtimeSteps.map((step) => line(step, renderBar(step, downtimeMs))),
+    ...laterSteps.map((step) => line(step, `${" ".repeat(BAR_WIDTH - 3)}...`)),
   ];
 }
 
-function scaled({ fromMs, toMs }: Step, totalMs: number): string {
+function renderBar({ fromMs, toMs }: Step, totalMs: number): string {
   const start = Math.min(BAR_WIDTH - 1, Math.floor((fromMs / totalMs) * BAR_WIDTH));
   const end = Math.min(BAR_WIDTH, Math.max(start + 1, Math.round((toMs / totalMs) * BAR_WIDTH)));
   return `${" ".repeat(start)}${"#".repeat(end - start)}`;
 }
 
-function positions({ positions: seen, passedOver, to }: FailoverDocument): readonly string[] {
-  if (seen.length === 0) return [];
-  const whyNot = new Map(passedOver.map(({ member, reason }) => [member, reason]));
+function renderPositions({
+  positions: memberPositions,
+  passedOver,
+  to,
+}: FailoverDocument): readonly string[] {
+  if (memberPositions.length === 0) return [];
+  const whyNotChosen = new Map(passedOver.map(({ member, reason }) => [member, reason]));
   const table = renderTable(
     ["member", "position", "fenced", ""],
-    seen.map(({ member, position, hasPledged }) => [
+    memberPositions.map(({ member, position, hasPledged }) => [
       member,
       position ?? "-",
       hasPledged ? "yes" : "no",
-      member === to ? "chosen for promotion" : (whyNot.get(member) ?? ""),
+      member === to ? "chosen for promotion" : (whyNotChosen.get(member) ?? ""),
     ]),
   );
   return table

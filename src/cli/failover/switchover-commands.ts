@@ -8,15 +8,15 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
 import { renderScheduled } from "../status/render-status.ts";
-import { DRY_RUN, renderPrice, sendPriced } from "./tell-price.ts";
+import { DRY_RUN, renderImpact, showImpactAndSend } from "./tell-price.ts";
 
 /**
  * The request's deadline is long because the hook `before-switchover` on the primary's host may run before
  * the switchover starts.
  */
-const HOOKED_DEADLINE_MS = 40_000;
+const SWITCHOVER_DEADLINE_MS = 40_000;
 
 /** `guacamole switchover` */
 export function switchoverCommand(ports: CliPorts) {
@@ -39,13 +39,13 @@ export function switchoverCommand(ports: CliPorts) {
     .option("--cancel", "cancel the scheduled switchover");
   return withWait(command, "it has finished (not with --at)")
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole switchover m2 --dry-run\n  guacamole switchover m2\n  guacamole switchover --preferred-zone\n  guacamole switchover --to m2 --at 2027-01-31T03:00:00+01:00\n  guacamole switchover --cancel",
     )
     .action(async (member, options) => {
-      const to = oneName(member, options.to);
+      const to = targetNameOf(member, options.to);
       requireOneAction({ ...options, to });
       const client = await openClient(ports, options);
       const path = "/v1/switchover";
@@ -62,34 +62,38 @@ export function switchoverCommand(ports: CliPorts) {
         // neither poolers nor that field.
         if (options.at === undefined && members.some(({ pooler }) => pooler !== undefined)) interrupt = true;
         if (reign?.primary !== freshness.answeredBy) {
-          const found = { primary: reign?.primary ?? null };
+          const result = { primary: reign?.primary ?? null };
           const text = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;
-          printResult(ports, options.output, found, () => text);
+          printResult(ports, options.output, result, () => text);
           return;
         }
       }
       const { at } = options;
-      const { zone, primaryThere } = await wantedZone(client, options);
-      if (primaryThere !== undefined && at === undefined) {
-        const text = `${withoutControls(`The primary ${primaryThere} is in zone ${zone} already.`)} Nothing was changed.\n`;
-        printResult(ports, options.output, { primary: primaryThere }, () => text);
+      const { zone, primaryInZone } = await resolveTargetZone(client, options);
+      if (primaryInZone !== undefined && at === undefined) {
+        const text = `${withoutControls(`The primary ${primaryInZone} is in zone ${zone} already.`)} Nothing was changed.\n`;
+        printResult(ports, options.output, { primary: primaryInZone }, () => text);
         return;
       }
       const send = (query: { readonly dryRun?: true }) =>
-        client.post(path, { query, body: { to, zone, at, interrupt }, deadlineMs: HOOKED_DEADLINE_MS });
-      const whom = to ?? (zone === undefined ? "another member" : `a member in zone ${zone}`);
-      const what = at === undefined ? `This makes ${whom} primary.` : null;
+        client.post(path, { query, body: { to, zone, at, interrupt }, deadlineMs: SWITCHOVER_DEADLINE_MS });
+      const targetText = to ?? (zone === undefined ? "another member" : `a member in zone ${zone}`);
+      const announcement = at === undefined ? `This makes ${targetText} primary.` : null;
       // A host that is shutting down must not wait for an impact lookup, so its script gets the impact with
       // the switchover's response.
-      const isHurried =
+      const skipsImpactLookup =
         options.ifHere === true &&
         options.dryRun !== true &&
         (options.yes === true || !ports.terminal.isInteractive);
-      const answer = isHurried
+      const answer = skipsImpactLookup
         ? await send({})
-        : await sendPriced(ports, client, options, { what, asked: { members: to }, send });
+        : await showImpactAndSend(ports, client, options, {
+            what: announcement,
+            asked: { members: to },
+            send,
+          });
       if (answer === null) return;
-      if (isHurried && answer.price !== undefined) ports.terminal.err(renderPrice(answer.price));
+      if (skipsImpactLookup && answer.price !== undefined) ports.terminal.err(renderImpact(answer.price));
       if ("status" in answer) await finishOperation(ports, client, answer, options);
       else printResult(ports, options.output, answer, (scheduled) => renderSchedule([scheduled]));
     });
@@ -104,15 +108,15 @@ interface ZoneOptions {
  * Returns the zone that the options request, and the primary's name if the primary is already in that zone.
  * @throws {CliError} if `--preferred-zone` is given and the cluster has no preferred zone.
  */
-async function wantedZone(
+async function resolveTargetZone(
   client: Client,
-  wanted: ZoneOptions,
-): Promise<{ readonly zone?: string; readonly primaryThere?: string }> {
-  if (wanted.zone === undefined && wanted.preferredZone !== true) return {};
+  options: ZoneOptions,
+): Promise<{ readonly zone?: string; readonly primaryInZone?: string }> {
+  if (options.zone === undefined && options.preferredZone !== true) return {};
   const { reign, members, preferredZone } = await client.get("/v1/cluster", {
     query: { consistency: "linearizable" },
   });
-  const zone = wanted.zone ?? preferredZone;
+  const zone = options.zone ?? preferredZone;
   if (zone === undefined)
     throw new CliError(
       EXIT.refused,
@@ -120,14 +124,14 @@ async function wantedZone(
       "Name one with --zone, or set it with 'guacamole topology set --preferred-zone ZONE'.",
     );
   const primary = members.find(({ name }) => name === reign?.primary && reign.fence === null);
-  return primary?.tags.zone === zone ? { zone, primaryThere: primary.name } : { zone };
+  return primary?.tags.zone === zone ? { zone, primaryInZone: primary.name } : { zone };
 }
 
 /**
  * Returns the name of the new primary, from the argument or from the option.
  * @throws {CliError} if the argument and the option name different members.
  */
-export function oneName(argument: string | undefined, option: string | undefined): string | undefined {
+export function targetNameOf(argument: string | undefined, option: string | undefined): string | undefined {
   if (argument !== undefined && option !== undefined && argument !== option)
     throw new CliError(EXIT.usage, `Two members are named, ${argument} and ${option}. Name one.`);
   return argument ?? option;
@@ -138,7 +142,7 @@ export function oneName(argument: string | undefined, option: string | undefined
  * @throws {CliError} if the options contradict each other.
  */
 function requireOneAction(
-  wanted: ZoneOptions & {
+  options: ZoneOptions & {
     readonly to?: string | undefined;
     readonly at?: string | undefined;
     readonly ifHere?: true | undefined;
@@ -147,12 +151,17 @@ function requireOneAction(
     readonly cancel?: true | undefined;
   },
 ): void {
-  const targets = [wanted.to, wanted.zone, wanted.preferredZone].filter((each) => each !== undefined).length;
-  if (targets > 1)
+  const targetCount = [options.to, options.zone, options.preferredZone].filter(
+    (each) => each !== undefined,
+  ).length;
+  if (targetCount > 1)
     throw new CliError(EXIT.usage, "A member, --zone and --preferred-zone exclude each other. Give one.");
-  const isNamed = targets > 0 || wanted.at !== undefined || (wanted.ifHere ?? wanted.dryRun) === true;
-  const wishes = [isNamed, wanted.list === true, wanted.cancel === true].filter(Boolean).length;
-  if (wishes <= 1) return;
+  const isSwitchoverRequested =
+    targetCount > 0 || options.at !== undefined || (options.ifHere ?? options.dryRun) === true;
+  const actionCount = [isSwitchoverRequested, options.list === true, options.cancel === true].filter(
+    Boolean,
+  ).length;
+  if (actionCount <= 1) return;
   throw new CliError(
     EXIT.usage,
     "--list and --cancel cannot be combined with other options",

@@ -2,31 +2,31 @@
  * Shows the impact of a planned change on the command line: before the change, or instead of it with
  * `--dry-run`.
  */
-import type { PriceDocument } from "../../api/http/price-document.ts";
+import type { ImpactDocument } from "../../api/http/price-document.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import type { RequestParts } from "../../api/server/typed-request.ts";
-import { askIfMeant } from "../client/ask-of-ends.ts";
+import { askToContinue } from "../client/ask-of-ends.ts";
 import { type ClientOptions, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { isWatched, warnFirst } from "../client/warn-first.ts";
+import { shouldAskUser, warnFirst } from "../client/warn-first.ts";
 
 export const DRY_RUN = [
   "--dry-run",
   "only run the checks and show the impact (price); change nothing",
 ] as const;
 
-type Asked = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
+type ImpactQuery = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
 
 /**
  * The deadline for reading the impact. It is longer than the time for which a member waits for the underlying
  * facts.
  */
-const LOOK_DEADLINE_MS = 5_000;
+const IMPACT_LOOKUP_DEADLINE_MS = 5_000;
 
-export function renderPrice({ sentences }: Pick<PriceDocument, "sentences">): string {
+export function renderImpact({ sentences }: Pick<ImpactDocument, "sentences">): string {
   return renderLines(sentences);
 }
 
@@ -35,11 +35,11 @@ export function renderPrice({ sentences }: Pick<PriceDocument, "sentences">): st
  * must not block the change, so a failed request yields a sentence that says the impact is unknown.
  * @throws {CliError} if a named member does not exist.
  */
-export async function readPrice(
+export async function readImpact(
   client: Client,
-  query: Asked,
-  deadlineMs = LOOK_DEADLINE_MS,
-): Promise<PriceDocument | Pick<PriceDocument, "isLoss" | "sentences">> {
+  query: ImpactQuery,
+  deadlineMs = IMPACT_LOOKUP_DEADLINE_MS,
+): Promise<ImpactDocument | Pick<ImpactDocument, "isLoss" | "sentences">> {
   try {
     return await client.get("/v1/price", { query, deadlineMs });
   } catch (error) {
@@ -63,15 +63,16 @@ export async function readPrice(
  * to cancel. Null if the change is only being scheduled.
  * @throws {CliError} `refused` if the user declines.
  */
-export async function tellPrice(
+export async function showImpact(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
-  what: string | null,
-  price: Pick<PriceDocument, "isLoss" | "sentences">,
+  announcement: string | null,
+  impact: Pick<ImpactDocument, "isLoss" | "sentences">,
 ): Promise<void> {
-  const words = renderLines([what ?? "If it ran now, the impact would be:", ...price.sentences]);
-  if (!isWatched(ports, options) || (what === null && !price.isLoss)) return ports.terminal.err(words);
-  await (price.isLoss ? askIfMeant(ports, words.trimEnd()) : warnFirst(ports, {}, words.trimEnd()));
+  const message = renderLines([announcement ?? "If it ran now, the impact would be:", ...impact.sentences]);
+  if (!shouldAskUser(ports, options) || (announcement === null && !impact.isLoss))
+    return ports.terminal.err(message);
+  await (impact.isLoss ? askToContinue(ports, message.trimEnd()) : warnFirst(ports, {}, message.trimEnd()));
 }
 
 /** From this feature level on, every member refuses a dry run that it does not support. */
@@ -82,7 +83,7 @@ const DRY_RUN_LEVEL = 6;
  * @throws {CliError} `refused` if the request could reach an old member that would ignore `dryRun` and really
  * make the change.
  */
-export async function requireDryRuns(client: Client): Promise<void> {
+export async function requireDryRunSupport(client: Client): Promise<void> {
   if ((await client.get("/v1/consensus")).featureLevel >= DRY_RUN_LEVEL) return;
   throw new CliError(
     EXIT.refused,
@@ -91,11 +92,11 @@ export async function requireDryRuns(client: Client): Promise<void> {
   );
 }
 
-interface Priced<Answer> {
+interface ChangeRequest<Answer> {
   /** The announcement of the change, in whole sentences. Null if the change is only being scheduled. */
   readonly what: string | null;
   /** The query with which the change's impact is looked up. */
-  readonly asked: Asked;
+  readonly asked: ImpactQuery;
   /** Sends the change's request with the given query parameters. */
   readonly send: (query: { readonly dryRun?: true }) => Promise<Answer>;
 }
@@ -104,18 +105,18 @@ interface Priced<Answer> {
  * Shows the impact of a change, and then sends its request.
  * @returns the response, or null after `--dry-run`, whose result this function prints.
  */
-export async function sendPriced<Answer extends { readonly price?: PriceDocument }>(
+export async function showImpactAndSend<Answer extends { readonly price?: ImpactDocument }>(
   ports: CliPorts,
   client: Client,
   options: ClientOptions & { readonly yes?: true | undefined; readonly dryRun?: true | undefined },
-  { what, asked, send }: Priced<Answer>,
+  { what: announcement, asked: impactQuery, send }: ChangeRequest<Answer>,
 ): Promise<Answer | null> {
   if (options.dryRun !== true) {
-    await tellPrice(ports, options, what, await readPrice(client, asked));
+    await showImpact(ports, options, announcement, await readImpact(client, impactQuery));
     return send({});
   }
-  await requireDryRuns(client);
-  const price = (await send({ dryRun: true })).price ?? (await readPrice(client, asked));
-  printResult(ports, options.output, price, () => `${renderPrice(price)}Nothing was changed.\n`);
+  await requireDryRunSupport(client);
+  const impact = (await send({ dryRun: true })).price ?? (await readImpact(client, impactQuery));
+  printResult(ports, options.output, impact, () => `${renderImpact(impact)}Nothing was changed.\n`);
   return null;
 }

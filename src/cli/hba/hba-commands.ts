@@ -8,8 +8,8 @@ import type { CliPorts } from "../client/ports.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { list } from "../client/typed-values.ts";
-import { COMMITTED, withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { moveCommand, removeCommand } from "./access-item-commands.ts";
 import { hbaMapCommand } from "./hba-map-commands.ts";
 import { addRuleCommand, changeRuleCommand, RULES } from "./hba-rule-commands.ts";
@@ -51,12 +51,12 @@ function showCommand(ports: CliPorts) {
 }
 
 /** Creates a command that changes the rules, with the option to wait until the members have applied them. */
-function changing(name: string) {
-  return withWait(clientCommand(name), "every reachable member has applied them", COMMITTED);
+function rulesChangeCommand(name: string) {
+  return withWait(clientCommand(name), "every reachable member has applied them", CHANGE_IS_COMMITTED);
 }
 
 function setCommand(ports: CliPorts) {
-  return changing("set")
+  return rulesChangeCommand("set")
     .summary("replace all rules with a pg_hba.conf file")
     .description(
       "Replaces all rules with those in a pg_hba.conf file. PostgreSQL on each reachable member validates them first; if one rejects them, nothing changes anywhere. A comment '# guacamole: name=reports roles=standby members=m2,m3' gives the next rule a name, and limits it to these roles and members.",
@@ -65,14 +65,14 @@ function setCommand(ports: CliPorts) {
     .option("--none", "remove all rules: no application can connect")
     .option("--ident <file>", "a pg_ident.conf file (default: keep the current maps)")
     .option("--dry-run", "validate it on every member, and change nothing")
-    .option(YES[0], `with --none, ${YES[1]}`)
+    .option(YES_OPTION[0], `with --none, ${YES_OPTION[1]}`)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole hba set --file pg_hba.conf\n  guacamole hba set --file pg_hba.conf --dry-run\n  guacamole hba show --text | sed s/md5/scram-sha-256/ | guacamole hba set --file -",
     )
     .action(async (options) => {
       const body: Sent<HbaRequest> = {
-        ...(await rulesIn(options)),
+        ...(await readRequestedRules(options)),
         identText: options.ident === undefined ? undefined : await readText(options.ident),
       };
       const client = await openClient(ports, options);
@@ -91,7 +91,7 @@ function setCommand(ports: CliPorts) {
  * output of a command that failed.
  * @throws {CliError}
  */
-async function rulesIn(options: {
+async function readRequestedRules(options: {
   readonly file?: string | undefined;
   readonly none?: true | undefined;
 }): Promise<Pick<HbaRequest, "rules" | "text">> {
@@ -115,16 +115,16 @@ async function rulesIn(options: {
  */
 function withFileNames(error: unknown, files: Readonly<Record<string, string | undefined>>): unknown {
   if (!(error instanceof CliError)) return error;
-  const named = (text: string) =>
+  const replaceFieldName = (text: string) =>
     text.replace(/^(text|identText):(?=\d)/, (field, name: string) =>
       files[name] === undefined ? field : `${nameOfFile(files[name])}:`,
     );
-  const { exitCode, message, hint, problem, others } = error;
-  return new CliError(exitCode, named(message), hint, problem, others.map(named));
+  const { exitCode, message, hint, problem, furtherErrors: others } = error;
+  return new CliError(exitCode, replaceFieldName(message), hint, problem, others.map(replaceFieldName));
 }
 
 function resetCommand(ports: CliPorts) {
-  return changing("reset")
+  return rulesChangeCommand("reset")
     .summary("restore the default rules")
     .description(
       "Restores the default rules and removes all maps: applications connect with a password, and only members can replicate.",
@@ -162,19 +162,19 @@ function explainCommand(ports: CliPorts) {
       const encryption = options.ssl === true ? "ssl" : options.gss === true ? "gss" : undefined;
       const { user, database, address, replication: isReplication, memberOf, member } = options;
       const text = options.file === undefined ? undefined : await readText(options.file);
-      const explained = await client.post(`${PATH}/explain`, {
+      const explanation = await client.post(`${PATH}/explain`, {
         body: { user, database, address, encryption, isReplication, memberOf, member, text },
         takesKey: false,
       });
-      printResult(ports, options.output, explained, renderExplanation);
+      printResult(ports, options.output, explanation, renderExplanation);
     });
 }
 
 function renderExplanation({ sentence, rule, open, member, role }: HbaExplanationDocument): string {
-  const where = member === null ? `on a ${role}` : `on ${member}, ${role}`;
-  const texts = [...open.map((each) => each.rule), ...(rule === null ? [] : [rule])].map(
-    ({ origin, number: at, text }) =>
-      `  ${origin === "guacamole" ? `own ${at}` : at}: ${withoutControls(text.replace(/\s+/g, " "))}`,
+  const serverLabel = member === null ? `on a ${role}` : `on ${member}, ${role}`;
+  const ruleLines = [...open.map((each) => each.rule), ...(rule === null ? [] : [rule])].map(
+    ({ origin, number: ruleNumber, text }) =>
+      `  ${origin === "guacamole" ? `own ${ruleNumber}` : ruleNumber}: ${withoutControls(text.replace(/\s+/g, " "))}`,
   );
-  return `${withoutControls(sentence)} (${where})\n${texts.length === 0 ? "" : `\n${texts.join("\n")}\n`}`;
+  return `${withoutControls(sentence)} (${serverLabel})\n${ruleLines.length === 0 ? "" : `\n${ruleLines.join("\n")}\n`}`;
 }

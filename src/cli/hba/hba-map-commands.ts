@@ -8,33 +8,35 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { emptyAsNull, requireChange } from "../client/typed-values.ts";
 import {
-  changing,
-  HOW,
   type ItemList,
+  itemChangeCommand,
+  itemPositionCommand,
+  itemReferenceHelp,
   moveCommand,
-  placeIn,
-  placing,
-  reference,
+  parseItemReference,
+  positionIn,
   removeCommand,
-  whichOf,
-  writing,
+  requestOptionsOf,
+  VALIDATION_HELP,
 } from "./access-item-commands.ts";
 import { showChanged } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba/ident-maps";
-const ONE = `${PATH}/:entry` as const;
+const ENTRY_PATH = `${PATH}/:entry` as const;
 
 const ENTRIES: ItemList = {
   noun: "entry",
-  one: "an entry",
-  move: (client, entry, options, body) => client.patch(ONE, { ...writing(options), params: { entry }, body }),
-  remove: (client, entry, options) => client.delete(ONE, { ...writing(options), params: { entry } }),
+  nounWithArticle: "an entry",
+  move: (client, entry, options, body) =>
+    client.patch(ENTRY_PATH, { ...requestOptionsOf(options), params: { entry }, body }),
+  remove: (client, entry, options) =>
+    client.delete(ENTRY_PATH, { ...requestOptionsOf(options), params: { entry } }),
   command: "guacamole hba map",
-  whyOrder: "the order has no effect on connections",
+  orderHelp: "the order has no effect on connections",
   named: "staff",
 };
 
-const LINE = `An entry is a line of pg_ident.conf: the map (rules name it as map=krb), the system user, and the role. A system user that begins with a slash is a regular expression, and \\1 is its first group: put quotes around both.`;
+const ENTRY_SYNTAX_HELP = `An entry is a line of pg_ident.conf: the map (rules name it as map=krb), the system user, and the role. A system user that begins with a slash is a regular expression, and \\1 is its first group: put quotes around both.`;
 
 /** Builds the command `guacamole hba map`. */
 export function hbaMapCommand(ports: CliPorts) {
@@ -50,9 +52,11 @@ export function hbaMapCommand(ports: CliPorts) {
 }
 
 function addCommand(ports: CliPorts) {
-  return placing("add")
+  return itemPositionCommand("add")
     .summary("add an entry")
-    .description(`Adds an entry to a map. A map exists as long as it has entries. ${LINE} ${HOW}`)
+    .description(
+      `Adds an entry to a map. A map exists as long as it has entries. ${ENTRY_SYNTAX_HELP} ${VALIDATION_HELP}`,
+    )
     .argument("<entry...>", "the line")
     .option("--name <name>", "a name for later changes")
     .addHelpText(
@@ -60,17 +64,28 @@ function addCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole hba map add krb ann@EXAMPLE.COM ann\n  guacamole hba map add krb '/^(.*)@EXAMPLE\\.COM$' '\\1' --name staff",
     )
     .action(async (words, options) => {
-      const body: Sent<IdentMapAddition> = { ...entryIn(words), name: options.name, ...placeIn(options) };
+      const body: Sent<IdentMapAddition> = {
+        ...parseEntryArguments(words),
+        name: options.name,
+        ...positionIn(options),
+      };
       const client = await openClient(ports, options);
-      await showChanged(ports, client, await client.post(PATH, { ...writing(options), body }), options);
+      await showChanged(
+        ports,
+        client,
+        await client.post(PATH, { ...requestOptionsOf(options), body }),
+        options,
+      );
     });
 }
 
 function changeCommand(ports: CliPorts) {
-  return changing("change")
+  return itemChangeCommand("change")
     .summary("change an entry")
-    .description(`Changes an entry: its line, its name, or both. ${LINE} ${whichOf(ENTRIES)} ${HOW}`)
-    .argument("<entry>", "its name or number", reference)
+    .description(
+      `Changes an entry: its line, its name, or both. ${ENTRY_SYNTAX_HELP} ${itemReferenceHelp(ENTRIES)} ${VALIDATION_HELP}`,
+    )
+    .argument("<entry>", "its name or number", parseItemReference)
     .argument("[line...]", "the new line")
     .option("--name <name>", "the new name; '' removes it")
     .addHelpText(
@@ -79,12 +94,12 @@ function changeCommand(ports: CliPorts) {
     )
     .action(async (entry, words, options) => {
       const body: Sent<IdentMapChange> = {
-        ...(words.length === 0 ? {} : entryIn(words)),
+        ...(words.length === 0 ? {} : parseEntryArguments(words)),
         name: emptyAsNull(options.name),
       };
       requireChange(body, "See 'guacamole hba map change --help'.");
       const client = await openClient(ports, options);
-      const hba = await client.patch(ONE, { ...writing(options), params: { entry }, body });
+      const hba = await client.patch(ENTRY_PATH, { ...requestOptionsOf(options), params: { entry }, body });
       await showChanged(ports, client, hba, options);
     });
 }
@@ -93,7 +108,7 @@ function changeCommand(ports: CliPorts) {
  * Parses command-line words as one line of `pg_ident.conf`.
  * @throws {CliError} `usage` unless the words are exactly one valid line.
  */
-function entryIn(words: readonly string[]): IdentMap {
+function parseEntryArguments(words: readonly string[]): IdentMap {
   const parsed = parseIdent(words.join(" "));
   if (!parsed.ok) throw new CliError(EXIT.usage, parsed.error.map(({ message }) => message).join("; "));
   const [entry] = parsed.value;

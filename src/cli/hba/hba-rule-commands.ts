@@ -8,36 +8,38 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { emptyAsNull, list, requireChange } from "../client/typed-values.ts";
 import {
-  changing,
-  HOW,
   type ItemList,
-  placeIn,
-  placing,
-  reference,
-  whichOf,
-  writing,
+  itemChangeCommand,
+  itemPositionCommand,
+  itemReferenceHelp,
+  parseItemReference,
+  positionIn,
+  requestOptionsOf,
+  VALIDATION_HELP,
 } from "./access-item-commands.ts";
 import { showChanged } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba/rules";
-const ONE = `${PATH}/:rule` as const;
+const RULE_PATH = `${PATH}/:rule` as const;
 
 export const RULES: ItemList = {
   noun: "rule",
-  one: "a rule",
-  move: (client, rule, options, body) => client.patch(ONE, { ...writing(options), params: { rule }, body }),
-  remove: (client, rule, options) => client.delete(ONE, { ...writing(options), params: { rule } }),
+  nounWithArticle: "a rule",
+  move: (client, rule, options, body) =>
+    client.patch(RULE_PATH, { ...requestOptionsOf(options), params: { rule }, body }),
+  remove: (client, rule, options) =>
+    client.delete(RULE_PATH, { ...requestOptionsOf(options), params: { rule } }),
   command: "guacamole hba",
-  whyOrder: "the first matching rule applies",
+  orderHelp: "the first matching rule applies",
   named: "sales-app",
 };
 
 /** Builds the command `guacamole hba add`. */
 export function addRuleCommand(ports: CliPorts) {
-  return placing("add")
+  return itemPositionCommand("add")
     .summary("add a rule")
     .description(
-      `Adds a rule, written as a line of pg_hba.conf. The first matching rule applies, so its position matters. By default it is placed before the first rule that already matches its connections. If there is no such rule, or if that rule rejects them, it is placed last. ${HOW}`,
+      `Adds a rule, written as a line of pg_hba.conf. The first matching rule applies, so its position matters. By default it is placed before the first rule that already matches its connections. If there is no such rule, or if that rule rejects them, it is placed last. ${VALIDATION_HELP}`,
     )
     .argument("<rule...>", "the line")
     .option("--name <name>", "a name for later changes")
@@ -54,23 +56,28 @@ export function addRuleCommand(ports: CliPorts) {
       '\nExamples:\n  guacamole hba add hostssl sales app 10.0.0.0/8 scram-sha-256 --name sales-app\n  guacamole hba add "host all all 10.9.0.0/16 reject" --comment "the old office" --before 1\n  guacamole hba add hostssl sales reports 10.0.0.0/8 scram-sha-256 --role standby --after sales-app',
     )
     .action(async (words, options) => {
-      const rule = ruleIn(words);
+      const rule = parseRuleArguments(words);
       const { name = rule.name, comment = rule.comment, role, member: members = rule.members } = options;
       const roles = role === undefined ? rule.roles : [role];
-      const body: Sent<HbaRuleAddition> = { ...rule, name, comment, roles, members, ...placeIn(options) };
+      const body: Sent<HbaRuleAddition> = { ...rule, name, comment, roles, members, ...positionIn(options) };
       const client = await openClient(ports, options);
-      await showChanged(ports, client, await client.post(PATH, { ...writing(options), body }), options);
+      await showChanged(
+        ports,
+        client,
+        await client.post(PATH, { ...requestOptionsOf(options), body }),
+        options,
+      );
     });
 }
 
 /** Builds the command `guacamole hba change`. */
 export function changeRuleCommand(ports: CliPorts) {
-  return changing("change")
+  return itemChangeCommand("change")
     .summary("change a rule")
     .description(
-      `Changes a rule: its line, name, comment or limits. 'guacamole hba move' changes its position. ${whichOf(RULES)} ${HOW}`,
+      `Changes a rule: its line, name, comment or limits. 'guacamole hba move' changes its position. ${itemReferenceHelp(RULES)} ${VALIDATION_HELP}`,
     )
-    .argument("<rule>", "its name or number", reference)
+    .argument("<rule>", "its name or number", parseItemReference)
     .argument("[line...]", "the new line of pg_hba.conf")
     .option("--name <name>", "the new name; '' removes it")
     .option("--comment <text>", "the new comment; '' removes it")
@@ -89,7 +96,7 @@ export function changeRuleCommand(ports: CliPorts) {
     .action(async (rule, words, options) => {
       const { name, comment, role, member } = options;
       const body: Sent<HbaRuleChange> = {
-        ...(words.length === 0 ? {} : lineOf(ruleIn(words))),
+        ...(words.length === 0 ? {} : lineReplacementOf(parseRuleArguments(words))),
         name: emptyAsNull(name),
         comment: emptyAsNull(comment),
         roles: role === "both" ? null : role && [role],
@@ -97,12 +104,12 @@ export function changeRuleCommand(ports: CliPorts) {
       };
       requireChange(body, "See 'guacamole hba change --help'.");
       const client = await openClient(ports, options);
-      const hba = await client.patch(ONE, { ...writing(options), params: { rule }, body });
+      const hba = await client.patch(RULE_PATH, { ...requestOptionsOf(options), params: { rule }, body });
       await showChanged(ports, client, hba, options);
     });
 }
 
-function ruleIn(words: readonly string[]): HbaRule {
+function parseRuleArguments(words: readonly string[]): HbaRule {
   const parsed = parseHba(words.join(" "));
   if (!parsed.ok) throw new CliError(EXIT.usage, parsed.error.map(({ message }) => message).join("; "));
   const [rule] = parsed.value;
@@ -115,7 +122,7 @@ function ruleIn(words: readonly string[]): HbaRule {
  * Returns the change that replaces a rule's whole `pg_hba.conf` line. An address or options that the new line
  * lacks are sent as null, which removes them.
  */
-function lineOf(rule: HbaRule): Sent<HbaRuleChange> {
+function lineReplacementOf(rule: HbaRule): Sent<HbaRuleChange> {
   const { type, databases, users, address = null, method, options = null } = rule;
   return { type, databases, users, address, method, options };
 }

@@ -28,9 +28,9 @@ export async function showChanged(
   hba: HbaDocument,
   { wait, dryRun, output }: ChangeOptions,
 ): Promise<void> {
-  const isDry = dryRun === true;
-  const shown = wait && !isDry ? await awaitInForce(ports, client, hba) : hba;
-  if (isDry) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
+  const isDryRun = dryRun === true;
+  const shown = wait && !isDryRun ? await awaitInForce(ports, client, hba) : hba;
+  if (isDryRun) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
   printResult(ports, output, shown, renderHba);
 }
 
@@ -39,17 +39,17 @@ export async function showChanged(
  * @throws {CliError} `failed` if a member's PostgreSQL rejects the rules, `unknown` if a member does not
  * confirm them in time.
  */
-async function awaitInForce(ports: CliPorts, client: Client, agreed: HbaDocument): Promise<HbaDocument> {
-  const inState = ({ members }: HbaDocument, wanted: "refused" | "pending") =>
-    members.filter(({ state }) => state === wanted);
+async function awaitInForce(ports: CliPorts, client: Client, committed: HbaDocument): Promise<HbaDocument> {
+  const membersInState = ({ members }: HbaDocument, wantedState: "refused" | "pending") =>
+    members.filter(({ state }) => state === wantedState);
   const isFinal = (hba: HbaDocument) =>
-    inState(hba, "refused").length > 0 || inState(hba, "pending").length === 0;
+    membersInState(hba, "refused").length > 0 || membersInState(hba, "pending").length === 0;
   const hba = await waitUntil(ports, IN_FORCE_MS_MAX, () => client.get("/v1/access/hba"), isFinal);
-  const [refused] = inState(hba, "refused");
+  const [refused] = membersInState(hba, "refused");
   if (refused !== undefined)
     throw new CliError(EXIT.failed, `${refused.name} keeps the old rules: ${refused.problem}`);
-  const pending = inState(hba, "pending").map(({ name }) => name);
-  if (pending.length === 0) return { ...hba, tried: agreed.tried };
+  const pending = membersInState(hba, "pending").map(({ name }) => name);
+  if (pending.length === 0) return { ...hba, tried: committed.tried };
   throw new CliError(
     EXIT.unknown,
     `The rules are committed, but not applied yet on ${pending.join(", ")}.`,
@@ -80,11 +80,11 @@ export function renderHba(hba: HbaDocument): string {
 }
 
 function renderRules(rules: HbaDocument["rules"]): string {
-  const isNamed = rules.some(({ name }) => name !== undefined);
+  const hasNames = rules.some(({ name }) => name !== undefined);
   return renderTable(
     [
       "",
-      ...(isNamed ? ["name"] : []),
+      ...(hasNames ? ["name"] : []),
       "type",
       "databases",
       "users",
@@ -93,9 +93,9 @@ function renderRules(rules: HbaDocument["rules"]): string {
       "only on",
       "comment",
     ],
-    rules.map(({ number: at, name = "", type, databases, users, address, method, ...rest }) => [
-      String(at),
-      ...(isNamed ? [name] : []),
+    rules.map(({ number: itemNumber, name = "", type, databases, users, address, method, ...rest }) => [
+      String(itemNumber),
+      ...(hasNames ? [name] : []),
       type,
       databases.join(","),
       users.join(","),
@@ -108,12 +108,12 @@ function renderRules(rules: HbaDocument["rules"]): string {
 }
 
 function renderMaps(entries: HbaDocument["identMaps"]): string {
-  const isNamed = entries.some(({ name }) => name !== undefined);
+  const hasNames = entries.some(({ name }) => name !== undefined);
   return renderTable(
-    ["", ...(isNamed ? ["name"] : []), "map", "system user", "database user"],
-    entries.map(({ number: at, name = "", map, systemUser, databaseUser }) => [
-      String(at),
-      ...(isNamed ? [name] : []),
+    ["", ...(hasNames ? ["name"] : []), "map", "system user", "database user"],
+    entries.map(({ number: itemNumber, name = "", map, systemUser, databaseUser }) => [
+      String(itemNumber),
+      ...(hasNames ? [name] : []),
       map,
       systemUser,
       databaseUser,

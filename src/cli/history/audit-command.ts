@@ -9,8 +9,8 @@ import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause, untilNobodyReads } from "../client/wait.ts";
 
-const PAGE_RECORDS = 500;
-const LOOK_EVERY_MS = 1_000;
+const RECORDS_PER_PAGE = 500;
+const POLL_INTERVAL_MS = 1_000;
 
 /** Creates the command `guacamole audit`. */
 export function auditCommand(ports: CliPorts) {
@@ -35,8 +35,8 @@ export function auditCommand(ports: CliPorts) {
       const since = options.since === undefined ? undefined : sinceOf(options.since, ports.clock.wallMs());
       const query = { by: options.by, since };
       const print = (records: readonly AuditRecordDocument[]) => {
-        const isLines = format === "jsonl" || (format === "json" && options.follow === true);
-        if (isLines) ports.terminal.out(records.map((record) => `${JSON.stringify(record)}\n`).join(""));
+        const isJsonLines = format === "jsonl" || (format === "json" && options.follow === true);
+        if (isJsonLines) ports.terminal.out(records.map((record) => `${JSON.stringify(record)}\n`).join(""));
         else printResult(ports, options.output, records, renderRecords);
       };
       if (options.follow === true) await follow(untilNobodyReads(ports), client, query, print);
@@ -54,10 +54,10 @@ async function readAll(client: Client, query: Query, after: string) {
   const records: AuditRecordDocument[] = [];
   let next = after;
   while (true) {
-    const page = await client.get("/v1/audit", { query: { ...query, after: next, limit: PAGE_RECORDS } });
+    const page = await client.get("/v1/audit", { query: { ...query, after: next, limit: RECORDS_PER_PAGE } });
     records.push(...page.records);
     next = page.next;
-    if (page.records.length < PAGE_RECORDS) return { records, next };
+    if (page.records.length < RECORDS_PER_PAGE) return { records, next };
   }
 }
 
@@ -72,20 +72,20 @@ async function follow(
   print: (records: readonly AuditRecordDocument[]) => void,
 ): Promise<void> {
   let next = "0.0";
-  let isFirst = true;
-  let isAway = false;
+  let isFirstRequest = true;
+  let isDisconnected = false;
   do {
     try {
       const page = await readAll(client, query, next);
       next = page.next;
-      [isFirst, isAway] = [false, false];
+      [isFirstRequest, isDisconnected] = [false, false];
       if (page.records.length > 0) print(page.records);
     } catch (error) {
-      if (isFirst || !(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
-      if (!isAway) ports.terminal.err("The connection ended; trying again.\n");
-      isAway = true;
+      if (isFirstRequest || !(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
+      if (!isDisconnected) ports.terminal.err("The connection ended; trying again.\n");
+      isDisconnected = true;
     }
-  } while (await pause(ports, LOOK_EVERY_MS));
+  } while (await pause(ports, POLL_INTERVAL_MS));
 }
 
 function renderRecords(records: readonly AuditRecordDocument[]): string {
@@ -96,7 +96,7 @@ function renderRecord(record: AuditRecordDocument): string {
   const { at, by, byName, address, request, reason, outcome, status, code, why, values, untold } = record;
   const { named = [] } = record;
   const who = byName ?? by ?? "an unidentified client";
-  const head = [
+  const heading = [
     at,
     (outcome === "refused" ? `${status ?? "-"} ${code}` : outcome).padEnd(24),
     request,
@@ -107,11 +107,11 @@ function renderRecord(record: AuditRecordDocument): string {
   ].join("  ");
   const lines = values.map(({ path, before, after }) => `    ${path}: ${before ?? "-"} -> ${after ?? "-"}`);
   const more = untold === 0 ? [] : [`    and ${untold} more`];
-  const wanted = named.length === 0 ? [] : [`    would have changed ${named.join(", ")}`];
-  return renderLines([head, ...wanted, ...lines, ...more]);
+  const refusedKeysLine = named.length === 0 ? [] : [`    would have changed ${named.join(", ")}`];
+  return renderLines([heading, ...refusedKeysLine, ...lines, ...more]);
 }
 
-const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?$/;
+const TIME_WITHOUT_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?$/;
 
 /**
  * Converts the value of `--since` to an ISO 8601 time. The value is either a duration before the present, or
@@ -128,8 +128,8 @@ function sinceOf(text: string, wallMs: number): string {
 }
 
 function parseMoment(text: string): Result<number, string> {
-  if (!WITHOUT_ZONE.test(text)) return parseInstantOrDay(text);
+  if (!TIME_WITHOUT_ZONE.test(text)) return parseInstantOrDay(text);
   // The date is first validated as UTC, because its validity does not depend on the time zone.
-  const held = parseInstantOrDay(`${text}Z`);
-  return held.ok ? ok(Date.parse(text.replace(" ", "T"))) : held;
+  const asUtc = parseInstantOrDay(`${text}Z`);
+  return asUtc.ok ? ok(Date.parse(text.replace(" ", "T"))) : asUtc;
 }

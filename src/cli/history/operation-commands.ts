@@ -14,10 +14,10 @@ import { renderOperation } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause, untilNobodyReads } from "../client/wait.ts";
-import { wholeId } from "../client/whole-id.ts";
+import { expandIdPrefix } from "../client/whole-id.ts";
 
 const RECONNECT_MS = 1_000;
-const PAGE_EVENTS = 500;
+const EVENTS_PER_PAGE = 500;
 
 /** Creates the command `guacamole operation` with its subcommands. */
 export function operationCommand(ports: CliPorts) {
@@ -36,7 +36,7 @@ export function operationCommand(ports: CliPorts) {
     .action(async (id, options) => {
       const client = await openClient(ports, options);
       const operation = await client.get("/v1/operations/:id", {
-        params: { id: await operationId(client, id) },
+        params: { id: await resolveOperationId(client, id) },
       });
       printResult(ports, options.output, operation, renderOperation);
     });
@@ -47,12 +47,12 @@ export function operationCommand(ports: CliPorts) {
     )
     .addCommand(list)
     .addCommand(show)
-    .addCommand(steerCommand(ports, "pause"))
-    .addCommand(steerCommand(ports, "resume"))
-    .addCommand(steerCommand(ports, "cancel"));
+    .addCommand(controlCommand(ports, "pause"))
+    .addCommand(controlCommand(ports, "resume"))
+    .addCommand(controlCommand(ports, "cancel"));
 }
 
-const STEERING = {
+const CONTROL_COMMANDS = {
   pause: {
     summary: "pause a rolling restart",
     description:
@@ -70,36 +70,37 @@ const STEERING = {
 } as const;
 
 /** Creates one of the commands `guacamole operation pause`, `resume` and `cancel`. */
-function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
-  return clientCommand(wish)
-    .summary(STEERING[wish].summary)
-    .description(STEERING[wish].description)
+function controlCommand(ports: CliPorts, action: keyof typeof CONTROL_COMMANDS) {
+  return clientCommand(action)
+    .summary(CONTROL_COMMANDS[action].summary)
+    .description(CONTROL_COMMANDS[action].description)
     .argument("<id>", "id of the operation, or a prefix of it")
-    .addHelpText("after", `\nExample:\n  guacamole operation ${wish} 6f0c…`)
+    .addHelpText("after", `\nExample:\n  guacamole operation ${action} 6f0c…`)
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const params = { id: await operationId(client, id) };
-      const steered = await client.post(`/v1/operations/:id/${wish}`, { params });
-      const shown = steered.phase === "cancelling" ? await untilStopped(ports, client, steered) : steered;
+      const params = { id: await resolveOperationId(client, id) };
+      const operation = await client.post(`/v1/operations/:id/${action}`, { params });
+      const shown =
+        operation.phase === "cancelling" ? await awaitStopped(ports, client, operation) : operation;
       printResult(ports, options.output, shown, renderOperation);
     });
 }
 
 const POLL_MS = 250;
-const STOPPED_MS_MAX = 60_000;
+const STOP_WAIT_MS_MAX = 60_000;
 
 /**
  * Waits until a cancelled operation on a host has stopped.
  * @throws {CliError} if the operation has not stopped in time, or if it succeeded before it could be stopped.
  */
-async function untilStopped(
+async function awaitStopped(
   ports: CliPorts,
   client: Client,
   cancelled: OperationDocument,
 ): Promise<OperationDocument> {
   const { id, kind, member } = cancelled;
   const hint = `'guacamole operation show ${id}' shows the result.`;
-  const untilMs = ports.clock.nowMs() + STOPPED_MS_MAX;
+  const untilMs = ports.clock.nowMs() + STOP_WAIT_MS_MAX;
   let operation = cancelled;
   while (operation.status === "running") {
     if (ports.clock.nowMs() > untilMs || !(await pause(ports, POLL_MS)))
@@ -118,9 +119,9 @@ async function untilStopped(
  * Returns the id of the operation whose id starts with this text.
  * @throws {CliError} if no id or more than one id matches.
  */
-async function operationId(client: Client, start: string): Promise<string> {
+async function resolveOperationId(client: Client, prefix: string): Promise<string> {
   const ids = (await client.get("/v1/operations")).map(({ id }) => id);
-  return wholeId(start, ids, "guacamole operation list");
+  return expandIdPrefix(prefix, ids, "guacamole operation list");
 }
 
 function renderOperations(operations: readonly OperationDocument[]): string {
@@ -161,9 +162,9 @@ async function readAll(client: Client, after: number): Promise<EventDocument[]> 
   const all: EventDocument[] = [];
   let next = after;
   while (true) {
-    const page = await client.get("/v1/events", { query: { after: next, limit: PAGE_EVENTS } });
+    const page = await client.get("/v1/events", { query: { after: next, limit: EVENTS_PER_PAGE } });
     all.push(...page.events);
-    if (page.events.length < PAGE_EVENTS || page.next <= next) return all;
+    if (page.events.length < EVENTS_PER_PAGE || page.next <= next) return all;
     next = page.next;
   }
 }
@@ -173,20 +174,20 @@ async function readAll(client: Client, after: number): Promise<EventDocument[]> 
  * continues after the last event.
  */
 async function follow(ports: CliPorts, client: Client, after: number, format: OutputFormat): Promise<void> {
-  let last = after;
-  let isFirst = true;
+  let lastEventId = after;
+  let isFirstRequest = true;
   do {
     try {
-      const events = await client.events(last, ports.interrupted);
-      isFirst = false;
+      const events = await client.events(lastEventId, ports.interrupted);
+      isFirstRequest = false;
       for await (const event of events) {
-        last = event.id;
+        lastEventId = event.id;
         ports.terminal.out(format === "json" ? `${JSON.stringify(event)}\n` : renderEvent(event));
       }
     } catch (error) {
       if (ports.interrupted.aborted) return;
-      const isGone = error instanceof CliError ? error.exitCode === EXIT.unreachable : true;
-      if (isFirst || !isGone) throw error;
+      const isConnectionLost = error instanceof CliError ? error.exitCode === EXIT.unreachable : true;
+      if (isFirstRequest || !isConnectionLost) throw error;
       ports.terminal.err("The connection ended; trying again.\n");
     }
   } while (await pause(ports, RECONNECT_MS));

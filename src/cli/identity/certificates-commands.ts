@@ -6,10 +6,10 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import { withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 
 /** How many characters of a fingerprint or serial number are printed. People compare only the beginning. */
-const SHOWN = 16;
+const FINGERPRINT_CHARACTERS = 16;
 
 const PATH = "/v1/certificates/authority";
 
@@ -55,8 +55,8 @@ function caCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { trusted } = await client.get(PATH);
-      const shown = trusted.map(({ certificatePem }) => certificatePem);
-      printResult(ports, options.output, shown, (pems) => pems.join(""));
+      const certificatePems = trusted.map(({ certificatePem }) => certificatePem);
+      printResult(ports, options.output, certificatePems, (pems) => pems.join(""));
     });
 }
 
@@ -76,7 +76,7 @@ Clients that trust the old CA (--ca, sslrootcert) need the new certificate befor
 Unused join tokens expire when the new CA starts to sign. If the key of the old CA was stolen, remove members that are down instead of waiting for them: the old CA is trusted until the end.`,
     )
     .option("--hold", "do not use the new CA before 'guacamole certificates resume'")
-    .option(...YES);
+    .option(...YES_OPTION);
   return withWait(command, "it has finished (with --hold, see 'guacamole certificates show')")
     .addHelpText(
       "after",
@@ -84,14 +84,16 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      if (options.hold !== true) await warnOfRoles(ports, options, await client.get(PATH));
-      const begun = await client.post(PATH, { body: { hold: options.hold } });
+      if (options.hold !== true) await warnOfRoleCertificates(ports, options, await client.get(PATH));
+      const startedOperation = await client.post(PATH, { body: { hold: options.hold } });
       // The command does not wait for a replacement that is on hold, because that replacement does not finish
       // until somebody resumes it.
-      const isFollowed = options.wait && options.hold !== true;
-      const operation = isFollowed ? await followOperation(ports, client, begun) : begun;
-      printResult(ports, options.output, operation, (shown) =>
-        isFollowed ? "The cluster's certificate authority has been replaced.\n" : renderOperation(shown),
+      const shouldFollow = options.wait && options.hold !== true;
+      const operation = shouldFollow
+        ? await followOperation(ports, client, startedOperation)
+        : startedOperation;
+      printResult(ports, options.output, operation, (result) =>
+        shouldFollow ? "The cluster's certificate authority has been replaced.\n" : renderOperation(result),
       );
     });
 }
@@ -100,26 +102,26 @@ function resumeCommand(ports: CliPorts) {
   return clientCommand("resume")
     .summary("resume the replacement after 'hold'")
     .description("Resumes the replacement of the certificate authority after 'guacamole certificates hold'.")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole certificates resume")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const before = await client.get(PATH);
-      if (before.change !== null) await warnOfRoles(ports, options, before);
+      const authority = await client.get(PATH);
+      if (authority.change !== null) await warnOfRoleCertificates(ports, options, authority);
       printResult(ports, options.output, await client.post(`${PATH}/resume`), renderAuthority);
     });
 }
 
 /** Warns the user before a step that makes the client certificates of roles stop working. */
-async function warnOfRoles(
+async function warnOfRoleCertificates(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
   { rolesToRenew = [] }: AuthorityDocument,
 ): Promise<void> {
   if (rolesToRenew.length === 0) return;
   const roles = withoutControls(rolesToRenew.join(", "));
-  const loss = `The client certificates of these roles STOP WORKING when the old CA is removed: ${roles}. They keep working if you issue them again while the replacement is paused (--hold).`;
-  await warnFirst(ports, options, "", loss);
+  const warning = `The client certificates of these roles STOP WORKING when the old CA is removed: ${roles}. They keep working if you issue them again while the replacement is paused (--hold).`;
+  await warnFirst(ports, options, "", warning);
 }
 
 function holdCommand(ports: CliPorts) {
@@ -140,13 +142,13 @@ function cancelCommand(ports: CliPorts) {
     .description(
       "Cancels the replacement of the certificate authority. Members get certificates of the old CA again, and the new CA is removed once it is unused. Role certificates that it has signed then stop working.",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole certificates cancel")
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { rolesToRenewIfCancelled: roles = [] } = await client.get(PATH);
-      const loss = `The newest certificates of these roles STOP WORKING when the new CA is removed: ${withoutControls(roles.join(", "))}. Issue them again afterwards, or switch the clients back to their previous certificates first.`;
-      if (roles.length > 0) await warnFirst(ports, options, "", loss);
+      const warning = `The newest certificates of these roles STOP WORKING when the new CA is removed: ${withoutControls(roles.join(", "))}. Issue them again afterwards, or switch the clients back to their previous certificates first.`;
+      if (roles.length > 0) await warnFirst(ports, options, "", warning);
       printResult(ports, options.output, await client.post(`${PATH}/cancel`), renderAuthority);
     });
 }
@@ -156,7 +158,7 @@ function renderAuthority({ trusted, change }: AuthorityDocument): string {
   const table = renderTable(
     ["ca", "", "until"],
     trusted.map(({ fingerprint, isSigning, endsAt }) => [
-      fingerprint.slice(0, SHOWN),
+      fingerprint.slice(0, FINGERPRINT_CHARACTERS),
       isSigning ? "signs" : "trusted",
       endsAt ?? "-",
     ]),
@@ -166,19 +168,19 @@ function renderAuthority({ trusted, change }: AuthorityDocument): string {
 
 function renderChange(change: NonNullable<AuthorityDocument["change"]>): string {
   const { operation, step, isHeld, isGoingBack, members, endingRoleCertificates } = change;
-  const what =
+  const stepText =
     step === "trust"
       ? "every member must trust both CAs"
       : "every member must get a certificate of the signing CA";
-  const held = isHeld ? "; HELD until 'guacamole certificates resume'" : "";
-  const head = `${isGoingBack ? "Returning to the old CA after a cancellation" : "Replacing the CA"}: ${what}${held} (operation ${operation})`;
+  const heldText = isHeld ? "; HELD until 'guacamole certificates resume'" : "";
+  const heading = `${isGoingBack ? "Returning to the old CA after a cancellation" : "Replacing the CA"}: ${stepText}${heldText} (operation ${operation})`;
   const rows = members.map(({ member, trusted, issuer, waitsFor }) => [
     member,
-    trusted.map((each) => each.slice(0, SHOWN)).join(" "),
-    issuer?.slice(0, SHOWN) ?? "-",
+    trusted.map((each) => each.slice(0, FINGERPRINT_CHARACTERS)).join(" "),
+    issuer?.slice(0, FINGERPRINT_CHARACTERS) ?? "-",
     waitsFor ?? "ready",
   ]);
-  const ending =
+  const roleCertificatesText =
     endingRoleCertificates.length === 0
       ? ""
       : `\nThese role certificates stop working when the old CA is removed. Issue them again when every member is ready
@@ -186,9 +188,9 @@ function renderChange(change: NonNullable<AuthorityDocument["change"]>): string 
           ["role", "serial", "until"],
           endingRoleCertificates.map(({ role, serial, expiresAt }) => [
             withoutControls(role),
-            serial.slice(0, SHOWN),
+            serial.slice(0, FINGERPRINT_CHARACTERS),
             expiresAt,
           ]),
         )}`;
-  return `${withoutControls(head)}\n\n${renderTable(["member", "trusts", "uses", "next step"], rows)}${ending}`;
+  return `${withoutControls(heading)}\n\n${renderTable(["member", "trusts", "uses", "next step"], rows)}${roleCertificatesText}`;
 }

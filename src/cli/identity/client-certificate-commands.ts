@@ -33,7 +33,7 @@ function showCommand(ports: CliPorts) {
     .summary("show the accepted CAs and their rules")
     .description("Shows the accepted CAs and rules, and the port where this member accepts certificates.")
     .addHelpText("after", "\nExample:\n  guacamole client-certificate show")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), render));
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderClientCertificates));
 }
 
 function setCommand(ports: CliPorts) {
@@ -46,7 +46,7 @@ function setCommand(ports: CliPorts) {
     .option(
       "--map <attribute=value:scope>",
       "a certificate with this value gets this scope; can be repeated, and replaces all rules",
-      rule,
+      parseRule,
     )
     .option("--block <sha256>", "refuse this certificate from now on; can be repeated", collect)
     .option("--unblock <sha256>", "accept it again; can be repeated", collect)
@@ -59,18 +59,19 @@ Examples:
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const fromFile = options.caFile === undefined ? undefined : await readCertificates(options.caFile);
+      const authoritiesFromFile =
+        options.caFile === undefined ? undefined : await readCertificates(options.caFile);
       const { generation, wanted } = await client.get(PATH);
-      const authorities = fromFile ?? wanted?.authorities;
+      const authorities = authoritiesFromFile ?? wanted?.authorities;
       if (authorities === undefined)
         throw new CliError(EXIT.usage, "no certificates are accepted yet: add --ca-file");
-      const unblocked = new Set((options.unblock ?? []).map(plainDigest));
-      const blocked = [...(wanted?.blocked ?? []), ...(options.block ?? []).map(plainDigest)].filter(
+      const unblocked = new Set((options.unblock ?? []).map(normalizeFingerprint));
+      const blocked = [...(wanted?.blocked ?? []), ...(options.block ?? []).map(normalizeFingerprint)].filter(
         (each) => !unblocked.has(each),
       );
       const scopes = options.map ?? wanted?.scopes ?? [];
-      const made = await client.put(PATH, { body: { authorities, scopes, blocked }, ifMatch: generation });
-      printResult(ports, options.output, made, render);
+      const updated = await client.put(PATH, { body: { authorities, scopes, blocked }, ifMatch: generation });
+      printResult(ports, options.output, updated, renderClientCertificates);
     });
 }
 
@@ -81,17 +82,25 @@ function removeCommand(ports: CliPorts) {
       "Removes the CAs and the rules. Every member closes the connections that they authenticated.",
     )
     .addHelpText("after", "\nExample:\n  guacamole client-certificate remove")
-    .action((options) => askAndPrint(ports, options, (client) => client.delete(PATH), render));
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.delete(PATH), renderClientCertificates),
+    );
 }
 
-function render({ wanted, authorities, port, problem, answeredBy }: ClientCertificatesDocument): string {
+function renderClientCertificates({
+  wanted,
+  authorities,
+  port,
+  problem,
+  answeredBy,
+}: ClientCertificatesDocument): string {
   if (wanted === null) return "No client certificates are accepted.\n";
-  const where =
+  const listenerText =
     port === null
       ? `${answeredBy} accepts no client certificates: [api] certificate-listen is missing in its guacamole.toml`
       : `${answeredBy} is set to accept client certificates on port ${port}${problem === null ? "" : `, but it ${problem}`}`;
   const lines = renderLines([
-    where,
+    listenerText,
     ...authorities.map(({ subject, expiresAt }) => `authority: ${subject}, until ${expiresAt}`),
     ...(wanted.blocked ?? []).map((each) => `refused: ${each}`),
   ]);
@@ -109,7 +118,7 @@ function render({ wanted, authorities, port, problem, answeredBy }: ClientCertif
  * Normalizes a SHA-256 fingerprint. Colons and capital letters are accepted, because other programs print
  * fingerprints with them.
  */
-function plainDigest(text: string): string {
+function normalizeFingerprint(text: string): string {
   const digest = text.replaceAll(":", "").toLowerCase();
   if (!/^[0-9a-f]{64}$/.test(digest))
     throw new CliError(EXIT.usage, `'${text}' is not a SHA-256 fingerprint, which has 64 hexadecimal digits`);
@@ -118,15 +127,18 @@ function plainDigest(text: string): string {
 
 type CertificateRule = ClientCertificatesRequest["scopes"][number];
 
-const RULE = /^([a-z0-9]+)=(.+):([a-z]+)$/;
+const RULE_PATTERN = /^([a-z0-9]+)=(.+):([a-z]+)$/;
 
 /**
  * Parses one `--map attribute=value:scope`, and appends it to the earlier rules. A value may contain a colon,
  * so the text is split at the first `=` and the last `:`.
  */
-function rule(text: string, previous: readonly CertificateRule[] | undefined): readonly CertificateRule[] {
-  const [, name, value, word] = RULE.exec(text) ?? [];
-  const scope = SCOPES.find((each) => each === word);
+function parseRule(
+  text: string,
+  previous: readonly CertificateRule[] | undefined,
+): readonly CertificateRule[] {
+  const [, name, value, scopeName] = RULE_PATTERN.exec(text) ?? [];
+  const scope = SCOPES.find((each) => each === scopeName);
   const attribute = CERTIFICATE_ATTRIBUTES.find((each) => each === name);
   if (attribute === undefined || value === undefined || scope === undefined)
     throw new InvalidArgumentError(

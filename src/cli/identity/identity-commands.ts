@@ -19,7 +19,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { readCertificates, readPipedLine } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import { type Client, checkedByServer } from "../client/typed-client.ts";
-import { collect, secondsOrCount } from "../client/typed-values.ts";
+import { collect, secondsWithOptionalUnit } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/identity-providers";
 
@@ -61,14 +61,14 @@ function setCommand(ports: CliPorts) {
     .option(
       "--map <claim=value:scope>",
       "a token with this value in this claim gets this scope; can be repeated, and replaces all rules",
-      rule,
+      parseRule,
     )
     .option("--name-claim <claim>", "the claim with the person's name, for the audit trail")
     .option("--jwks-uri <url>", "URL of its keys (default: from its discovery document)")
     .option("--ca-file <file>", "PEM file with the CA of its servers (default: the host's CAs)")
     .option("--algorithm <name>", "accepted signature algorithm; can be repeated", collect)
-    .option("--clock-tolerance <seconds>", "tolerated clock difference: 30, 30s", secondsOrCount)
-    .option("--max-age <seconds>", "maximum age of a token: 3600, 1h", secondsOrCount)
+    .option("--clock-tolerance <seconds>", "tolerated clock difference: 30, 30s", secondsWithOptionalUnit)
+    .option("--max-age <seconds>", "maximum age of a token: 3600, 1h", secondsWithOptionalUnit)
     .option("--block <subject>", "refuse this subject's tokens from now on; can be repeated", collect)
     .option("--unblock <subject>", "accept it again; can be repeated", collect)
     .addHelpText(
@@ -82,32 +82,32 @@ Examples:
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const caCertificate = options.caFile === undefined ? undefined : await readCertificates(options.caFile);
-      await change(ports, client, options, (providers) => {
-        const present = providers.find((each) => each.name === name);
-        const { issuer = present?.issuer, audience = present?.audiences } = options;
+      await updateProviders(ports, client, options, (providers) => {
+        const existing = providers.find((each) => each.name === name);
+        const { issuer = existing?.issuer, audience = existing?.audiences } = options;
         if (issuer === undefined || audience === undefined)
           throw new CliError(EXIT.usage, `'${name}' is new: add --issuer and --audience`);
         const { map, nameClaim, jwksUri, algorithm, clockTolerance, maxAge } = options;
-        const blocked = [...(present?.blockedSubjects ?? []), ...(options.block ?? [])].filter(
+        const blocked = [...(existing?.blockedSubjects ?? []), ...(options.block ?? [])].filter(
           (subject) => options.unblock?.includes(subject) !== true,
         );
-        const wanted: Sent<ProviderRequest> = {
-          ...present,
+        const updatedProvider: Sent<ProviderRequest> = {
+          ...existing,
           name,
           issuer,
           audiences: audience,
-          scopes: map ?? present?.scopes ?? [],
+          scopes: map ?? existing?.scopes ?? [],
           blockedSubjects: blocked,
-          nameClaim: nameClaim ?? present?.nameClaim,
-          jwksUri: jwksUri ?? present?.jwksUri,
-          caCertificate: caCertificate ?? present?.caCertificate,
-          clockToleranceSeconds: clockTolerance ?? present?.clockToleranceSeconds,
-          maxAgeSeconds: maxAge ?? present?.maxAgeSeconds,
-          algorithms: checkedByServer(algorithm ?? present?.algorithms),
+          nameClaim: nameClaim ?? existing?.nameClaim,
+          jwksUri: jwksUri ?? existing?.jwksUri,
+          caCertificate: caCertificate ?? existing?.caCertificate,
+          clockToleranceSeconds: clockTolerance ?? existing?.clockToleranceSeconds,
+          maxAgeSeconds: maxAge ?? existing?.maxAgeSeconds,
+          algorithms: checkedByServer(algorithm ?? existing?.algorithms),
         };
-        return present === undefined
-          ? [...providers, wanted]
-          : providers.map((each) => (each.name === name ? wanted : each));
+        return existing === undefined
+          ? [...providers, updatedProvider]
+          : providers.map((each) => (each.name === name ? updatedProvider : each));
       });
     });
 }
@@ -120,7 +120,7 @@ function removeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole identity-provider remove corp")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      await change(ports, client, options, (providers) => {
+      await updateProviders(ports, client, options, (providers) => {
         const names = providers.map((each) => each.name);
         if (!names.includes(name))
           throw new CliError(
@@ -147,11 +147,11 @@ function explainCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const isStdin = options.stdin === true;
-      const typed = isStdin ? await readPipedLine() : await ports.readSecret("Token: ");
-      const token = typed?.trim() ?? "";
+      const input = isStdin ? await readPipedLine() : await ports.readSecret("Token: ");
+      const token = input?.trim() ?? "";
       if (token === "") throw new CliError(EXIT.usage, "the token is empty");
-      const found = await client.post(`${PATH}/explain`, { body: { token }, takesKey: false });
-      printResult(ports, options.output, found, renderExplanation);
+      const explanation = await client.post(`${PATH}/explain`, { body: { token }, takesKey: false });
+      printResult(ports, options.output, explanation, renderExplanation);
     });
 }
 
@@ -159,16 +159,16 @@ function explainCommand(ports: CliPorts) {
  * Reads the list of providers, changes it, writes it back and prints the result. The write is refused if
  * somebody else has changed the spec in the meantime.
  */
-async function change(
+async function updateProviders(
   ports: CliPorts,
   client: Client,
   options: ClientOptions,
-  changed: (providers: readonly ProviderRequest[]) => Sent<ProviderRequest[]>,
+  update: (providers: readonly ProviderRequest[]) => Sent<ProviderRequest[]>,
 ): Promise<void> {
   const { generation, providers } = await client.get(PATH);
-  const wanted = changed(providers.map(({ keys: _, ...provider }) => provider));
-  const made = await client.put(PATH, { body: { providers: wanted }, ifMatch: generation });
-  printResult(ports, options.output, made, renderIdentity);
+  const updatedProviders = update(providers.map(({ keys: _, ...provider }) => provider));
+  const updated = await client.put(PATH, { body: { providers: updatedProviders }, ifMatch: generation });
+  printResult(ports, options.output, updated, renderIdentity);
 }
 
 function renderIdentity({ providers, answeredBy }: IdentityDocument): string {
@@ -176,10 +176,10 @@ function renderIdentity({ providers, answeredBy }: IdentityDocument): string {
   return providers
     .map((provider) => {
       const { name, issuer, audiences, scopes, keys, blockedSubjects = [] } = provider;
-      const known = keys.count === 0 ? "no keys yet" : `${keys.count} keys, as of ${keys.fetchedAt}`;
+      const keysText = keys.count === 0 ? "no keys yet" : `${keys.count} keys, as of ${keys.fetchedAt}`;
       const lines = renderLines([
         `${name}: ${issuer}, for ${audiences.join(", ")}`,
-        `  on ${answeredBy}: ${known}${keys.problem === null ? "" : `; ${keys.problem}`}`,
+        `  on ${answeredBy}: ${keysText}${keys.problem === null ? "" : `; ${keys.problem}`}`,
         ...(blockedSubjects.length === 0 ? [] : [`  refused: ${blockedSubjects.join(", ")}`]),
       ]);
       const rules =
@@ -207,15 +207,15 @@ function renderExplanation({ isGood, provider, by, name, scopes, why }: TokenExp
 
 type ScopeRule = ProviderRequest["scopes"][number];
 
-const RULE = /^([^=]+)=(.+):([a-z]+)$/;
+const RULE_PATTERN = /^([^=]+)=(.+):([a-z]+)$/;
 
 /**
  * Parses one `--map claim=value:scope`, and appends it to the earlier rules. A value may contain a colon and
  * a claim may be a URL, so the text is split at the first `=` and the last `:`.
  */
-function rule(text: string, previous: readonly ScopeRule[] | undefined): readonly ScopeRule[] {
-  const [, claim, value, word] = RULE.exec(text) ?? [];
-  const scope = SCOPES.find((each) => each === word);
+function parseRule(text: string, previous: readonly ScopeRule[] | undefined): readonly ScopeRule[] {
+  const [, claim, value, scopeName] = RULE_PATTERN.exec(text) ?? [];
+  const scope = SCOPES.find((each) => each === scopeName);
   if (claim === undefined || value === undefined || scope === undefined)
     throw new InvalidArgumentError("Must be claim=value:scope: groups=dba:admin.");
   return [...(previous ?? []), { claim, value, scope }];

@@ -44,11 +44,11 @@ function createCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const made = await client.post("/v1/tokens", {
+      const created = await client.post("/v1/tokens", {
         body: { name, scope: options.scope, expiresIn: options.expires },
         takesKey: false,
       });
-      printResult(ports, options.output, made, ({ token, scope, expiresAt }) =>
+      printResult(ports, options.output, created, ({ token, scope, expiresAt }) =>
         [
           `  token     ${token}`,
           "            keep it: it is shown only now (GUACAMOLE_TOKEN)",
@@ -81,8 +81,8 @@ function revokeCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const id = idOf(name, await client.get("/v1/tokens"));
-      const left = await client.delete("/v1/tokens/:id", { params: { id } });
-      printResult(ports, options.output, left, renderTokens);
+      const remainingTokens = await client.delete("/v1/tokens/:id", { params: { id } });
+      printResult(ports, options.output, remainingTokens, renderTokens);
     });
 }
 
@@ -91,8 +91,8 @@ function revokeCommand(ports: CliPorts) {
  * @throws {CliError} if there is no such token.
  */
 function idOf(name: string, tokens: readonly TokenDocument[]): string {
-  const meant = tokens.find((token) => token.id === name) ?? tokens.find((token) => token.name === name);
-  if (meant !== undefined) return meant.id;
+  const match = tokens.find((token) => token.id === name) ?? tokens.find((token) => token.name === name);
+  if (match !== undefined) return match.id;
   const names = tokens.flatMap((token) => token.name ?? []);
   throw new CliError(
     EXIT.refused,

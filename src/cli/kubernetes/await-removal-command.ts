@@ -31,7 +31,7 @@ export function awaitRemovalCommand(ports: CliPorts) {
             throw error;
           },
         );
-      if (await waitUntil(ports, REMOVAL_MS_MAX, isMember, (is) => !is))
+      if (await waitUntil(ports, REMOVAL_MS_MAX, isMember, (isStillMember) => !isStillMember))
         throw new CliError(EXIT.failed, `${member} is still a member`, "'guacamole status' says why.");
       printResult(ports, options.output, pod, () => `${member} has stopped, or has been removed.\n`);
     });

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { MajorDocument } from "../../api/major-upgrade/upgrade-documents.ts";
-import { codeNote } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { userCodeWarningOf } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -10,16 +10,16 @@ import { renderLines, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { list, seconds, wholeNumber } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
-import { readPrice, tellPrice } from "../failover/tell-price.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { readImpact, showImpact } from "../failover/tell-price.ts";
 
 /**
  * The timeout of the request that starts an upgrade. The hook `before-switchover` and the checks of a linked
  * site may both take long.
  */
-const HOOK_DEADLINE_MS = 150_000;
+const UPGRADE_REQUEST_DEADLINE_MS = 150_000;
 
-const UNKNOWN =
+const UNKNOWN_AUTHORS_WARNING =
   "pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and it is not known which roles own any. --dry-run lists those roles without running their code";
 
 /** The command `guacamole postgres`, with its subcommands for a major upgrade. */
@@ -51,8 +51,8 @@ function renderMajor({ members, upgrade, wayBack, siteWayBack }: MajorDocument):
   const groups = [...Map.groupBy(members, ({ major }) => major)];
   return renderLines([
     ...groups.map(
-      ([major, all]) =>
-        `${major === null ? "Version unknown" : `PostgreSQL ${major}`}: ${all.map(({ name }) => name).join(", ")}`,
+      ([major, group]) =>
+        `${major === null ? "Version unknown" : `PostgreSQL ${major}`}: ${group.map(({ name }) => name).join(", ")}`,
     ),
     ...(upgrade === null
       ? []
@@ -107,7 +107,7 @@ function upgradeCommand(ports: CliPorts) {
     )
     .option("--allow-untested", "upgrade to a major version that this release is not tested with")
     .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole postgres upgrade --to 18 --dry-run\n  guacamole postgres upgrade --to 18 --rehearse\n  guacamole postgres upgrade --to 18",
@@ -116,12 +116,12 @@ function upgradeCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { to, dryRun, rehearse, clone, archiveCommand, restoreCommand, giveUpReplication, interrupt } =
         options;
-      await warnOfCode(ports, client, dryRun !== true && options.yes !== true);
-      await tellPrice(
+      await warnOfUserCode(ports, client, dryRun !== true && options.yes !== true);
+      await showImpact(
         ports,
         dryRun === true || rehearse === true ? { yes: true } : options,
         `This upgrades PostgreSQL to ${to}, once every host has passed its checks. Both writes and reads are unavailable during the upgrade.`,
-        await readPrice(client, { change: "upgrade" }),
+        await readImpact(client, { change: "upgrade" }),
       );
       const body = {
         ...{ to, dryRun, rehearse, archiveCommand, restoreCommand, giveUpReplication, interrupt },
@@ -130,8 +130,11 @@ function upgradeCommand(ports: CliPorts) {
         wayBackSeconds: options.wayBack,
         clone: clone === undefined ? undefined : [...clone],
       };
-      const begun = await client.post("/v1/postgres/major/upgrade", { body, deadlineMs: HOOK_DEADLINE_MS });
-      await finishOperation(ports, client, begun, options);
+      const started = await client.post("/v1/postgres/major/upgrade", {
+        body,
+        deadlineMs: UPGRADE_REQUEST_DEADLINE_MS,
+      });
+      await finishOperation(ports, client, started, options);
     });
 }
 
@@ -141,7 +144,7 @@ function finishCommand(ports: CliPorts) {
     .description(
       "Closes the rollback window. The standby that kept the old data switches to the new major version and follows the primary. A linked standby cluster is cloned again. No rollback is possible afterwards.",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole postgres finish")
     .action(async (options) => {
       await warnFirst(ports, options, "This closes the rollback window, and makes the upgrade final.");
@@ -162,7 +165,7 @@ function rollbackCommand(ports: CliPorts) {
       "Rolls back a major version upgrade. The standby that kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone. Without --accept-loss it only reports the data loss.",
     )
     .option("--accept-loss", "accept the loss of every commit since the upgrade")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole postgres rollback\n  guacamole postgres rollback --accept-loss",
@@ -172,8 +175,8 @@ function rollbackCommand(ports: CliPorts) {
       const { acceptLoss } = options;
       if (acceptLoss === true)
         await askFirst(ports, options, "This destroys every commit since the upgrade.");
-      const begun = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
-      await finishOperation(ports, client, begun, options);
+      const started = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
+      await finishOperation(ports, client, started, options);
     });
 }
 
@@ -181,20 +184,22 @@ function rollbackCommand(ports: CliPorts) {
  * Warns of the roles whose code `pg_upgrade` may run as the superuser. The hosts' checks name these roles
  * too, but the upgrade continues right after the checks, so that warning comes too late.
  *
- * @param asks if true, the user on a terminal must confirm.
+ * @param shouldConfirm if true, the user on a terminal must confirm.
  * @throws {CliError} `refused` if the user does not confirm. The upgrade has not been requested then.
  */
-async function warnOfCode(ports: CliPorts, client: Client, asks: boolean): Promise<void> {
-  const roles = await authorsOf(client);
+async function warnOfUserCode(ports: CliPorts, client: Client, shouldConfirm: boolean): Promise<void> {
+  const roles = await codeAuthorsOf(client);
   if (roles?.length === 0) return;
-  ports.terminal.err(`${roles === null ? UNKNOWN : withoutControls(codeNote(roles))}.\n`);
-  if (!asks || !ports.terminal.isInteractive) return;
+  ports.terminal.err(
+    `${roles === null ? UNKNOWN_AUTHORS_WARNING : withoutControls(userCodeWarningOf(roles))}.\n`,
+  );
+  if (!shouldConfirm || !ports.terminal.isInteractive) return;
   const typed = await ports.readLine("Let it run that code? [y/N] ");
   if (!/^y(?:es)?$/i.test(typed?.trim() ?? "")) throw new CliError(EXIT.refused, "Nothing was changed.");
 }
 
 /** Returns the roles whose code `pg_upgrade` may run as the superuser, or null if they are not known. */
-async function authorsOf(client: Client): Promise<readonly string[] | null> {
+async function codeAuthorsOf(client: Client): Promise<readonly string[] | null> {
   try {
     return (await client.get("/v1/postgres/major/code-authors")).roles;
   } catch (error) {

@@ -29,34 +29,36 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
       advice: "these members belong to different clusters, so they cannot be compared",
     };
   }
-  const whole = ranked.filter(({ flaws }) => flaws.length === 0);
-  const voting = new Set(
-    whole
-      .filter(({ memberName }) => whole[0]?.voters.includes(memberName))
+  const undamaged = ranked.filter(({ flaws }) => flaws.length === 0);
+  const survivingVoters = new Set(
+    undamaged
+      .filter(({ memberName }) => undamaged[0]?.voters.includes(memberName))
       .map(({ memberName }) => memberName),
   );
-  const voters = whole[0]?.voters.length ?? 0;
-  const hasMajority = voting.size > voters / 2;
-  const stray = whole.find((one) => whole.some((other) => isStray(one, other)));
-  if (stray !== undefined && !hasMajority) {
-    const advice = `${stray.memberName} was promoted or restored without guacamole, so it may lack acknowledged commits, and have commits that no other member has. Compare again without it, unless you want its data`;
+  const voterCount = undamaged[0]?.voters.length ?? 0;
+  const hasMajority = survivingVoters.size > voterCount / 2;
+  const onForeignTimeline = undamaged.find((one) =>
+    undamaged.some((other) => isOnForeignTimeline(one, other)),
+  );
+  if (onForeignTimeline !== undefined && !hasMajority) {
+    const advice = `${onForeignTimeline.memberName} was promoted or restored without guacamole, so it may lack acknowledged commits, and have commits that no other member has. Compare again without it, unless you want its data`;
     return { ranked, best: null, advice };
   }
-  const current = whole.filter(({ lacks }) => lacks === undefined);
+  const upToDate = undamaged.filter(({ lacks }) => lacks === undefined);
   const best =
-    current.find((one) => !current.some((other) => hasMoreWal(other, one))) ??
-    whole.find(({ lacks }) => lacks === "delayed") ??
-    whole[0];
+    upToDate.find((one) => !upToDate.some((other) => hasMoreWal(other, one))) ??
+    undamaged.find(({ lacks }) => lacks === "delayed") ??
+    undamaged[0];
   if (best === undefined) return { ranked, best: null, advice: "all of these logs are damaged" };
-  const remarks = ranked.flatMap((each, at) => {
-    const remark = remarkOn(each, best, at < ranked.indexOf(best));
+  const remarks = ranked.flatMap((each, index) => {
+    const remark = remarkOn(each, best, index < ranked.indexOf(best));
     return remark === null ? [] : [`${each.memberName} ${remark}`];
   });
-  const more = remarks.length === 0 ? "" : ` (${remarks.join("; ")})`;
-  const isUnseen = current.length > 1 && current.some(({ wal }) => wal === undefined);
+  const remarksText = remarks.length === 0 ? "" : ` (${remarks.join("; ")})`;
+  const isSomeWalUnknown = upToDate.length > 1 && upToDate.some(({ wal }) => wal === undefined);
   const advice = hasMajority
-    ? `${voting.size} of ${voters} voters are here, which is a majority: start them instead of a recovery`
-    : `recover from ${best.memberName}${more}${isUnseen ? `. ${WAL_NOT_COMPARED}` : ""}`;
+    ? `${survivingVoters.size} of ${voterCount} voters are here, which is a majority: start them instead of a recovery`
+    : `recover from ${best.memberName}${remarksText}${isSomeWalUnknown ? `. ${WAL_NOT_COMPARED}` : ""}`;
   return { ranked, best: best.memberName, advice };
 }
 
@@ -64,7 +66,7 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
  * Checks whether the first member's timeline was started without guacamole. An epoch has only one timeline,
  * so a higher timeline than the other member's in the same epoch is evidence of that.
  */
-function isStray({ wal }: Inspection, { wal: other }: Inspection): boolean {
+function isOnForeignTimeline({ wal }: Inspection, { wal: other }: Inspection): boolean {
   if (wal === undefined) return false;
   return wal.isForeign || (wal.epoch === other?.epoch && wal.timeline > other.timeline);
 }
@@ -73,7 +75,7 @@ function isStray({ wal }: Inspection, { wal: other }: Inspection): boolean {
  * Checks whether the first member has WAL of an earlier epoch that the other member's timeline history is not
  * known to contain.
  */
-function isForked({ wal }: Inspection, { wal: other }: Inspection): boolean {
+function mayHaveDivergedWal({ wal }: Inspection, { wal: other }: Inspection): boolean {
   if (wal === undefined || other === undefined || wal.epoch >= other.epoch) return false;
   return !other.ancestors.some(({ timeline, endLsn }) => timeline === wal.timeline && wal.lsn <= endLsn);
 }
@@ -96,7 +98,7 @@ function remarkOn(member: Inspection, best: Inspection, hasNewerLog: boolean): s
     return lacks === "data" ? `has no usable data: ${whyNoWal}` : `has WAL of unknown length: ${whyNoWal}`;
   if (hasMoreWal(member, best))
     return `has more WAL, which would be lost, but ${flaws.length > 0 ? "its log is damaged" : "is delayed"}`;
-  if (isForked(member, best))
+  if (mayHaveDivergedWal(member, best))
     return "may have diverged WAL that a later primary never received: with asynchronous replication or after an accepted data loss, it may contain acknowledged commits";
   if (!hasNewerLog && !(member === best && lacks !== undefined)) return null;
   if (flaws.length > 0) return "has a newer log, but it is damaged";

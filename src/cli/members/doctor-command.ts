@@ -4,7 +4,7 @@ import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
 import { openClient, outputOption, printResult } from "../client/client-command.ts";
 import { findSocket } from "../client/connection.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
-import { MEMBER_CONFIG } from "../client/member-config.ts";
+import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import type { HostFinding } from "./host-finding.ts";
@@ -17,17 +17,18 @@ export function doctorCommand(ports: CliPorts) {
       "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain, buffers that fit the memory. That list is advice, and does not affect the exit code. The command changes nothing, and asks only this host's member. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
     )
     .addOption(outputOption())
-    .option(...MEMBER_CONFIG)
+    .option(...MEMBER_CONFIG_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole doctor --config guacamole.toml")
     .action(async ({ config, output }) => {
       const findings = await ports.examineHost(config ?? null);
       printResult(ports, output, [...findings, ...(await examineCluster(ports, config))], renderFindings);
-      const wrong = findings.filter(({ state }) => state === "wrong").length;
-      if (wrong > 0) throw new CliError(EXIT.failed, `${wrong} of ${findings.length} checks failed`);
+      const failedCount = findings.filter(({ state }) => state === "wrong").length;
+      if (failedCount > 0)
+        throw new CliError(EXIT.failed, `${failedCount} of ${findings.length} checks failed`);
     });
 }
 
-const ANSWER_MS = 5_000;
+const ANSWER_DEADLINE_MS = 5_000;
 /**
  * The suggested `shared_buffers` from which PostgreSQL's default is reported as too small. This size is
  * suggested for hosts with 4 GB of memory or more.
@@ -44,11 +45,11 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     const socket = await findSocket(ports, { config });
     if (!existsSync(socket)) return [];
     const client = await openClient(ports, { socket });
-    const production = await client.get("/v1/production", { deadlineMs: ANSWER_MS });
-    const lacks = production.lacks.concat((await smallBuffers(client)) ?? []);
+    const production = await client.get("/v1/production", { deadlineMs: ANSWER_DEADLINE_MS });
+    const gaps = production.lacks.concat((await checkSharedBuffers(client)) ?? []);
     const detail = "no gaps were found in the setup; 'guacamole status' shows current failures";
-    if (lacks.length === 0) return [{ subject, state: "good", detail, hint: null }];
-    return lacks.map(({ code, text, command, note }) => ({
+    if (gaps.length === 0) return [{ subject, state: "good", detail, hint: null }];
+    return gaps.map(({ code, text, command, note }) => ({
       subject,
       state: "doubtful",
       detail: text,
@@ -70,11 +71,13 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
  * Returns null if the spec sets the value, because somebody has chosen it, and while a member that may be the
  * smallest does not answer.
  */
-async function smallBuffers(client: Client) {
-  const answer = await client.get("/v1/parameters/suggest", { deadlineMs: ANSWER_MS }).catch((error) => {
-    // Without a running primary there is no value to compare, but the other findings must still be listed.
-    if (!(error instanceof CliError)) throw error;
-  });
+async function checkSharedBuffers(client: Client) {
+  const answer = await client
+    .get("/v1/parameters/suggest", { deadlineMs: ANSWER_DEADLINE_MS })
+    .catch((error) => {
+      // Without a running primary there is no value to compare, but the other findings must still be listed.
+      if (!(error instanceof CliError)) throw error;
+    });
   const buffers = answer?.suggestions.find(({ name }) => name === "shared_buffers");
   if (buffers?.effective !== "128MB" || buffers.desired !== null || answer?.unseen.length !== 0) return null;
   if ((megabytesOf(buffers.value) ?? 0) < LARGE_BUFFERS_MB) return null;
@@ -86,13 +89,17 @@ async function smallBuffers(client: Client) {
   };
 }
 
-const SIGNS: Readonly<Record<HostFinding["state"], string>> = { good: "ok", doubtful: "!", wrong: "WRONG" };
+const STATE_LABELS: Readonly<Record<HostFinding["state"], string>> = {
+  good: "ok",
+  doubtful: "!",
+  wrong: "WRONG",
+};
 
 /** Renders one line for each finding, with its hint and its command below it. */
 export function renderFindings(findings: readonly HostFinding[]): string {
   const width = Math.max(...findings.map(({ subject }) => subject.length));
   const lines = findings.flatMap(({ subject, state, detail, hint, command }) => [
-    `${SIGNS[state].padEnd(5)}  ${subject.padEnd(width)}  ${detail}`,
+    `${STATE_LABELS[state].padEnd(5)}  ${subject.padEnd(width)}  ${detail}`,
     ...[hint ?? [], command === undefined ? [] : `$ ${command}`]
       .flat()
       .map((line) => `${" ".repeat(width + 9)}${line}`),

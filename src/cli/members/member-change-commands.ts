@@ -7,14 +7,14 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { emptyAsNull, requireChange, wholeNumber } from "../client/typed-values.ts";
-import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { renderMemberList } from "./render-members.ts";
 
 /**
  * How long the command waits for a member's vote to change, before it prints the leader's reason. A healthy
  * Raft group changes within a moment.
  */
-const VOTE_MS_MAX = 30_000;
+const VOTE_CHANGE_MS_MAX = 30_000;
 
 /** `guacamole member promote-voter` */
 export function promoteCommand(ports: CliPorts) {
@@ -36,16 +36,16 @@ export function demoteCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member demote-voter m4");
 }
 
-function voterCommand(ports: CliPorts, command: string, wish: "voter" | "learner") {
-  return withWait(clientCommand(command), "it is done", COMMITTED)
+function voterCommand(ports: CliPorts, command: string, desiredVote: "voter" | "learner") {
+  return withWait(clientCommand(command), "it is done", CHANGE_IS_COMMITTED)
     .argument("<member>", "name of the member")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const asked = await client.post("/v1/members/:name/voter", {
+      const answer = await client.post("/v1/members/:name/voter", {
         params: { name },
-        body: { voting: wish },
+        body: { voting: desiredVote },
       });
-      const member = options.wait ? await awaitVote(ports, client, name, wish) : asked;
+      const member = options.wait ? await awaitVote(ports, client, name, desiredVote) : answer;
       printResult(ports, options.output, member, (shown) => renderMemberList([shown]));
     });
 }
@@ -58,15 +58,15 @@ async function awaitVote(
   ports: CliPorts,
   client: Client,
   name: string,
-  wish: "voter" | "learner",
+  desiredVote: "voter" | "learner",
 ): Promise<MemberDocument> {
   const read = () => client.get("/v1/members/:name", { params: { name } });
-  const member = await waitUntil(ports, VOTE_MS_MAX, read, ({ vote }) => vote === wish);
-  if (member.vote === wish) return member;
+  const member = await waitUntil(ports, VOTE_CHANGE_MS_MAX, read, ({ vote }) => vote === desiredVote);
+  if (member.vote === desiredVote) return member;
   const { reason, refusal } = await client.get("/v1/consensus");
   throw new CliError(
     EXIT.unknown,
-    `${member.name} is not a ${wish} yet: ${refusal ?? reason ?? "the Raft leader has not reported why"}`,
+    `${member.name} is not a ${desiredVote} yet: ${refusal ?? reason ?? "the Raft leader has not reported why"}`,
     "The setting is saved, and takes effect later. 'guacamole consensus' shows the Raft group.",
   );
 }

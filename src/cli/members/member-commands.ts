@@ -5,7 +5,7 @@ import { renderBytes } from "../../base/byte-size.ts";
 import {
   askAndPrint,
   clientCommand,
-  LINEARIZABLE,
+  LINEARIZABLE_OPTION,
   openClient,
   printResult,
 } from "../client/client-command.ts";
@@ -14,12 +14,12 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { awaitRemovalCommand } from "../kubernetes/await-removal-command.ts";
 import { replayCommand } from "../replication/replay-command.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
 import { removeCommand } from "./remove-command.ts";
-import { renderForks, renderMemberList, renderServers } from "./render-members.ts";
+import { renderDivergedWalList, renderMemberList, renderServers } from "./render-members.ts";
 import { memberReloadCommand, memberRestartCommand } from "./restart-commands.ts";
 import { memberStartCommand, memberStopCommand } from "./stop-commands.ts";
 
@@ -45,13 +45,13 @@ export function memberCommand(ports: CliPorts) {
     .addCommand(memberStartCommand(ports))
     .addCommand(replayCommand(ports))
     .addCommand(reinitCommand(ports))
-    .addCommand(forksCommand(ports));
+    .addCommand(divergedWalCommand(ports));
 }
 
 const ttlOption = () =>
   new Option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d").argParser(seconds).default(3600, "1h");
 
-function forksCommand(ports: CliPorts) {
+function divergedWalCommand(ports: CliPorts) {
   return clientCommand("forks")
     .summary("list the transactions in a former primary's diverged WAL")
     .description(
@@ -61,8 +61,8 @@ function forksCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member forks m1 --output json")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const forks = await client.get("/v1/members/:name/forks", { params: { name } });
-      printResult(ports, options.output, forks, renderForks);
+      const divergedWal = await client.get("/v1/members/:name/forks", { params: { name } });
+      printResult(ports, options.output, divergedWal, renderDivergedWalList);
     });
 }
 
@@ -72,7 +72,7 @@ function listCommand(ports: CliPorts) {
     .description(
       "Lists the members with their role in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up. A second table shows each PostgreSQL server's version, replay lag, connections and the size of its databases.",
     )
-    .option(...LINEARIZABLE)
+    .option(...LINEARIZABLE_OPTION)
     .addHelpText("after", "\nExamples:\n  guacamole member list\n  guacamole member list --output json")
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -80,12 +80,17 @@ function listCommand(ports: CliPorts) {
       const members = await client.get("/v1/members", { query: { consistency } });
       // A member of a release before 0.6.0 lacks this route. The list is still useful, and shows the usage as
       // "unknown".
-      const used = await client.get("/v1/postgres/usage").catch(() => []);
-      const listed = members.map((each) => ({
+      const usages = await client.get("/v1/postgres/usage").catch(() => []);
+      const membersWithUsage = members.map((each) => ({
         ...each,
-        usage: used.find(({ member }) => member === each.name) ?? null,
+        usage: usages.find(({ member }) => member === each.name) ?? null,
       }));
-      printResult(ports, options.output, listed, (all) => `${renderMemberList(all)}\n${renderServers(all)}`);
+      printResult(
+        ports,
+        options.output,
+        membersWithUsage,
+        (all) => `${renderMemberList(all)}\n${renderServers(all)}`,
+      );
     });
 }
 
@@ -107,14 +112,17 @@ function addCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member add --ttl 10m")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const made = await client.post("/v1/members", { body: { ttlSeconds: options.ttl }, takesKey: false });
-      printResult(ports, options.output, made, () =>
+      const joinToken = await client.post("/v1/members", {
+        body: { ttlSeconds: options.ttl },
+        takesKey: false,
+      });
+      printResult(ports, options.output, joinToken, () =>
         [
           "Run this on the new member's host, where guacamole must be running:",
           "",
-          `  ${joinCommandOf(made)}`,
+          `  ${joinCommandOf(joinToken)}`,
           "",
-          `The token is valid for one member, until ${made.expiresAt}.`,
+          `The token is valid for one member, until ${joinToken.expiresAt}.`,
           "",
         ].join("\n"),
       );
@@ -140,18 +148,18 @@ function replaceCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member replace m2 --ttl 30m")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const made = await client.post("/v1/members", {
+      const joinToken = await client.post("/v1/members", {
         body: { replaces: name, ttlSeconds: options.ttl },
         takesKey: false,
       });
-      printResult(ports, options.output, made, () =>
+      printResult(ports, options.output, joinToken, () =>
         [
           `On the host that becomes ${name}, with an empty data-dir and name = "${name}" in guacamole.toml,`,
           "start guacamole, and run:",
           "",
-          `  ${joinCommandOf(made)}`,
+          `  ${joinCommandOf(joinToken)}`,
           "",
-          `The token is valid once, until ${made.expiresAt}. Nothing changes before it is used.`,
+          `The token is valid once, until ${joinToken.expiresAt}. Nothing changes before it is used.`,
           "",
         ].join("\n"),
       );
@@ -169,21 +177,21 @@ function reinitCommand(ports: CliPorts) {
       ),
     )
     .option("--from-primary", "copy a running server, even if the spec says 'cloneFrom: backup'")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole member reinit m3\n  guacamole member reinit m3 --from-backup",
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const what = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
-      await warnFirst(ports, options, what);
+      const warning = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
+      await warnFirst(ports, options, warning);
       const from = options.fromBackup ? "backup" : options.fromPrimary ? "primary" : null;
-      const begun = await client.post("/v1/members/:name/reinitialize", {
+      const operation = await client.post("/v1/members/:name/reinitialize", {
         params: { name },
         ...(from === null ? {} : { body: { from } }),
       });
-      await finishOperation(ports, client, begun, options);
+      await finishOperation(ports, client, operation, options);
     });
 }
 
@@ -213,8 +221,8 @@ export function renderHosts(hosts: readonly HostDocument[]): string {
   return [links, disks, ...(problems.length === 0 ? [] : [renderLines(problems)])].join("\n");
 }
 
-function renderLinks({ problem, links }: HostDocument, isHeard: boolean): string {
+function renderLinks({ problem, links }: HostDocument, isReached: boolean): string {
   if (problem !== null) return "unknown";
-  const names = links.filter((link) => link.isHeard === isHeard).map(({ member }) => member);
+  const names = links.filter((link) => link.isHeard === isReached).map(({ member }) => member);
   return names.length === 0 ? "-" : names.join(", ");
 }

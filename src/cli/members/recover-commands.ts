@@ -10,12 +10,12 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { type Comparison, compareInspections } from "./compare-survivors.ts";
-import type { Inspection, MemberPlace, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
+import type { Inspection, MemberPaths, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
 import { namesOrNone } from "./render-members.ts";
 
-const STEPS = `
+const RECOVERY_STEPS_HELP = `
 When most members are permanently lost:
   1. stop guacamole on each surviving host
   2. guacamole recover inspect --output json > m1.json     on each of them
@@ -37,7 +37,7 @@ export function recoverCommand(ports: CliPorts) {
     .description(
       "Recovers a cluster that has permanently lost its quorum, or all its hosts. Except for from-backup and confirm, these commands work on this host's files, and guacamole must be stopped here.",
     )
-    .addHelpText("after", STEPS)
+    .addHelpText("after", RECOVERY_STEPS_HELP)
     .addCommand(inspectCommand(ports))
     .addCommand(compareCommand(ports))
     .addCommand(forceCommand(ports))
@@ -57,7 +57,7 @@ function offlineCommand(name: string) {
 }
 
 /** Creates an offline command that works on a member's data directory. */
-function memberCommand(name: string) {
+function dataDirCommand(name: string) {
   return offlineCommand(name)
     .option("--data-dir <dir>", "the member's data-dir (default: that of 'guacamole run' on this host)")
     .addOption(
@@ -72,18 +72,18 @@ function memberCommand(name: string) {
  * Returns the member's data directory, from the option or else from its configuration file.
  * @throws {CliError} if the configuration file cannot be used.
  */
-async function placeOf(
+async function memberPathsOf(
   ports: CliPorts,
   { dataDir, config }: { readonly dataDir?: string; readonly config?: string },
-): Promise<MemberPlace> {
+): Promise<MemberPaths> {
   if (dataDir !== undefined) return { dataDir };
-  const named = await ports.recover.dataDirOf(config ?? null);
-  if (!named.ok) throw new CliError(EXIT.usage, named.error);
-  return { dataDir: named.value, ...(config === undefined ? {} : { configPath: config }) };
+  const configuredDir = await ports.recover.dataDirOf(config ?? null);
+  if (!configuredDir.ok) throw new CliError(EXIT.usage, configuredDir.error);
+  return { dataDir: configuredDir.value, ...(config === undefined ? {} : { configPath: config }) };
 }
 
 function inspectCommand(ports: CliPorts) {
-  return memberCommand("inspect")
+  return dataDirCommand("inspect")
     .summary("check the Raft log of a stopped member")
     .description(
       "Checks the Raft log of a stopped member, and shows how far that log and PostgreSQL's WAL reach. It changes nothing. Exit code 5 means that something is damaged.",
@@ -92,8 +92,8 @@ function inspectCommand(ports: CliPorts) {
       "after",
       "\nExample:\n  guacamole recover inspect --data-dir /var/lib/guacamole --output json",
     )
-    .action(async ({ output, ...place }) => {
-      const inspection = unwrap(await ports.recover.inspect(await placeOf(ports, place)));
+    .action(async ({ output, ...pathOptions }) => {
+      const inspection = unwrap(await ports.recover.inspect(await memberPathsOf(ports, pathOptions)));
       printResult(ports, output, inspection, renderInspection);
       if (inspection.flaws.length > 0) {
         throw new CliError(
@@ -122,7 +122,7 @@ function compareCommand(ports: CliPorts) {
 }
 
 function forceCommand(ports: CliPorts) {
-  return memberCommand("force-new-group")
+  return dataDirCommand("force-new-group")
     .summary("force a new single-member cluster from the member on this host")
     .description(
       "Turns the stopped member on this host into a new single-member cluster, with everything in its Raft log. All other members are removed, and are told to stop if they boot again. It asks for the cluster's name first.",
@@ -134,21 +134,21 @@ function forceCommand(ports: CliPorts) {
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
     .option("--yes-i-lose-the-others <cluster>", "the cluster's name, to skip the confirmation in scripts")
     .addHelpText("after", "\nExample:\n  guacamole recover force-new-group --dry-run")
-    .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...place }) => {
-      const request = { ...(await placeOf(ports, place)), makePrimary: makePrimary === true };
+    .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...pathOptions }) => {
+      const request = { ...(await memberPathsOf(ports, pathOptions)), makePrimary: makePrimary === true };
       const plan = unwrap(await ports.recover.plan(request));
       if (dryRun === true) {
         printResult(ports, output, plan, renderPlan);
         return;
       }
       await confirm(ports, plan, yesILoseTheOthers, output);
-      const made = unwrap(await ports.recover.forceNewGroup(request, ports.onChange));
-      printResult(ports, output, made, renderNewGroup);
+      const newGroup = unwrap(await ports.recover.forceNewGroup(request, ports.onChange));
+      printResult(ports, output, newGroup, renderNewGroup);
     });
 }
 
 function restoreCommand(ports: CliPorts) {
-  return memberCommand("restore")
+  return dataDirCommand("restore")
     .summary("create a single-member cluster from a 'guacamole backup-state' file")
     .description(
       "Turns this host into a new single-member cluster, from a 'guacamole backup-state' file and an empty data-dir. Changes since that backup are lost. Use it only if no member's data-dir has survived.",
@@ -157,10 +157,10 @@ function restoreCommand(ports: CliPorts) {
     .requiredOption("--member <name>", "the member of the backup that this host becomes")
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
     .addHelpText("after", "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1")
-    .action(async (file, { member, makePrimary, output, ...place }) => {
+    .action(async (file, { member, makePrimary, output, ...pathOptions }) => {
       const request = {
         file,
-        ...(await placeOf(ports, place)),
+        ...(await memberPathsOf(ports, pathOptions)),
         memberName: member,
         makePrimary: makePrimary === true,
       };
@@ -170,7 +170,7 @@ function restoreCommand(ports: CliPorts) {
 }
 
 function setAddressCommand(ports: CliPorts) {
-  return memberCommand("set-address")
+  return dataDirCommand("set-address")
     .summary("tell a stopped member the new addresses of the others")
     .description(
       "Tells the stopped member on this host where the other members are, after several hosts got new addresses at once. Correct 'advertise' in guacamole.toml on each host, stop guacamole on all of them, run the same command on each, and start them again. Nothing is lost.",
@@ -183,15 +183,15 @@ function setAddressCommand(ports: CliPorts) {
       "after",
       "\nExample:\n  guacamole recover set-address m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3:8009",
     )
-    .action(async (given, { output, ...place }) => {
-      const { dataDir } = await placeOf(ports, place);
-      const addresses = new Map(given.map(readMoved));
+    .action(async (assignments, { output, ...pathOptions }) => {
+      const { dataDir } = await memberPathsOf(ports, pathOptions);
+      const addresses = new Map(assignments.map(parseMemberAddress));
       const moved = unwrap(await ports.recover.setAddresses({ dataDir, addresses }));
-      printResult(ports, output, moved, renderMoved);
+      printResult(ports, output, moved, renderMovedMembers);
     });
 }
 
-function readMoved(text: string): readonly [string, string] {
+function parseMemberAddress(text: string): readonly [string, string] {
   const [name = "", address = "", ...rest] = text.split("=");
   if (name !== "" && address !== "" && rest.length === 0) return [name, address];
   throw new CliError(EXIT.usage, `'${text}' must be MEMBER=ADDRESS, for instance m2=10.0.1.2`);
@@ -201,14 +201,14 @@ function readMoved(text: string): readonly [string, string] {
 async function confirm(
   ports: CliPorts,
   plan: NewGroupPlan,
-  given: string | undefined,
+  givenName: string | undefined,
   output: OutputFormat,
 ): Promise<void> {
-  if (given !== undefined && given === plan.clusterName) return;
-  if (given !== undefined || !ports.terminal.isInteractive || output !== "table") {
+  if (givenName !== undefined && givenName === plan.clusterName) return;
+  if (givenName !== undefined || !ports.terminal.isInteractive || output !== "table") {
     throw new CliError(
       EXIT.usage,
-      given === undefined
+      givenName === undefined
         ? "this needs a terminal, to type the cluster's name"
         : `this is not the name of the cluster: ${plan.memberName} belongs to '${plan.clusterName}'`,
       "In a script: --yes-i-lose-the-others NAME, after --dry-run.",
@@ -220,17 +220,17 @@ async function confirm(
   throw new CliError(EXIT.refused, "this is not the cluster's name; nothing was changed");
 }
 
-function renderNewGroup(made: NewGroup): string {
+function renderNewGroup(newGroup: NewGroup): string {
   return [
-    `${made.memberName} is now a cluster of its own: '${made.clusterName}' (${made.newClusterId}).`,
-    ...made.kept.map((each) => `  Kept: ${each}`),
-    ...made.elsewhere.map((each) => `  ${each}`),
+    `${newGroup.memberName} is now a cluster of its own: '${newGroup.clusterName}' (${newGroup.newClusterId}).`,
+    ...newGroup.kept.map((each) => `  Kept: ${each}`),
+    ...newGroup.elsewhere.map((each) => `  ${each}`),
     "Start guacamole on this host; then check 'guacamole status'.",
     "",
   ].join("\n");
 }
 
-function renderMoved(moved: readonly MovedMember[]): string {
+function renderMovedMembers(moved: readonly MovedMember[]): string {
   if (moved.length === 0) return "No address differs: nothing was changed.\n";
   return [
     ...moved.map(({ name, address, insteadOf }) =>
@@ -247,8 +247,9 @@ async function readInspection(path: string): Promise<Inspection> {
   const text = await readText(path);
   try {
     const value = parseJson(text);
-    const isOne = typeof value === "object" && value !== null && "lastTerm" in value && "lastIndex" in value;
-    if (isOne) return value as Inspection;
+    const isInspection =
+      typeof value === "object" && value !== null && "lastTerm" in value && "lastIndex" in value;
+    if (isInspection) return value as Inspection;
   } catch (error) {
     throw new CliError(EXIT.usage, `${path} cannot be read: ${messageOf(error)}`);
   }
@@ -273,7 +274,7 @@ function confirmCommand(ports: CliPorts) {
       "Confirms that this running cluster replaces the one that it was recovered from. Each member of the old cluster stops its PostgreSQL when it is reached, even if that cluster is healthy, and keeps its data. A cluster from 'recover from-backup --drill' refuses this command. Never run it in any other drill, because guacamole cannot tell that from a real recovery.",
     )
     .argument("<cluster>", "the cluster's name")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole recover confirm orders")
     .action(async (cluster, options) => {
       const client = await openClient(ports, options);
@@ -337,14 +338,14 @@ function renderComparison({ ranked, advice }: Comparison): string {
 
 /** Renders what a recovery keeps, what it loses, and what must be done on other hosts. */
 function renderPlan(plan: NewGroupPlan): string {
-  const part = (title: string, lines: readonly string[]) => [
+  const renderSection = (title: string, lines: readonly string[]) => [
     title,
     ...lines.map((line) => `  - ${withoutControls(line)}`),
   ];
   return `${[
     `${plan.memberName} of cluster '${plan.clusterName}' (${plan.clusterId}) would become a new cluster of one member.`,
-    ...part("Kept:", plan.kept),
-    ...part("Lost:", plan.dropped),
-    ...part("To be done elsewhere:", plan.elsewhere),
+    ...renderSection("Kept:", plan.kept),
+    ...renderSection("Lost:", plan.dropped),
+    ...renderSection("To be done elsewhere:", plan.elsewhere),
   ].join("\n")}\n`;
 }

@@ -13,7 +13,7 @@ export interface RecoverPorts {
    */
   dataDirOf(configPath: string | null): Promise<Result<string, string>>;
   /** Reads and checks the member's files, and changes nothing. This is refused while the member runs. */
-  inspect(place: MemberPlace): Promise<Result<Inspection, string>>;
+  inspect(paths: MemberPaths): Promise<Result<Inspection, string>>;
   /** Returns what `forceNewGroup` would do, and changes nothing. */
   plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>>;
   /** Turns this member into a new cluster of one member. This is refused while the member runs. */
@@ -38,7 +38,7 @@ export interface MovedMember {
   readonly insteadOf: string | null;
 }
 
-export interface MemberPlace {
+export interface MemberPaths {
   readonly dataDir: string;
   /**
    * The member's configuration file, which says where PostgreSQL's data is. If absent, the default file is
@@ -47,7 +47,7 @@ export interface MemberPlace {
   readonly configPath?: string;
 }
 
-export interface NewGroupRequest extends MemberPlace {
+export interface NewGroupRequest extends MemberPaths {
   /** If true, this member's PostgreSQL becomes primary, even if other members have newer commits. */
   readonly makePrimary: boolean;
 }

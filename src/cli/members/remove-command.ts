@@ -5,8 +5,8 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation, followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { waitUntil, withWait } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
-import { DRY_RUN, sendPriced } from "../failover/tell-price.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
+import { DRY_RUN, showImpactAndSend } from "../failover/tell-price.ts";
 
 /**
  * How long the command waits for a removed member to report that it has erased the cluster's secrets. A
@@ -23,7 +23,7 @@ export function removeCommand(ports: CliPorts) {
     )
     .argument("<member>", "name of the member")
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExample:\n  guacamole switchover --to m2 && guacamole member remove m1\n\nTo come back, the member needs an empty data-dir and a new join token.",
@@ -31,33 +31,40 @@ export function removeCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const { members, freshness } = await client.get("/v1/cluster");
-      const isThere = members.some((each) => each.name === name && each.state !== "unreachable");
-      const begun = await sendPriced(ports, client, options, {
+      const isReachable = members.some((each) => each.name === name && each.state !== "unreachable");
+      const operation = await showImpactAndSend(ports, client, options, {
         what: `This removes ${name} from the cluster and stops its PostgreSQL.`,
         asked: { change: "remove", members: name },
         send: (query) => client.delete("/v1/members/:name", { params: { name }, query }),
       });
-      if (begun === null) return;
+      if (operation === null) return;
       if (!options.wait) {
-        await finishOperation(ports, client, begun, options);
-        if (options.output === "table") ports.terminal.out(`\n${describeSecrets(begun)}`);
+        await finishOperation(ports, client, operation, options);
+        if (options.output === "table") ports.terminal.out(`\n${describeSecrets(operation)}`);
         return;
       }
-      const removed = await followOperation(ports, client, begun).catch((error: unknown) => {
-        const isAsked = freshness.answeredBy === name;
-        if (!isAsked || !(error instanceof CliError) || error.exitCode !== EXIT.unknown) throw error;
-        const hint = `On another member's host, 'guacamole operation show ${begun.id}' shows the result.`;
+      const removal = await followOperation(ports, client, operation).catch((error: unknown) => {
+        const isAnsweringMember = freshness.answeredBy === name;
+        if (!isAnsweringMember || !(error instanceof CliError) || error.exitCode !== EXIT.unknown)
+          throw error;
+        const hint = `On another member's host, 'guacamole operation show ${operation.id}' shows the result.`;
         throw new CliError(EXIT.unknown, error.message, hint);
       });
       // The removal is already complete, so it is no error if the member that this command talks to has
       // stopped answering.
-      const read = () => client.get("/v1/operations/:id", { params: { id: begun.id } }).catch(() => removed);
-      const ended = await waitUntil(ports, isThere ? ERASURE_MS_MAX : 0, read, (it) => it.isErased !== false);
+      const read = () =>
+        client.get("/v1/operations/:id", { params: { id: operation.id } }).catch(() => removal);
+      const finalOperation = await waitUntil(
+        ports,
+        isReachable ? ERASURE_MS_MAX : 0,
+        read,
+        (current) => current.isErased !== false,
+      );
       printResult(
         ports,
         options.output,
-        { ...ended, price: begun.price },
-        () => `${resultOfOperation(ended)}\n\n${describeSecrets(ended)}`,
+        { ...finalOperation, price: operation.price },
+        () => `${resultOfOperation(finalOperation)}\n\n${describeSecrets(finalOperation)}`,
       );
     });
 }

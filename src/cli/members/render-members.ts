@@ -1,5 +1,5 @@
 import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
-import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
+import type { DivergedWalDocument, MemberDocument } from "../../api/members/member-documents.ts";
 import type { UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
@@ -83,15 +83,17 @@ export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority"
  */
 function renderOtherSupervisor({ name, release, version, supervisor }: MemberDocument): readonly string[] {
   if (supervisor == null || supervisor.whyKept === null || supervisor.release === release) return [];
-  const { release: other, whyKept } = supervisor;
-  return [`${name}: its supervisor runs release ${other}, the member ${release ?? version}: ${whyKept}`];
+  const { release: supervisorRelease, whyKept } = supervisor;
+  return [
+    `${name}: its supervisor runs release ${supervisorRelease}, the member ${release ?? version}: ${whyKept}`,
+  ];
 }
 
 /** Renders `voter` or `learner`, followed by the configured vote if that differs. */
 function renderVote({ vote, voting, isLeaving }: MemberDocument): string {
   if (isLeaving) return "leaving";
-  const present = vote === "none" ? "-" : vote;
-  return voting === "auto" || voting === vote ? present : `${present} (configured: ${voting})`;
+  const currentVote = vote === "none" ? "-" : vote;
+  return voting === "auto" || voting === vote ? currentVote : `${currentVote} (configured: ${voting})`;
 }
 
 /** Renders the day on which the first of the member's certificates expires. */
@@ -118,21 +120,21 @@ function renderCaughtUp({ isCaughtUp, matchLag }: MemberDocument): string {
 }
 
 /** Renders the output of `guacamole member forks`. */
-export function renderForks(forks: readonly ForkDocument[]): string {
-  if (forks.length === 0) return "This member has no saved diverged WAL: it was never rewound.\n";
-  return forks.map(renderFork).join("\n");
+export function renderDivergedWalList(divergedWal: readonly DivergedWalDocument[]): string {
+  if (divergedWal.length === 0) return "This member has no saved diverged WAL: it was never rewound.\n";
+  return divergedWal.map(renderDivergedWal).join("\n");
 }
 
-function renderFork(fork: ForkDocument): string {
-  const { timeline, forkedAt, keptAt, bytes, transactionCount, transactions, problem } = fork;
-  const more = transactionCount - transactions.length;
-  const head = [
+function renderDivergedWal(diverged: DivergedWalDocument): string {
+  const { timeline, forkedAt, keptAt, bytes, transactionCount, transactions, problem } = diverged;
+  const omittedCount = transactionCount - transactions.length;
+  const heading = [
     `Diverged WAL of timeline ${timeline} after ${forkedAt} · saved ${keptAt} · ${renderBytes(bytes)} · ${transactionCount} transactions in doubt`,
     ...(problem === null ? [] : [`not read completely: ${problem}`]),
   ];
   const rows = transactions.map(({ transactionId, kind, at, lsn }) => [String(transactionId), kind, at, lsn]);
   const table = rows.length === 0 ? "" : `\n${renderTable(["transaction", "", "at", "lsn"], rows)}`;
-  return `${head.map(withoutControls).join("\n")}\n${table}${more > 0 ? `and ${more} more\n` : ""}`;
+  return `${heading.map(withoutControls).join("\n")}\n${table}${omittedCount > 0 ? `and ${omittedCount} more\n` : ""}`;
 }
 
 /** Renders the output of `guacamole consensus`. */
@@ -149,8 +151,8 @@ export function renderConsensus(consensus: ConsensusDocument): string {
     ...(consensus.refusal === null ? [] : [`waiting: ${consensus.refusal}`]),
     ...(consensus.reason === null ? [] : [consensus.reason]),
   ];
-  const head = `${lines.map(withoutControls).join("\n")}\n`;
-  if (consensus.followers.length === 0) return head;
+  const heading = `${lines.map(withoutControls).join("\n")}\n`;
+  if (consensus.followers.length === 0) return heading;
   const table = renderTable(
     ["member", "last entry", "entries behind", "responding", "caught up"],
     consensus.followers.map(({ name, matchIndex, lag, isActive, isCaughtUp }) => [
@@ -161,7 +163,7 @@ export function renderConsensus(consensus: ConsensusDocument): string {
       isCaughtUp ? "yes" : "no",
     ]),
   );
-  return `${head}\n${table}`;
+  return `${heading}\n${table}`;
 }
 
 export function namesOrNone(names: readonly string[]): string {

@@ -5,8 +5,8 @@ import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
 import { pause, waitUntil, withWait } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
-import { DRY_RUN, sendPriced } from "../failover/tell-price.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
+import { DRY_RUN, showImpactAndSend } from "../failover/tell-price.ts";
 import { renderMemberList } from "./render-members.ts";
 
 const strategyOption = () =>
@@ -35,7 +35,7 @@ export function restartCommand(ports: CliPorts) {
     .option("--allow-stall", "restart even if commits have to wait in the meantime");
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole restart --pending-only\n  guacamole restart m2 m3\n  guacamole config set max_connections=300 --restart",
@@ -43,18 +43,18 @@ export function restartCommand(ports: CliPorts) {
     .action(async (names, options) => {
       const client = await openClient(ports, options);
       const { pendingOnly, strategy, timeout, allowStall } = options;
-      const named = [...names.flatMap(parseNames), ...(options.members ?? [])];
-      const members = named.length === 0 ? undefined : named;
-      const which = members?.join(", ") ?? "all members";
-      const whose = pendingOnly === true ? `${which}, where a restart is pending` : which;
+      const namedMembers = [...names.flatMap(parseNames), ...(options.members ?? [])];
+      const members = namedMembers.length === 0 ? undefined : namedMembers;
+      const memberList = members?.join(", ") ?? "all members";
+      const affectedMembers = pendingOnly === true ? `${memberList}, where a restart is pending` : memberList;
       const body = { strategy, onlyIfPending: pendingOnly, members, timeoutSeconds: timeout, allowStall };
-      if (pendingOnly === true) await untilPending(ports, client);
-      const begun = await sendPriced(ports, client, options, {
-        what: `This restarts PostgreSQL on ${whose}, one after another.`,
+      if (pendingOnly === true) await awaitPendingRestart(ports, client);
+      const operation = await showImpactAndSend(ports, client, options, {
+        what: `This restarts PostgreSQL on ${affectedMembers}, one after another.`,
         asked: { change: "restart", members: members?.join(","), strategy, onlyIfPending: pendingOnly },
         send: (query) => client.post("/v1/restart", { query, body }),
       });
-      if (begun !== null) await finishOperation(ports, client, begun, options);
+      if (operation !== null) await finishOperation(ports, client, operation, options);
     });
 }
 
@@ -62,7 +62,7 @@ export function restartCommand(ports: CliPorts) {
  * How long to wait for the first server to report a pending restart. Servers report one within seconds of a
  * change.
  */
-const PENDING_MS_MAX = 10_000;
+const PENDING_REPORT_MS_MAX = 10_000;
 /**
  * The extra wait after the first report of a pending restart. Servers report at different times, and the
  * restart should include the later ones.
@@ -73,10 +73,10 @@ const PENDING_SPREAD_MS = 3_000;
  * Waits until a pending restart is reported, so that the command also works right after a change of
  * parameters. Returns false if none is reported in time.
  */
-export async function untilPending(ports: CliPorts, client: Client): Promise<boolean> {
+export async function awaitPendingRestart(ports: CliPorts, client: Client): Promise<boolean> {
   const isPending = async () =>
     (await client.get("/v1/members")).some(({ pendingRestart }) => pendingRestart.length > 0);
-  const isReported = await waitUntil(ports, PENDING_MS_MAX, isPending, Boolean);
+  const isReported = await waitUntil(ports, PENDING_REPORT_MS_MAX, isPending, Boolean);
   if (isReported) await pause(ports, PENDING_SPREAD_MS);
   return isReported;
 }
@@ -107,7 +107,7 @@ export function memberRestartCommand(ports: CliPorts) {
     .option("--allow-stall", "restart even if commits have to wait in the meantime");
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole member restart m2\n  guacamole member restart m1 --if-role primary",
@@ -116,13 +116,13 @@ export function memberRestartCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { pendingOnly, ifRole, strategy, timeout, allowStall } = options;
       const body = { onlyIfPending: pendingOnly, ifRole, strategy, timeoutSeconds: timeout, allowStall };
-      if (pendingOnly === true) await untilPending(ports, client);
-      const begun = await sendPriced(ports, client, options, {
+      if (pendingOnly === true) await awaitPendingRestart(ports, client);
+      const operation = await showImpactAndSend(ports, client, options, {
         what: `This restarts PostgreSQL on ${name}.`,
         asked: { change: "restart", members: name, strategy: strategy ?? "in-place" },
         send: (query) => client.post("/v1/members/:name/restart", { params: { name }, query, body }),
       });
-      if (begun !== null) await finishOperation(ports, client, begun, options);
+      if (operation !== null) await finishOperation(ports, client, operation, options);
     });
 }
 

@@ -2,11 +2,11 @@ import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typin
 import { openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
-import { MEMBER_CONFIG } from "../client/member-config.ts";
+import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { waitUntil } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 
 const SECONDS_MAX = 3_600;
 const REMOVAL_MS_MAX = 90_000;
@@ -42,12 +42,12 @@ export function shutdownCommand(ports: CliPorts) {
       "--supervisor-socket <path>",
       "the supervisor's socket (default: from the member's configuration)",
     )
-    .option(...MEMBER_CONFIG)
-    .option(...YES)
+    .option(...MEMBER_CONFIG_OPTION)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExamples:\n  guacamole shutdown --seconds 120\n  guacamole shutdown --cancel")
     .action(async (options) => {
       const { terminal, clock } = ports;
-      const tell = (line: string) => terminal.err(renderLines([line]));
+      const printProgress = (line: string) => terminal.err(renderLines([line]));
       const host = { configPath: options.config ?? null, supervisorSocket: options.supervisorSocket ?? null };
       if (options.cancel === true) {
         const cancelled = await ports.shutdown.cancel(host);
@@ -65,31 +65,31 @@ export function shutdownCommand(ports: CliPorts) {
         "This stops PostgreSQL and the pooler on this host, until its next boot.",
       );
       const untilMs = clock.nowMs() + options.seconds * 1_000;
-      const despite = (error: unknown): void => {
+      const printAndContinue = (error: unknown): void => {
         if (!(error instanceof CliError)) throw error;
-        tell(error.message);
+        printProgress(error.message);
       };
       if (options.awaitRemoval === true)
         await awaitRemoval(ports, options, Math.min(REMOVAL_MS_MAX, (options.seconds * 1_000) / 2)).catch(
-          despite,
+          printAndContinue,
         );
-      const ended = await ports.shutdown.run({
+      const outcome = await ports.shutdown.run({
         ...host,
         withinMs: Math.max(1_000, Math.round(untilMs - clock.nowMs())),
         drainMs: options.drainSeconds === undefined ? undefined : options.drainSeconds * 1_000,
         isFinal: options.final === true,
-        tell,
+        onProgress: printProgress,
       });
-      if (ended.kind === "older") {
-        await handOverOnly(ports, options).catch(despite);
+      if (outcome.kind === "older") {
+        await switchOverOnly(ports, options).catch(printAndContinue);
         throw new CliError(
           EXIT.failed,
           "The supervisor runs a release before 0.5.0, so PostgreSQL and the pooler were not stopped.",
           "'guacamole status' says why it is not replaced yet. 'guacamole maintenance on' stops PostgreSQL.",
         );
       }
-      if (ended.kind !== "done") throw new CliError(EXIT[ended.kind], ended.text);
-      terminal.out(`${ended.text}\n`);
+      if (outcome.kind !== "done") throw new CliError(EXIT[outcome.kind], outcome.text);
+      terminal.out(`${outcome.text}\n`);
     });
 }
 
@@ -101,18 +101,18 @@ export function shutdownCommand(ports: CliPorts) {
 async function awaitRemoval(
   ports: CliPorts,
   { config }: { readonly config?: string | undefined },
-  msMax: number,
+  waitMsMax: number,
 ) {
   const client = await openClient(ports, { config });
   const { member, isSurplus } = await client.get("/v1/kubernetes/pod");
   if (!isSurplus) return;
   // The wait stops without a majority, because nobody can remove the member then. A member's process exits
   // when it is removed.
-  const isAwaited = async () => {
+  const isRemovalPending = async () => {
     const { members, isCutOff } = await client.get("/v1/cluster");
     return !isCutOff && members.some(({ name }) => name === member);
   };
-  if (await waitUntil(ports, msMax, isAwaited, (is) => !is))
+  if (await waitUntil(ports, waitMsMax, isRemovalPending, (isPending) => !isPending))
     throw new CliError(EXIT.failed, `${member} is still a member, although the Helm chart was scaled down.`);
 }
 
@@ -121,7 +121,7 @@ async function awaitRemoval(
  * 0.5.0, which would let the member start PostgreSQL again at once.
  * @throws {CliError} if a request or the switchover fails.
  */
-async function handOverOnly(
+async function switchOverOnly(
   ports: CliPorts,
   options: { readonly config?: string | undefined },
 ): Promise<void> {
@@ -129,8 +129,8 @@ async function handOverOnly(
   const { reign, freshness, members } = await client.get("/v1/cluster");
   if (reign?.primary !== freshness.answeredBy) return;
   const interrupt = members.some(({ pooler }) => pooler !== undefined) || undefined;
-  const begun = await client.post("/v1/switchover", { body: { interrupt }, deadlineMs: 40_000 });
-  if ("status" in begun) await followOperation(ports, client, begun);
+  const switchover = await client.post("/v1/switchover", { body: { interrupt }, deadlineMs: 40_000 });
+  if ("status" in switchover) await followOperation(ports, client, switchover);
 }
 
 function wholeSeconds(text: string): number {

@@ -3,7 +3,7 @@ import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { clientCommand, LINEARIZABLE, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, LINEARIZABLE_OPTION, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderConsensus } from "./render-members.ts";
@@ -15,7 +15,7 @@ export function consensusCommand(ports: CliPorts) {
     .description(
       "Shows the Raft group as one member sees it. Only the Raft leader knows how far the others have caught up.",
     )
-    .option(...LINEARIZABLE)
+    .option(...LINEARIZABLE_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole consensus --output json | jq .group.voters")
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -47,46 +47,46 @@ export function backupStateCommand(ports: CliPorts) {
     .action(async (file, options) => {
       const client = await openClient(ports, options);
       // The temporary file has an unpredictable name, because it contains the CA's private key.
-      const partial = `${file}.${ports.newId()}.partial`;
+      const partialPath = `${file}.${ports.newId()}.partial`;
       // The file is created before the transfer, so that a directory without write permission is reported at
       // once.
-      const handle = await create(partial, file, options.force === true);
-      let written: BackupResult;
+      const handle = await createPartialFile(partialPath, file, options.force === true);
+      let result: BackupResult;
       try {
         const { body, headers } = await client.transport.stream("/v1/backup", ports.interrupted);
-        const bytes = await copy(body, handle);
-        written = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes };
+        const bytes = await writeStreamTo(body, handle);
+        result = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes };
         await handle.sync();
         await handle.close();
-        await rename(partial, file);
+        await rename(partialPath, file);
         await syncDirectory(dirname(file));
       } catch (error) {
         await handle.close();
-        await rm(partial, { force: true });
+        await rm(partialPath, { force: true });
         throw error;
       }
       printResult(
         ports,
         options.output,
-        written,
+        result,
         ({ index, bytes }) => `${file}: the cluster state up to entry ${index}, ${renderBytes(bytes)}.\n`,
       );
     });
 }
 
-async function create(partial: string, file: string, isForced: boolean): Promise<FileHandle> {
+async function createPartialFile(partialPath: string, file: string, isForced: boolean): Promise<FileHandle> {
   try {
     if (!isForced && (await Bun.file(file).exists())) {
       throw new CliError(EXIT.usage, `${file} already exists`, "Choose another file, or add --force.");
     }
-    return await open(partial, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600);
+    return await open(partialPath, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600);
   } catch (error) {
     if (error instanceof CliError) throw error;
     throw new CliError(EXIT.usage, `${file} cannot be written: ${messageOf(error)}`);
   }
 }
 
-async function copy(body: ReadableStream<Uint8Array>, to: FileHandle): Promise<number> {
+async function writeStreamTo(body: ReadableStream<Uint8Array>, to: FileHandle): Promise<number> {
   let bytes = 0;
   for await (const chunk of body) {
     await to.writeFile(chunk);

@@ -3,8 +3,8 @@ import { clientCommand, openClient, type WaitOptions } from "../client/client-co
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withWait } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
-import { DRY_RUN, sendPriced } from "../failover/tell-price.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
+import { DRY_RUN, showImpactAndSend } from "../failover/tell-price.ts";
 import { windowCommand } from "./window-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");
@@ -23,7 +23,7 @@ export function memberStopCommand(ports: CliPorts) {
     .addOption(roleOption());
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole member stop m2 --reason "new disk"')
     .action((name, options) => stop(ports, name, options));
 }
@@ -63,7 +63,7 @@ function onCommand(ports: CliPorts) {
     .addOption(roleOption());
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole maintenance on m2 --reason "more memory"')
     .action((name, options) => stop(ports, name, options, true));
 }
@@ -92,16 +92,16 @@ async function stop(
 ): Promise<void> {
   const client = await openClient(ports, options);
   const body = { isHostAway, reason: options.reason, ifRole: options.ifRole };
-  const begun = await sendPriced(ports, client, options, {
+  const operation = await showImpactAndSend(ports, client, options, {
     what: `This stops PostgreSQL on ${name}.`,
     asked: { change: "stop", members: name },
     send: (query) => client.post("/v1/members/:name/stop", { params: { name }, query, body }),
   });
-  if (begun !== null) await finishOperation(ports, client, begun, options);
+  if (operation !== null) await finishOperation(ports, client, operation, options);
 }
 
 async function start(ports: CliPorts, name: string, options: WaitOptions): Promise<void> {
   const client = await openClient(ports, options);
-  const begun = await client.post("/v1/members/:name/start", { params: { name } });
-  await finishOperation(ports, client, begun, options);
+  const operation = await client.post("/v1/members/:name/start", { params: { name } });
+  await finishOperation(ports, client, operation, options);
 }

@@ -3,7 +3,7 @@ import type { UpgradeDocument } from "../../api/members/upgrade-routes.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 
 /** `guacamole upgrade` */
 export function upgradeCommand(ports: CliPorts) {
@@ -17,7 +17,7 @@ export function upgradeCommand(ports: CliPorts) {
     .description(
       "Finishes an upgrade now, instead of a day after the last member was upgraded. After that, a downgrade is impossible.",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole upgrade finish")
     .action(async (options) => {
       const client = await openClient(ports, options);

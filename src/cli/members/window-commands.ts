@@ -79,18 +79,18 @@ function renderWindow({ window, next, restartWindow }: WindowDocument): string {
   const table = renderTable(
     ["opens", "closes", "state"],
     next.map(({ start, end, isOpen }) => [
-      inZone(start, timeZone),
-      inZone(end, timeZone),
+      formatInZone(start, timeZone),
+      formatInZone(end, timeZone),
       isOpen ? "open" : "upcoming",
     ]),
   );
-  const restarts =
+  const restartsText =
     restartWindow?.text ?? "Pending restarts wait for an operator ('--restart-pending yes' changes that).";
-  return `${renderLines([`The maintenance window opens at '${schedule}' (${timeZone}), for ${duration}.`, restarts])}\n${table}`;
+  return `${renderLines([`The maintenance window opens at '${schedule}' (${timeZone}), for ${duration}.`, restartsText])}\n${table}`;
 }
 
 /** Formats an instant in a time zone, with its weekday: `Sun 2027-01-31 03:00:00 +01:00`. */
-function inZone(instant: string, timeZone: string): string {
+function formatInZone(instant: string, timeZone: string): string {
   const day = new Date(instant).toLocaleString("en", { timeZone, weekday: "short" });
   return `${day} ${toLocalTime(Date.parse(instant), timeZone)}`;
 }

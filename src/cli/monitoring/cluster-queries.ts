@@ -6,13 +6,13 @@
  * and of its labels.
  */
 
-export const CLUSTER = "cluster_name, cluster_id";
+export const CLUSTER_LABELS = "cluster_name, cluster_id";
 export const SAME_TARGET = "on (job, instance)";
 
 /**
  * Returns the PromQL for the members whose view of the cluster is trusted: those with a Raft leader, or all
  * members if none has one. A partitioned member reports stale values.
  */
-export function believedOf(info: string): string {
+export function trustedTargetsOf(info: string): string {
   return `(${info} and ${SAME_TARGET} guacamole_raft_has_leader == 1) or on (cluster_id) ${info}`;
 }

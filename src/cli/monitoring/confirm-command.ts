@@ -1,6 +1,6 @@
 import { Argument } from "@commander-js/extra-typings";
-import { SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
-import { askAndPrint, clientCommand, REASON } from "../client/client-command.ts";
+import { CONFIRMABLE_SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
+import { askAndPrint, clientCommand, REASON_OPTION } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** Defines `guacamole confirm`. */
@@ -10,8 +10,10 @@ export function confirmCommand(ports: CliPorts) {
     .description(
       "Some warnings in 'guacamole status' remain until you confirm that their cause is intended. Each such warning names the subject to confirm. The audit trail records who confirmed it. A warning cannot be confirmed in advance.",
     )
-    .addArgument(new Argument("<subjects...>", "the subjects that the warnings name").choices(SUBJECTS))
-    .option(...REASON)
+    .addArgument(
+      new Argument("<subjects...>", "the subjects that the warnings name").choices(CONFIRMABLE_SUBJECTS),
+    )
+    .option(...REASON_OPTION)
     .addHelpText(
       "after",
       '\nExample:\n  guacamole confirm retention --reason "the storage removes old backups"',

@@ -2,19 +2,20 @@
  * Generates the Grafana dashboard, which covers availability. Statistics of statements and tables are left to
  * postgres_exporter.
  */
-import { believedOf, SAME_TARGET } from "./cluster-queries.ts";
+import { SAME_TARGET, trustedTargetsOf } from "./cluster-queries.ts";
 
-const INFO = 'guacamole_cluster_info{cluster_id="$cluster_id"}';
-const SOURCE = { type: "prometheus", uid: "$datasource" };
-const COLUMNS = 24;
+const CLUSTER_INFO = 'guacamole_cluster_info{cluster_id="$cluster_id"}';
+const DATA_SOURCE = { type: "prometheus", uid: "$datasource" };
+const GRID_COLUMNS = 24;
 
 /**
  * Returns the PromQL for a cluster-wide metric, using only the members whose view of the cluster is trusted.
  */
-const seen = (series: string, by = "") =>
-  `max by (${by}) (${series} and ${SAME_TARGET} (${believedOf(INFO)}))`;
+const clusterQuery = (series: string, by = "") =>
+  `max by (${by}) (${series} and ${SAME_TARGET} (${trustedTargetsOf(CLUSTER_INFO)}))`;
 /** Returns the PromQL for a metric that each host measures locally, using all members. */
-const measured = (series: string, by = "") => `max by (${by}) (${series} and ${SAME_TARGET} ${INFO})`;
+const hostQuery = (series: string, by = "") =>
+  `max by (${by}) (${series} and ${SAME_TARGET} ${CLUSTER_INFO})`;
 
 interface Panel {
   readonly title: string;
@@ -27,11 +28,11 @@ interface Panel {
   readonly options?: Readonly<Record<string, unknown>>;
 }
 
-const steps = (...all: readonly (readonly [from: number | null, color: string])[]) => ({
+const thresholdSteps = (...all: readonly (readonly [from: number | null, color: string])[]) => ({
   thresholds: { mode: "absolute", steps: all.map(([value, color]) => ({ value, color })) },
 });
 
-const words = (no: string, yes: string, colorOfNo: string) => ({
+const booleanMappings = (no: string, yes: string, colorOfNo: string) => ({
   mappings: [
     { type: "value", options: { 0: { text: no, color: colorOfNo }, 1: { text: yes, color: "green" } } },
   ],
@@ -40,7 +41,7 @@ const words = (no: string, yes: string, colorOfNo: string) => ({
 const stat = (title: string, description: string, expr: string, more: Partial<Panel> = {}): Panel => ({
   ...{ title, description, expr, type: "stat", width: 4 },
   ...more,
-  defaults: { ...steps([null, "text"]), ...more.defaults },
+  defaults: { ...thresholdSteps([null, "text"]), ...more.defaults },
 });
 
 const graph = (title: string, description: string, expr: string, legend: string, unit: string): Panel => ({
@@ -55,96 +56,106 @@ const timeline = (title: string, description: string, expr: string, legend: stri
 });
 
 const PANELS: readonly Panel[] = [
-  stat("Writes", "Commits are accepted and acknowledged.", seen("guacamole_cluster_writable"), {
-    defaults: words("not accepted", "accepted", "red"),
+  stat("Writes", "Commits are accepted and acknowledged.", clusterQuery("guacamole_cluster_writable"), {
+    defaults: booleanMappings("not accepted", "accepted", "red"),
   }),
-  stat("Primary", "The member that is the primary.", `${seen("guacamole_member_primary", "member")} == 1`, {
-    legend: "{{member}}",
-    options: { textMode: "name" },
-  }),
+  stat(
+    "Primary",
+    "The member that is the primary.",
+    `${clusterQuery("guacamole_member_primary", "member")} == 1`,
+    {
+      legend: "{{member}}",
+      options: { textMode: "name" },
+    },
+  ),
   stat(
     "Failover",
     "Writes would resume automatically after the loss of the primary's host.",
-    seen("guacamole_failover_possible"),
-    { defaults: words("not possible", "possible", "orange") },
+    clusterQuery("guacamole_failover_possible"),
+    { defaults: booleanMappings("not possible", "possible", "orange") },
   ),
-  stat("Majority", "A member knows a Raft leader.", seen("guacamole_raft_has_leader"), {
-    defaults: words("lost", "there", "red"),
+  stat("Majority", "A member knows a Raft leader.", clusterQuery("guacamole_raft_has_leader"), {
+    defaults: booleanMappings("lost", "there", "red"),
   }),
-  stat("Warnings", "'guacamole status' has the details.", `sum(${seen("guacamole_warning", "code")})`, {
-    defaults: steps([null, "green"], [1, "orange"]),
-  }),
+  stat(
+    "Warnings",
+    "'guacamole status' has the details.",
+    `sum(${clusterQuery("guacamole_warning", "code")})`,
+    {
+      defaults: thresholdSteps([null, "green"], [1, "orange"]),
+    },
+  ),
   stat(
     "Last backup",
     "Age of the newest backup that a host sees.",
-    `time() - (${measured("guacamole_backup_last_success_seconds")} > 0)`,
+    `time() - (${hostQuery("guacamole_backup_last_success_seconds")} > 0)`,
     { defaults: { unit: "s", noValue: "none" } },
   ),
   timeline(
     "Members",
     "The state of each member.",
-    seen("guacamole_member_state", "member, state"),
+    clusterQuery("guacamole_member_state", "member, state"),
     "{{member}} {{state}}",
   ),
   {
     ...timeline("Warnings by code", "Each member explains them at /remedies.", "", "{{code}}"),
-    expr: `${seen("guacamole_warning", "code")} > 0`,
+    expr: `${clusterQuery("guacamole_warning", "code")} > 0`,
   },
   graph(
     "Replay lag",
     "Age of the oldest WAL that a standby has not replayed.",
-    seen("guacamole_standby_replay_lag_seconds", "member"),
+    clusterQuery("guacamole_standby_replay_lag_seconds", "member"),
     "{{member}}",
     "s",
   ),
   graph(
     "WAL not received",
     "WAL of the primary that a standby lacks.",
-    seen("guacamole_standby_receive_lag_bytes", "member"),
+    clusterQuery("guacamole_standby_receive_lag_bytes", "member"),
     "{{member}}",
     "bytes",
   ),
   graph(
     "WAL written",
     "WAL written by the primary.",
-    `clamp_min(deriv((${seen("guacamole_primary_written_lsn_bytes")})[$__rate_interval:$__interval]), 0)`,
+    `clamp_min(deriv((${clusterQuery("guacamole_primary_written_lsn_bytes")})[$__rate_interval:$__interval]), 0)`,
     "WAL",
     "Bps",
   ),
   graph(
     "Free disk",
     "Each file system that a member uses.",
-    measured("guacamole_disk_free_bytes / guacamole_disk_size_bytes", "member, holds"),
+    hostQuery("guacamole_disk_free_bytes / guacamole_disk_size_bytes", "member, holds"),
     "{{member}}: {{holds}}",
     "percentunit",
   ),
   graph(
     "WAL kept by slots",
     "An inactive slot fills the disk.",
-    measured("guacamole_slot_kept_bytes", "member, slot"),
+    hostQuery("guacamole_slot_kept_bytes", "member, slot"),
     "{{member}}: {{slot}}",
     "bytes",
   ),
   graph(
     "WAL waiting for the archive",
     "Files on the primary.",
-    seen("guacamole_archive_waiting_files"),
+    clusterQuery("guacamole_archive_waiting_files"),
     "files",
     "none",
   ),
   {
     ...timeline("Leader", "The step that the Raft leader takes or waits for.", "", "{{reason}}"),
-    expr: seen("guacamole_leader_reason", "reason"),
+    expr: clusterQuery("guacamole_leader_reason", "reason"),
   },
   {
     ...timeline("Primary over time", "Each change is a failover or a switchover.", "", "{{member}}"),
-    expr: `${seen("guacamole_member_primary", "member")} == 1`,
+    expr: `${clusterQuery("guacamole_member_primary", "member")} == 1`,
   },
   {
     ...graph(
       "Pooler clients",
       "This panel is empty unless a pooler runs.",
-      seen("guacamole_pooler_clients", "member"),
+      clusterQuery("guacamole_pooler_clients", "member"),
       "{{member}}",
       "none",
     ),
@@ -154,7 +165,7 @@ const PANELS: readonly Panel[] = [
     ...graph(
       "Waiting in a pooler",
       "Clients without a server connection: the pool is full, or paused.",
-      seen("guacamole_pooler_waiting_clients", "member"),
+      clusterQuery("guacamole_pooler_waiting_clients", "member"),
       "{{member}}",
       "none",
     ),
@@ -163,21 +174,21 @@ const PANELS: readonly Panel[] = [
 ];
 
 function variable(name: string, label: string, query: string) {
-  return { name, label, type: "query", datasource: SOURCE, query, refresh: 2, sort: 1 };
+  return { name, label, type: "query", datasource: DATA_SOURCE, query, refresh: 2, sort: 1 };
 }
 
 export function dashboard() {
   let [x, y] = [0, 0];
   const panels = PANELS.map(({ title, description, type, width, expr, legend, defaults, options }, at) => {
     const gridPos = { x, y, w: width, h: type === "stat" ? 4 : 8 };
-    x = (x + width) % COLUMNS;
+    x = (x + width) % GRID_COLUMNS;
     if (x === 0) y += gridPos.h;
     // A stat panel uses an instant query. The last value of a range query would hide that no member answers.
-    const when = { instant: type === "stat", range: type !== "stat" };
+    const queryKind = { instant: type === "stat", range: type !== "stat" };
     return {
-      ...{ id: at + 1, title, description, type, gridPos, datasource: SOURCE, options: options ?? {} },
+      ...{ id: at + 1, title, description, type, gridPos, datasource: DATA_SOURCE, options: options ?? {} },
       fieldConfig: { defaults: defaults ?? {}, overrides: [] },
-      targets: [{ refId: "A", datasource: SOURCE, expr, legendFormat: legend ?? "", ...when }],
+      targets: [{ refId: "A", datasource: DATA_SOURCE, expr, legendFormat: legend ?? "", ...queryKind }],
     };
   });
   const variables = [

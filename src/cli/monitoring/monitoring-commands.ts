@@ -2,7 +2,7 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { stringify } from "yaml";
 import type { CliPorts } from "../client/ports.ts";
 import { seconds } from "../client/typed-values.ts";
-import { DEFAULT_CHOICES, ruleFile } from "./alert-rules.ts";
+import { DEFAULT_RULE_OPTIONS, ruleFile } from "./alert-rules.ts";
 import { dashboard } from "./dashboard.ts";
 
 /** Defines `guacamole monitoring` and its subcommands. */
@@ -31,7 +31,7 @@ function rulesCommand(ports: CliPorts) {
     .option(
       "--runbook <url>",
       "link to your copy of docs/troubleshooting.md (default: to /remedies of a member that answers)",
-      runbookUrl,
+      parseRunbookUrl,
     )
     .addHelpText(
       "after",
@@ -39,8 +39,8 @@ function rulesCommand(ports: CliPorts) {
     )
     .action(({ lag, backupAge, runbook }) => {
       const rules = ruleFile({
-        lagSeconds: lag ?? DEFAULT_CHOICES.lagSeconds,
-        backupAgeSeconds: backupAge ?? DEFAULT_CHOICES.backupAgeSeconds,
+        lagSeconds: lag ?? DEFAULT_RULE_OPTIONS.lagSeconds,
+        backupAgeSeconds: backupAge ?? DEFAULT_RULE_OPTIONS.backupAgeSeconds,
         runbook: runbook ?? null,
       });
       ports.terminal.out(`# Printed by 'guacamole monitoring rules'.\n${stringify(rules, { lineWidth: 0 })}`);
@@ -61,7 +61,7 @@ function dashboardCommand(ports: CliPorts) {
  * Validates the URL of `--runbook`. Braces are refused because Prometheus would read them as a template, and
  * `#` because each alert appends its own anchor.
  */
-function runbookUrl(text: string): string {
+function parseRunbookUrl(text: string): string {
   if (/^https?:\/\/[^\s{}#]{1,500}$/.test(text)) return text;
   throw new InvalidArgumentError(
     "Give an http or https URL of at most 500 characters, without blanks, braces and '#'.",

@@ -3,7 +3,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
-import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 
 /** Defines `guacamole notify` and its subcommand. */
 export function notifyCommand(ports: CliPorts) {
@@ -16,7 +16,7 @@ export function notifyCommand(ports: CliPorts) {
     .addCommand(testCommand(ports));
 }
 
-const NOT_YET =
+const UPGRADE_UNFINISHED_NOTICE =
   "Until the upgrade is finished ('guacamole upgrade'), only the loss of the quorum is notified.\n";
 
 function testCommand(ports: CliPorts) {
@@ -33,7 +33,7 @@ function testCommand(ports: CliPorts) {
       const answer = await client.post("/v1/notifications/test", {
         body,
         takesKey: false,
-        deadlineMs: TRIAL_DEADLINE_MS,
+        deadlineMs: VALIDATION_DEADLINE_MS,
       });
       const { trials, sendsEvents } = answer;
       if (trials.length === 0)
@@ -49,12 +49,17 @@ function testCommand(ports: CliPorts) {
         each.detail,
       ]);
       const table = renderTable(["member", "receiver", "result", "answer"], rows);
-      printResult(ports, options.output, answer, () => `${table}${sendsEvents ? "" : NOT_YET}`);
-      const failed = trials.filter(({ isOk }) => !isOk).length;
-      if (failed > 0)
+      printResult(
+        ports,
+        options.output,
+        answer,
+        () => `${table}${sendsEvents ? "" : UPGRADE_UNFINISHED_NOTICE}`,
+      );
+      const failedCount = trials.filter(({ isOk }) => !isOk).length;
+      if (failedCount > 0)
         throw new CliError(
           EXIT.failed,
-          `${failed} of ${trials.length} test notifications failed.`,
+          `${failedCount} of ${trials.length} test notifications failed.`,
           "'guacamole doctor' on that host checks its keys and files.",
         );
     });

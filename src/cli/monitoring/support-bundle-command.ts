@@ -26,7 +26,7 @@ interface Bundle {
   readonly problem: string | null;
 }
 
-const SENSITIVE =
+const PRIVACY_NOTICE =
   "Passwords, keys, tokens, commands and statements are left out. Names, addresses, paths and the reasons that people gave are not.\n";
 
 /** Defines `guacamole support-bundle`. */
@@ -38,21 +38,21 @@ export function supportBundleCommand(ports: CliPorts) {
     )
     .argument("[file]", "a new file; only its owner can read it (default: guacamole-support-TIME.tar.gz)")
     .addHelpText("after", "\nExample:\n  sudo guacamole support-bundle incident.tar.gz")
-    .action(async (named, options) => {
+    .action(async (givenFile, options) => {
       const at = new Date(ports.clock.wallMs()).toISOString();
       const folder = `guacamole-support-${at.replace(/[-:]|\.\d+/g, "")}`;
-      const file = named ?? `${folder}.tar.gz`;
+      const file = givenFile ?? `${folder}.tar.gz`;
       // The file is created first, so that nobody waits for a bundle that cannot be written.
-      const handle = await create(file);
+      const handle = await createFile(file);
       try {
-        const bundle = await unlessInterrupted(collect(ports, options), ports.interrupted);
-        const archive = await pack(folder, bundle, renderContents(bundle, ports.version, at));
-        await write(handle, archive, file);
+        const bundle = await unlessInterrupted(collectBundle(ports, options), ports.interrupted);
+        const archive = await packArchive(folder, bundle, renderContents(bundle, ports.version, at));
+        await writeArchive(handle, archive, file);
         const members = bundle.members.flatMap(({ member, files }) => (files.length > 0 ? member : []));
         const result = { file, bytes: archive.length, members, missing: gapsOf(bundle) };
         printResult(ports, options.output, result, ({ bytes, missing }) => {
-          const of = members.length === 0 ? "no member" : members.join(", ");
-          return `${file}: ${renderBytes(bytes)}, with files of ${of}.\n${renderGaps(missing)}${SENSITIVE}`;
+          const memberNames = members.length === 0 ? "no member" : members.join(", ");
+          return `${file}: ${renderBytes(bytes)}, with files of ${memberNames}.\n${renderGaps(missing)}${PRIVACY_NOTICE}`;
         });
       } catch (error) {
         await rm(file, { force: true });
@@ -63,30 +63,36 @@ export function supportBundleCommand(ports: CliPorts) {
     });
 }
 
-async function collect(ports: CliPorts, options: ClientOptions): Promise<Bundle> {
+async function collectBundle(ports: CliPorts, options: ClientOptions): Promise<Bundle> {
   const { targets } = await resolveConnection(ports, options);
   // With `--socket` but without `--config`, the member's configuration file is unknown, so this host's files
   // are not read.
-  const isHere =
+  const isLocal =
     targets[0]?.kind === "unix" && (options.socket === undefined || options.config !== undefined);
-  const here = isHere ? await ports.readHostFiles(options.config ?? null) : null;
+  const localFiles = isLocal ? await ports.readHostFiles(options.config ?? null) : null;
   const client = await openClient(ports, options);
   const status = await client.get("/v1/cluster").catch((error: unknown) => {
-    if (here === null || !(error instanceof CliError)) throw error;
+    if (localFiles === null || !(error instanceof CliError)) throw error;
     return error;
   });
   if (status instanceof CliError) {
     const problem = "its member gave no status, so only the host's files were read";
-    return { status: null, members: here === null ? [] : [{ ...here, problem }], problem: status.message };
+    return {
+      status: null,
+      members: localFiles === null ? [] : [{ ...localFiles, problem }],
+      problem: status.message,
+    };
   }
-  const asked = await Promise.all(status.members.map(({ name }) => filesOf(client, name)));
-  const members = asked.map((each) => (each.member === here?.member ? completed(each, here) : each));
+  const memberFiles = await Promise.all(status.members.map(({ name }) => filesOf(client, name)));
+  const members = memberFiles.map((each) =>
+    each.member === localFiles?.member ? withLocalFiles(each, localFiles) : each,
+  );
   // A member's own status.json is preferred, because the member knows which secrets to mask. A member of an
   // earlier release sends none.
-  const isSent = asked.some(({ files }) =>
+  const hasMemberStatus = memberFiles.some(({ files }) =>
     files.some(({ name, state }) => name === "status.json" && state === "included"),
   );
-  return { status: isSent ? null : documentWithoutSecrets(status, []), members, problem: null };
+  return { status: hasMemberStatus ? null : documentWithoutSecrets(status, []), members, problem: null };
 }
 
 async function filesOf(client: Client, member: string): Promise<MemberFiles> {
@@ -97,8 +103,8 @@ async function filesOf(client: Client, member: string): Promise<MemberFiles> {
     if (!(error instanceof CliError)) throw error;
     const { status, code } = error.problem ?? {};
     if (status === 401 || status === 403) throw error;
-    const isOlder = status === 404 && code !== "member-unknown";
-    const problem = isOlder ? "the member that was asked runs a release before 0.4.0" : error.message;
+    const isOlderRelease = status === 404 && code !== "member-unknown";
+    const problem = isOlderRelease ? "the member that was asked runs a release before 0.4.0" : error.message;
     return { member, files: [], problem };
   }
 }
@@ -107,16 +113,16 @@ async function filesOf(client: Client, member: string): Promise<MemberFiles> {
  * Adds the files that this command has read locally to those that the local member has sent. The command may
  * be able to read more than the member, such as the journal under sudo.
  */
-function completed(sent: MemberFiles, here: MemberFiles): MemberFiles {
-  const files = new Map(sent.files.map((file) => [file.name, file]));
-  for (const file of here.files) {
+function withLocalFiles(sentFiles: MemberFiles, localFiles: MemberFiles): MemberFiles {
+  const files = new Map(sentFiles.files.map((file) => [file.name, file]));
+  for (const file of localFiles.files) {
     const state = files.get(file.name)?.state;
     if (state === undefined || (state === "missing" && file.state === "included")) files.set(file.name, file);
   }
-  return { ...sent, files: [...files.values()] };
+  return { ...sentFiles, files: [...files.values()] };
 }
 
-function pack(folder: string, { status, members }: Bundle, contents: string): Promise<Uint8Array> {
+function packArchive(folder: string, { status, members }: Bundle, contents: string): Promise<Uint8Array> {
   const entries: Record<string, string> = { [`${folder}/CONTENTS.txt`]: contents };
   if (status !== null) entries[`${folder}/status.json`] = `${JSON.stringify(status, null, 2)}\n`;
   for (const { member, files } of members)
@@ -134,7 +140,7 @@ function unlessInterrupted<T>(work: Promise<T>, interrupted: AbortSignal): Promi
   });
 }
 
-async function create(file: string): Promise<FileHandle> {
+async function createFile(file: string): Promise<FileHandle> {
   if (file === "-")
     throw new CliError(EXIT.usage, "The bundle cannot go to standard output.", "Name a file.");
   try {
@@ -146,7 +152,7 @@ async function create(file: string): Promise<FileHandle> {
   }
 }
 
-async function write(handle: FileHandle, archive: Uint8Array, file: string): Promise<void> {
+async function writeArchive(handle: FileHandle, archive: Uint8Array, file: string): Promise<void> {
   try {
     await handle.writeFile(archive);
     await handle.sync();
@@ -183,7 +189,7 @@ function renderContents(bundle: Bundle, version: string, at: string): string {
     return `${[`members/${member}/`, ...lines, ...(problem === null ? [] : [`  Nothing${files.length === 0 ? "" : " else"}: ${problem}`])].join("\n")}\n`;
   });
   return [
-    `Support bundle, made at ${at} by guacamole ${version}\n${SENSITIVE}`,
+    `Support bundle, made at ${at} by guacamole ${version}\n${PRIVACY_NOTICE}`,
     renderGaps(gapsOf(bundle)),
     ...(bundle.status === null ? [] : ["status.json: the cluster, as the member that was asked sees it\n"]),
     ...lists,

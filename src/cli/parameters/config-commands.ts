@@ -2,27 +2,33 @@ import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { Sent } from "../../api/server/typed-request.ts";
 import { didYouMean } from "../../base/nearest.ts";
-import { YES_TO_ENDS } from "../client/ask-of-ends.ts";
+import { YES_TO_DISABLING_PROTECTION } from "../client/ask-of-ends.ts";
 import {
   type ClientOptions,
   clientCommand,
   openClient,
   printResult,
-  REASON,
+  REASON_OPTION,
 } from "../client/client-command.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
-import { numberFromOne } from "../client/typed-values.ts";
+import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
+import { positiveInteger } from "../client/typed-values.ts";
 import { pause } from "../client/wait.ts";
-import { isWatched, YES } from "../client/warn-first.ts";
-import { DRY_RUN, readPrice, renderPrice, requireDryRuns, tellPrice } from "../failover/tell-price.ts";
-import { untilPending } from "../members/restart-commands.ts";
+import { shouldAskUser, YES_OPTION } from "../client/warn-first.ts";
+import {
+  DRY_RUN,
+  readImpact,
+  renderImpact,
+  requireDryRunSupport,
+  showImpact,
+} from "../failover/tell-price.ts";
+import { awaitPendingRestart } from "../members/restart-commands.ts";
 import { editCommand } from "../spec/edit-command.ts";
 import { renderApplied, renderHistory } from "../spec/render-spec.ts";
-import { type Layer, notInForce } from "./not-in-force.ts";
+import { type Layer, notInEffectErrorOf } from "./not-in-force.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { suggestCommand } from "./suggest-command.ts";
 
@@ -50,14 +56,14 @@ function historyCommand(ports: CliPorts) {
     .description(
       "Lists the versions that changed parameters, newest first. 'guacamole spec history' lists all versions with all their changes.",
     )
-    .option("--limit <count>", "the maximum number to show", numberFromOne, 20)
+    .option("--limit <count>", "the maximum number to show", positiveInteger, 20)
     .addHelpText("after", "\nExample:\n  guacamole config history --limit 5")
     .action(async (options) => {
       const client = await openClient(ports, options);
       const history = await client.get("/v1/spec/history", { query: { limit: 200 } });
       const versions = history.versions.flatMap(({ changes, ...version }) => {
-        const ofParameters = changes.filter(({ path }) => path.startsWith("postgres."));
-        return ofParameters.length === 0 ? [] : [{ ...version, changes: ofParameters }];
+        const parameterChanges = changes.filter(({ path }) => path.startsWith("postgres."));
+        return parameterChanges.length === 0 ? [] : [{ ...version, changes: parameterChanges }];
       });
       const shown = { ...history, versions: versions.slice(0, options.limit) };
       printResult(ports, options.output, shown, renderHistory);
@@ -70,9 +76,9 @@ function rollbackCommand(ports: CliPorts) {
     .description(
       "Restores the parameters of an earlier version, checked like 'guacamole config set'. Everything else stays: 'guacamole spec rollback' restores the whole spec.",
     )
-    .argument("<generation>", "the version to restore", numberFromOne)
-    .option(...REASON)
-    .option(...YES_TO_ENDS)
+    .argument("<generation>", "the version to restore", positiveInteger)
+    .option(...REASON_OPTION)
+    .option(...YES_TO_DISABLING_PROTECTION)
     .addHelpText("after", '\nExample:\n  guacamole config rollback 11 --reason "INC-4711"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
@@ -81,7 +87,7 @@ function rollbackCommand(ports: CliPorts) {
       const applied = await client.put("/v1/spec", {
         body: { postgres: spec.postgres ?? null },
         reason,
-        deadlineMs: TRIAL_DEADLINE_MS,
+        deadlineMs: VALIDATION_DEADLINE_MS,
       });
       printResult(ports, options.output, applied, renderApplied);
     });
@@ -102,35 +108,38 @@ function showCommand(ports: CliPorts) {
     .action(async (names, options) => {
       const client = await openClient(ports, options);
       const isDetailed = names.length > 0;
-      const seen = await readParameters(
+      const document = await readParameters(
         client,
         isDetailed ? { name: names.join(",") } : { all: options.all },
       );
-      const unknown = isDetailed ? unknownIn(seen) : [];
-      if (unknown[0] !== undefined) {
+      const unknownNames = isDetailed ? unknownParametersIn(document) : [];
+      if (unknownNames[0] !== undefined) {
         const all = (await readParameters(client, { all: true })).parameters.map(({ name }) => name);
         throw new CliError(
           EXIT.refused,
-          `${unknown.join(", ")}: unknown parameter.${didYouMean(unknown[0], all)}`,
+          `${unknownNames.join(", ")}: unknown parameter.${didYouMean(unknownNames[0], all)}`,
           "'guacamole config show --all' lists all of them. Those of an extension appear when its library is loaded.",
         );
       }
       const widthMax = ports.terminal.widthMax();
-      printResult(ports, options.output, seen, (shown) => renderParameters(shown, { isDetailed, widthMax }));
+      printResult(ports, options.output, document, (shown) =>
+        renderParameters(shown, { isDetailed, widthMax }),
+      );
     });
 }
 
 /** Returns the parameters that no answering server knows, and that are not configured. */
-function unknownIn({ parameters, unseen }: ParametersDocument): readonly string[] {
-  const silent = new Set(unseen.map(({ member }) => member));
+function unknownParametersIn({ parameters, unseen }: ParametersDocument): readonly string[] {
+  const unansweredMembers = new Set(unseen.map(({ member }) => member));
   return parameters.flatMap(({ name, members }) => {
-    const asked = members.filter(({ member }) => !silent.has(member));
-    const isUnknown = asked.length > 0 && asked.every(({ effective }) => effective === null);
+    const answeredMembers = members.filter(({ member }) => !unansweredMembers.has(member));
+    const isUnknown =
+      answeredMembers.length > 0 && answeredMembers.every(({ effective }) => effective === null);
     return isUnknown && members.every(({ desired }) => desired === null) ? [name] : [];
   });
 }
 
-export const RESTART = [
+export const RESTART_OPTION = [
   "--restart",
   "then restart PostgreSQL where needed, like 'guacamole restart --pending-only'",
 ] as const;
@@ -143,28 +152,32 @@ export async function warnOfRestart(
   ports: CliPorts,
   options: ClientOptions & { readonly yes?: true },
 ): Promise<void> {
-  if (!isWatched(ports, options)) return;
-  const price = await readPrice(await openClient(ports, options), { change: "restart" });
-  await tellPrice(ports, options, IF_NEEDED, price);
+  if (!shouldAskUser(ports, options)) return;
+  const impact = await readImpact(await openClient(ports, options), { change: "restart" });
+  await showImpact(ports, options, RESTART_IF_NEEDED_TEXT, impact);
 }
 
-const IF_NEEDED = "If a restart is needed, this does a rolling restart.";
+const RESTART_IF_NEEDED_TEXT = "If a restart is needed, this does a rolling restart.";
 
 /** Runs `config set --dry-run`. */
-async function tryChange(
+async function dryRunChange(
   ports: CliPorts,
   options: ClientOptions & { readonly restart?: true },
   body: Sent<ParametersChange>,
 ): Promise<void> {
   const client = await openClient(ports, options);
-  await requireDryRuns(client);
+  await requireDryRunSupport(client);
   const query = { dryRun: true };
-  const { notices } = await client.patch("/v1/parameters", { query, body, deadlineMs: TRIAL_DEADLINE_MS });
-  const price = options.restart === true ? await readPrice(client, { change: "restart" }) : null;
-  printResult(ports, options.output, { notices, price }, () =>
+  const { notices } = await client.patch("/v1/parameters", {
+    query,
+    body,
+    deadlineMs: VALIDATION_DEADLINE_MS,
+  });
+  const impact = options.restart === true ? await readImpact(client, { change: "restart" }) : null;
+  printResult(ports, options.output, { notices, price: impact }, () =>
     renderLines([
       ...notices,
-      ...(price === null ? [] : [IF_NEEDED, ...price.sentences]),
+      ...(impact === null ? [] : [RESTART_IF_NEEDED_TEXT, ...impact.sentences]),
       "Nothing was changed.",
     ]),
   );
@@ -180,9 +193,9 @@ function setCommand(ports: CliPorts) {
     .addOption(roleOption())
     .addOption(memberOption())
     .option("--declare", "also accept custom parameters, such as app.tenant")
-    .option(...RESTART)
+    .option(...RESTART_OPTION)
     .option(...DRY_RUN)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole config set work_mem=64MB log_min_duration_statement=1s\n  guacamole config set max_standby_streaming_delay=5min --role standby\n  guacamole config set effective_cache_size=12GB --member m2\n  guacamole config set app.tenant=1 --declare\n\nParameters that run programs or load code (archive_command, shared_preload_libraries, …) need a token of scope admin.",
@@ -190,9 +203,9 @@ function setCommand(ports: CliPorts) {
     .action(async (values, options) => {
       const changes = Object.fromEntries(values.map(parseAssignment));
       const body = { ...inLayer(options, changes), declare: options.declare };
-      if (options.dryRun === true) return tryChange(ports, options, body);
+      if (options.dryRun === true) return dryRunChange(ports, options, body);
       if (options.restart === true) await warnOfRestart(ports, options);
-      await change(ports, options, body, options.restart === true);
+      await changeParameters(ports, options, body, options.restart === true);
     });
 }
 
@@ -205,14 +218,14 @@ function resetCommand(ports: CliPorts) {
     .argument("<parameters...>", "names of parameters")
     .addOption(roleOption())
     .addOption(memberOption())
-    .option(...YES_TO_ENDS)
+    .option(...YES_TO_DISABLING_PROTECTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole config reset work_mem\n  guacamole config reset work_mem --member m2",
     )
     .action(async (names, options) => {
       const changes = Object.fromEntries(names.map((name) => [name, null]));
-      await change(ports, options, inLayer(options, changes));
+      await changeParameters(ports, options, inLayer(options, changes));
     });
 }
 
@@ -225,18 +238,18 @@ function diffCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole config diff --output json")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const seen = await readParameters(client);
-      const isOff = ({
+      const current = await readParameters(client);
+      const isPendingOrDrifting = ({
         pendingRestart,
         isDrifting,
       }: ParametersDocument["parameters"][number]["members"][number]) => pendingRestart || isDrifting;
-      const differing = seen.parameters
-        .map((parameter) => ({ ...parameter, members: parameter.members.filter(isOff) }))
+      const differingParameters = current.parameters
+        .map((parameter) => ({ ...parameter, members: parameter.members.filter(isPendingOrDrifting) }))
         .filter(({ members }) => members.length > 0);
-      printResult(ports, options.output, { ...seen, parameters: differing }, (shown) =>
+      printResult(ports, options.output, { ...current, parameters: differingParameters }, (shown) =>
         renderParameters(shown, {
           isDetailed: false,
-          none: (seen.alterSystem ?? []).length > 0 ? "" : "All parameters are active as configured.\n",
+          none: (current.alterSystem ?? []).length > 0 ? "" : "All parameters are active as configured.\n",
           withAlterSystem: true,
           widthMax: ports.terminal.widthMax(),
         }),
@@ -258,10 +271,10 @@ function driftCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const changed = await client.patch("/v1/parameters", {
         body: { drift },
-        deadlineMs: TRIAL_DEADLINE_MS,
+        deadlineMs: VALIDATION_DEADLINE_MS,
       });
-      printResult(ports, options.output, changed, (seen) =>
-        seen.drift === "report"
+      printResult(ports, options.output, changed, (document) =>
+        document.drift === "report"
           ? "ALTER SYSTEM changes are kept, and reported.\n"
           : "ALTER SYSTEM changes of configured parameters are reverted.\n",
       );
@@ -290,8 +303,9 @@ function inLayer(
 }
 
 function parseAssignment(text: string): readonly [string, string] {
-  const at = text.indexOf("=");
-  if (at > 0) return [text.slice(0, at).trim(), text.slice(at + 1).trim()];
+  const separatorIndex = text.indexOf("=");
+  if (separatorIndex > 0)
+    return [text.slice(0, separatorIndex).trim(), text.slice(separatorIndex + 1).trim()];
   throw new CliError(
     EXIT.usage,
     `'${text}' is not name=value`,
@@ -299,37 +313,38 @@ function parseAssignment(text: string): readonly [string, string] {
   );
 }
 
-async function change(
+async function changeParameters(
   ports: CliPorts,
   options: ClientOptions & Layer,
   body: Sent<ParametersChange>,
-  restarts = false,
+  shouldRestart = false,
 ): Promise<void> {
   const client = await openClient(ports, options);
-  const changed = await client.patch("/v1/parameters", { body, deadlineMs: TRIAL_DEADLINE_MS });
-  const shown = await untilInEffect(ports, client, changed, options);
+  const changed = await client.patch("/v1/parameters", { body, deadlineMs: VALIDATION_DEADLINE_MS });
+  const afterReload = await untilInEffect(ports, client, changed, options);
   const widthMax = ports.terminal.widthMax();
   const print = (document: ParametersDocument) =>
-    printResult(ports, options.output, document, (seen) =>
-      renderParameters(seen, { isDetailed: false, widthMax }),
+    printResult(ports, options.output, document, (current) =>
+      renderParameters(current, { isDetailed: false, widthMax }),
     );
-  const hindrance = notInForce(shown, options);
+  const notInEffectError = notInEffectErrorOf(afterReload, options);
   // Table output is for people, and shows the values after the restart. Output for programs has the change
   // first, and then the restart operation.
   const isTable = options.output === "table";
-  const isShownLater = restarts && isTable && shown.pendingRestart.length > 0 && hindrance === null;
-  if (!isShownLater) print(shown);
-  else ports.terminal.out(renderLines(shown.notices));
-  if (hindrance !== null) {
-    if (restarts && isTable) ports.terminal.err("Nothing was restarted.\n");
-    throw hindrance;
+  const isShownLater =
+    shouldRestart && isTable && afterReload.pendingRestart.length > 0 && notInEffectError === null;
+  if (!isShownLater) print(afterReload);
+  else ports.terminal.out(renderLines(afterReload.notices));
+  if (notInEffectError !== null) {
+    if (shouldRestart && isTable) ports.terminal.err("Nothing was restarted.\n");
+    throw notInEffectError;
   }
-  if (!restarts) return;
+  if (!shouldRestart) return;
   await restartPending(ports, client, options);
-  const now = await untilInEffect(ports, client, await readAgain(client, shown), options);
-  if (isShownLater) print(now);
-  const left = notInForce(now, options);
-  if (left !== null) throw left;
+  const afterRestart = await untilInEffect(ports, client, await readAgain(client, afterReload), options);
+  if (isShownLater) print(afterRestart);
+  const remainingError = notInEffectErrorOf(afterRestart, options);
+  if (remainingError !== null) throw remainingError;
 }
 
 /**
@@ -340,27 +355,27 @@ async function change(
  * @returns whether a restart is still pending.
  * @throws {CliError} if a different value stays in effect.
  */
-export async function settleParameters(
+export async function awaitParametersInEffect(
   ports: CliPorts,
   client: Client,
   options: ClientOptions & { readonly restart?: true },
   names: readonly string[] | null,
 ): Promise<boolean> {
-  const isPending = async () => {
-    const seen = await untilInEffect(
+  const waitAndCheckPendingRestart = async () => {
+    const current = await untilInEffect(
       ports,
       client,
       await readParameters(client, names === null ? {} : { name: names.join(",") }),
       {},
     );
-    const hindrance = notInForce(seen, {});
-    if (hindrance !== null) throw hindrance;
-    return seen.pendingRestart.length > 0;
+    const notInEffectError = notInEffectErrorOf(current, {});
+    if (notInEffectError !== null) throw notInEffectError;
+    return current.pendingRestart.length > 0;
   };
-  if (!(await isPending())) return false;
+  if (!(await waitAndCheckPendingRestart())) return false;
   if (options.restart !== true) return true;
   await restartPending(ports, client, options);
-  return isPending();
+  return waitAndCheckPendingRestart();
 }
 
 function readAgain(client: Client, { parameters }: ParametersDocument): Promise<ParametersDocument> {
@@ -373,9 +388,9 @@ async function restartPending(
   client: Client,
   options: ClientOptions & { readonly yes?: true },
 ): Promise<void> {
-  if ((await untilPending(ports, client)) && !isWatched(ports, options))
-    ports.terminal.err(renderPrice(await readPrice(client, { change: "restart", onlyIfPending: true })));
-  const begun = await client
+  if ((await awaitPendingRestart(ports, client)) && !shouldAskUser(ports, options))
+    ports.terminal.err(renderImpact(await readImpact(client, { change: "restart", onlyIfPending: true })));
+  const operation = await client
     .post("/v1/restart", { body: { onlyIfPending: true } })
     .catch(async (error: unknown) => {
       if (!isProblem(error, "not-pending")) throw error;
@@ -384,14 +399,14 @@ async function restartPending(
       if (pendingRestart.length > 0) throw error;
       return null;
     });
-  if (begun === null) return ports.terminal.err("No restart is needed.\n");
-  await finishOperation(ports, client, begun, { ...options, wait: true });
+  if (operation === null) return ports.terminal.err("No restart is needed.\n");
+  await finishOperation(ports, client, operation, { ...options, wait: true });
 }
 
 const RELOAD_MS_MAX = 5_000;
 /** How long to wait for a member whose status shows that it has not applied the change. */
 const APPLY_MS_MAX = 20_000;
-const RELOAD_LOOK_MS = 250;
+const RELOAD_POLL_INTERVAL_MS = 250;
 
 /**
  * Waits until the reload has taken effect, so that the output shows the new values. It does not wait for
@@ -407,13 +422,13 @@ async function untilInEffect(
   const isWorthWaiting = (document: ParametersDocument) => {
     const waitedMs = ports.clock.nowMs() - sinceMs;
     if (waitedMs < RELOAD_MS_MAX && isDrifting(document)) return true;
-    return waitedMs < APPLY_MS_MAX && notInForce(document, layer)?.exitCode === EXIT.unknown;
+    return waitedMs < APPLY_MS_MAX && notInEffectErrorOf(document, layer)?.exitCode === EXIT.unknown;
   };
-  let seen = changed;
-  while (isWorthWaiting(seen) && (await pause(ports, RELOAD_LOOK_MS))) {
-    seen = { ...(await readAgain(client, changed)), notices: changed.notices };
+  let latest = changed;
+  while (isWorthWaiting(latest) && (await pause(ports, RELOAD_POLL_INTERVAL_MS))) {
+    latest = { ...(await readAgain(client, changed)), notices: changed.notices };
   }
-  return seen;
+  return latest;
 }
 
 function isDrifting({ parameters }: ParametersDocument): boolean {

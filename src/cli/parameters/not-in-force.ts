@@ -13,7 +13,7 @@ export interface Layer {
 }
 
 /** The reason why one parameter is not in effect on one member. */
-interface Hindrance {
+interface Obstacle {
   readonly name: string;
   readonly member: string;
   /** True if waiting will not help, so that somebody has to act. */
@@ -27,33 +27,33 @@ interface Hindrance {
  * act, and `unknown` if the values may still take effect. Returns null if each value is in effect, or only
  * waits for a restart.
  */
-export function notInForce(seen: ParametersDocument, layer: Layer): CliError | null {
-  const all = seen.parameters.flatMap(({ name, members }) =>
+export function notInEffectErrorOf(document: ParametersDocument, layer: Layer): CliError | null {
+  const obstacles = document.parameters.flatMap(({ name, members }) =>
     members
       .filter(({ member, role }) => (layer.member ?? member) === member && (layer.role ?? role) === role)
       .flatMap((value) => {
-        const found = hindranceOf(seen, name.toLowerCase(), value);
-        return found === null ? [] : [{ name, member: value.member, ...found }];
+        const obstacle = obstacleOf(document, name.toLowerCase(), value);
+        return obstacle === null ? [] : [{ name, member: value.member, ...obstacle }];
       }),
   );
-  const first = all.find(({ isLasting }) => isLasting) ?? all[0];
+  const first = obstacles.find(({ isLasting }) => isLasting) ?? obstacles[0];
   if (first === undefined) return null;
-  const sentences = [...Map.groupBy(all, ({ name, why }) => `${name} ${why}`).values()].map(sentenceOf);
+  const sentences = [...Map.groupBy(obstacles, ({ name, why }) => `${name} ${why}`).values()].map(sentenceOf);
   const message = `The change is committed, but ${sentences.join("; ")}.`;
   return new CliError(first.isLasting ? EXIT.failed : EXIT.unknown, message, first.hint);
 }
 
-function sentenceOf(same: readonly Hindrance[]): string {
-  return `${same[0]?.name} is not in effect on ${same.map(({ member }) => member).join(", ")}: ${same[0]?.why}`;
+function sentenceOf(obstaclesWithSameReason: readonly Obstacle[]): string {
+  return `${obstaclesWithSameReason[0]?.name} is not in effect on ${obstaclesWithSameReason.map(({ member }) => member).join(", ")}: ${obstaclesWithSameReason[0]?.why}`;
 }
 
-function hindranceOf(
+function obstacleOf(
   { drift, alterSystem = [], fileErrors, unapplied = [] }: ParametersDocument,
   name: string,
   { member, desired, source, pendingRestart, isDrifting }: MemberParameter,
-): Omit<Hindrance, "name" | "member"> | null {
-  const isLeftOver = desired === null && source === "guacamole" && !pendingRestart;
-  if (!isDrifting && !isLeftOver) return null;
+): Omit<Obstacle, "name" | "member"> | null {
+  const isRemovedButActive = desired === null && source === "guacamole" && !pendingRestart;
+  if (!isDrifting && !isRemovedButActive) return null;
   const isAltered =
     source === "alter-system" || alterSystem.some((each) => each.member === member && each.name === name);
   if (isDrifting && isAltered && drift === "report")
@@ -64,18 +64,19 @@ function hindranceOf(
     };
   const hint =
     "The value takes effect automatically afterwards. 'guacamole status' shows what members wait for.";
-  const behind = unapplied.find((each) => each.member === member);
-  if (behind !== undefined) return { isLasting: false, why: `it is not applied yet (${behind.why})`, hint };
+  const laggingMember = unapplied.find((each) => each.member === member);
+  if (laggingMember !== undefined)
+    return { isLasting: false, why: `it is not applied yet (${laggingMember.why})`, hint };
   if (!isDrifting) return null;
   if (isAltered)
     return { isLasting: false, why: "the value set with ALTER SYSTEM is not reverted yet", hint };
-  const rejected = fileErrors.find((each) => each.member === member);
+  const fileError = fileErrors.find((each) => each.member === member);
   // Without an error in the files, PostgreSQL has read the value and merely shows a derived one, such as a
   // size for `wal_buffers = -1`.
-  if (rejected === undefined) return null;
+  if (fileError === undefined) return null;
   return {
     isLasting: true,
-    why: `PostgreSQL rejects ${rejected.file}:${rejected.line} (${rejected.error})`,
+    why: `PostgreSQL rejects ${fileError.file}:${fileError.line} (${fileError.error})`,
     hint: `Correct that line, and then run 'guacamole member reload ${member}'.`,
   };
 }

@@ -1,5 +1,5 @@
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
-import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
+import { RESTORE_COMMAND_PARAMETER } from "../../cluster/parameters/parameter-rules.ts";
 import { renderLines, renderTable, widthOf, withoutControls } from "../client/render-table.ts";
 
 type Parameter = ParametersDocument["parameters"][number];
@@ -24,46 +24,46 @@ interface RenderOptions {
  * problems follow below the table.
  */
 export function renderParameters(document: ParametersDocument, options: RenderOptions): string {
-  const { isDetailed, none } = options;
+  const { isDetailed, none: emptyText } = options;
   const table =
     document.parameters.length === 0
-      ? (none ?? "Every parameter has PostgreSQL's default.\n")
+      ? (emptyText ?? "Every parameter has PostgreSQL's default.\n")
       : renderRows(document.parameters, options);
-  const details = isDetailed ? document.parameters.map(describe) : [];
-  const altered = options.withAlterSystem === true ? renderAltered(document) : "";
-  return [table, ...details, altered, notesOf(document)].filter((part) => part !== "").join("\n");
+  const details = isDetailed ? document.parameters.map(renderDetails) : [];
+  const altered = options.withAlterSystem === true ? renderAlterSystemValues(document) : "";
+  return [table, ...details, altered, renderNotices(document)].filter((part) => part !== "").join("\n");
 }
 
 function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: RenderOptions): string {
-  const render = (valueMax: number) =>
+  const render = (valueLengthMax: number) =>
     renderTable(
       ["parameter", "members", "configured", "for", "active", "source", ""],
-      parameters.flatMap((parameter) => rowsOf(parameter, valueMax)),
+      parameters.flatMap((parameter) => rowsOf(parameter, valueLengthMax)),
     );
-  const whole = render(Number.POSITIVE_INFINITY);
-  if (isDetailed || widthOf(whole) <= (widthMax ?? FILE_WIDTH_MAX)) return whole;
-  const short = render(VALUE_MAX);
-  if (short === whole) return whole;
-  if (widthMax === null) return `${short}\n${parameters.flatMap(longValuesOf).join("")}`;
-  return `${short}\nLong values are cut: 'guacamole config show NAME' shows one in full.\n`;
+  const fullTable = render(Number.POSITIVE_INFINITY);
+  if (isDetailed || widthOf(fullTable) <= (widthMax ?? FILE_WIDTH_MAX)) return fullTable;
+  const truncatedTable = render(VALUE_LENGTH_MAX);
+  if (truncatedTable === fullTable) return fullTable;
+  if (widthMax === null) return `${truncatedTable}\n${parameters.flatMap(renderLongValues).join("")}`;
+  return `${truncatedTable}\nLong values are cut: 'guacamole config show NAME' shows one in full.\n`;
 }
 
 /** The maximum table width for output that goes to a file or a pager. */
 const FILE_WIDTH_MAX = 160;
 
-function longValuesOf({ name, members }: Parameter): readonly string[] {
+function renderLongValues({ name, members }: Parameter): readonly string[] {
   const values = members.flatMap(({ member, desired, effective }) => [
     { member, kind: "active", value: effective ?? "" },
     { member, kind: "configured", value: desired === effective ? "" : (desired ?? "") },
   ]);
-  const long = values.filter(({ value }) => value.length > VALUE_MAX);
-  return [...Map.groupBy(long, ({ kind, value }) => `${kind}: ${value}`)].map(
-    ([value, where]) =>
-      `${withoutControls(`${name} on ${where.map(({ member }) => member).join(",")}, ${value}`)}\n`,
+  const longValues = values.filter(({ value }) => value.length > VALUE_LENGTH_MAX);
+  return [...Map.groupBy(longValues, ({ kind, value }) => `${kind}: ${value}`)].map(
+    ([value, occurrences]) =>
+      `${withoutControls(`${name} on ${occurrences.map(({ member }) => member).join(",")}, ${value}`)}\n`,
   );
 }
 
-function renderAltered({ alterSystem = [] }: ParametersDocument): string {
+function renderAlterSystemValues({ alterSystem = [] }: ParametersDocument): string {
   return alterSystem
     .map(
       ({ member, name, value }) =>
@@ -76,74 +76,79 @@ function renderAltered({ alterSystem = [] }: ParametersDocument): string {
  * The length to which values are truncated if the table is too wide, because a single long value would widen
  * every row.
  */
-const VALUE_MAX = 24;
+const VALUE_LENGTH_MAX = 24;
 
-function cut(value: string, max: number): string {
+function truncate(value: string, max: number): string {
   return value.length > max ? `${value.slice(0, max - 1)}…` : value;
 }
 
-function rowsOf({ name, members, overrides }: Parameter, valueMax: number): readonly (readonly string[])[] {
+function rowsOf(
+  { name, members, overrides }: Parameter,
+  valueLengthMax: number,
+): readonly (readonly string[])[] {
   const groups = Map.groupBy(members, (each) => JSON.stringify({ ...each, member: "", role: "" }));
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];
-    const who =
+    const membersLabel =
       group.length === members.length && groups.size === 1 && members.length > 1
         ? "all"
         : group.map(({ member }) => member).join(",");
     return [
       [
         name,
-        who,
-        cut(first.desired ?? "-", valueMax),
+        membersLabel,
+        truncate(first.desired ?? "-", valueLengthMax),
         first.desiredFrom ?? "",
-        cut(activeOf(name, first), valueMax),
+        truncate(formatActiveValue(name, first), valueLengthMax),
         first.source?.replace("base-file", "postgresql.conf") ?? "",
-        [stateOf(first), exceptionsOf(overrides)].filter((part) => part !== "").join("; "),
+        [formatState(first), formatOverrideCount(overrides)].filter((part) => part !== "").join("; "),
       ],
     ];
   });
 }
 
-function activeOf(name: string, { desired, effective }: MemberParameter): string {
+function formatActiveValue(name: string, { desired, effective }: MemberParameter): string {
   if (effective !== "") return effective ?? "-";
-  return name === USED_BY_GUACAMOLE && desired !== null ? "(guacamole runs it)" : "''";
+  return name === RESTORE_COMMAND_PARAMETER && desired !== null ? "(guacamole runs it)" : "''";
 }
 
-function stateOf({ pendingRestart, isDrifting }: MemberParameter): string {
+function formatState({ pendingRestart, isDrifting }: MemberParameter): string {
   if (isDrifting) return "NOT as configured";
   return pendingRestart ? "pending restart" : "";
 }
 
-function exceptionsOf({ count }: Parameter["overrides"]): string {
+function formatOverrideCount({ count }: Parameter["overrides"]): string {
   return count === 0
     ? ""
     : `${count} ${count === 1 ? "role or database has its" : "roles or databases have their"} own value`;
 }
 
-const WHEN: Readonly<Record<Parameter["takesEffect"], string>> = {
+const TAKES_EFFECT_TEXTS: Readonly<Record<Parameter["takesEffect"], string>> = {
   reload: "takes effect at once",
   "new-connections": "takes effect in new connections",
   restart: "takes effect after a restart",
   never: "cannot be set",
 };
 
-function describe({ name, description, allowed, takesEffect, needs, overrides }: Parameter): string {
-  const who = needs === "nobody" ? "managed by guacamole" : `changing it needs the scope ${needs}`;
+function renderDetails({ name, description, allowed, takesEffect, needs, overrides }: Parameter): string {
+  const permissionText = needs === "nobody" ? "managed by guacamole" : `changing it needs the scope ${needs}`;
   const { count, first } = overrides;
   const lines = [
     `${name}: ${description}`,
-    `  ${allowed}; ${WHEN[takesEffect]}; ${who}`,
+    `  ${allowed}; ${TAKES_EFFECT_TEXTS[takesEffect]}; ${permissionText}`,
     ...first.map(({ role, database, value }) => {
-      const whose = [role && `role ${role}`, database && `database ${database}`].filter(Boolean).join(" in ");
-      return `  ${whose || "every role"}: ${value}`;
+      const overrideTarget = [role && `role ${role}`, database && `database ${database}`]
+        .filter(Boolean)
+        .join(" in ");
+      return `  ${overrideTarget || "every role"}: ${value}`;
     }),
     ...(count > first.length ? [`  and ${count - first.length} more`] : []),
   ];
   return renderLines(lines);
 }
 
-function notesOf({
+function renderNotices({
   notices,
   takenOut,
   rewritten = [],

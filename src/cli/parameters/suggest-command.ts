@@ -5,7 +5,7 @@ import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import { renderParameters } from "./render-parameters.ts";
 
 const READ_DEADLINE_MS = 10_000;
@@ -34,17 +34,17 @@ export function suggestCommand(ports: CliPorts) {
         query: { workload, member, connections },
         deadlineMs: READ_DEADLINE_MS,
       });
-      const different = suggested.suggestions.filter(({ isDifferent }) => isDifferent);
-      if (apply !== true || different.length === 0) {
+      const differingSuggestions = suggested.suggestions.filter(({ isDifferent }) => isDifferent);
+      if (apply !== true || differingSuggestions.length === 0) {
         printResult(ports, options.output, suggested, renderSuggestions);
         return;
       }
-      const changes = Object.fromEntries(different.map(({ name, value }) => [name, value]));
+      const changes = Object.fromEntries(differingSuggestions.map(({ name, value }) => [name, value]));
       const body = member === undefined ? { cluster: changes } : { members: { [member]: changes } };
-      const changed = await client.patch("/v1/parameters", { body, deadlineMs: TRIAL_DEADLINE_MS });
+      const changed = await client.patch("/v1/parameters", { body, deadlineMs: VALIDATION_DEADLINE_MS });
       const widthMax = ports.terminal.widthMax();
-      printResult(ports, options.output, changed, (seen) =>
-        renderParameters(seen, { isDetailed: false, widthMax }),
+      printResult(ports, options.output, changed, (document) =>
+        renderParameters(document, { isDetailed: false, widthMax }),
       );
     });
 }
@@ -59,7 +59,7 @@ export function renderSuggestions(document: SuggestionsDocument): string {
     ({ member, memoryBytes, isMemoryLimited, cores, disk, diskBytes }) =>
       `${member}: ${renderBytes(memoryBytes)} memory${isMemoryLimited ? " (limited)" : ""}, ${cores} cores, ${renderBytes(diskBytes)} ${disk === "unknown" ? "disk of unknown kind" : disk}`,
   );
-  const head = `for ${document.for === "cluster" ? "the cluster" : document.for}, ${document.workload}, ${document.connections} connections`;
+  const heading = `for ${document.for === "cluster" ? "the cluster" : document.for}, ${document.workload}, ${document.connections} connections`;
   const unseen = document.unseen.map(({ member, why }) => `${member} did not report its hardware: ${why}`);
   const table = renderTable(
     ["parameter", "in effect", "suggested", "", "because"],
@@ -71,7 +71,7 @@ export function renderSuggestions(document: SuggestionsDocument): string {
       reason,
     ]),
   );
-  return `${renderLines([head, ...machines, ...unseen])}\n${table}`;
+  return `${renderLines([heading, ...machines, ...unseen])}\n${table}`;
 }
 
 function parseConnections(text: string): number {

@@ -1,5 +1,5 @@
 import type { PooledRoleDocument } from "../../api/pooler/pooled-role-routes.ts";
-import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
+import { YES_TO_POOLER_LOCKOUT } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { checkNames } from "../client/check-names.ts";
 import { openClient, printResult } from "../client/client-command.ts";
@@ -11,7 +11,7 @@ import { waitUntil } from "../client/wait.ts";
 /**
  * How long the command waits for the primary to apply the change. A healthy primary needs less than a second.
  */
-const TAKEN_MS_MAX = 15_000;
+const APPLY_WAIT_MS_MAX = 15_000;
 
 /** `guacamole pooler admit` */
 export function admitCommand(ports: CliPorts) {
@@ -22,7 +22,7 @@ export function admitCommand(ports: CliPorts) {
     )
     .argument("<role>", "the role's name")
     .option("--revoke", "remove the exception")
-    .option(...YES_TO_PUTTING_OUT)
+    .option(...YES_TO_POOLER_LOCKOUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole pooler admit reports\n  guacamole pooler admit reports --revoke",
@@ -37,25 +37,29 @@ export function admitCommand(ports: CliPorts) {
         throw new CliError(EXIT.refused, `There is no role '${withoutControls(name)}'. Nothing was changed.`);
       const { notices } = await client.patch("/v1/pooler", { body: { roles: { [name]: { admit } } } });
       ports.terminal.err(renderLines(notices));
-      const isTaken = (role: PooledRoleDocument) =>
+      const isApplied = (role: PooledRoleDocument) =>
         role.admit === admit && ["comes", "refused"].includes(role.state);
-      const seen = options.wait ? await waitUntil(ports, TAKEN_MS_MAX, read, isTaken) : await read();
-      if (options.wait && !isTaken(seen))
+      const roleState = options.wait
+        ? await waitUntil(ports, APPLY_WAIT_MS_MAX, read, isApplied)
+        : await read();
+      if (options.wait && !isApplied(roleState))
         throw new CliError(
           EXIT.unknown,
-          `The change is committed, but the primary has not confirmed it yet (${seen.detail ?? seen.state}).`,
+          `The change is committed, but the primary has not confirmed it yet (${roleState.detail ?? roleState.state}).`,
           "guacamole retries automatically. In a standby cluster, run this command on the primary site instead.",
         );
-      printResult(ports, options.output, seen, renderRole);
-      if (admit && options.wait && seen.state === "refused")
+      printResult(ports, options.output, roleState, renderRole);
+      if (admit && options.wait && roleState.state === "refused")
         throw new CliError(EXIT.failed, "The role is admitted, but the poolers still refuse its logins.");
     });
 }
 
 function renderRole({ name, admit, state, detail }: PooledRoleDocument): string {
-  const saved = `${name} is ${admit ? "admitted" : "not admitted"}`;
-  if (state === "comes") return renderLines([`${saved}, and may log in through the poolers.`]);
+  const admissionText = `${name} is ${admit ? "admitted" : "not admitted"}`;
+  if (state === "comes") return renderLines([`${admissionText}, and may log in through the poolers.`]);
   return renderLines([
-    state === "refused" ? `${saved}. ${detail}` : `${saved} as soon as the primary has the change.`,
+    state === "refused"
+      ? `${admissionText}. ${detail}`
+      : `${admissionText} as soon as the primary has the change.`,
   ]);
 }

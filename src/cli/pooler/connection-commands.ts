@@ -6,7 +6,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 
 /** The deadline is long, because the API calls first the poolers and then the servers. */
 const DEADLINE_MS = 30_000;
@@ -30,8 +30,8 @@ export function reconnectCommand(ports: CliPorts) {
         deadlineMs: DEADLINE_MS,
       });
       printResult(ports, options.output, answer, ({ poolers }) => renderReconnected(poolers));
-      requireAll(
-        answer.poolers.flatMap((each) => unanswered("pooler", each)),
+      requireNoProblems(
+        answer.poolers.flatMap((each) => describeNoAnswer("pooler", each)),
         "Old connections may still be used",
       );
     });
@@ -45,7 +45,7 @@ export function disconnectCommand(ports: CliPorts) {
       "Disconnects the role's clients from each pooler and terminates its sessions on each server, including those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again, so after a leak change its password first. The command fails if a host does not answer or a session does not end.",
     )
     .argument("<role>", "the role's name; it need not be managed by guacamole")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole role disconnect app")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
@@ -60,44 +60,44 @@ export function disconnectCommand(ports: CliPorts) {
         takesKey: false,
         deadlineMs: DEADLINE_MS,
       });
-      const places = [
+      const results = [
         ...answer.poolers.map((each) => ["pooler", each] as const),
         ...answer.servers.map((each) => ["server", each] as const),
       ];
-      const rows = places.map(([kind, each]) => [each.member, kind, ...counts(each)]);
+      const rows = results.map(([kind, each]) => [each.member, kind, ...countCells(each)]);
       printResult(ports, options.output, answer, () =>
         renderTable(["member", "where", "ended", "left"], rows),
       );
-      const troubles = places.flatMap(([kind, each]) =>
+      const problems = results.flatMap(([kind, each]) =>
         (each.left ?? 0) > 0
           ? [`the ${kind} on ${each.member} still has ${each.left}`]
-          : unanswered(kind, each),
+          : describeNoAnswer(kind, each),
       );
-      requireAll(troubles, `${name} may still have connections`);
+      requireNoProblems(problems, `${name} may still have connections`);
     });
 }
 
 function renderReconnected(poolers: readonly EndedDocument[]): string {
   if (poolers.length === 0) return "No host has a pooler.\n";
-  const rows = poolers.map((each) => [each.member, ...counts(each)]);
+  const rows = poolers.map((each) => [each.member, ...countCells(each)]);
   const table = renderTable(["member", "closed", "still in use"], rows);
   if (poolers.every(({ left }) => (left ?? 0) === 0)) return table;
   return `${table}\n${renderLines(["Those in use close when their transaction or session ends."])}`;
 }
 
-function counts({ ended, left }: EndedDocument): string[] {
+function countCells({ ended, left }: EndedDocument): string[] {
   return [ended, left].map((count) => String(count ?? "unknown"));
 }
 
-function unanswered(kind: string, { member, problem }: EndedDocument): string[] {
+function describeNoAnswer(kind: string, { member, problem }: EndedDocument): string[] {
   return problem === null ? [] : [`the ${kind} on ${member} did not respond (${problem})`];
 }
 
-function requireAll(troubles: readonly string[], outcome: string): void {
-  if (troubles.length === 0) return;
+function requireNoProblems(problems: readonly string[], outcome: string): void {
+  if (problems.length === 0) return;
   throw new CliError(
     EXIT.unknown,
-    `${outcome}: ${troubles.join("; ")}.`,
+    `${outcome}: ${problems.join("; ")}.`,
     "This is not retried automatically. Repeat the command when 'guacamole status' shows that those members are healthy and run this release.",
   );
 }

@@ -3,7 +3,7 @@ import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import {
   describeModeChange,
   isModeNotice,
-  TRANSACTION_POOLING_BREAKS,
+  TRANSACTION_POOLING_CAVEATS,
 } from "../../cluster/pooler/mode-notices.ts";
 import {
   DEFAULT_POOLER,
@@ -11,7 +11,7 @@ import {
   type PoolerSpec,
   type PoolMode,
 } from "../../cluster/pooler/pooler-spec.ts";
-import { RESET_IS_OFF } from "../../cluster/pooler/reset-default.ts";
+import { RESET_OFF_NOTICE } from "../../cluster/pooler/reset-default.ts";
 import { checkNames } from "../client/check-names.ts";
 import {
   askAndPrint,
@@ -21,12 +21,12 @@ import {
   printResult,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { MEMBER_CONFIG } from "../client/member-config.ts";
+import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { numberFromOne, requireChange, wholeNumber } from "../client/typed-values.ts";
-import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { positiveInteger, requireChange, wholeNumber } from "../client/typed-values.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
 import { reconnectCommand } from "./connection-commands.ts";
 import {
@@ -50,7 +50,7 @@ type ModeChoice =
 type Host = PoolerDocument["hosts"][number];
 
 /** How long `pooler set` waits for the poolers to apply a change. A healthy pooler needs about a second. */
-const TAKEN_MS_MAX = 15_000;
+const APPLY_WAIT_MS_MAX = 15_000;
 
 export const NO_POOLER =
   "To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/connecting.md.";
@@ -100,22 +100,26 @@ function setCommand(ports: CliPorts) {
     .option(
       "--pool-size <count>",
       "with transaction pooling: server connections per host, for each pair of database and role (initially 20)",
-      numberFromOne,
+      positiveInteger,
     )
     .option(
       "--reserve <count>",
       "connections reserved for direct clients and members, or 'default': a tenth of max_connections, usually at least 10",
       reserveOption,
     )
-    .option("--max-clients <count>", "the maximum number of clients per host (initially 1000)", numberFromOne)
+    .option(
+      "--max-clients <count>",
+      "the maximum number of clients per host (initially 1000)",
+      positiveInteger,
+    )
     .option(
       "--pause-timeout <duration>",
       "how long a planned change waits for running transactions: 100ms to 30s (initially 2s)",
     )
     .addOption(resetOption())
     .addOption(readFallbackOption());
-  return withWait(command, "every running pooler has applied it", COMMITTED)
-    .option(...YES)
+  return withWait(command, "every running pooler has applied it", CHANGE_IS_COMMITTED)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       `
@@ -138,21 +142,22 @@ Examples:
           choice.role,
         ]);
       const read = () => client.get("/v1/pooler");
-      const chosen = choice === null ? {} : await announce(ports, options, choice, await read());
+      const modeFields =
+        choice === null ? {} : await announceModeChoice(ports, options, choice, await read());
       await announceGuards(ports, options, () => client.get("/v1/pooler"));
-      const committed = await client.patch("/v1/pooler", { body: { ...chosen, ...sizes } });
-      const isTaken = ({ hosts }: PoolerDocument) => !hosts.some(isLate);
-      const seen = options.wait ? await waitUntil(ports, TAKEN_MS_MAX, read, isTaken) : committed;
-      const notices = [...new Set([...committed.notices, ...seen.notices])];
-      const untold = notices.filter((each) => !isModeNotice(each));
-      printResult(ports, options.output, { ...seen, notices }, () =>
-        renderPoolers({ ...seen, notices: untold }),
+      const committed = await client.patch("/v1/pooler", { body: { ...modeFields, ...sizes } });
+      const isApplied = ({ hosts }: PoolerDocument) => !hosts.some(isLagging);
+      const latest = options.wait ? await waitUntil(ports, APPLY_WAIT_MS_MAX, read, isApplied) : committed;
+      const notices = [...new Set([...committed.notices, ...latest.notices])];
+      const unprintedNotices = notices.filter((each) => !isModeNotice(each));
+      printResult(ports, options.output, { ...latest, notices }, () =>
+        renderPoolers({ ...latest, notices: unprintedNotices }),
       );
-      if (!options.wait || isTaken(seen)) return;
-      const late = seen.hosts.filter(isLate).map(({ member }) => member);
+      if (!options.wait || isApplied(latest)) return;
+      const laggingMembers = latest.hosts.filter(isLagging).map(({ member }) => member);
       throw new CliError(
         EXIT.unknown,
-        `The change is committed, but the pooler has not applied it on ${late.join(", ")}.`,
+        `The change is committed, but the pooler has not applied it on ${laggingMembers.join(", ")}.`,
         "guacamole retries automatically. 'guacamole pooler show' shows the cause.",
       );
     });
@@ -168,15 +173,15 @@ function choiceOf(mode: PoolMode | "default", role: string | undefined): ModeCho
  * Prints what the choice of a mode does, and on a terminal leaves time to cancel.
  * @returns the fields of the request that make the choice.
  */
-async function announce(
+async function announceModeChoice(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
   choice: ModeChoice,
-  present: PoolerDocument,
+  current: PoolerDocument,
 ) {
-  const notices = foresee(choice, present);
+  const notices = predictModeNotices(choice, current);
   if (notices.length > 0) await warnFirst(ports, options, "", renderLines(notices).trimEnd());
-  return bodyOfChoice(choice, present.settings);
+  return bodyOfChoice(choice, current.settings);
 }
 
 function stopCommand(ports: CliPorts) {
@@ -186,7 +191,7 @@ function stopCommand(ports: CliPorts) {
       "PgBouncer keeps running when guacamole stops. This command stops it and closes its client connections, until guacamole starts again. PostgreSQL keeps running. To remove the pooler permanently, delete [pooler] from guacamole.toml and restart guacamole.",
     )
     .addOption(outputOption())
-    .option(...MEMBER_CONFIG)
+    .option(...MEMBER_CONFIG_OPTION)
     .addHelpText("after", "\nExample:\n  systemctl stop guacamole\n  guacamole pooler stop")
     .action(async ({ config, output }) => {
       const stopped = await ports.stopPooler(config ?? null);
@@ -201,7 +206,7 @@ function stopCommand(ports: CliPorts) {
  * Checks whether a running pooler has not applied the settings yet. A pooler that does not run or is
  * unreachable is not waited for, but the command's output names it.
  */
-function isLate({ hasSettings, version }: Host): boolean {
+function isLagging({ hasSettings, version }: Host): boolean {
   return !hasSettings && version !== null;
 }
 
@@ -225,15 +230,15 @@ function renderPoolers(document: PoolerDocument): string {
   const rows = hosts.map(({ member, state, address, version, primary, standby, clients, waiting }) =>
     [member, state, address, version, primary, standby, clients, waiting].map(cell),
   );
-  const behind = hosts.filter(({ hasSettings }) => !hasSettings).map(({ member }) => member);
+  const unconfirmedMembers = hosts.filter(({ hasSettings }) => !hasSettings).map(({ member }) => member);
   const notes = [
     ...(hosts.length === 0 ? [`No host is known to have a pooler. ${NO_POOLER}`] : []),
     ...hosts.flatMap(({ member, problem }) => (problem === null ? [] : `${member}: ${problem}`)),
-    ...(behind.length === 0
+    ...(unconfirmedMembers.length === 0
       ? []
-      : [`These poolers have not confirmed the settings yet: ${behind.join(", ")}.`]),
+      : [`These poolers have not confirmed the settings yet: ${unconfirmedMembers.join(", ")}.`]),
     ...unheard.map((member) => `${member} is not responding, and may have a pooler too.`),
-    ...(lacksReset(settings) ? [RESET_IS_OFF] : []),
+    ...(lacksReset(settings) ? [RESET_OFF_NOTICE] : []),
     ...notices,
   ];
   return [
@@ -271,7 +276,7 @@ function bodyOfChoice({ mode, role }: ModeChoice, { isModeChosen }: Settings) {
  * Predicts the notices for the choice before it is sent. The API's response has the same notices, computed
  * from the cluster as it is then.
  */
-function foresee({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument): string[] {
+function predictModeNotices({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument): string[] {
   const before = modesOf(settings);
   const after: PoolerSpec =
     role === undefined
@@ -282,7 +287,7 @@ function foresee({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument
     after,
     hosts.flatMap(({ pools }) => pools ?? []),
   );
-  return [...new Set([...notices, ...(mode === "transaction" ? [TRANSACTION_POOLING_BREAKS] : [])])];
+  return [...new Set([...notices, ...(mode === "transaction" ? [TRANSACTION_POOLING_CAVEATS] : [])])];
 }
 
 /** Renders the cluster's pool mode for the first line of `pooler show`. */
@@ -292,8 +297,8 @@ function renderMode({ mode, isModeChosen }: Settings): string {
 
 /** Renders one line for each pool mode that some roles have as their own, with the names of those roles. */
 function renderOwnModes(settings: Settings): string[] {
-  const own = Object.entries(settings.roles ?? {}).filter(([, { mode }]) => mode !== undefined);
-  return [...Map.groupBy(own, ([, { mode }]) => mode)].map(
+  const rolesWithMode = Object.entries(settings.roles ?? {}).filter(([, { mode }]) => mode !== undefined);
+  return [...Map.groupBy(rolesWithMode, ([, { mode }]) => mode)].map(
     ([mode, roles]) =>
       `${mode} pooling for ${roles
         .map(([role]) => role)
@@ -303,14 +308,14 @@ function renderOwnModes(settings: Settings): string[] {
 }
 
 function modesOf({ mode, isModeChosen, roles = {} }: Settings): PoolerSpec {
-  const own = Object.entries(roles).flatMap(([role, { mode }]) =>
+  const rolesWithMode = Object.entries(roles).flatMap(([role, { mode }]) =>
     mode === undefined ? [] : [[role, { mode }]],
   );
   return {
     ...DEFAULT_POOLER,
     mode,
     ...(isModeChosen === true ? { isChosen: true } : {}),
-    roles: Object.fromEntries(own),
+    roles: Object.fromEntries(rolesWithMode),
   };
 }
 
@@ -327,8 +332,11 @@ function budgetLines({ budget, hosts }: PoolerDocument): readonly string[] {
   // The field `budget` is missing from the response of a member of release 0.4.0.
   if (budget == null)
     return hosts.length === 0 ? [] : ["connection budget: no pooler has counted the primary's connections"];
-  const { used, connections, available, maxConnections, privileged, reserve, own } = budget;
-  const taken = available < connections ? `, ${connections - available} taken by direct clients` : "";
-  const sum = `max_connections ${maxConnections} - privileged ${privileged} - reserve ${reserve} - poolers' own ${own}`;
-  return [`connection budget: ${used} of ${connections} connections in use${taken} (${sum})`];
+  const { used, connections, available, maxConnections, privileged, reserve, own: rolesWithMode } = budget;
+  const directClientsClause =
+    available < connections ? `, ${connections - available} taken by direct clients` : "";
+  const formula = `max_connections ${maxConnections} - privileged ${privileged} - reserve ${reserve} - poolers' own ${rolesWithMode}`;
+  return [
+    `connection budget: ${used} of ${connections} connections in use${directClientsClause} (${formula})`,
+  ];
 }

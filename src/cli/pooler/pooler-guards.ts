@@ -4,7 +4,7 @@
  */
 import { Option } from "@commander-js/extra-typings";
 import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
-import { UNNAMED_STATEMENTS } from "../../cluster/pooler/mode-notices.ts";
+import { UNNAMED_STATEMENT_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
 import { yesOrNo } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { warnFirst } from "../client/warn-first.ts";
@@ -29,10 +29,10 @@ interface GuardOptions {
   readonly yes?: true | undefined;
 }
 
-const WITHOUT_RESET =
+const RESET_OFF_WARNING =
   " Without the reset, a client's settings, role, temporary tables, LISTEN and advisory locks reach the next client of its pool. After a migration, prepared statements fail until 'guacamole pooler reconnect'.";
 
-const WITH_RESET = ` With the reset, a SET ends with its transaction, without an error: put search_path and the like on the role first. ${UNNAMED_STATEMENTS}`;
+const RESET_ON_WARNING = ` With the reset, a SET ends with its transaction, without an error: put search_path and the like on the role first. ${UNNAMED_STATEMENT_WORKAROUNDS}`;
 
 /** Returns the fields of the request that these options set. */
 export function guardsOf({
@@ -55,17 +55,17 @@ export async function announceGuards(
 ): Promise<void> {
   if (options.reset === undefined && options.readFallback !== "none") return;
   const { settings, hosts } = await read();
-  const onPrimary = hosts.filter(
+  const hostsWithoutStandby = hosts.filter(
     ({ state, primary, standby }) => state !== "read-only" && primary !== null && standby === primary,
   );
-  const losses = [
-    options.reset === "no" && settings.reset !== false ? WITHOUT_RESET : "",
-    options.reset === "yes" && settings.reset === false ? WITH_RESET : "",
-    options.readFallback === "none" && settings.readFallback !== "none" && onPrimary.length > 0
-      ? ` No standby serves readers on ${onPrimary.map(({ member }) => member).join(", ")} now, so the clients of NAME_ro are disconnected and refused there.`
+  const warnings = [
+    options.reset === "no" && settings.reset !== false ? RESET_OFF_WARNING : "",
+    options.reset === "yes" && settings.reset === false ? RESET_ON_WARNING : "",
+    options.readFallback === "none" && settings.readFallback !== "none" && hostsWithoutStandby.length > 0
+      ? ` No standby serves readers on ${hostsWithoutStandby.map(({ member }) => member).join(", ")} now, so the clients of NAME_ro are disconnected and refused there.`
       : "",
   ].join("");
-  if (losses !== "") await warnFirst(ports, options, "This changes all poolers.", losses);
+  if (warnings !== "") await warnFirst(ports, options, "This changes all poolers.", warnings);
 }
 
 /**

@@ -4,13 +4,13 @@ import { kindOf } from "./completion-values.ts";
 
 /** Derives what a shell can complete from the definitions of a command and all its subcommands. */
 export function completionsOf(command: CommandUnknownOpts, path = ""): CompletionCommand[] {
-  const shown = command.createHelp().visibleCommands(command);
-  const children = shown.filter((each) => command.commands.includes(each));
+  const visibleCommands = command.createHelp().visibleCommands(command);
+  const children = visibleCommands.filter((each) => command.commands.includes(each));
   const options = command.options.flatMap((option) => (option.long === undefined ? [] : [option]));
   const values = new Map<string, Values>();
   const [argument] = command.registeredArguments;
-  const taken = argument === undefined ? null : valuesOf(argument, argument.name());
-  if (taken !== null) values.set("", taken);
+  const argumentValues = argument === undefined ? null : valuesOf(argument, argument.name());
+  if (argumentValues !== null) values.set("", argumentValues);
   for (const option of options.filter(({ required, optional }) => required || optional))
     values.set(option.long ?? "", valuesOf(option, placeholderOf(option)) ?? { choices: [] });
   const words = [
@@ -18,10 +18,10 @@ export function completionsOf(command: CommandUnknownOpts, path = ""): Completio
     ...options.flatMap(({ long }) => long ?? []),
     "--help",
   ];
-  const deeper = children.flatMap((each) =>
+  const childCompletions = children.flatMap((each) =>
     completionsOf(each, path === "" ? each.name() : `${path} ${each.name()}`),
   );
-  return [{ path, words, values }, ...deeper];
+  return [{ path, words, values }, ...childCompletions];
 }
 
 function placeholderOf({ flags }: Option): string {

@@ -11,7 +11,7 @@ import type { Client } from "../client/typed-client.ts";
 const deadlineMs = 1_500;
 
 /** The functions that fetch each kind of name, keyed by the placeholder of an option or argument. */
-const KINDS = {
+const NAME_FETCHERS = {
   member: (client) => client.get("/v1/members", { deadlineMs }),
   parameter: async (client) =>
     (await client.get("/v1/parameters", { query: { all: true }, deadlineMs })).parameters,
@@ -19,15 +19,15 @@ const KINDS = {
   database: async (client) => (await client.get("/v1/access/databases", { deadlineMs })).databases,
 } satisfies Record<string, (client: Client) => Promise<readonly { readonly name: string }[]>>;
 
-type Kind = keyof typeof KINDS;
+type NameKind = keyof typeof NAME_FETCHERS;
 
 /**
  * Returns the kind of name for a placeholder such as `member` or `members`, or null if the placeholder cannot
  * be completed.
  */
-export function kindOf(placeholder: string): Kind | null {
+export function kindOf(placeholder: string): NameKind | null {
   const name = placeholder.replace(/s$/, "");
-  return name in KINDS ? (name as Kind) : null;
+  return name in NAME_FETCHERS ? (name as NameKind) : null;
 }
 
 /**
@@ -38,9 +38,9 @@ export function completeCommand(ports: CliPorts) {
   return new Command("complete")
     .summary("print names, for the script of 'guacamole completion'")
     .description("Prints names for a completion script.")
-    .addArgument(new Argument("<kind>").choices(Object.keys(KINDS) as Kind[]))
+    .addArgument(new Argument("<kind>").choices(Object.keys(NAME_FETCHERS) as NameKind[]))
     .action(async (kind) => {
-      const named = await KINDS[kind](await openClient(ports, {}));
-      ports.terminal.out(`${named.map(({ name }) => name).join("\n")}\n`);
+      const objects = await NAME_FETCHERS[kind](await openClient(ports, {}));
+      ports.terminal.out(`${objects.map(({ name }) => name).join("\n")}\n`);
     });
 }

@@ -29,7 +29,7 @@ export function renderCompletion(shell: Shell, commands: readonly CompletionComm
 
 function renderBash(commands: readonly CompletionCommand[]): string {
   const cases = commands.map(({ path, words }) => `    "${path}") words="${words.join(" ")}" ;;`);
-  const known = commands.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`);
+  const knownPaths = commands.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`);
   const values = commands.flatMap((command) =>
     [...command.values].map(([option, value]) => {
       const words =
@@ -47,7 +47,7 @@ _guacamole() {
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
     next="\${path:+$path }$word"
     case "$next" in
-      ${known.join("|")}) path="$next" ;;
+      ${knownPaths.join("|")}) path="$next" ;;
     esac
   done
   case "$path" in
@@ -77,24 +77,24 @@ complete -o default -F _guacamole guacamole
 
 function renderFish(commands: readonly CompletionCommand[]): string {
   const lines = commands.flatMap(({ path, words, values }) => {
-    const seen = path.split(" ").filter((each) => each !== "");
+    const pathWords = path.split(" ").filter((each) => each !== "");
     const condition =
-      seen.length === 0
+      pathWords.length === 0
         ? "__fish_use_subcommand"
-        : seen.map((each) => `__fish_seen_subcommand_from ${each}`).join("; and ");
-    const taken = (name: string) => {
+        : pathWords.map((each) => `__fish_seen_subcommand_from ${each}`).join("; and ");
+    const valueFlags = (name: string) => {
       const value = values.get(name);
       if (value === undefined) return "";
       return "choices" in value
         ? ` -x -a '${value.choices.join(" ")}'`
         : ` -x -a '(guacamole complete ${value.kind} 2>/dev/null)'`;
     };
-    const own = values.has("") ? [`complete -c guacamole -n '${condition}'${taken("")}`] : [];
+    const argumentLines = values.has("") ? [`complete -c guacamole -n '${condition}'${valueFlags("")}`] : [];
     return [
-      ...own,
+      ...argumentLines,
       ...words.map((word) =>
         word.startsWith("--")
-          ? `complete -c guacamole -n '${condition}' -l ${word.slice(2)}${taken(word)}`
+          ? `complete -c guacamole -n '${condition}' -l ${word.slice(2)}${valueFlags(word)}`
           : `complete -c guacamole -n '${condition}' -f -a ${word}`,
       ),
     ];

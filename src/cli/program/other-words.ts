@@ -2,7 +2,7 @@
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 
 /** The command to suggest, keyed by the words that the user typed. */
-const INSTEAD: Readonly<Record<string, string>> = {
+const SUGGESTIONS: Readonly<Record<string, string>> = {
   // These are commands of patronictl.
   list: "guacamole status",
   reinit: "guacamole member reinit MEMBER",
@@ -34,7 +34,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
  * Returns an error message with a suggestion for the first unknown command in `argv`. Returns null if every
  * command is known, or if there is nothing to suggest.
  */
-export function explainWords(program: CommandUnknownOpts, argv: readonly string[]): string | null {
+export function explainUnknownCommand(program: CommandUnknownOpts, argv: readonly string[]): string | null {
   let command = program;
   const path: string[] = [];
   for (const word of argv) {
@@ -45,11 +45,11 @@ export function explainWords(program: CommandUnknownOpts, argv: readonly string[
       continue;
     }
     if (command.commands.length === 0 || word.startsWith("-")) return null;
-    const instead = INSTEAD[path.join(" ")];
+    const suggestion = SUGGESTIONS[path.join(" ")];
     if (command === program)
-      return instead === undefined ? null : `there is no command '${word}'. Use: ${instead}\n`;
+      return suggestion === undefined ? null : `there is no command '${word}'. Use: ${suggestion}\n`;
     const names = command.commands.map((each) => each.name()).join(", ");
-    const hint = instead === undefined ? "" : ` Use: ${instead}\n `;
+    const hint = suggestion === undefined ? "" : ` Use: ${suggestion}\n `;
     return `'guacamole ${path.slice(0, -1).join(" ")}' has no command '${word}'.${hint} It has: ${names}\n`;
   }
   return null;

@@ -1,6 +1,6 @@
 /** Defines the commands that run a long-lived process: `run`, `supervise` and `demo`. */
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { MEMBER_CONFIG } from "../client/member-config.ts";
+import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** A callback that receives the exit code of the process. */
@@ -13,7 +13,7 @@ export function runCommand(ports: CliPorts, finish: Finish) {
     .description(
       "Runs guacamole on this host until SIGTERM or SIGINT. PostgreSQL keeps running afterwards. On a new host it waits for 'guacamole form' or 'guacamole join', and does not touch PostgreSQL.",
     )
-    .option(...MEMBER_CONFIG)
+    .option(...MEMBER_CONFIG_OPTION)
     .addHelpText(
       "after",
       "\nEvery key of the file is also an environment variable: data-dir of [postgres] is GUACAMOLE_POSTGRES_DATA_DIR.\n\nExamples:\n  guacamole run --config guacamole.toml\n  GUACAMOLE_NAME=m1 GUACAMOLE_POSTGRES_DATA_DIR=/data guacamole run",
@@ -35,7 +35,7 @@ export function superviseCommand(ports: CliPorts, finish: Finish) {
     .option(
       "--stop-seconds <number>",
       "the time limit for that stop, as in 'guacamole shutdown --seconds'",
-      secondsToStop,
+      parseStopSeconds,
       20,
     )
     .option("--watchdog <mode>", "watchdog for a primary with a lease: off, automatic, required", "off")
@@ -65,7 +65,7 @@ export function superviseCommand(ports: CliPorts, finish: Finish) {
 
 const STOP_SECONDS_MAX = 3_600;
 
-function secondsToStop(text: string): number {
+function parseStopSeconds(text: string): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= STOP_SECONDS_MAX) return Number(text);
   throw new InvalidArgumentError(`Must be a whole number from 1 to ${STOP_SECONDS_MAX}.`);
 }

@@ -5,20 +5,22 @@
 import { Command } from "@commander-js/extra-typings";
 import type { CliPorts } from "../client/ports.ts";
 import { runCommand, superviseCommand } from "./process-commands.ts";
-import { runCommandLine, settle } from "./run-command-line.ts";
+import { configureExitAndOutput, runCommandLine } from "./run-command-line.ts";
 
 /**
  * Checks whether the command line is `run` or `supervise`, and should therefore go to `runProcessProgram`.
  */
-export function runsProcess([command]: readonly string[]): boolean {
+export function isProcessCommand([command]: readonly string[]): boolean {
   return command === "run" || command === "supervise";
 }
 
 /** Does the same as `runProgram`, but knows only the commands `run` and `supervise`. */
 export function runProcessProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
-  return runCommandLine(ports, argv, (own, finish) =>
-    settle(
-      new Command("guacamole").addCommand(runCommand(own, finish)).addCommand(superviseCommand(own, finish)),
+  return runCommandLine(ports, argv, (commandPorts, finish) =>
+    configureExitAndOutput(
+      new Command("guacamole")
+        .addCommand(runCommand(commandPorts, finish))
+        .addCommand(superviseCommand(commandPorts, finish)),
       ports,
     ),
   );

@@ -2,7 +2,7 @@ import { Argument, Command, type CommandUnknownOpts } from "@commander-js/extra-
 import { adoptCommand } from "../adopt/adopt-command.ts";
 import { releaseCommand } from "../adopt/release-command.ts";
 import { backupCommand } from "../backup/backup-commands.ts";
-import { withLookBack } from "../backup/look-back-commands.ts";
+import { withSearchAndCopyCommands } from "../backup/look-back-commands.ts";
 import { restoreCommand } from "../backup/restore-commands.ts";
 import { walCommand } from "../backup/wal-commands.ts";
 import { formatResult, outputOption } from "../client/client-command.ts";
@@ -48,11 +48,11 @@ import { dsnCommand } from "../status/dsn-command.ts";
 import { renderCompletion } from "./completion.ts";
 import { completionsOf } from "./completion-tree.ts";
 import { completeCommand } from "./completion-values.ts";
-import { explainWords } from "./other-words.ts";
+import { explainUnknownCommand } from "./other-words.ts";
 import { demoCommand, runCommand, superviseCommand } from "./process-commands.ts";
-import { runCommandLine, settle } from "./run-command-line.ts";
+import { configureExitAndOutput, runCommandLine } from "./run-command-line.ts";
 
-const FIRST_MINUTES = `
+const GETTING_STARTED_HELP = `
 The first five minutes, on three hosts:
   guacamole doctor --config guacamole.toml    on each: check the host, change nothing
   guacamole run --config guacamole.toml       on each: start the member; PostgreSQL is not touched
@@ -95,7 +95,7 @@ export function createProgram(
     )
     .version(ports.version, "-V, --version", "print the version")
     .helpOption("-h, --help", "show this help, or the help of a command")
-    .addHelpText("after", FIRST_MINUTES)
+    .addHelpText("after", GETTING_STARTED_HELP)
     .showSuggestionAfterError()
     .commandsGroup("Commands:\n\nStatus and monitoring")
     .addCommand(statusCommand(ports, finish))
@@ -152,7 +152,7 @@ export function createProgram(
     .commandsGroup("Backup, recovery and emergency access")
     .addCommand(breakGlassCommand(ports, finish))
     .addCommand(backupCommand(ports))
-    .addCommand(withLookBack(restoreCommand(ports), ports))
+    .addCommand(withSearchAndCopyCommands(restoreCommand(ports), ports))
     .addCommand(backupStateCommand(ports))
     .addCommand(recoverCommand(ports))
     .addCommand(supportBundleCommand(ports))
@@ -170,12 +170,12 @@ export function createProgram(
       .action((shell) => ports.terminal.out(renderCompletion(shell, completionsOf(program)))),
   );
   program.addCommand(completeCommand(ports), { hidden: true });
-  return settle(program, ports, () => explainWords(program, argv));
+  return configureExitAndOutput(program, ports, () => explainUnknownCommand(program, argv));
 }
 
 /** Runs one command line (without the program's name), and returns the exit code. */
 export function runProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
-  return runCommandLine(ports, argv, (own, finish) => createProgram(own, finish, argv));
+  return runCommandLine(ports, argv, (commandPorts, finish) => createProgram(commandPorts, finish, argv));
 }
 
 /** Defines `guacamole version`. */

@@ -21,24 +21,27 @@ export async function runCommandLine(
   const onChange = () => {
     hasChanged = true;
   };
-  const kept: string[] = [];
-  const program = create({ ...ports, onChange, tellOnSuccess: (words) => kept.push(words) }, (code) => {
-    exitCode = code;
-  });
+  const successMessages: string[] = [];
+  const program = create(
+    { ...ports, onChange, printOnSuccess: (message) => successMessages.push(message) },
+    (code) => {
+      exitCode = code;
+    },
+  );
   try {
     await program.parseAsync([...argv], { from: "user" });
-    for (const words of kept) ports.terminal.err(words);
+    for (const message of successMessages) ports.terminal.err(message);
     return exitCode;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     if (!(error instanceof CliError)) throw error;
-    const shown = hasChanged ? afterChange(error) : error;
-    explain(ports, shown, isJsonWanted(argv));
-    return shown.exitCode;
+    const reportedError = hasChanged ? afterChange(error) : error;
+    printError(ports, reportedError, isJsonWanted(argv));
+    return reportedError.exitCode;
   }
 }
 
-function explain({ terminal }: CliPorts, error: CliError, isJson: boolean): void {
+function printError({ terminal }: CliPorts, error: CliError, isJson: boolean): void {
   if (isJson) {
     const problem = error.problem ?? {
       detail: error.message,
@@ -48,7 +51,7 @@ function explain({ terminal }: CliPorts, error: CliError, isJson: boolean): void
     return;
   }
   terminal.err(`guacamole: ${error.message}\n`);
-  for (const line of error.others) terminal.err(`  ${withoutControls(line)}\n`);
+  for (const line of error.furtherErrors) terminal.err(`  ${withoutControls(line)}\n`);
   if (error.hint !== null) terminal.err(`  ${error.hint}\n`);
 }
 
@@ -65,10 +68,10 @@ function isJsonWanted(argv: readonly string[]): boolean {
  *
  * @param explainUnknown returns a better error message for an unknown command, or null if there is none.
  */
-export function settle(
+export function configureExitAndOutput(
   command: CommandUnknownOpts,
   ports: CliPorts,
-  explain: () => string | null = () => null,
+  explainUnknown: () => string | null = () => null,
 ): CommandUnknownOpts {
   command
     .exitOverride()
@@ -79,11 +82,11 @@ export function settle(
       writeOut: (text) => ports.terminal.out(text),
       writeErr: (text) => ports.terminal.err(text),
       outputError: (text, write) => {
-        const isOfWords = /^error: (unknown command|too many arguments)/.test(text);
-        const message = (isOfWords ? explain() : null) ?? text.replace(/^error: /, "");
+        const isUnknownCommand = /^error: (unknown command|too many arguments)/.test(text);
+        const message = (isUnknownCommand ? explainUnknown() : null) ?? text.replace(/^error: /, "");
         write(`guacamole: ${message}`);
       },
     });
-  for (const each of command.commands) settle(each, ports, explain);
+  for (const each of command.commands) configureExitAndOutput(each, ports, explainUnknown);
   return command;
 }

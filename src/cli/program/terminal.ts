@@ -21,23 +21,23 @@ export interface Terminal {
  * The writes that a slow reader of a pipe has not consumed yet. Their output would be lost if the process
  * exited.
  */
-const unwritten = new Set<Promise<void>>();
+const pendingWrites = new Set<Promise<void>>();
 
 /** Ignores `EPIPE`, so that no stack trace is printed when the reader of a pipe exits, as with `| head`. */
-function unlessReaderGone(error: NodeJS.ErrnoException): void {
+function ignoreBrokenPipe(error: NodeJS.ErrnoException): void {
   if (error.code !== "EPIPE") throw error;
 }
 
 function write(stream: NodeJS.WriteStream, text: string): void {
-  if (!stream.listeners("error").includes(unlessReaderGone)) stream.on("error", unlessReaderGone);
+  if (!stream.listeners("error").includes(ignoreBrokenPipe)) stream.on("error", ignoreBrokenPipe);
   const written = new Promise<void>((resolve) => void stream.write(text, () => resolve()));
-  unwritten.add(written);
-  void written.then(() => unwritten.delete(written));
+  pendingWrites.add(written);
+  void written.then(() => pendingWrites.delete(written));
 }
 
 /** Resolves when the reader of stdout and stderr has received all output, or has exited. */
 export async function allWritten(): Promise<void> {
-  await Promise.all(unwritten);
+  await Promise.all(pendingWrites);
 }
 
 /**

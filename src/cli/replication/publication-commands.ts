@@ -11,7 +11,7 @@ import { list } from "../client/typed-values.ts";
 import { awaitDropped, renderEntries, renderOutcome } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/publications";
-const ONE = `${PATH}/:database/:name` as const;
+const ENTRY_PATH = `${PATH}/:database/:name` as const;
 
 /** Builds the command `guacamole publication`. */
 export function publicationCommand(ports: CliPorts) {
@@ -30,7 +30,7 @@ function listCommand(ports: CliPorts) {
     .summary("list the publications")
     .description("Lists the publications that guacamole manages, and whether the primary has them.")
     .addHelpText("after", "\nExample:\n  guacamole publication list")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), render));
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderPublications));
 }
 
 function setCommand(ports: CliPorts) {
@@ -78,16 +78,16 @@ Examples:
         // endpoint, and would make the change.
         if ((await client.get("/v1/consensus")).featureLevel < 6)
           throw new CliError(EXIT.refused, "There is no dry run until the upgrade of guacamole is finished.");
-        const tried = await client.put(ONE, { params, body, query: { dryRun: true } });
-        return printResult(ports, options.output, tried, renderTried);
+        const dryRunResult = await client.put(ENTRY_PATH, { params, body, query: { dryRun: true } });
+        return printResult(ports, options.output, dryRunResult, renderDryRun);
       }
-      const all = await client.get(PATH);
-      const saved = await client.put(ONE, { params, body });
+      const publicationsBefore = await client.get(PATH);
+      const saved = await client.put(ENTRY_PATH, { params, body });
       const shown = options.wait
-        ? await awaitDeclared(ports, "publication", () => client.get(ONE, { params }))
+        ? await awaitDeclared(ports, "publication", () => client.get(ENTRY_PATH, { params }))
         : saved;
-      const outcome = renderOutcome("publication", saved, all);
-      printResult(ports, options.output, shown, (one) => outcome + render([one]));
+      const outcome = renderOutcome("publication", saved, publicationsBefore);
+      printResult(ports, options.output, shown, (publication) => outcome + renderPublications([publication]));
     });
 }
 
@@ -101,17 +101,17 @@ function dropCommand(ports: CliPorts) {
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
       const params = { database, name };
-      const left = await client.delete(ONE, { params });
-      const shown = await awaitDropped(ports, params, left, () => client.get(PATH));
-      printResult(ports, options.output, shown, render);
+      const remainingPublications = await client.delete(ENTRY_PATH, { params });
+      const shown = await awaitDropped(ports, params, remainingPublications, () => client.get(PATH));
+      printResult(ports, options.output, shown, renderPublications);
     });
 }
 
-const QUOTED = '"(?:[^"]|"")+"';
-const NAME = String.raw`${QUOTED}|[^".(\s][^.(\s]*`;
-const COLUMN = String.raw`\s*(?:${QUOTED}\s*|[^",)\s][^,)]*)`;
-const TABLE = new RegExp(
-  String.raw`^\s*(?:(?<schema>${NAME})\.)?(?<table>${NAME})\s*(?:\((?<columns>${COLUMN}(?:,${COLUMN})*)\)\s*)?(?:where\s+(?<where>.+))?$`,
+const QUOTED_NAME_PATTERN = '"(?:[^"]|"")+"';
+const NAME_PATTERN = String.raw`${QUOTED_NAME_PATTERN}|[^".(\s][^.(\s]*`;
+const COLUMN_PATTERN = String.raw`\s*(?:${QUOTED_NAME_PATTERN}\s*|[^",)\s][^,)]*)`;
+const TABLE_PATTERN = new RegExp(
+  String.raw`^\s*(?:(?<schema>${NAME_PATTERN})\.)?(?<table>${NAME_PATTERN})\s*(?:\((?<columns>${COLUMN_PATTERN}(?:,${COLUMN_PATTERN})*)\)\s*)?(?:where\s+(?<where>.+))?$`,
   "is",
 );
 
@@ -121,7 +121,7 @@ const TABLE = new RegExp(
  */
 function nameOf(text: string): string {
   const name = text.trim();
-  return new RegExp(`^${QUOTED}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
+  return new RegExp(`^${QUOTED_NAME_PATTERN}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
 }
 
 type Tables = Sent<NonNullable<PublicationRequest["tables"]>>;
@@ -133,14 +133,14 @@ type Tables = Sent<NonNullable<PublicationRequest["tables"]>>;
 export function tablesOf(texts: readonly string[]): Tables {
   const tables: { [schema: string]: Tables[string] } = {};
   for (const text of texts) {
-    const { schema = "public", table, columns, where } = TABLE.exec(text)?.groups ?? {};
+    const { schema = "public", table, columns, where } = TABLE_PATTERN.exec(text)?.groups ?? {};
     if (table === undefined)
       throw new CliError(
         EXIT.usage,
         `'${text}' is not a table, with columns or a condition: 'orders(id) where id > 9'`,
       );
-    const named = columns?.match(new RegExp(COLUMN, "g"))?.map(nameOf);
-    tables[nameOf(schema)] = { ...tables[nameOf(schema)], [nameOf(table)]: { columns: named, where } };
+    const columnNames = columns?.match(new RegExp(COLUMN_PATTERN, "g"))?.map(nameOf);
+    tables[nameOf(schema)] = { ...tables[nameOf(schema)], [nameOf(table)]: { columns: columnNames, where } };
   }
   return tables;
 }
@@ -149,8 +149,8 @@ function contentsOf({ wish }: PublicationDocument): string {
   if (wish === null) return "to be dropped";
   const tables = Object.entries(wish.tables ?? {}).flatMap(([schema, each]) =>
     Object.entries(each).map(([table, { columns, where }]) => {
-      const only = columns === undefined ? "" : `(${columns.join(", ")})`;
-      return `${schema === "public" ? "" : `${schema}.`}${table}${only}${where === undefined ? "" : ` where ${where}`}`;
+      const columnList = columns === undefined ? "" : `(${columns.join(", ")})`;
+      return `${schema === "public" ? "" : `${schema}.`}${table}${columnList}${where === undefined ? "" : ` where ${where}`}`;
     }),
   );
   const schemas = (wish.schemas ?? []).map((schema) => `schema ${schema}`);
@@ -160,12 +160,14 @@ function contentsOf({ wish }: PublicationDocument): string {
   );
 }
 
-function renderTried({ notices = [] }: PublicationDocument): string {
-  const harmless =
+function renderDryRun({ notices = [] }: PublicationDocument): string {
+  const noImpactText =
     "No table would refuse UPDATE or DELETE for this publication. Whether its tables exist, and whether PostgreSQL accepts its row filters, was not checked.";
-  return renderLines([...(notices.length === 0 ? [harmless] : notices), "Nothing was changed."]);
+  return renderLines([...(notices.length === 0 ? [noImpactText] : notices), "Nothing was changed."]);
 }
 
-function render(publications: readonly PublicationDocument[]): string {
-  return renderEntries("publication", ["publishes"], publications, (one) => [contentsOf(one)]);
+function renderPublications(publications: readonly PublicationDocument[]): string {
+  return renderEntries("publication", ["publishes"], publications, (publication) => [
+    contentsOf(publication),
+  ]);
 }

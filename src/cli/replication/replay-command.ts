@@ -18,8 +18,8 @@ export function replayCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole member replay m4 --until '2027-01-31 14:03'\n  guacamole member replay m4 --continue\n\nIt can only move forward, to times that the archive covers. It stops before anything that an open transaction locks or drops: 'guacamole status' says where.",
     )
     .action(async (name, options) => {
-      const isHeld = options.until !== undefined;
-      if (isHeld === (options.continue === true))
+      const hasTargetTime = options.until !== undefined;
+      if (hasTargetTime === (options.continue === true))
         throw new CliError(
           EXIT.usage,
           "name either --until or --continue",
@@ -38,7 +38,7 @@ export function replayCommand(ports: CliPorts) {
       const changed = await client.patch("/v1/topology", {
         body: { delays: { [name]: { ms: delay.ms, until } } },
       });
-      const text = isHeld
+      const text = hasTargetTime
         ? `${name} will replay up to ${until}, and pause there. 'guacamole status' shows when it has reached that time.\n`
         : `${name} resumes replay with its configured delay.\n`;
       printResult(ports, options.output, changed, () => text);
@@ -50,7 +50,7 @@ export function replayCommand(ports: CliPorts) {
  * @throws {CliError} if the text is not a valid time.
  */
 function inUtc(text: string): string {
-  const read = parseInstant(withZone(text));
-  if (!read.ok) throw new CliError(EXIT.usage, `--until ${read.error}`);
-  return toInstant(read.value);
+  const parsed = parseInstant(withZone(text));
+  if (!parsed.ok) throw new CliError(EXIT.usage, `--until ${parsed.error}`);
+  return toInstant(parsed.value);
 }

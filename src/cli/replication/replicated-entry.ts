@@ -5,7 +5,7 @@
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { didYouMean } from "../../base/nearest.ts";
-import { DECLARED_MS_MAX, type DeclaredDocument } from "../client/await-declared.ts";
+import { DECLARED_WAIT_MS_MAX, type DeclaredDocument } from "../client/await-declared.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import { waitUntil } from "../client/wait.ts";
@@ -18,17 +18,17 @@ export interface Entry extends DeclaredDocument {
 }
 
 /** The path parameters that identify an entry in the API. */
-export interface Place {
+export interface EntryKey {
   readonly database: string;
   readonly name: string;
 }
 
-export function isAt({ database, name }: Place, entry: Entry): boolean {
+export function isEntryWithKey({ database, name }: EntryKey, entry: Entry): boolean {
   return entry.database === database && entry.name === name;
 }
 
 /** Returns a `didYouMean` suggestion from the entries of the same database. */
-export function similarEntry({ database, name }: Place, all: readonly Entry[]): string {
+export function suggestSimilarEntry({ database, name }: EntryKey, all: readonly Entry[]): string {
   const names = all.flatMap((each) => (each.database === database ? each.name : []));
   return didYouMean(name, names);
 }
@@ -43,8 +43,8 @@ export function renderOutcome(
   all: readonly Entry[],
   hasPassword = false,
 ): string {
-  const before = all.find((each) => isAt(saved, each))?.wish ?? null;
-  if (before === null) return `Added the ${noun} ${saved.name}.${similarEntry(saved, all)}\n`;
+  const before = all.find((each) => isEntryWithKey(saved, each))?.wish ?? null;
+  if (before === null) return `Added the ${noun} ${saved.name}.${suggestSimilarEntry(saved, all)}\n`;
   const isSame = !hasPassword && isSameJson(before, saved.wish);
   return `${isSame ? "Nothing changed for" : "Changed"} the ${noun} ${saved.name}.\n`;
 }
@@ -52,32 +52,35 @@ export function renderOutcome(
 /**
  * Waits until the primary has dropped an entry, so that the same name can be declared again.
  *
- * @param left the entries that the API returned for the drop request.
+ * @param remainingEntries the entries that the API returned for the drop request.
  */
-export async function awaitDropped<One extends Entry>(
+export async function awaitDropped<SomeEntry extends Entry>(
   ports: CliPorts,
-  place: Place,
-  left: One[],
-  list: () => Promise<One[]>,
-): Promise<One[]> {
-  const isDropped = (all: readonly One[]) => !all.some((one) => isAt(place, one) && one.state === "pending");
-  return isDropped(left) ? left : waitUntil(ports, DECLARED_MS_MAX, list, isDropped);
+  key: EntryKey,
+  remainingEntries: SomeEntry[],
+  list: () => Promise<SomeEntry[]>,
+): Promise<SomeEntry[]> {
+  const isDropped = (all: readonly SomeEntry[]) =>
+    !all.some((entry) => isEntryWithKey(key, entry) && entry.state === "pending");
+  return isDropped(remainingEntries)
+    ? remainingEntries
+    : waitUntil(ports, DECLARED_WAIT_MS_MAX, list, isDropped);
 }
 
 /** Renders the entries as a table, with the reason for each entry that is not as declared. */
-export function renderEntries<One extends Entry>(
+export function renderEntries<SomeEntry extends Entry>(
   noun: string,
-  heads: readonly string[],
-  entries: readonly One[],
-  cellsOf: (one: One) => readonly string[],
+  headings: readonly string[],
+  entries: readonly SomeEntry[],
+  cellsOf: (entry: SomeEntry) => readonly string[],
 ): string {
   if (entries.length === 0) return `guacamole manages no ${noun}s.\n`;
-  const rows = entries.map((one) => [
-    one.database,
-    one.name,
-    one.state,
-    ...cellsOf(one),
-    withoutControls(one.reason ?? ""),
+  const rows = entries.map((entry) => [
+    entry.database,
+    entry.name,
+    entry.state,
+    ...cellsOf(entry),
+    withoutControls(entry.reason ?? ""),
   ]);
-  return renderTable(["database", noun, "state", ...heads, ""], rows);
+  return renderTable(["database", noun, "state", ...headings, ""], rows);
 }

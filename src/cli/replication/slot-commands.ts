@@ -8,17 +8,17 @@ import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
 
 const PATH = "/v1/replication/slots";
-const CONSUMERS = "/v1/replication/consumers";
-const CONSUMER = `${CONSUMERS}/:database/:name` as const;
+const CONSUMERS_PATH = "/v1/replication/consumers";
+const CONSUMER_PATH = `${CONSUMERS_PATH}/:database/:name` as const;
 /**
  * How long a command waits for the primary to create or drop a slot. The primary checks its slots every few
  * seconds.
  */
-const MADE_MS_MAX = 15_000;
+const SLOT_WAIT_MS_MAX = 15_000;
 
 /** Builds the command `guacamole slot`. */
 export function slotCommand(ports: CliPorts) {
@@ -43,7 +43,7 @@ function listCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const slots = await client.get(PATH);
       // Logical slots are listed only in the table. JSON and YAML output has only the physical slots.
-      const consumers = options.output === "table" ? await client.get(CONSUMERS) : [];
+      const consumers = options.output === "table" ? await client.get(CONSUMERS_PATH) : [];
       printResult(ports, options.output, slots, (all) => {
         if (consumers.length === 0) return renderSlots(all);
         return `${all.length === 0 ? "" : `${renderSlots(all)}\n`}${renderConsumers(consumers)}`;
@@ -60,7 +60,7 @@ function addCommand(ports: CliPorts) {
     .argument("<name>", "lower-case letters, digits and underscores")
     .option("--database <database>", "create a logical replication slot in this database")
     .option("--plugin <name>", "its output plugin (default: pgoutput)");
-  return withWait(command, "the primary has it", COMMITTED)
+  return withWait(command, "the primary has it", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole slot add nightly_backup\n  guacamole slot add warehouse --database sales",
@@ -71,7 +71,7 @@ function addCommand(ports: CliPorts) {
       if (database === undefined && plugin !== undefined)
         throw new CliError(EXIT.usage, "--plugin is for logical replication: add --database");
       if (database !== undefined) {
-        const all = await client.put(CONSUMER, { params: { database, name }, body: { plugin } });
+        const all = await client.put(CONSUMER_PATH, { params: { database, name }, body: { plugin } });
         const consumers = options.wait ? await awaitConsumer(ports, client, database, name) : all;
         return printResult(ports, options.output, consumers, renderConsumers);
       }
@@ -88,7 +88,7 @@ function removeCommand(ports: CliPorts) {
       "Drops a managed slot on every member, so that no WAL is retained for it. A member that is down drops it when it returns.",
     )
     .argument("<name>", "name of the slot")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
@@ -97,14 +97,14 @@ function removeCommand(ports: CliPorts) {
         options,
         `This drops the slot ${name}: its consumer loses the changes that it has not read.`,
       );
-      const consumers = await client.get(CONSUMERS);
+      const consumers = await client.get(CONSUMERS_PATH);
       const consumer = consumers.find(({ slot, isDeclared }) => slot === name && isDeclared);
       if (consumer !== undefined) {
-        await client.delete(CONSUMER, { params: { database: consumer.database, name } });
-        const problem = await slotProblem(ports, client, consumer.database, name);
+        await client.delete(CONSUMER_PATH, { params: { database: consumer.database, name } });
+        const problem = await awaitSlotProblem(ports, client, consumer.database, name);
         if (problem !== null)
           ports.terminal.err(`The slot ${name} is not dropped yet: ${withoutControls(problem)}\n`);
-        printResult(ports, options.output, await client.get(CONSUMERS), renderConsumers);
+        printResult(ports, options.output, await client.get(CONSUMERS_PATH), renderConsumers);
         return;
       }
       const slots = await client.delete(`${PATH}/:name`, { params: { name } });
@@ -125,7 +125,7 @@ async function awaitSlot(ports: CliPorts, client: Client, name: string): Promise
   };
   const { slots, made } = await waitUntil(
     ports,
-    MADE_MS_MAX,
+    SLOT_WAIT_MS_MAX,
     read,
     ({ made }) => made?.keptBytes != null || made?.problem != null,
   );
@@ -147,17 +147,19 @@ async function awaitConsumer(
   database: string,
   name: string,
 ): Promise<ConsumerDocument[]> {
-  const problem = await slotProblem(ports, client, database, name);
+  const problem = await awaitSlotProblem(ports, client, database, name);
   // A slot that the primary has is listed with its standbys. Without standbys, it at least has no problem
   // that says it is missing.
-  const isMade = (all: readonly ConsumerDocument[]) =>
+  const isCreated = (all: readonly ConsumerDocument[]) =>
     all.some(
       ({ slot, members, problem: why }) =>
         slot === name && (members.length > 0 || !/^the primary does not|^wal_level/.test(why ?? "")),
     );
   const consumers =
-    problem === null ? await waitUntil(ports, MADE_MS_MAX, () => client.get(CONSUMERS), isMade) : [];
-  if (isMade(consumers)) return consumers;
+    problem === null
+      ? await waitUntil(ports, SLOT_WAIT_MS_MAX, () => client.get(CONSUMERS_PATH), isCreated)
+      : [];
+  if (isCreated(consumers)) return consumers;
   throw new CliError(
     EXIT.unknown,
     `The slot ${name} is saved in the spec, but the primary does not have it yet: ${problem ?? consumers.find(({ slot }) => slot === name)?.problem}`,
@@ -169,19 +171,24 @@ async function awaitConsumer(
  * Waits until the primary has checked a declared logical slot, and returns the slot's problem. Null if the
  * slot is as declared.
  */
-async function slotProblem(
+async function awaitSlotProblem(
   ports: CliPorts,
   client: Client,
   database: string,
   name: string,
 ): Promise<string | null> {
   const read = () =>
-    client.get(CONSUMER, { params: { database, name } }).catch((error: unknown) => {
+    client.get(CONSUMER_PATH, { params: { database, name } }).catch((error: unknown) => {
       // A member of release 0.3.0 does not have this endpoint.
       if (isProblem(error, "method-not-allowed")) return { state: "in-force", reason: null };
       throw error;
     });
-  const { state, reason } = await waitUntil(ports, MADE_MS_MAX, read, (seen) => seen.state !== "pending");
+  const { state, reason } = await waitUntil(
+    ports,
+    SLOT_WAIT_MS_MAX,
+    read,
+    (slotState) => slotState.state !== "pending",
+  );
   return state === "in-force" ? null : (reason ?? "the primary has not answered.");
 }
 

@@ -9,10 +9,16 @@ import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { awaitDropped, isAt, renderEntries, renderOutcome, similarEntry } from "./replicated-entry.ts";
+import {
+  awaitDropped,
+  isEntryWithKey,
+  renderEntries,
+  renderOutcome,
+  suggestSimilarEntry,
+} from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/subscriptions";
-const ONE = `${PATH}/:database/:name` as const;
+const ENTRY_PATH = `${PATH}/:database/:name` as const;
 
 /** Builds the command `guacamole subscription`. */
 export function subscriptionCommand(ports: CliPorts) {
@@ -36,8 +42,8 @@ function listCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const all = await client.get(PATH);
-      const told = await warningsOf(client, ["subscriptions-paused", "publisher-keeps-slot"]);
-      printResult(ports, options.output, all, (each) => render(each) + told);
+      const warningText = await warningsOf(client, ["subscriptions-paused", "publisher-keeps-slot"]);
+      printResult(ports, options.output, all, (each) => renderSubscriptions(each) + warningText);
     });
 }
 
@@ -91,31 +97,31 @@ function setCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const params = { database, name };
       const all = await client.get(PATH);
-      const before = all.find((each) => isAt(params, each))?.wish ?? null;
+      const before = all.find((each) => isEntryWithKey(params, each))?.wish ?? null;
       const source = options.from === undefined ? before?.source : sourceOf(options.from);
       const publications = options.publication ?? before?.publications;
       if (source === undefined || publications === undefined)
         throw new CliError(
           EXIT.usage,
-          `a new subscription needs --from and --publication.${similarEntry(params, all)}`,
+          `a new subscription needs --from and --publication.${suggestSimilarEntry(params, all)}`,
         );
       const { user = before?.source.user, copy, state } = options;
       const { tls = options.caFile === undefined ? before?.source.tls : "verify-full" } = options;
       const { caFile = tls === "verify-full" ? before?.source.caFile : undefined } = options;
-      const isElsewhere = source.hosts !== undefined;
-      const password = await passwordOf(ports, options.stdin === true, isElsewhere && before === null, user);
+      const isRemote = source.hosts !== undefined;
+      const password = await passwordOf(ports, options.stdin === true, isRemote && before === null, user);
       const body: Sent<SubscriptionRequest> = {
         ...before,
         source: {
           database: source.database,
-          ...(isElsewhere ? { hosts: source.hosts, user, tls, caFile } : {}),
+          ...(isRemote ? { hosts: source.hosts, user, tls, caFile } : {}),
         },
         publications,
         copiesData: copy ? before?.copiesData : false,
         isEnabled: state === undefined ? before?.isEnabled : state === "running",
         password: password ?? undefined,
       };
-      const saved = await client.put(ONE, { params, body });
+      const saved = await client.put(ENTRY_PATH, { params, body });
       const outcome = renderOutcome("subscription", saved, all, password !== null);
       await showChanged(ports, client, saved, options, outcome);
     });
@@ -133,15 +139,15 @@ function passwordCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const params = { database, name };
       const all = await client.get(PATH);
-      const before = all.find((each) => isAt(params, each))?.wish ?? null;
+      const before = all.find((each) => isEntryWithKey(params, each))?.wish ?? null;
       if (before === null)
         throw new CliError(
           EXIT.refused,
-          `There is no subscription ${name} in ${database}.${similarEntry(params, all)}`,
+          `There is no subscription ${name} in ${database}.${suggestSimilarEntry(params, all)}`,
         );
       const password = await passwordOf(ports, options.stdin === true, true, before.source.user);
       if (password === null) throw new CliError(EXIT.usage, "the password is empty");
-      const saved = await client.put(ONE, { params, body: { ...before, password } });
+      const saved = await client.put(ENTRY_PATH, { params, body: { ...before, password } });
       await showChanged(ports, client, saved, options);
     });
 }
@@ -157,7 +163,7 @@ function resumeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole subscription resume reports orders")
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
-      const resumed = await client.post(`${ONE}/resume`, { params: { database, name } });
+      const resumed = await client.post(`${ENTRY_PATH}/resume`, { params: { database, name } });
       await showChanged(ports, client, resumed, options);
     });
 }
@@ -174,9 +180,9 @@ function dropCommand(ports: CliPorts) {
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
       const params = { database, name };
-      const left = await client.delete(ONE, { params });
-      const shown = await awaitDropped(ports, params, left, () => client.get(PATH));
-      printResult(ports, options.output, shown, render);
+      const remainingSubscriptions = await client.delete(ENTRY_PATH, { params });
+      const shown = await awaitDropped(ports, params, remainingSubscriptions, () => client.get(PATH));
+      printResult(ports, options.output, shown, renderSubscriptions);
       ports.terminal.err(await warningsOf(client, ["publisher-keeps-slot"]));
     });
 }
@@ -189,9 +195,9 @@ async function showChanged(
   options: WaitOptions,
   outcome = "",
 ): Promise<void> {
-  const read = () => client.get(ONE, { params: saved });
+  const read = () => client.get(ENTRY_PATH, { params: saved });
   const shown = options.wait ? await awaitDeclared(ports, "subscription", read) : saved;
-  printResult(ports, options.output, shown, (one) => outcome + render([one]));
+  printResult(ports, options.output, shown, (subscription) => outcome + renderSubscriptions([subscription]));
 }
 
 /**
@@ -211,13 +217,13 @@ function sourceOf(text: string): Pick<SubscriptionRequest["source"], "hosts" | "
 async function passwordOf(
   ports: CliPorts,
   isStdin: boolean,
-  isAsked: boolean,
+  shouldPrompt: boolean,
   user = "",
 ): Promise<string | null> {
   if (isStdin) return readPipedLine();
-  if (!isAsked || !ports.terminal.isInteractive) return null;
-  const typed = await ports.readSecret(`Password of ${user} on the publisher (empty for none): `);
-  return typed === "" ? null : typed;
+  if (!shouldPrompt || !ports.terminal.isInteractive) return null;
+  const typedPassword = await ports.readSecret(`Password of ${user} on the publisher (empty for none): `);
+  return typedPassword === "" ? null : typedPassword;
 }
 
 function stateOf({ wish, now, isPausedByRestore }: SubscriptionDocument): string {
@@ -230,17 +236,17 @@ function stateOf({ wish, now, isPausedByRestore }: SubscriptionDocument): string
   return now.isRunning ? "streams" : "not connected";
 }
 
-function render(subscriptions: readonly SubscriptionDocument[]): string {
+function renderSubscriptions(subscriptions: readonly SubscriptionDocument[]): string {
   return renderEntries(
     "subscription",
     ["now", "behind", "errors", "conflicts", "slot"],
     subscriptions,
-    (one) => [
-      stateOf(one),
-      one.now?.behindBytes == null ? "-" : renderBytes(one.now.behindBytes),
-      one.now === null ? "-" : String(one.now.errors),
-      one.now?.conflicts == null ? "-" : String(one.now.conflicts),
-      one.now?.slot ?? "-",
+    (subscription) => [
+      stateOf(subscription),
+      subscription.now?.behindBytes == null ? "-" : renderBytes(subscription.now.behindBytes),
+      subscription.now === null ? "-" : String(subscription.now.errors),
+      subscription.now?.conflicts == null ? "-" : String(subscription.now.conflicts),
+      subscription.now?.slot ?? "-",
     ],
   );
 }

@@ -7,7 +7,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { isEmpty, seconds } from "../client/typed-values.ts";
-import { wholeId } from "../client/whole-id.ts";
+import { expandIdPrefix } from "../client/whole-id.ts";
 import { requestCommand } from "./break-glass-request.ts";
 
 const PATH = "/v1/access/break-glass";
@@ -46,7 +46,9 @@ function approveCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole break-glass approve 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const grant = await client.post(`${PATH}/:id/approve`, { params: { id: await grantId(client, id) } });
+      const grant = await client.post(`${PATH}/:id/approve`, {
+        params: { id: await resolveGrantId(client, id) },
+      });
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
     });
 }
@@ -60,7 +62,7 @@ function extendCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole break-glass extend 3f2a --by 30m")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const params = { id: await grantId(client, id) };
+      const params = { id: await resolveGrantId(client, id) };
       const grant = await client.post(`${PATH}/:id/extend`, {
         params,
         body: { durationSeconds: options.by },
@@ -79,7 +81,7 @@ function revokeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole break-glass revoke 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const grant = await client.delete(`${PATH}/:id`, { params: { id: await grantId(client, id) } });
+      const grant = await client.delete(`${PATH}/:id`, { params: { id: await resolveGrantId(client, id) } });
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
     });
 }
@@ -88,7 +90,7 @@ function policyCommand(ports: CliPorts) {
   return clientCommand("policy")
     .summary("show or change the maximum time and the required approvals")
     .description("Shows the policy for break-glass access, or changes it for later requests.")
-    .option("--approvals <n>", "how many others must approve: 0 to 3", whole)
+    .option("--approvals <n>", "how many others must approve: 0 to 3", parseApprovalCount)
     .option("--default <duration>", "the duration if a request gives none", seconds)
     .option("--max <duration>", "the maximum duration, including extensions", seconds)
     .addHelpText(
@@ -127,12 +129,12 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
       "after",
       '\nExamples:\n  sudo -u postgres guacamole break-glass local --reason "INC-4711: no leader"\n  sudo guacamole break-glass local --reason INC-4711 --start -- -c "SELECT pg_last_wal_replay_lsn()"\n\nIt never promotes PostgreSQL. If most members are permanently lost, use \'guacamole recover\'.',
     )
-    .action(async (parameters, { reason, who, start, config }) => {
-      const fault =
+    .action(async (parameters, { reason, who, start: mayStart, config }) => {
+      const isInvalid =
         reason.trim().length < 3 ||
         reason.length > 500 ||
         withoutControls(reason + (who ?? "")) !== reason + (who ?? "");
-      if (fault)
+      if (isInvalid)
         throw new CliError(
           EXIT.usage,
           "--reason must be one line of 3 to 500 characters, and --who one line of at most 100.",
@@ -142,16 +144,16 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
           configPath: config ?? null,
           reason: reason.trim(),
           who: who?.slice(0, 100) ?? null,
-          mayStart: start === true,
+          mayStart: mayStart === true,
           arguments: parameters,
         }),
       );
     });
 }
 
-async function grantId(client: Client, start: string): Promise<string> {
+async function resolveGrantId(client: Client, prefix: string): Promise<string> {
   const ids = (await client.get(PATH)).map((grant) => grant.id);
-  return wholeId(start, ids, "guacamole break-glass list");
+  return expandIdPrefix(prefix, ids, "guacamole break-glass list");
 }
 
 function renderGrants(grants: readonly BreakGlassDocument[]): string {
@@ -176,8 +178,8 @@ function renderMember({
   remainingSeconds,
   problem,
 }: BreakGlassDocument["members"][number]): string {
-  const left = remainingSeconds === null ? "" : ` ${durationText(remainingSeconds)}`;
-  return withoutControls(`${name} ${state}${left}${problem === null ? "" : ` (${problem})`}`);
+  const remaining = remainingSeconds === null ? "" : ` ${durationText(remainingSeconds)}`;
+  return withoutControls(`${name} ${state}${remaining}${problem === null ? "" : ` (${problem})`}`);
 }
 
 function durationText(seconds: number): string {
@@ -185,7 +187,7 @@ function durationText(seconds: number): string {
   return seconds % 60 === 0 ? `${seconds / 60}m` : `${seconds}s`;
 }
 
-function whole(text: string): number {
+function parseApprovalCount(text: string): number {
   if (!/^[0-9]{1,2}$/.test(text)) throw new InvalidArgumentError("Must be a whole number.");
   return Number(text);
 }

@@ -15,7 +15,7 @@ import { connectionString, quoteForShell } from "../status/connection-string.ts"
 const PATH = "/v1/access/break-glass";
 
 /** How long the command waits for the login. The members usually enable it within a second or two. */
-const LOGIN_MS_MAX = 15_000;
+const LOGIN_WAIT_MS_MAX = 15_000;
 
 export function requestCommand(ports: CliPorts) {
   const command = clientCommand("request")
@@ -33,17 +33,19 @@ export function requestCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const made = await client.post(PATH, {
+      const created = await client.post(PATH, {
         body: { reason: options.reason, address: options.from, durationSeconds: options.for },
         takesKey: false,
       });
       // The password is stored nowhere, so it is printed even if the wait fails.
-      const seen = await awaitLogin(ports, client, made, options.wait);
-      printResult(ports, options.output, { ...made, ...seen.grant }, () => renderNew(made, seen));
+      const progress = await awaitLogin(ports, client, created, options.wait);
+      printResult(ports, options.output, { ...created, ...progress.grant }, () =>
+        renderNewGrant(created, progress),
+      );
     });
 }
 
-interface Seen {
+interface LoginProgress {
   readonly grant: Partial<BreakGlassDocument>;
   /** The cluster's status, with the addresses for the `psql` command. Null if it could not be read. */
   readonly cluster: ClusterDocument | null;
@@ -54,44 +56,49 @@ interface Seen {
 async function awaitLogin(
   ports: CliPorts,
   client: Client,
-  made: NewBreakGlassDocument,
-  isWaiting: boolean,
-): Promise<Seen> {
-  let seen: Seen = { grant: {}, cluster: null, isOpen: false };
+  created: NewBreakGlassDocument,
+  shouldWait: boolean,
+): Promise<LoginProgress> {
+  let progress: LoginProgress = { grant: {}, cluster: null, isOpen: false };
   const read = async () => {
     const grants = await client.get(PATH);
     const cluster = await client.get("/v1/cluster");
-    const grant = grants.find(({ id }) => id === made.id);
+    const grant = grants.find(({ id }) => id === created.id);
     const isOpen = grant?.members.some(
       ({ name, state }) => state === "open" && name === cluster.reign?.primary,
     );
-    seen = { grant: grant ?? {}, cluster, isOpen: isOpen === true };
+    progress = { grant: grant ?? {}, cluster, isOpen: isOpen === true };
   };
   try {
-    await waitUntil(ports, LOGIN_MS_MAX, read, () => !isWaiting || made.state !== "open" || seen.isOpen);
+    await waitUntil(
+      ports,
+      LOGIN_WAIT_MS_MAX,
+      read,
+      () => !shouldWait || created.state !== "open" || progress.isOpen,
+    );
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     ports.terminal.err(`The login may not work yet: ${error.message}\n`);
   }
-  return seen;
+  return progress;
 }
 
-function renderNew(made: NewBreakGlassDocument, { cluster, isOpen }: Seen): string {
-  const expiry = `until ${made.expiresAt ?? "-"}, by each member's own clock`;
-  const open =
-    made.state === "waiting"
-      ? `after ${made.approvalsNeeded === 1 ? "an approval" : `${made.approvalsNeeded} approvals`}: guacamole break-glass approve ${made.id}`
+function renderNewGrant(created: NewBreakGlassDocument, { cluster, isOpen }: LoginProgress): string {
+  const expiry = `until ${created.expiresAt ?? "-"}, by each member's own clock`;
+  const openText =
+    created.state === "waiting"
+      ? `after ${created.approvalsNeeded === 1 ? "an approval" : `${created.approvalsNeeded} approvals`}: guacamole break-glass approve ${created.id}`
       : isOpen
         ? expiry
         : `not yet on the primary: 'guacamole break-glass list' shows when; ${expiry}`;
   return [
-    `  role      ${made.role}`,
-    `  password  ${made.password}`,
+    `  role      ${created.role}`,
+    `  password  ${created.password}`,
     "            keep it: it is shown only now",
-    `  from      ${made.address}, over TLS (sslmode=require)`,
-    `  open      ${open}`,
-    `  id        ${made.id}`,
-    ...(cluster === null ? [] : ["", `  ${psqlLine(made, cluster)}`]),
+    `  from      ${created.address}, over TLS (sslmode=require)`,
+    `  open      ${openText}`,
+    `  id        ${created.id}`,
+    ...(cluster === null ? [] : ["", `  ${psqlLine(created, cluster)}`]),
     "",
   ].join("\n");
 }

@@ -1,17 +1,17 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
 import { mapValues } from "../../base/records.ts";
-import { YES_TO_NAMES } from "../client/ask-of-ends.ts";
+import { YES_TO_UNKNOWN_NAMES } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
-import { named } from "../client/check-names.ts";
+import { namesToCheck } from "../client/check-names.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { checkedByServer } from "../client/typed-client.ts";
-import { each, given, list, pairs, settings, wholeNumber } from "../client/typed-values.ts";
-import { ABSENT, declaredCommands, type Names } from "./declared-commands.ts";
+import { givenFields, list, mapNamesTo, pairs, settings, wholeNumber } from "../client/typed-values.ts";
+import { ABSENT, type CheckedNames, declaredCommands } from "./declared-commands.ts";
 import { grantCommand, grantPhrases } from "./grant-command.ts";
 
-const ONE = "/v1/access/databases/:name";
+const DATABASE_PATH = "/v1/access/databases/:name";
 
 /** Builds `guacamole database` with its subcommands. */
 export function databaseCommand(ports: CliPorts) {
@@ -22,9 +22,9 @@ export function databaseCommand(ports: CliPorts) {
       "Drops a database and everything in it, once: a restored or later database with that name is kept. It closes only the poolers' idle connections, and waits until nobody else is connected.",
     dropWarning: (name) => `This drops the database ${name} with everything in it.`,
     readAll: (client) => client.get("/v1/access/databases"),
-    read: (client, name) => client.get(ONE, { params: { name } }),
-    patch: (client, name, body: DatabaseRequest) => client.patch(ONE, { params: { name }, body }),
-    forget: (client, name) => client.delete(ONE, { params: { name } }),
+    read: (client, name) => client.get(DATABASE_PATH, { params: { name } }),
+    patch: (client, name, body: DatabaseRequest) => client.patch(DATABASE_PATH, { params: { name }, body }),
+    forget: (client, name) => client.delete(DATABASE_PATH, { params: { name } }),
     itemsOf: (document) => document.databases,
     summaryOf,
   });
@@ -36,7 +36,7 @@ export function databaseCommand(ports: CliPorts) {
     .addCommand(databases.list, { isDefault: true })
     .addCommand(databases.show)
     .addCommand(
-      setOptions().action((name, options) =>
+      setCommand().action((name, options) =>
         databases.change(namesOf(name, options), options, requestOf(options)),
       ),
     )
@@ -46,7 +46,7 @@ export function databaseCommand(ports: CliPorts) {
 }
 
 /** Builds the subcommand `set` without its action, so that `requestOf` can use the types of its options. */
-function setOptions() {
+function setCommand() {
   return declaringCommand("set")
     .summary("create or change a database")
     .description(
@@ -68,28 +68,28 @@ function setOptions() {
       "--grant <role=privileges...>",
       "exactly these privileges (connect, create, temporary); the role public means everybody",
     )
-    .option(...YES_TO_NAMES)
+    .option(...YES_TO_UNKNOWN_NAMES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database set sales --owner sales --extension hstore --schema reports:sales\n  guacamole database set sales --grant public= app=connect,temporary\n  guacamole database set sales --set 'search_path=reports, public'",
     );
 }
 
-type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
+type SetOptions = ReturnType<ReturnType<typeof setCommand>["opts"]>;
 type Privilege = NonNullable<DatabaseRequest["privileges"]>[string][number];
 
 /** Returns the names in the command that `checkNames` compares with the primary's, to catch typing errors. */
-function namesOf(name: string, options: SetOptions): Names {
+function namesOf(name: string, options: SetOptions): CheckedNames {
   const schemas = pairs(options.schema, ":", "");
   const owners = Object.values(schemas).filter((role) => role !== "");
   return [
     ["hint", "database", name],
-    ...named("need", "database", options.template),
-    ...named("need", "role", options.owner, owners, Object.keys(pairs(options.grant))),
-    ...named("need", "available extension", Object.keys(pairs(options.extension, ":", ""))),
-    ...named("tell", "extension", options.withoutExtensions),
-    ...named("hint", "schema", Object.keys(schemas)),
-    ...named("tell", "schema", options.withoutSchemas),
+    ...namesToCheck("need", "database", options.template),
+    ...namesToCheck("need", "role", options.owner, owners, Object.keys(pairs(options.grant))),
+    ...namesToCheck("need", "available extension", Object.keys(pairs(options.extension, ":", ""))),
+    ...namesToCheck("tell", "extension", options.withoutExtensions),
+    ...namesToCheck("hint", "schema", Object.keys(schemas)),
+    ...namesToCheck("tell", "schema", options.withoutSchemas),
   ];
 }
 
@@ -99,7 +99,7 @@ function namesOf(name: string, options: SetOptions): Names {
  */
 function requestOf(options: SetOptions): DatabaseRequest {
   const { owner, encoding, locale, template, connectionLimit } = options;
-  return given({
+  return givenFields({
     owner,
     encoding,
     locale,
@@ -108,11 +108,11 @@ function requestOf(options: SetOptions): DatabaseRequest {
     settings: settings(options.set, options.reset),
     extensions: {
       ...mapValues(pairs(options.extension, ":", ""), (schema) => (schema === "" ? {} : { schema })),
-      ...each(options.withoutExtensions, null),
+      ...mapNamesTo(options.withoutExtensions, null),
     },
     schemas: {
       ...mapValues(pairs(options.schema, ":", ""), (role) => (role === "" ? {} : { owner: role })),
-      ...each(options.withoutSchemas, null),
+      ...mapNamesTo(options.withoutSchemas, null),
     },
     privileges: mapValues(pairs(options.grant), (text) => checkedByServer<Privilege[]>(list(text))),
     // The excluded fields are set by other commands: `database drop`, `database grant`, `publication`,
@@ -130,9 +130,13 @@ function requestOf(options: SetOptions): DatabaseRequest {
 function summaryOf({ wish }: DatabaseDocument): string {
   const { state, settings = {}, extensions = {}, schemas = {}, privileges = {}, ...others } = wish;
   const { defaultPrivileges: _, publications = {}, subscriptions = {}, logicalSlots = {}, ...rest } = others;
-  const replicated = { publication: publications, subscription: subscriptions, "logical slot": logicalSlots };
+  const logicalObjects = {
+    publication: publications,
+    subscription: subscriptions,
+    "logical slot": logicalSlots,
+  };
   if (state === ABSENT) return ABSENT;
-  const words = [
+  const phrases = [
     ...Object.entries(rest).map(([name, value]) => `${name} ${value}`),
     ...Object.entries(settings).map(([name, value]) => `${name}=${value}`),
     ...Object.entries(extensions).map(([name, each]) =>
@@ -145,11 +149,11 @@ function summaryOf({ wish }: DatabaseDocument): string {
       ([role, each]) => `${role}: ${each.length === 0 ? "nothing" : each.join(" ")}`,
     ),
     ...grantPhrases(wish),
-    ...Object.entries(replicated).flatMap(([noun, entries]) =>
+    ...Object.entries(logicalObjects).flatMap(([noun, entries]) =>
       Object.entries(entries).map(([name, each]) =>
         each === null ? `no ${noun} ${name}` : `${noun} ${name}`,
       ),
     ),
   ];
-  return withoutControls(words.join(", "));
+  return withoutControls(phrases.join(", "));
 }

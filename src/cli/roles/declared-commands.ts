@@ -7,7 +7,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
 import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
-import { checkNames, type Named } from "../client/check-names.ts";
+import { checkNames, type NameToCheck } from "../client/check-names.ts";
 import {
   askAndPrint,
   clientCommand,
@@ -19,9 +19,9 @@ import { isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 
-interface Item extends DeclaredDocument {
+interface DeclaredItemDocument extends DeclaredDocument {
   readonly name: string;
   /** The desired state of the role or database. */
   readonly wish: object;
@@ -29,7 +29,7 @@ interface Item extends DeclaredDocument {
   readonly isOnce?: boolean;
 }
 
-interface Items {
+interface DeclaredListDocument {
   readonly drift: "correct" | "report";
   readonly detail: string | null;
   readonly corrected: readonly { readonly name: string; readonly what: string; readonly at: string }[];
@@ -39,7 +39,11 @@ interface Items {
 export const ABSENT = "absent";
 
 /** What differs between the commands for roles and those for databases. */
-export interface DeclaredNoun<One extends Item, Many extends Items, Request = never> {
+export interface DeclaredNoun<
+  One extends DeclaredItemDocument,
+  Many extends DeclaredListDocument,
+  Request = never,
+> {
   readonly noun: "role" | "database";
   readonly example: string;
   /** The help text of `drop`. */
@@ -62,48 +66,49 @@ export interface DeclaredNoun<One extends Item, Many extends Items, Request = ne
  * The object names in a command, which are checked for typing errors. The first is the name of the role or
  * database itself.
  */
-export type Names = readonly [Named, ...Named[]];
+export type CheckedNames = readonly [NameToCheck, ...NameToCheck[]];
 
 /** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
-export type Change<Request> = (names: Names, options: WaitOptions, body: Request) => Promise<void>;
+export type SendChange<Request> = (names: CheckedNames, options: WaitOptions, body: Request) => Promise<void>;
 
 /**
- * Like `Change`, but the callback `send` makes the request. `done` is the verb for the result line if the
+ * Like `SendChange`, but the callback `send` makes the request. `doneVerb` is the verb for the result line if the
  * object existed, for a change that the declaration does not show.
  */
-export type ChangeBy<One> = (
-  names: Names,
+export type SendCustomChange<One> = (
+  names: CheckedNames,
   options: WaitOptions,
   send: (client: Client) => Promise<One>,
-  done?: string,
+  doneVerb?: string,
 ) => Promise<void>;
 
-export function declaredCommands<One extends Item, Many extends Items, Request>(
-  ports: CliPorts,
-  kind: DeclaredNoun<One, Many, Request>,
-) {
+export function declaredCommands<
+  One extends DeclaredItemDocument,
+  Many extends DeclaredListDocument,
+  Request,
+>(ports: CliPorts, kind: DeclaredNoun<One, Many, Request>) {
   const { noun, example } = kind;
   const render = (one: One) => renderOne(kind, one);
   const renderAll = (many: Many) => renderMany(kind, many);
 
-  const change: Change<Request> = (names, options, body) =>
+  const change: SendChange<Request> = (names, options, body) =>
     changeBy(names, options, (client) => kind.patch(client, names[0][2], body));
 
-  const changeBy: ChangeBy<One> = async (names, options, send, done) => {
+  const changeBy: SendCustomChange<One> = async (names, options, send, doneVerb) => {
     const [[, , name]] = names;
     const client = await openClient(ports, options);
     const existed = await checkNames(ports, client, options, ...names);
     const read = () => kind.read(client, name);
-    const before = existed ? await read().catch(unlessUndeclared) : null;
+    const before = existed ? await read().catch(nullIfUndeclared) : null;
     const declared = await send(client);
-    const shown = options.wait ? await awaitDeclared(ports, noun, read) : declared;
-    const verb = existed ? (done ?? verbOf(before, declared)) : "Created";
-    const isSeen = existed !== undefined && shown.state === "in-force";
-    const outcome = isSeen ? `${verb} the ${noun} ${name}.\n` : "";
-    printResult(ports, options.output, shown, (one) => outcome + render(one));
+    const result = options.wait ? await awaitDeclared(ports, noun, read) : declared;
+    const verb = existed ? (doneVerb ?? verbOf(before, declared)) : "Created";
+    const isConfirmed = existed !== undefined && result.state === "in-force";
+    const outcome = isConfirmed ? `${verb} the ${noun} ${name}.\n` : "";
+    printResult(ports, options.output, result, (one) => outcome + render(one));
   };
 
-  const unlessUndeclared = (error: unknown) =>
+  const nullIfUndeclared = (error: unknown) =>
     isProblem(error, `${noun}-unknown`) ? null : Promise.reject(error);
 
   const list = clientCommand("list")
@@ -127,7 +132,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
     .summary(`drop a ${noun}`)
     .description(kind.dropText)
     .argument(`<${noun}>`, `the ${noun}'s name`)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", `\nExample:\n  guacamole ${noun} drop old_${example}`)
     .action(async (name, options) => {
       const client = await openClient(ports, options);
@@ -136,8 +141,8 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
       await (destroysData ? askFirst : warnFirst)(ports, options, kind.dropWarning(name));
       await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
       const read = () => kind.read(client, name);
-      const shown = options.wait ? await awaitDeclared(ports, noun, read) : await read();
-      printResult(ports, options.output, shown, (one) => renderOne(kind, one, existed));
+      const result = options.wait ? await awaitDeclared(ports, noun, read) : await read();
+      printResult(ports, options.output, result, (one) => renderOne(kind, one, existed));
     });
 
   const forget = clientCommand("forget")
@@ -156,7 +161,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   return { change, changeBy, list, show, drop, forget };
 }
 
-const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {
+const STATE_PHRASES: Readonly<Record<DeclaredDocument["state"], string>> = {
   "in-force": "is up to date on the primary",
   pending: "is not applied yet",
   impossible: "cannot be applied",
@@ -168,14 +173,14 @@ const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {
  * Returns the verb that says what a change has done to an existing role or database. A masked value may have
  * changed invisibly, so with one the verb never claims that nothing changed.
  */
-function verbOf(before: Item | null, { wish }: Item): string {
+function verbOf(before: DeclaredItemDocument | null, { wish }: DeclaredItemDocument): string {
   if (before === null) return "Now managing";
   if (before.state !== "in-force" || !isSameJson(before.wish, wish)) return "Changed";
   return JSON.stringify(wish).includes(MASK) ? "Applied the settings of" : "Nothing changed for";
 }
 
 /** Checks whether the drop also applies to later roles of the same name. */
-function isKeptAbsent({ noun }: { readonly noun: string }, { isOnce }: Item): boolean {
+function isPermanentlyAbsent({ noun }: { readonly noun: string }, { isOnce }: DeclaredItemDocument): boolean {
   return noun === "role" && isOnce !== true;
 }
 
@@ -183,28 +188,32 @@ function isKeptAbsent({ noun }: { readonly noun: string }, { isOnce }: Item): bo
  * Renders one role or database with its state.
  * @param existed whether the object existed before this command dropped it. Undefined if that is not known.
  */
-function renderOne<One extends Item, Many extends Items>(
+function renderOne<One extends DeclaredItemDocument, Many extends DeclaredListDocument>(
   kind: DeclaredNoun<One, Many>,
   one: One,
   existed?: boolean,
 ): string {
-  const declared = kind.summaryOf(one);
-  if (declared === ABSENT && one.state === "in-force") {
-    const before = existed === false ? ": nothing was dropped" : " now";
-    const fact = existed ? "is dropped" : `does not exist${before}`;
-    const later = " A later role of this name is dropped too, until you run 'guacamole role forget NAME'.";
-    return `${one.name} ${fact}.${isKeptAbsent(kind, one) ? later : ""}\n`;
+  const summary = kind.summaryOf(one);
+  if (summary === ABSENT && one.state === "in-force") {
+    const suffix = existed === false ? ": nothing was dropped" : " now";
+    const fact = existed ? "is dropped" : `does not exist${suffix}`;
+    const laterRoleNotice =
+      " A later role of this name is dropped too, until you run 'guacamole role forget NAME'.";
+    return `${one.name} ${fact}.${isPermanentlyAbsent(kind, one) ? laterRoleNotice : ""}\n`;
   }
   const reason = one.reason === null ? "" : `: ${withoutControls(one.reason)}`;
-  if (declared === ABSENT && one.state === "drift") return `${one.name} exists${reason}\n`;
-  if (declared === ABSENT && one.state === "pending") return `${one.name} will be dropped${reason}\n`;
-  return `${one.name} ${ON_PRIMARY[one.state]}${reason}\n${declared}\n${kind.detailsOf?.(one) ?? ""}`;
+  if (summary === ABSENT && one.state === "drift") return `${one.name} exists${reason}\n`;
+  if (summary === ABSENT && one.state === "pending") return `${one.name} will be dropped${reason}\n`;
+  return `${one.name} ${STATE_PHRASES[one.state]}${reason}\n${summary}\n${kind.detailsOf?.(one) ?? ""}`;
 }
 
-function renderMany<One extends Item, Many extends Items>(kind: DeclaredNoun<One, Many>, many: Many): string {
-  const isOver = (one: One) =>
-    kind.summaryOf(one) === ABSENT && one.state === "in-force" && !isKeptAbsent(kind, one);
-  const items = kind.itemsOf(many).filter((one) => !isOver(one));
+function renderMany<One extends DeclaredItemDocument, Many extends DeclaredListDocument>(
+  kind: DeclaredNoun<One, Many>,
+  many: Many,
+): string {
+  const isFinishedDrop = (one: One) =>
+    kind.summaryOf(one) === ABSENT && one.state === "in-force" && !isPermanentlyAbsent(kind, one);
+  const items = kind.itemsOf(many).filter((one) => !isFinishedDrop(one));
   const { drift, detail, corrected } = many;
   const rows = items.map((one) => [
     one.name,

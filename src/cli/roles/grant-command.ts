@@ -3,21 +3,21 @@
 import { Option } from "@commander-js/extra-typings";
 import type { DatabaseRequest } from "../../api/roles/database-documents.ts";
 import {
+  CREATABLE_KINDS,
+  type CreatableKind,
   EVERY_OBJECT,
-  MADE_KINDS,
-  type MadeKind,
   OBJECT_KINDS,
   type ObjectKind,
   type ObjectPrivilege,
 } from "../../cluster/roles/grants.ts";
-import { named as namesOf } from "../client/check-names.ts";
+import { namesToCheck as namesOf } from "../client/check-names.ts";
 import { clientCommand } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { checkedByServer } from "../client/typed-client.ts";
-import { COMMITTED, withWait } from "../client/wait.ts";
-import type { Change } from "./declared-commands.ts";
+import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
+import type { SendChange } from "./declared-commands.ts";
 
-export function grantCommand(change: Change<DatabaseRequest>) {
+export function grantCommand(change: SendChange<DatabaseRequest>) {
   const command = clientCommand("grant")
     .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
     .description(
@@ -41,17 +41,17 @@ export function grantCommand(change: Change<DatabaseRequest>) {
     )
     .option("--made-by <role>", "for objects that this role creates from now on (default privileges)")
     .option("--yes", "do not ask on a terminal about an unknown database, schema or role");
-  return withWait(command, "the primary has the change", COMMITTED)
+  return withWait(command, "the primary has the change", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database grant sales usage --on schema --in shop --to app\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage    schema: usage create",
     )
     .action((name, privileges, options) => {
-      const others = [
+      const otherNames = [
         ...namesOf("change", "schema", options.in),
         ...namesOf("need", "role", options.to, options.madeBy),
       ];
-      return change([["change", "database", name], ...others], options, requestOf(privileges, options));
+      return change([["change", "database", name], ...otherNames], options, requestOf(privileges, options));
     });
 }
 
@@ -72,7 +72,8 @@ function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: Gr
   const names = privileges === "none" ? [] : privileges.split(",").filter((each) => each !== "");
   const grants: Record<string, ObjectPrivilege[]> = { [to]: checkedByServer(names) };
   if (madeBy !== undefined) {
-    if (!isMade(on)) throw new CliError(EXIT.usage, `--made-by works only for ${MADE_KINDS.join(", ")}`);
+    if (!hasDefaultPrivileges(on))
+      throw new CliError(EXIT.usage, `--made-by works only for ${CREATABLE_KINDS.join(", ")}`);
     const defaultPrivileges = { [madeBy]: { [on]: grants } };
     return schema === undefined ? { defaultPrivileges } : { schemas: { [schema]: { defaultPrivileges } } };
   }
@@ -86,20 +87,20 @@ function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: Gr
   return { schemas: { [schema]: { [on]: objects } } };
 }
 
-function isMade(kind: string): kind is MadeKind {
-  return (MADE_KINDS as readonly string[]).includes(kind);
+function hasDefaultPrivileges(kind: string): kind is CreatableKind {
+  return (CREATABLE_KINDS as readonly string[]).includes(kind);
 }
 
 /** Formats the declared privileges in a database, with one phrase for each object and role. */
 export function grantPhrases({ schemas = {}, defaultPrivileges = {} }: DatabaseRequest): readonly string[] {
-  const inSchemas = Object.entries(schemas).flatMap(([schema, wish]) => [
-    ...phrases(`schema ${schema}`, wish?.privileges ?? {}),
+  const inSchemas = Object.entries(schemas).flatMap(([schema, schemaSpec]) => [
+    ...rolePhrases(`schema ${schema}`, schemaSpec?.privileges ?? {}),
     ...OBJECT_KINDS.flatMap((kind) =>
-      Object.entries(wish?.[kind] ?? {}).flatMap(([name, grants]) =>
-        phrases(`${kind} ${schema}.${name}`, grants),
+      Object.entries(schemaSpec?.[kind] ?? {}).flatMap(([name, grants]) =>
+        rolePhrases(`${kind} ${schema}.${name}`, grants),
       ),
     ),
-    ...defaultPhrases(` in ${schema}`, wish?.defaultPrivileges ?? {}),
+    ...defaultPhrases(` in ${schema}`, schemaSpec?.defaultPrivileges ?? {}),
   ]);
   return [...inSchemas, ...defaultPhrases("", defaultPrivileges)];
 }
@@ -109,11 +110,13 @@ function defaultPhrases(
   defaults: NonNullable<DatabaseRequest["defaultPrivileges"]>,
 ): readonly string[] {
   return Object.entries(defaults).flatMap(([creator, grants]) =>
-    MADE_KINDS.flatMap((kind) => phrases(`${kind} that ${creator} creates${where}`, grants[kind] ?? {})),
+    CREATABLE_KINDS.flatMap((kind) =>
+      rolePhrases(`${kind} that ${creator} creates${where}`, grants[kind] ?? {}),
+    ),
   );
 }
 
-function phrases(what: string, grants: Readonly<Record<string, readonly string[]>>): readonly string[] {
+function rolePhrases(what: string, grants: Readonly<Record<string, readonly string[]>>): readonly string[] {
   return Object.entries(grants).map(
     ([role, each]) => `${what}: ${role} ${each.length === 0 ? "nothing" : each.join(" ")}`,
   );

@@ -14,14 +14,14 @@ import { readText } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
-import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 
 const PATH = "/v1/access/roles/:name/certificate";
 /**
  * How long `revoke` waits until all members refuse the certificate. Members check for revoked certificates
  * every five seconds.
  */
-const REFUSED_MS_MAX = 20_000;
+const REVOCATION_WAIT_MS_MAX = 20_000;
 
 /** Builds `guacamole role certificate` with its subcommands. */
 export function roleCertificateCommand(ports: CliPorts) {
@@ -60,16 +60,16 @@ Examples:
       const sign = (csrPem: string) =>
         client.post(PATH, { params: { name }, body: { csrPem, forSeconds: options.for }, takesKey: false });
       if (options.csr !== undefined) {
-        const made = await sign(await readText(options.csr));
-        ports.terminal.err(renderLines(made.notices));
-        printResult(ports, options.output, made, ({ certificatePem }) => certificatePem);
+        const issued = await sign(await readText(options.csr));
+        ports.terminal.err(renderLines(issued.notices));
+        printResult(ports, options.output, issued, ({ certificatePem }) => certificatePem);
         return;
       }
-      const files = await prepare(ports, name, options.out);
+      const files = await prepareKey(ports, name, options.out);
       const made = await sign(files.csrPem);
-      await write(files.certificate, made.certificatePem, 0o644);
-      await write(files.ca, made.caPem, 0o644);
-      printResult(ports, options.output, { ...made, files: files.named }, (shown) => renderMade(shown));
+      await writeAtomically(files.certificate, made.certificatePem, 0o644);
+      await writeAtomically(files.ca, made.caPem, 0o644);
+      printResult(ports, options.output, { ...made, files: files.named }, (result) => renderIssued(result));
     });
 }
 
@@ -104,7 +104,7 @@ function revokeCommand(ports: CliPorts) {
     .argument("<role>", "name of the role")
     .argument("[serial]", "the serial number, or a unique prefix of it")
     .option("--all", "every certificate of the role");
-  return withWait(command, "every member refuses it", COMMITTED)
+  return withWait(command, "every member refuses it", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
       `
@@ -122,10 +122,10 @@ Examples:
         serial === undefined
           ? await client.delete(PATH, { params: { name } })
           : await client.delete(`${PATH}/:serial`, {
-              params: { name, serial: await wholeSerial(client, name, serial) },
+              params: { name, serial: await resolveSerial(client, name, serial) },
             });
-      const shown = options.wait ? await awaitRefused(ports, client, name) : revoked;
-      printResult(ports, options.output, shown, renderCertificates);
+      const result = options.wait ? await awaitRevocation(ports, client, name) : revoked;
+      printResult(ports, options.output, result, renderCertificates);
     });
 }
 
@@ -142,7 +142,7 @@ export async function warnOfValidCertificates(ports: CliPorts, client: Client, n
  * Returns the complete serial number for a unique prefix of it. Capitals and colons, as OpenSSL prints them,
  * are accepted.
  */
-async function wholeSerial(client: Client, name: string, serial: string): Promise<string> {
+async function resolveSerial(client: Client, name: string, serial: string): Promise<string> {
   const wanted = serial.replaceAll(":", "").toLowerCase();
   const { certificates } = await client.get(PATH, { params: { name } });
   const found = certificates.filter((each) => wanted !== "" && each.serial.startsWith(wanted));
@@ -161,7 +161,7 @@ async function wholeSerial(client: Client, name: string, serial: string): Promis
  * Waits until every member refuses the role's revoked certificates.
  * @throws {CliError} `unknown` if a member does not confirm the revocation in time.
  */
-async function awaitRefused(
+async function awaitRevocation(
   ports: CliPorts,
   client: Client,
   name: string,
@@ -169,7 +169,7 @@ async function awaitRefused(
   const pendingIn = ({ certificates }: RoleCertificatesDocument) =>
     new Set(certificates.flatMap(({ revoked }) => revoked?.pendingOn ?? []));
   const read = () => client.get(PATH, { params: { name } });
-  const found = await waitUntil(ports, REFUSED_MS_MAX, read, (each) => pendingIn(each).size === 0);
+  const found = await waitUntil(ports, REVOCATION_WAIT_MS_MAX, read, (each) => pendingIn(each).size === 0);
   if (pendingIn(found).size === 0) return found;
   throw new CliError(
     EXIT.unknown,
@@ -178,7 +178,7 @@ async function awaitRefused(
   );
 }
 
-interface Named {
+interface CertificatePaths {
   readonly key: string;
   readonly certificate: string;
   readonly ca: string;
@@ -188,19 +188,23 @@ interface Named {
  * Creates or reuses the key, and returns the file paths and the certificate request. A new key is saved
  * before the request is sent, so that a signed certificate never lacks its key.
  */
-async function prepare(ports: CliPorts, name: string, directory: string) {
+async function prepareKey(ports: CliPorts, name: string, directory: string) {
   // A role may be called `../x`, so its name is not used as a file name unchanged.
   const base = name.replace(/[^A-Za-z0-9_-]/g, "_");
-  const at = (file: string) => join(directory, file);
-  const named: Named = { key: at(`${base}.key`), certificate: at(`${base}.crt`), ca: at("ca.crt") };
+  const pathOf = (file: string) => join(directory, file);
+  const named: CertificatePaths = {
+    key: pathOf(`${base}.key`),
+    certificate: pathOf(`${base}.crt`),
+    ca: pathOf("ca.crt"),
+  };
   try {
     await mkdir(directory, { recursive: true });
-    const present = await readFile(named.key, "utf8").catch((error: NodeJS.ErrnoException) => {
+    const presentKeyPem = await readFile(named.key, "utf8").catch((error: NodeJS.ErrnoException) => {
       if (error.code === "ENOENT") return null;
       throw error;
     });
-    const { privateKeyPem, csrPem } = await ports.certificateRequest(name, present);
-    if (present === null) await write(named.key, privateKeyPem, 0o600);
+    const { privateKeyPem, csrPem } = await ports.certificateRequest(name, presentKeyPem);
+    if (presentKeyPem === null) await writeAtomically(named.key, privateKeyPem, 0o600);
     return { ...named, named, csrPem };
   } catch (error) {
     throw new CliError(EXIT.usage, `${named.key} cannot be created or used: ${messageOf(error)}`);
@@ -208,10 +212,10 @@ async function prepare(ports: CliPorts, name: string, directory: string) {
 }
 
 /** Writes a file atomically. The file has its final mode before it gets its final name. */
-async function write(path: string, text: string, mode: number): Promise<void> {
+async function writeAtomically(path: string, text: string, mode: number): Promise<void> {
   // The temporary name is unpredictable, so that nobody can create a file or link there beforehand.
-  const aside = `${path}.${crypto.randomUUID()}.new`;
-  const file = await open(aside, "wx", mode);
+  const temporaryPath = `${path}.${crypto.randomUUID()}.new`;
+  const file = await open(temporaryPath, "wx", mode);
   try {
     await file.chmod(mode);
     await file.writeFile(text);
@@ -219,16 +223,16 @@ async function write(path: string, text: string, mode: number): Promise<void> {
   } finally {
     await file.close();
   }
-  await rename(aside, path);
+  await rename(temporaryPath, path);
 }
 
-function renderMade({
+function renderIssued({
   role,
   expiresAt,
   files,
   notices,
   serverIssuers,
-}: RoleCertificateDocument & { readonly files: Named }): string {
+}: RoleCertificateDocument & { readonly files: CertificatePaths }): string {
   const { key, certificate, ca } = files;
   return renderLines([
     `  certificate  ${certificate}, for the role ${role}, valid until ${expiresAt}`,

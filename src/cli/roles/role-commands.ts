@@ -1,21 +1,21 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { RoleDocument, RoleRequest } from "../../api/roles/role-documents.ts";
 import { SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import { YES_TO_NAMES } from "../client/ask-of-ends.ts";
+import { YES_TO_UNKNOWN_NAMES } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
-import { named } from "../client/check-names.ts";
+import { namesToCheck } from "../client/check-names.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { each, given, list, settings, wholeNumber } from "../client/typed-values.ts";
+import { givenFields, list, mapNamesTo, settings, wholeNumber } from "../client/typed-values.ts";
 import { disconnectCommand } from "../pooler/connection-commands.ts";
-import { ABSENT, type ChangeBy, declaredCommands, type Names } from "./declared-commands.ts";
+import { ABSENT, type CheckedNames, declaredCommands, type SendCustomChange } from "./declared-commands.ts";
 import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
 import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
 
-const ONE = "/v1/access/roles/:name";
+const ROLE_PATH = "/v1/access/roles/:name";
 
 /** Builds `guacamole role` with its subcommands. */
 export function roleCommand(ports: CliPorts) {
@@ -26,9 +26,9 @@ export function roleCommand(ports: CliPorts) {
       "Drops a role, once: a restored or later role with that name is kept, unless the spec lists it as absent. A role that owns objects is not dropped: the output says what to do first.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
     readAll: (client) => client.get("/v1/access/roles"),
-    read: (client, name) => client.get(ONE, { params: { name } }),
-    patch: (client, name, body: RoleRequest) => client.patch(ONE, { params: { name }, body }),
-    forget: (client, name) => client.delete(ONE, { params: { name } }),
+    read: (client, name) => client.get(ROLE_PATH, { params: { name } }),
+    patch: (client, name, body: RoleRequest) => client.patch(ROLE_PATH, { params: { name }, body }),
+    forget: (client, name) => client.delete(ROLE_PATH, { params: { name } }),
     itemsOf: (document) => document.roles,
     summaryOf,
     detailsOf: (role) => (role.logins === undefined ? "" : renderLogins(role)),
@@ -42,7 +42,7 @@ export function roleCommand(ports: CliPorts) {
     .addCommand(roles.list, { isDefault: true })
     .addCommand(roles.show)
     .addCommand(
-      setOptions().action((name, options) =>
+      setCommand().action((name, options) =>
         roles.change(namesOf(name, options), options, requestOf(options)),
       ),
     )
@@ -56,7 +56,7 @@ export function roleCommand(ports: CliPorts) {
 }
 
 /** Builds the subcommand `set` without its action, so that `requestOf` can use the types of its options. */
-function setOptions() {
+function setCommand() {
   return declaringCommand("set")
     .summary("create or change a role")
     .description(
@@ -85,14 +85,14 @@ function setOptions() {
     .option("--set <name=value...>", "set a parameter for new sessions")
     .option("--reset <names>", "remove these parameters", list)
     .addOption(new Option("--in-database <database>", "apply --set and --reset only in this database"))
-    .option(...YES_TO_NAMES)
+    .option(...YES_TO_UNKNOWN_NAMES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role set sales_read\n  guacamole role set app --login --member-of sales_read --connection-limit 50\n  guacamole role set app --set statement_timeout=30s --set 'search_path=app, public'\n  guacamole role set contractor --valid-until 2027-01-31T18:00:00+01:00",
     );
 }
 
-function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
+function passwordCommand(ports: CliPorts, changeBy: SendCustomChange<RoleDocument>) {
   return declaringCommand("password")
     .summary("set a role's password")
     .description(
@@ -101,7 +101,7 @@ function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
     .argument("<role>", "the role's name")
     .option("--stdin", "read the password from the first line of standard input")
     .option("--none", "remove the password: logins with a password fail")
-    .option(...YES_TO_NAMES)
+    .option(...YES_TO_UNKNOWN_NAMES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role password app\n  pass show app | guacamole role password app --stdin\n  guacamole role password app --none",
@@ -109,20 +109,20 @@ function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
     .action(async (name, options) => {
       const password = options.none === true ? null : await readPassword(ports, options.stdin === true);
       const send = (client: Client) => sendPassword(client, name, password);
-      const done = `${password === null ? "Removed" : "Set"} the password of`;
-      await changeBy([["change", "role", name]], options, send, done);
+      const doneVerb = `${password === null ? "Removed" : "Set"} the password of`;
+      await changeBy([["change", "role", name]], options, send, doneVerb);
     });
 }
 
-type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
+type SetOptions = ReturnType<ReturnType<typeof setCommand>["opts"]>;
 
 /** Returns the names in the command that `checkNames` compares with the primary's, to catch typing errors. */
-function namesOf(name: string, options: SetOptions): Names {
+function namesOf(name: string, options: SetOptions): CheckedNames {
   return [
     ["hint", "role", name],
-    ...named("need", "role", options.memberOf, options.adminOf),
-    ...named("tell", "role", options.notMemberOf),
-    ...named("need", "database", options.inDatabase),
+    ...namesToCheck("need", "role", options.memberOf, options.adminOf),
+    ...namesToCheck("tell", "role", options.notMemberOf),
+    ...namesToCheck("need", "database", options.inDatabase),
   ];
 }
 
@@ -132,9 +132,9 @@ function namesOf(name: string, options: SetOptions): Names {
  */
 function requestOf(options: SetOptions): RoleRequest {
   const { login, superuser, createdb, createrole, replication, bypassrls, inherit } = options;
-  const own = settings(options.set, options.reset);
+  const requestedSettings = settings(options.set, options.reset);
   const { connectionLimit, validUntil, inDatabase } = options;
-  return given({
+  return givenFields({
     login,
     superuser,
     createdb,
@@ -145,12 +145,15 @@ function requestOf(options: SetOptions): RoleRequest {
     connectionLimit,
     validUntil: validUntil === "forever" ? null : validUntil,
     memberOf: {
-      ...each(options.memberOf, "member" as const),
-      ...each(options.adminOf, "admin" as const),
-      ...each(options.notMemberOf, "none" as const),
+      ...mapNamesTo(options.memberOf, "member" as const),
+      ...mapNamesTo(options.adminOf, "admin" as const),
+      ...mapNamesTo(options.notMemberOf, "none" as const),
     },
-    settings: inDatabase === undefined ? own : {},
-    databaseSettings: inDatabase === undefined || Object.keys(own).length === 0 ? {} : { [inDatabase]: own },
+    settings: inDatabase === undefined ? requestedSettings : {},
+    databaseSettings:
+      inDatabase === undefined || Object.keys(requestedSettings).length === 0
+        ? {}
+        : { [inDatabase]: requestedSettings },
   } satisfies Record<Exclude<keyof RoleRequest, "state" | "password" | "rotation">, unknown>);
 }
 
@@ -168,44 +171,46 @@ async function readPassword(ports: CliPorts, isStdin: boolean): Promise<string> 
  */
 async function sendPassword(client: Client, name: string, password: string | null): Promise<RoleDocument> {
   const params = { name };
-  if (password === null) return client.patch(ONE, { params, body: { password } });
+  if (password === null) return client.patch(ROLE_PATH, { params, body: { password } });
   const verifier = await scramVerifier(password, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)));
-  const { present } = await client.get(`${ONE}/password`, { params }).catch((error: unknown) => {
+  const { present } = await client.get(`${ROLE_PATH}/password`, { params }).catch((error: unknown) => {
     // A member of an earlier release lacks the route.
     if (error instanceof CliError && error.problem?.status === 404) return { present: null };
     throw error;
   });
   if (present === null || present.iterations < SCRAM_ITERATIONS)
-    return client.patch(ONE, { params, body: { password: verifier } });
+    return client.patch(ROLE_PATH, { params, body: { password: verifier } });
   const withPresentSalt = await scramVerifier(
     password,
     Buffer.from(present.salt, "base64"),
     present.iterations,
   );
-  return client.put(`${ONE}/password`, { params, body: { verifier, withPresentSalt } });
+  return client.put(`${ROLE_PATH}/password`, { params, body: { verifier, withPresentSalt } });
 }
 
 /** Formats the declaration of a role as one line. */
 function summaryOf({ wish, logins }: RoleDocument): string {
   const { state, memberOf = {}, settings = {}, databaseSettings = {}, rotation: _, ...rest } = wish;
   if (state === ABSENT) return ABSENT;
-  const words = Object.entries(rest).map(([name, value]) =>
+  const attributePhrases = Object.entries(rest).map(([name, value]) =>
     typeof value === "boolean" ? (value ? name : `no ${name}`) : `${name} ${value ?? "forever"}`,
   );
-  const memberships = Object.entries(memberOf).map(([name, each_]) =>
-    each_ === "none" ? `not in ${name}` : each_ === "admin" ? `admin of ${name}` : `in ${name}`,
+  const memberships = Object.entries(memberOf).map(([name, membership]) =>
+    membership === "none" ? `not in ${name}` : membership === "admin" ? `admin of ${name}` : `in ${name}`,
   );
-  const own = [
+  const settingPhrases = [
     ...Object.entries(settings).map(([name, value]) => `${name}=${value}`),
-    ...Object.entries(databaseSettings).flatMap(([database, those]) =>
-      Object.entries(those).map(([name, value]) => `${name}=${value} in ${database}`),
+    ...Object.entries(databaseSettings).flatMap(([database, values]) =>
+      Object.entries(values).map(([name, value]) => `${name}=${value} in ${database}`),
     ),
   ];
-  const turns =
+  const loginPhrases =
     logins?.previous.state === "overlapping"
       ? [`logins ${logins.newest} and, until ${logins.previous.until}, ${logins.previous.login}`]
       : logins === undefined
         ? []
         : [`login ${logins.newest}`];
-  return withoutControls([...words, ...memberships, ...own, ...turns].join(", "));
+  return withoutControls(
+    [...attributePhrases, ...memberships, ...settingPhrases, ...loginPhrases].join(", "),
+  );
 }

@@ -5,7 +5,7 @@
 
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
+import { YES_TO_POOLER_LOCKOUT } from "../client/ask-of-ends.ts";
 import { awaitDeclared } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -13,10 +13,10 @@ import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
-import { COMMITTED, withWait } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
 
-const ROLE = "/v1/access/roles/:name";
-const ROTATION = `${ROLE}/rotation` as const;
+const ROLE_PATH = "/v1/access/roles/:name";
+const ROTATION_PATH = `${ROLE_PATH}/rotation` as const;
 
 /**
  * The size of a generated password. Its 192 random bits become 32 characters that need no quoting anywhere.
@@ -24,7 +24,7 @@ const ROTATION = `${ROLE}/rotation` as const;
 const PASSWORD_BYTES = 24;
 
 /** The printed result of a rotation. The password is stored nowhere, so it cannot be read again. */
-interface Rotated {
+interface RotationResult {
   readonly role: string;
   readonly login: string;
   /** Null if the user supplied the password. */
@@ -50,35 +50,35 @@ export function rotateCommand(ports: CliPorts) {
       "--again",
       "create the new password again, because it was lost; the old one works until the overlap ends",
     );
-  return withWait(command, "the primary has the change", COMMITTED)
-    .option(...YES_TO_PUTTING_OUT)
+  return withWait(command, "the primary has the change", CHANGE_IS_COMMITTED)
+    .option(...YES_TO_POOLER_LOCKOUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role rotate app --overlap 24h\n  guacamole role rotate app --overlap 0s        (the old password was stolen: it stops working at once)\n  pass show app/next | guacamole role rotate app --stdin\n\nIn rules of pg_hba.conf, write +app instead of app: both logins are members of app.",
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const password = options.stdin === true ? await typedPassword() : newPassword();
+      const password = options.stdin === true ? await readPipedPassword() : newPassword();
       const verifier = await scramVerifier(
         password,
         crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)),
       );
       const params = { name };
-      const agreed = await client.post(ROTATION, {
+      const answer = await client.post(ROTATION_PATH, {
         params,
         body: { password: verifier, overlapSeconds: options.overlap, replacesNewest: options.again },
       });
-      const made: Rotated = {
+      const result: RotationResult = {
         role: name,
-        login: agreed.login,
+        login: answer.login,
         password: options.stdin === true ? null : password,
-        previous: agreed.role.logins?.previous ?? null,
-        notices: agreed.notices,
+        previous: answer.role.logins?.previous ?? null,
+        notices: answer.notices,
       };
       // The change is committed, and the password is stored nowhere. So it is printed before the wait, which
       // may fail.
-      printResult(ports, options.output, made, renderRotated);
-      if (options.wait) await awaitDeclared(ports, "role", () => client.get(ROLE, { params }));
+      printResult(ports, options.output, result, renderRotated);
+      if (options.wait) await awaitDeclared(ports, "role", () => client.get(ROLE_PATH, { params }));
     });
 }
 
@@ -90,35 +90,35 @@ export function overlapCommand(ports: CliPorts) {
     .option("--for <duration>", "the remaining time, from now: 30m, 24h, 7d", seconds)
     .option("--end", "end it now: the old login is locked")
     .option("--forget", "stop managing the two logins as a pair; both stay as they are");
-  return withWait(command, "the primary has the change", COMMITTED)
-    .option(...YES_TO_PUTTING_OUT)
+  return withWait(command, "the primary has the change", CHANGE_IS_COMMITTED)
+    .option(...YES_TO_POOLER_LOCKOUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role overlap app\n  guacamole role overlap app --for 12h\n  guacamole role overlap app --end",
     )
     .action(async (name, options) => {
-      const asked = [options.for !== undefined, options.end === true, options.forget === true];
-      if (asked.filter((each) => each).length > 1)
+      const givenOptions = [options.for !== undefined, options.end === true, options.forget === true];
+      if (givenOptions.filter((each) => each).length > 1)
         throw new CliError(EXIT.usage, "--for, --end and --forget cannot be combined");
       const client = await openClient(ports, options);
       const params = { name };
       const overlapSeconds = options.end === true ? 0 : options.for;
-      if (options.forget === true) await client.delete(ROTATION, { params });
+      if (options.forget === true) await client.delete(ROTATION_PATH, { params });
       else if (overlapSeconds !== undefined)
-        await client.patch(ROTATION, { params, body: { overlapSeconds } });
-      const isWaiting = options.wait && asked.includes(true);
-      const read = () => client.get(ROLE, { params });
-      const role = isWaiting ? await awaitDeclared(ports, "role", read) : await read();
+        await client.patch(ROTATION_PATH, { params, body: { overlapSeconds } });
+      const shouldWait = options.wait && givenOptions.includes(true);
+      const read = () => client.get(ROLE_PATH, { params });
+      const role = shouldWait ? await awaitDeclared(ports, "role", read) : await read();
       printResult(ports, options.output, role, renderLogins);
     });
 }
 
-function renderRotated({ role, login, password, previous, notices }: Rotated): string {
+function renderRotated({ role, login, password, previous, notices }: RotationResult): string {
   const lines = [
     `  role      ${role}`,
     `  login     ${login}`,
     ...(password === null ? [] : [`  password  ${password}`, "            keep it: it is shown only now"]),
-    ...(previous === null ? [] : [`  before    ${previousText(previous)}`]),
+    ...(previous === null ? [] : [`  before    ${formatPreviousLogin(previous)}`]),
     ...notices.map((notice) => `  note      ${notice}`),
   ];
   return renderLines(lines);
@@ -127,15 +127,15 @@ function renderRotated({ role, login, password, previous, notices }: Rotated): s
 /** Renders the newest and the previous login of a role, or a sentence that its password is not rotated. */
 export function renderLogins({ name, logins }: RoleDocument): string {
   if (logins === undefined) return withoutControls(`The password of ${name} is not rotated.`).concat("\n");
-  const lines = [`newest login: ${logins.newest}`, `previous login: ${previousText(logins.previous)}`];
+  const lines = [`newest login: ${logins.newest}`, `previous login: ${formatPreviousLogin(logins.previous)}`];
   return renderLines(lines);
 }
 
-function previousText({ login, until, state }: NonNullable<Rotated["previous"]>): string {
+function formatPreviousLogin({ login, until, state }: NonNullable<RotationResult["previous"]>): string {
   return state === "ended" ? `${login}, ended ${until}` : `${login}, valid until ${until}`;
 }
 
-async function typedPassword(): Promise<string> {
+async function readPipedPassword(): Promise<string> {
   const typed = await readPipedLine();
   if (typed === "") throw new CliError(EXIT.usage, "the password is empty");
   return typed;

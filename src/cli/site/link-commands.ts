@@ -6,11 +6,11 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
-import { readPrice, tellPrice } from "../failover/tell-price.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { readImpact, showImpact } from "../failover/tell-price.ts";
 
 /** The deadline for requests in which the member asks the other site. A hook may also take its time. */
-const ASKING_DEADLINE_MS = 90_000;
+const OTHER_SITE_DEADLINE_MS = 90_000;
 /** The deadline for starting a site switchover, which also waits for the copies of logical slots. */
 const HANDOVER_DEADLINE_MS = 120_000;
 const TOKEN_VARIABLE = "GUACAMOLE_LINK_TOKEN";
@@ -30,16 +30,16 @@ function linkCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole site link --ttl 10m")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const made = await client.post("/v1/site/link", { body: { ttlSeconds: options.ttl }, takesKey: false });
-      printResult(ports, options.output, made, () =>
+      const link = await client.post("/v1/site/link", { body: { ttlSeconds: options.ttl }, takesKey: false });
+      printResult(ports, options.output, link, () =>
         [
           "Run this on a host of the future standby cluster, which must be formed but not initialized:",
           "",
           // The token is passed in an environment variable, because every user of a host can see the
           // arguments of its processes.
-          `  ${TOKEN_VARIABLE}=${made.token} guacamole site follow ${made.address}`,
+          `  ${TOKEN_VARIABLE}=${link.token} guacamole site follow ${link.address}`,
           "",
-          `The token works once, until ${made.expiresAt}.`,
+          `The token works once, until ${link.expiresAt}.`,
           "",
         ].join("\n"),
       );
@@ -65,8 +65,8 @@ function followCommand(ports: CliPorts) {
         );
       const client = await openClient(ports, options);
       const body = { address: parseEndpoint(address).replace("https://", ""), token };
-      const begun = await client.post("/v1/site/follow", { body, deadlineMs: ASKING_DEADLINE_MS });
-      await finishOperation(ports, client, begun, options);
+      const operation = await client.post("/v1/site/follow", { body, deadlineMs: OTHER_SITE_DEADLINE_MS });
+      await finishOperation(ports, client, operation, options);
     });
 }
 
@@ -82,15 +82,15 @@ function handoverCommand(ports: CliPorts) {
       "continue without logical slots that the other site has not fully copied; those slots are lost",
     )
     .option("--dry-run", "only check that the other site is ready, and show the impact (price)")
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExamples:\n  guacamole site handover --dry-run\n  guacamole site handover")
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { interrupt, leaveSlots } = options;
       const query = { leaveSlots };
-      const checked = await client.get("/v1/site/handover", { query, deadlineMs: ASKING_DEADLINE_MS });
-      const { site, objections, notices, readiness } = checked;
-      const price = checked.price ?? (await readPrice(client, { change: "handover" }));
+      const check = await client.get("/v1/site/handover", { query, deadlineMs: OTHER_SITE_DEADLINE_MS });
+      const { site, objections, notices, readiness } = check;
+      const price = check.price ?? (await readImpact(client, { change: "handover" }));
       const sentences = [
         ...new Set([...price.sentences, ...(readiness === undefined ? [] : [readiness.text]), ...notices]),
       ];
@@ -100,20 +100,20 @@ function handoverCommand(ports: CliPorts) {
             EXIT.refused,
             `The site ${site} cannot take over now: ${objections.join("; ")}.`,
           );
-        const can = readiness?.state === "ready" ? "is ready to" : "can";
-        printResult(ports, options.output, checked, () =>
-          renderLines([`The site ${site} ${can} take over.`, ...sentences]),
+        const verb = readiness?.state === "ready" ? "is ready to" : "can";
+        printResult(ports, options.output, check, () =>
+          renderLines([`The site ${site} ${verb} take over.`, ...sentences]),
         );
         return;
       }
-      const what = `This makes ${site} the primary site. Applications must connect there afterwards.`;
-      await tellPrice(ports, options, what, {
+      const consequence = `This makes ${site} the primary site. Applications must connect there afterwards.`;
+      await showImpact(ports, options, consequence, {
         isLoss: price.isLoss || readiness?.state === "lacking",
         sentences,
       });
       const body = { interrupt, leaveSlots };
-      const begun = await client.post("/v1/site/handover", { body, deadlineMs: HANDOVER_DEADLINE_MS });
-      await finishOperation(ports, client, begun, options);
+      const operation = await client.post("/v1/site/handover", { body, deadlineMs: HANDOVER_DEADLINE_MS });
+      await finishOperation(ports, client, operation, options);
     });
 }
 
@@ -123,7 +123,7 @@ function unlinkCommand(ports: CliPorts) {
     .description(
       "Run this on the primary cluster. The standby cluster receives no more WAL, and keeps its data. It loses all access to this cluster, and cannot be linked again without a new clone. If it comes back with its former primary, it is still told to stop. If it is promoted, both sites accept writes (split brain), and this one warns. 'guacamole confirm unlinked-site' ends both the stop requests and the warning.",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole site unlink")
     .action(async (options) => {
       const client = await openClient(ports, options);

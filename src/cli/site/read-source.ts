@@ -26,8 +26,13 @@ export const passwordFileOption = () =>
  * The keys that are accepted but ignored. guacamole chooses their values itself, but a string that was copied
  * from elsewhere may have them.
  */
-const IGNORED: readonly string[] = ["dbname", "application_name", "target_session_attrs", "connect_timeout"];
-const TAKEN: readonly string[] = ["host", "port", "user", "password", "sslmode", "sslrootcert"];
+const IGNORED_KEYS: readonly string[] = [
+  "dbname",
+  "application_name",
+  "target_session_attrs",
+  "connect_timeout",
+];
+const SUPPORTED_KEYS: readonly string[] = ["host", "port", "user", "password", "sslmode", "sslrootcert"];
 
 /**
  * Reads the source from a connection string, and from the files that it or the options name.
@@ -40,23 +45,27 @@ export async function readSource(
   options: { readonly slot?: string; readonly passwordFile?: string; readonly directory?: string },
 ): Promise<SourceBody> {
   const parsed = /^postgres(ql)?:\/\//.test(conninfo) ? parseUri(conninfo) : parsePairs(conninfo);
-  if (!parsed.ok) throw usage(parsed.error);
+  if (!parsed.ok) throw usageError(parsed.error);
   const fields = parsed.value;
-  const unknown = [...fields.keys()].find((key) => !TAKEN.includes(key) && !IGNORED.includes(key));
-  if (unknown !== undefined) throw usage(`has '${unknown}', but may only have: ${TAKEN.join(", ")}`);
-  const names = (fields.get("host") ?? "").split(",");
+  const unknownKey = [...fields.keys()].find(
+    (key) => !SUPPORTED_KEYS.includes(key) && !IGNORED_KEYS.includes(key),
+  );
+  if (unknownKey !== undefined)
+    throw usageError(`has '${unknownKey}', but may only have: ${SUPPORTED_KEYS.join(", ")}`);
+  const hostNames = (fields.get("host") ?? "").split(",");
   const ports = (fields.get("port") ?? "").split(",");
-  if (names.includes("")) throw usage("lacks a host");
-  if (ports.length > 1 && ports.length !== names.length) throw usage("needs one port, or one for each host");
+  if (hostNames.includes("")) throw usageError("lacks a host");
+  if (ports.length > 1 && ports.length !== hostNames.length)
+    throw usageError("needs one port, or one for each host");
   if (fields.has("password") && options.passwordFile !== undefined)
-    throw usage("has a password, but --password-file is given too");
+    throw usageError("has a password, but --password-file is given too");
   const password =
     options.passwordFile === undefined
       ? fields.get("password")
       : plainValue(await readText(options.passwordFile));
   const [user, tls, caFile] = ["user", "sslmode", "sslrootcert"].map((key) => fields.get(key));
   return {
-    hosts: names.map(
+    hosts: hostNames.map(
       (name, at) => `${name.includes(":") ? `[${name}]` : name}:${(ports[at] ?? ports[0]) || 5432}`,
     ),
     ...(user === undefined ? {} : { user }),
@@ -73,10 +82,10 @@ export async function readSource(
   };
 }
 
-function usage(flaw: string): CliError {
+function usageError(problem: string): CliError {
   return new CliError(
     EXIT.usage,
-    `The source's connection string ${flaw}.`,
+    `The source's connection string ${problem}.`,
     'It looks like "host=10.1.0.1,10.1.0.2 user=replicator sslmode=require".',
   );
 }
@@ -90,10 +99,12 @@ function parsePairs(text: string): Fields {
 
 /** Parses a `postgresql://` URI by hand, because `URL` does not accept a list of hosts. */
 function parseUri(text: string): Fields {
-  const [, user, password, places = "", query = ""] =
+  const [, user, password, hostList = "", query = ""] =
     /^\w+:\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^/?]*)(?:\/[^?]*)?(?:\?(.*))?$/.exec(text) ?? [];
-  const hosts = places.split(",").map((place) => /^(?:\[(.*)\]|([^:]*))(?::(.*))?$/.exec(place) ?? []);
-  const given = [
+  const hosts = hostList
+    .split(",")
+    .map((hostAndPort) => /^(?:\[(.*)\]|([^:]*))(?::(.*))?$/.exec(hostAndPort) ?? []);
+  const pairs = [
     ["host", hosts.map(([, bracketed, name]) => bracketed ?? name).join()],
     ["port", hosts.map(([, , , port = "5432"]) => port).join()],
     ["user", user],
@@ -103,7 +114,7 @@ function parseUri(text: string): Fields {
   try {
     return ok(
       new Map(
-        given.flatMap(([key, value]) => (key && value ? [[key, decodeURIComponent(value)] as const] : [])),
+        pairs.flatMap(([key, value]) => (key && value ? [[key, decodeURIComponent(value)] as const] : [])),
       ),
     );
   } catch {

@@ -7,7 +7,7 @@ import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { linkCommands } from "./link-commands.ts";
 import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "./read-source.ts";
 
@@ -69,7 +69,7 @@ function promoteCommand(ports: CliPorts) {
     )
     .option("--dry-run", "only show the possible data loss");
   return withWait(command)
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole site promote --dry-run\n  guacamole site promote\n  guacamole site promote --accept-loss",
@@ -83,23 +83,23 @@ function promoteCommand(ports: CliPorts) {
         if (options.dryRun === true) return printResult(ports, options.output, plan, renderPlan);
         ports.terminal.err(renderPlan(plan));
         if (plan.token === null) await warnFirst(ports, options, "This ends replication to this site.");
-        else acceptLoss = await confirmed(ports, plan, (await client.get("/v1/cluster")).name);
+        else acceptLoss = await confirmLoss(ports, plan, (await client.get("/v1/cluster")).name);
       }
-      const begun = await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs });
-      await finishOperation(ports, client, begun, options);
+      const operation = await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs });
+      await finishOperation(ports, client, operation, options);
     });
 }
 
 function renderPlan({ findings, wouldLose, position }: PromotionDocument): string {
-  const safe = `This site has all the WAL that the source is known to have written. If the source may have been started again since, compare pg_controldata on its servers: the state must be "shut down" (on a standby "shut down in recovery"), and no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
-  return renderLines([...findings, wouldLose === null ? safe : `This would be lost: ${wouldLose}.`]);
+  const losslessText = `This site has all the WAL that the source is known to have written. If the source may have been started again since, compare pg_controldata on its servers: the state must be "shut down" (on a standby "shut down in recovery"), and no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
+  return renderLines([...findings, wouldLose === null ? losslessText : `This would be lost: ${wouldLose}.`]);
 }
 
 /**
  * Asks the user to accept the data loss, and returns the token that accepts it.
  * @throws {CliError} unless the user types the cluster's name on a terminal.
  */
-async function confirmed(
+async function confirmLoss(
   ports: CliPorts,
   { token, expiresAt }: PromotionDocument,
   name: string,
@@ -128,7 +128,7 @@ function setCommand(ports: CliPorts) {
       "--anew",
       "follow the source even if its history has diverged: every member's data is replaced by a new clone",
     )
-    .option(...YES)
+    .option(...YES_OPTION)
     .addHelpText(
       "after",
       '\nExamples:\n  guacamole site set "host=10.1.0.1,10.1.0.4" --password-file source.password\n  guacamole site set --anew',

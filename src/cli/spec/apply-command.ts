@@ -1,11 +1,11 @@
 import { awaitDeclared, type DeclaredDocument } from "../client/await-declared.ts";
-import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
 import { EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
-import { numberFromOne } from "../client/typed-values.ts";
-import { YES } from "../client/warn-first.ts";
-import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-commands.ts";
+import { positiveInteger } from "../client/typed-values.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
+import { awaitParametersInEffect, RESTART_OPTION, warnOfRestart } from "../parameters/config-commands.ts";
 import { warnOfLosses } from "./edit-command.ts";
 import { readSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
@@ -25,10 +25,10 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
       "--keep-archive",
       "keep archive_command and the other archiving parameters, unless the file sets them",
     )
-    .option(...RESTART)
-    .option(...YES)
-    .option("--if-generation <number>", "only if the spec still has this version", numberFromOne)
-    .option(...REASON)
+    .option(...RESTART_OPTION)
+    .option(...YES_OPTION)
+    .option("--if-generation <number>", "only if the spec still has this version", positiveInteger)
+    .option(...REASON_OPTION)
     .addHelpText(
       "after",
       `
@@ -41,19 +41,19 @@ Examples:
       const file = await readSpecFile(options.file);
       const client = await openClient(ports, options);
       const spec = await specFor(ports, client, file);
-      const isDry = options.dryRun === true;
+      const isDryRun = options.dryRun === true;
       const put = (dryRun: true | undefined) => sendSpec(client, spec, { ...options, dryRun });
-      if (!isDry) await warnOfLosses(ports, options, () => put(true));
-      const restarts = options.restart === true && !isDry;
-      if (restarts) await warnOfRestart(ports, options);
+      if (!isDryRun) await warnOfLosses(ports, options, () => put(true));
+      const shouldRestart = options.restart === true && !isDryRun;
+      if (shouldRestart) await warnOfRestart(ports, options);
       const applied = await put(options.dryRun);
       printResult(ports, options.output, applied, renderApplied);
-      if (restarts) {
-        await settleParameters(ports, client, options, null);
+      if (shouldRestart) {
+        await awaitParametersInEffect(ports, client, options, null);
         // Declared extensions may have been waiting for the restart to load their libraries.
-        await awaitDeclared(ports, "database", () => leastApplied(client));
+        await awaitDeclared(ports, "database", () => overallDatabaseState(client));
       }
-      if (isDry && applied.changes.length > 0) finish(EXIT.differs);
+      if (isDryRun && applied.changes.length > 0) finish(EXIT.differs);
     });
 }
 
@@ -61,11 +61,11 @@ Examples:
  * Returns the state of the first declared database that is neither in effect nor reported as drift, or
  * `in-force` if no such database exists.
  */
-async function leastApplied(client: Client): Promise<DeclaredDocument> {
+async function overallDatabaseState(client: Client): Promise<DeclaredDocument> {
   const { databases } = await client.get("/v1/access/databases");
-  const open = databases.find(({ state }) => state !== "in-force" && state !== "drift");
+  const unapplied = databases.find(({ state }) => state !== "in-force" && state !== "drift");
   return {
-    state: open?.state ?? "in-force",
-    reason: open ? `${open.name}: ${open.reason ?? open.state}` : null,
+    state: unapplied?.state ?? "in-force",
+    reason: unapplied ? `${unapplied.name}: ${unapplied.reason ?? unapplied.state}` : null,
   };
 }

@@ -2,7 +2,7 @@
  * Converts the values of a spec file to the types that the schema expects at their paths. This is needed
  * because templates put numbers in quotes, and because people who know SQL write keywords in capitals.
  */
-import { isRecord, mapValues, own } from "../../base/records.ts";
+import { isRecord, mapValues, ownProperty } from "../../base/records.ts";
 import { EMPTY } from "./read-spec.ts";
 
 /** The part of JSON Schema that determines which values are valid. */
@@ -40,54 +40,56 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
  * null.
  * @param onEmpty is called for each empty value at a path where null removes something.
  */
-export function asMeant(
-  whole: unknown,
+export function coerceToSchema(
+  content: unknown,
   schema: object,
   read: ReadReference,
   onEmpty?: (path: Path) => void,
 ): unknown {
-  const meant = (value: unknown, options: readonly Schema[], path: Path): unknown => {
-    const inside = (each: unknown, key: string, pick: (option: Schema) => Schema | undefined) =>
-      meant(each, options.map(pick).flatMap(optionsOf), [...path, key]);
+  const coerce = (value: unknown, alternatives: readonly Schema[], path: Path): unknown => {
+    const coerceChild = (each: unknown, key: string, pick: (option: Schema) => Schema | undefined) =>
+      coerce(each, alternatives.map(pick).flatMap(alternativesOf), [...path, key]);
     if (value === EMPTY) {
-      if (options.some(({ type }) => type === "null")) onEmpty?.(path);
+      if (alternatives.some(({ type }) => type === "null")) onEmpty?.(path);
       return null;
     }
-    if (Array.isArray(value)) return value.map((each, at) => inside(each, String(at), ({ items }) => items));
-    if (!isRecord(value)) return meantScalar(value, options);
+    if (Array.isArray(value))
+      return value.map((each, at) => coerceChild(each, String(at), ({ items }) => items));
+    if (!isRecord(value)) return coerceScalar(value, alternatives);
     const { file, ...rest } = value;
     const isReference = typeof file === "string" && Object.keys(rest).length === 0;
-    if (isReference && options.some(isFreeText) && !options.some(({ type }) => type === "object"))
+    if (isReference && alternatives.some(isFreeText) && !alternatives.some(({ type }) => type === "object"))
       return read(file, path);
     return mapValues(value, (each, key) =>
-      inside(
+      coerceChild(
         each,
         key,
-        (option) => own(option.properties, key) ?? Object.values(option.patternProperties ?? {})[0],
+        (option) => ownProperty(option.properties, key) ?? Object.values(option.patternProperties ?? {})[0],
       ),
     );
   };
-  return meant(whole, optionsOf(schema), []);
+  return coerce(content, alternativesOf(schema), []);
 }
 
-function meantScalar(value: unknown, options: readonly Schema[]): unknown {
-  const takes = (...types: readonly string[]) => options.some(({ type = "" }) => types.includes(type));
-  const takesNumbers = takes("number", "integer");
-  if (typeof value === "number" && !takesNumbers && takes("string")) return String(value);
-  if (typeof value !== "string" || options.some(isFreeText)) return value;
-  const words = options.flatMap((option) => option.enum ?? [option.const]);
-  if (words.includes(value)) return value;
+function coerceScalar(value: unknown, alternatives: readonly Schema[]): unknown {
+  const acceptsType = (...types: readonly string[]) =>
+    alternatives.some(({ type = "" }) => types.includes(type));
+  const acceptsNumbers = acceptsType("number", "integer");
+  if (typeof value === "number" && !acceptsNumbers && acceptsType("string")) return String(value);
+  if (typeof value !== "string" || alternatives.some(isFreeText)) return value;
+  const keywords = alternatives.flatMap((option) => option.enum ?? [option.const]);
+  if (keywords.includes(value)) return value;
   const lower = value.trim().toLowerCase();
-  const word = words.find((each) => typeof each === "string" && each.toLowerCase() === lower);
-  if (word !== undefined) return word;
-  if (takesNumbers && NUMBER.test(lower)) return Number(lower);
-  return takes("boolean") ? (own(BOOLEANS, lower) ?? value) : value;
+  const keyword = keywords.find((each) => typeof each === "string" && each.toLowerCase() === lower);
+  if (keyword !== undefined) return keyword;
+  if (acceptsNumbers && NUMBER.test(lower)) return Number(lower);
+  return acceptsType("boolean") ? (ownProperty(BOOLEANS, lower) ?? value) : value;
 }
 
 /** Returns the alternatives of a schema, with nested `anyOf` flattened. */
-function optionsOf(schema: Schema | undefined): readonly Schema[] {
+function alternativesOf(schema: Schema | undefined): readonly Schema[] {
   if (schema === undefined) return [];
-  return schema.anyOf === undefined ? [schema] : schema.anyOf.flatMap(optionsOf);
+  return schema.anyOf === undefined ? [schema] : schema.anyOf.flatMap(alternativesOf);
 }
 
 /**

@@ -2,7 +2,7 @@ import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
-import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
@@ -12,54 +12,56 @@ import { renderApplied } from "./render-spec.ts";
 import { sendSpec, specFor } from "./send-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
-const PATH = "/v1/spec";
+const SPEC_PATH = "/v1/spec";
 
-const DROPPED = /^declared\.databases\.(.+)\.isAbsent$/;
+const DATABASE_DROP_PATH = /^declared\.databases\.(.+)\.isAbsent$/;
 
 /**
  * Warns at an interactive terminal if a spec would drop databases, or disconnect clients of the poolers.
- * @param foresee returns the changes that the spec would make, without applying them.
+ * @param preview returns the changes that the spec would make, without applying them.
  */
 export async function warnOfLosses(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
-  foresee: () => Promise<{
+  preview: () => Promise<{
     readonly changes: readonly SpecChangeDocument[];
     readonly notices?: readonly string[];
   }>,
 ): Promise<void> {
   if (options.yes === true || !ports.terminal.isInteractive) return;
-  const { changes, notices = [] } = await foresee();
-  const dropped = changes.flatMap(({ path, after }) =>
-    after === true ? (DROPPED.exec(path)?.[1] ?? []) : [],
+  const { changes, notices = [] } = await preview();
+  const droppedDatabases = changes.flatMap(({ path, after }) =>
+    after === true ? (DATABASE_DROP_PATH.exec(path)?.[1] ?? []) : [],
   );
   const losses = [
-    ...(dropped.length === 0 ? [] : [`This drops databases with everything in them: ${dropped.join(", ")}.`]),
+    ...(droppedDatabases.length === 0
+      ? []
+      : [`This drops databases with everything in them: ${droppedDatabases.join(", ")}.`]),
     ...notices.filter(isModeNotice),
   ];
   if (losses.length > 0)
-    await (dropped.length > 0 ? askFirst : warnFirst)(ports, options, renderLines(losses).trimEnd());
+    await (droppedDatabases.length > 0 ? askFirst : warnFirst)(ports, options, renderLines(losses).trimEnd());
 }
 
 /**
- * Creates the command `guacamole spec edit`, or `guacamole config edit` if `only` limits it to PostgreSQL's
+ * Creates the command `guacamole spec edit`, or `guacamole config edit` if `onlySections` limits it to PostgreSQL's
  * parameters.
  */
-export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[]) {
-  const what = only === undefined ? "all settings" : "PostgreSQL's parameters";
-  const command = only === undefined ? "spec" : "config";
+export function editCommand(ports: CliPorts, onlySections?: readonly (keyof SpecBody)[]) {
+  const what = onlySections === undefined ? "all settings" : "PostgreSQL's parameters";
+  const command = onlySections === undefined ? "spec" : "config";
   return clientCommand("edit")
     .summary(`edit ${what} in an editor`)
     .description(
       `Opens ${what} as YAML in $VISUAL or $EDITOR, and applies the result atomically. It is refused if somebody else changed the settings meanwhile. If a value is refused, you can edit the file again.`,
     )
-    .option(...REASON)
+    .option(...REASON_OPTION)
     .addHelpText("after", `\nExample:\n  EDITOR=nano guacamole ${command} edit --reason "INC-4711"`)
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const present = await client.get(PATH);
-      const text = renderSpecFile(present.spec, only);
-      const applied = await editUntilTaken(ports, text, async (edited) => {
+      const present = await client.get(SPEC_PATH);
+      const text = renderSpecFile(present.spec, onlySections);
+      const applied = await editUntilAccepted(ports, text, async (edited) => {
         const spec = await specFor(ports, client, parseSpecFile(edited, "what was edited"));
         const put = (dryRun?: true) =>
           sendSpec(client, spec, { dryRun, ifGeneration: present.generation, reason: options.reason });
@@ -75,23 +77,23 @@ export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[])
  * Opens the text in the editor and applies the result. If the result is refused, the user may edit it again.
  * Returns null if the text was not changed.
  */
-async function editUntilTaken(
+async function editUntilAccepted(
   ports: CliPorts,
-  before: string,
-  take: (edited: string) => Promise<SpecAppliedDocument>,
+  originalText: string,
+  applyEdited: (edited: string) => Promise<SpecAppliedDocument>,
 ): Promise<SpecAppliedDocument | null> {
-  let text = before;
+  let text = originalText;
   for (;;) {
     const edited = await ports.edit(text);
     if (edited === null) throw new CliError(EXIT.failed, "the editor failed; nothing was changed");
-    if (edited === before) return null;
+    if (edited === originalText) return null;
     text = edited;
     try {
-      return await take(text);
+      return await applyEdited(text);
     } catch (error) {
-      const isWrong =
+      const isCorrectable =
         error instanceof CliError && [EXIT.usage, EXIT.refused].some((code) => code === error.exitCode);
-      if (!isWrong) throw error;
+      if (!isCorrectable) throw error;
       ports.terminal.err(`guacamole: ${error.message}\n`);
       const answer = await ports.readLine("Edit it again? [Y/n] ");
       if (answer === null || /^n/i.test(answer.trim())) throw error;

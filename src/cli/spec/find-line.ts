@@ -13,15 +13,19 @@ import type { Path } from "./as-meant.ts";
 export function pathOfField(spec: unknown, field: string): Path {
   // In errors, rules are numbered from 1, as `guacamole hba show` lists them.
   const [, list, position] = /^(?:access\.)?(rules|identMaps)\.(\d+)$/.exec(field) ?? [];
-  return list === undefined ? beginningOf(spec, field) : ["access", list, String(Number(position) - 1)];
+  return list === undefined
+    ? longestExistingPath(spec, field)
+    : ["access", list, String(Number(position) - 1)];
 }
 
-function beginningOf(spec: unknown, field: string): Path {
+function longestExistingPath(spec: unknown, field: string): Path {
   // A key may itself contain dots, so the longest matching key is taken.
   const [next] = entriesOf(spec)
     .filter(([key]) => `${field}.`.startsWith(`${key}.`))
     .sort(([a], [b]) => b.length - a.length);
-  return next === undefined ? [] : [next[0], ...beginningOf(next[1], field.slice(next[0].length + 1))];
+  return next === undefined
+    ? []
+    : [next[0], ...longestExistingPath(next[1], field.slice(next[0].length + 1))];
 }
 
 /**
@@ -29,16 +33,16 @@ function beginningOf(spec: unknown, field: string): Path {
  * message mentions, and for its value. The message must mention at least the path's last key or its value.
  * Several paths are returned if they have the same best score.
  */
-export function pathsNamedIn(spec: unknown, sentence: string): readonly Path[] {
+export function pathsMentionedIn(spec: unknown, errorMessage: string): readonly Path[] {
   let best: { score: number; paths: Path[] } = { score: 0, paths: [] };
-  const visit = (value: unknown, path: Path, above: number) => {
+  const visit = (value: unknown, path: Path, parentScore: number) => {
     for (const [key, each] of entriesOf(value)) {
-      const ofKey = Array.isArray(value) ? 0 : weight(sentence, key);
-      const own = ofKey + (typeof each === "string" ? weight(sentence, each) : 0);
-      const [score, here] = [above + own, [...path, key]];
-      if (own > 0 && score > best.score) best = { score, paths: [] };
-      if (own > 0 && score === best.score) best.paths.push(here);
-      visit(each, here, above + ofKey);
+      const keyScore = Array.isArray(value) ? 0 : mentionScore(errorMessage, key);
+      const entryScore = keyScore + (typeof each === "string" ? mentionScore(errorMessage, each) : 0);
+      const [score, entryPath] = [parentScore + entryScore, [...path, key]];
+      if (entryScore > 0 && score > best.score) best = { score, paths: [] };
+      if (entryScore > 0 && score === best.score) best.paths.push(entryPath);
+      visit(each, entryPath, parentScore + keyScore);
     }
   };
   visit(spec, [], 0);
@@ -50,11 +54,11 @@ export function pathsNamedIn(spec: unknown, sentence: string): readonly Path[] {
  * lowercase word may belong to the message's own wording, so without quotes it scores only before a colon or
  * as part of a dotted path.
  */
-function weight(sentence: string, word: string): number {
-  if (word === "" || !sentence.includes(word)) return 0;
-  if (sentence.includes(`'${word}'`) || sentence.includes(`"${word}"`)) return 2;
-  const after = /^([a-z]+|\d+)$/.test(word) ? String.raw`(?=:|\.\w)` : String.raw`(?![\w-])`;
-  return new RegExp(String.raw`(?<![\w-])${RegExp.escape(word)}${after}`).test(sentence) ? 1 : 0;
+function mentionScore(errorMessage: string, word: string): number {
+  if (word === "" || !errorMessage.includes(word)) return 0;
+  if (errorMessage.includes(`'${word}'`) || errorMessage.includes(`"${word}"`)) return 2;
+  const lookahead = /^([a-z]+|\d+)$/.test(word) ? String.raw`(?=:|\.\w)` : String.raw`(?![\w-])`;
+  return new RegExp(String.raw`(?<![\w-])${RegExp.escape(word)}${lookahead}`).test(errorMessage) ? 1 : 0;
 }
 
 function entriesOf(value: unknown): (readonly [string, unknown])[] {

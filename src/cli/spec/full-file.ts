@@ -29,12 +29,12 @@ const NAME_LENGTH_MAX = 150;
  */
 export function fullFileOf({ name, spec, initialize, link, source, notices }: FullSpecDocument): FullFile {
   const secrets = new SecretFiles();
-  const { access, declared, ...own } = secrets.inPlaceOfMasks(spec, []) as Record<string, unknown>;
-  const common = { ...(initialize && { initialize }), access, declared };
+  const { access, declared, ...siteSections } = secrets.replaceMasks(spec, []) as Record<string, unknown>;
+  const sharedSections = { ...(initialize && { initialize }), access, declared };
   const content =
     link === null
-      ? { ...common, ...own, ...(source && { follow: followedServer(source, secrets) }) }
-      : { ...common, sites: sitesOf(name, own, link, secrets) };
+      ? { ...sharedSections, ...siteSections, ...(source && { follow: followBlockOf(source, secrets) }) }
+      : { ...sharedSections, sites: sitesOf(name, siteSections, link, secrets) };
   const notes = [
     ...(link === null
       ? []
@@ -49,42 +49,42 @@ export function fullFileOf({ name, spec, initialize, link, source, notices }: Fu
       : []),
     ...notices,
   ];
-  const head = [
+  const headerLines = [
     "All that builds this cluster again: name it in [cluster] spec-file, or run 'guacamole init --file FILE'.",
     "It has neither the data, nor tokens, nor what is in the hosts' guacamole.toml.",
     ...notes,
     ...secrets.describe(),
   ];
-  return { content, head };
+  return { content, head: headerLines };
 }
 
 /** Renders the exported file as YAML with comments. */
-export function renderFullFile({ content, head }: FullFile): string {
-  const ordered = Object.keys(COMMENTS).flatMap((key) =>
+export function renderFullFile({ content, head: headerLines }: FullFile): string {
+  const orderedEntries = Object.keys(COMMENTS).flatMap((key) =>
     content[key] === undefined ? [] : [[key, content[key]]],
   );
-  const comment = head.map((line) => ` ${withoutControls(line)}`).join("\n");
-  return renderCommented(Object.fromEntries(ordered), comment, COMMENTS);
+  const comment = headerLines.map((line) => ` ${withoutControls(line)}`).join("\n");
+  return renderCommented(Object.fromEntries(orderedEntries), comment, COMMENTS);
 }
 
 function sitesOf(
   name: string,
-  own: object,
+  siteSections: object,
   { other, isFollowing, hosts }: NonNullable<FullSpecDocument["link"]>,
   secrets: SecretFiles,
 ) {
   const secret = secrets.add(["link"], "the same on both sites; 'openssl rand -hex 32' makes one");
   return isFollowing
-    ? { [other]: {}, [name]: { ...own, follow: { site: other, hosts, secret } } }
-    : { [name]: own, [other]: { follow: { site: name, hosts, secret } } };
+    ? { [other]: {}, [name]: { ...siteSections, follow: { site: other, hosts, secret } } }
+    : { [name]: siteSections, [other]: { follow: { site: name, hosts, secret } } };
 }
 
-function followedServer(source: NonNullable<FullSpecDocument["source"]>, secrets: SecretFiles) {
+function followBlockOf(source: NonNullable<FullSpecDocument["source"]>, secrets: SecretFiles) {
   const { hosts, user, tls, password, hasCaCertificate, slot } = source;
-  const places = hosts.map((each) => /^\[?(.*?)\]?:(\d+)$/.exec(each) ?? [each, each, "5432"]);
+  const addresses = hosts.map((each) => /^\[?(.*?)\]?:(\d+)$/.exec(each) ?? [each, each, "5432"]);
   const pairs = [
-    `host=${places.map(([, host]) => host).join()}`,
-    `port=${places.map(([, , port]) => port).join()}`,
+    `host=${addresses.map(([, host]) => host).join()}`,
+    `port=${addresses.map(([, , port]) => port).join()}`,
     `user=${quoteConninfoValue(user)}`,
     `sslmode=${tls}`,
     ...(hasCaCertificate ? [`sslrootcert=${CA_FILE}`] : []),
@@ -101,12 +101,11 @@ function followedServer(source: NonNullable<FullSpecDocument["source"]>, secrets
 /** Collects the files with secrets that the user of the export has to provide. */
 class SecretFiles {
   /** Maps each file's path to a description of the secret that belongs in it. */
-  readonly #meanings = new Map<string, string>();
+  readonly #descriptions = new Map<string, string>();
 
-  inPlaceOfMasks(value: unknown, path: readonly string[]): unknown {
-    if (Array.isArray(value))
-      return value.map((each, at) => this.inPlaceOfMasks(each, [...path, `${at + 1}`]));
-    if (isRecord(value)) return mapValues(value, (each, key) => this.inPlaceOfMasks(each, [...path, key]));
+  replaceMasks(value: unknown, path: readonly string[]): unknown {
+    if (Array.isArray(value)) return value.map((each, at) => this.replaceMasks(each, [...path, `${at + 1}`]));
+    if (isRecord(value)) return mapValues(value, (each, key) => this.replaceMasks(each, [...path, key]));
     if (typeof value !== "string" || (value !== MASK && !hasMask(value))) return value;
     return this.add(path.slice(1), `${value === MASK ? "" : "the whole value of "}${path.join(".")}`);
   }
@@ -115,18 +114,18 @@ class SecretFiles {
    * Registers a file for the secret at `path`, and returns the reference to it. A role's name may contain any
    * character, so two paths may give the same file name. The later file then gets a suffix.
    */
-  add(path: readonly string[], meaning: string): { readonly file: string } {
+  add(path: readonly string[], description: string): { readonly file: string } {
     const name = `secrets/${path
       .join(".")
       .replace(/[^\w.-]/g, "_")
       .slice(0, NAME_LENGTH_MAX)}`;
-    const file = this.#meanings.has(name) ? `${name}~${this.#meanings.size}` : name;
-    this.#meanings.set(file, meaning);
+    const file = this.#descriptions.has(name) ? `${name}~${this.#descriptions.size}` : name;
+    this.#descriptions.set(file, description);
     return { file };
   }
 
   describe(): readonly string[] {
-    const lines = [...this.#meanings].map(([file, meaning]) => `  ${file}: ${meaning}`);
+    const lines = [...this.#descriptions].map(([file, description]) => `  ${file}: ${description}`);
     return lines.length === 0
       ? []
       : ["Secrets are not exported. Provide these files, beside this one:", ...lines];

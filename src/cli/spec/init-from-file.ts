@@ -16,19 +16,19 @@ import type { SiteSpec } from "./spec-of-site.ts";
  * The first spec may introduce custom parameters, as with `[cluster] spec-file`. The file may be a full
  * export, which contains the custom parameters of its cluster.
  */
-const AS_FIRST = { declare: true } as const;
+const FIRST_SPEC_OPTIONS = { declare: true } as const;
 
 /**
  * Applies the file's settings, and then initializes the cluster's data or starts to replicate it from a
  * source.
- * @param given the options of the command line, which override the file's `initialize` block.
+ * @param commandLineOptions the options of the command line, which override the file's `initialize` block.
  * @throws {CliError}
  */
 export async function initFromFile(
   ports: CliPorts,
   client: Client,
   file: SpecFile,
-  given: SiteSpec["initialize"],
+  commandLineOptions: SiteSpec["initialize"],
 ): Promise<SpecAppliedDocument> {
   const spec = await specFor(ports, client, file);
   const { follow } = spec;
@@ -41,30 +41,32 @@ export async function initFromFile(
   const source = await follow?.readSource();
   // An initialized cluster keeps its settings: the spec is not sent, and the member refuses the request
   // below.
-  const applied = (await client.get("/v1/cluster")).isInitialized ? null : await sendEarly(client, spec);
-  const options = { ...spec.initialize, ...given };
-  const begun =
+  const applied = (await client.get("/v1/cluster")).isInitialized
+    ? null
+    : await sendBeforeInitialization(client, spec);
+  const options = { ...spec.initialize, ...commandLineOptions };
+  const operation =
     source === undefined
       ? await client.post("/v1/cluster/initialize", { body: checkedByServer(options) })
       : await client.post("/v1/site/source", {
           body: { source, head: options.primary },
           deadlineMs: SURVEY_DEADLINE_MS,
         });
-  await followOperation(ports, client, begun);
-  return applied ?? sendSpec(client, spec, AS_FIRST);
+  await followOperation(ports, client, operation);
+  return applied ?? sendSpec(client, spec, FIRST_SPEC_OPTIONS);
 }
 
 /**
  * Sends the spec before the cluster has data. Returns null if the member's release is older than 0.5.0,
  * because such a member accepts a spec only with a running PostgreSQL.
  */
-async function sendEarly(client: Client, spec: SiteSpec): Promise<SpecAppliedDocument | null> {
+async function sendBeforeInitialization(client: Client, spec: SiteSpec): Promise<SpecAppliedDocument | null> {
   if (Object.keys(spec.sections).length === 0) {
     const { generation } = await client.get("/v1/spec");
     return { generation, isDryRun: false, changes: [], notices: [], tried: [] };
   }
   try {
-    return await sendSpec(client, spec, AS_FIRST);
+    return await sendSpec(client, spec, FIRST_SPEC_OPTIONS);
   } catch (error) {
     if (error instanceof CliError && error.problem?.code === "not-initialized") return null;
     throw error;

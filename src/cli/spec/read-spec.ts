@@ -15,8 +15,8 @@ import {
   Scalar,
 } from "yaml";
 import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
-import { DEPTH_MAX, TOO_DEEP } from "../../base/nesting.ts";
-import { hiddenCharacter } from "../../base/plain-text.ts";
+import { NESTING_DEPTH_MAX, TOO_DEEP_MESSAGE } from "../../base/nesting.ts";
+import { describeHiddenCharacter } from "../../base/plain-text.ts";
 import { isRecord } from "../../base/records.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
@@ -36,7 +36,7 @@ export interface SpecFile {
   readonly directory: string;
   /**
    * The parsed sections. A number that JavaScript would print differently from how it is written stays a
-   * string. `asMeant` later gives each value its type.
+   * string. `coerceToSchema` later gives each value its type.
    */
   readonly content: SpecSections;
   /**
@@ -59,13 +59,13 @@ export function parseSpecFile(text: string, name: string, directory = "."): Spec
   try {
     return { name, directory, ...new SpecReader(text).read() };
   } catch (error) {
-    if (error instanceof SpecFault) throw new CliError(EXIT.usage, `${name}${error.message}`, error.hint);
+    if (error instanceof SpecFileError) throw new CliError(EXIT.usage, `${name}${error.message}`, error.hint);
     throw error;
   }
 }
 
 /** An error in a spec file. Its message is appended to the file's name. */
-class SpecFault extends Error {
+class SpecFileError extends Error {
   readonly hint: string | null;
 
   constructor(message: string, hint: string | null = null) {
@@ -74,11 +74,11 @@ class SpecFault extends Error {
   }
 }
 
-function tooDeep(at: string): SpecFault {
-  return new SpecFault(`${at} this ${TOO_DEEP}`, "Check for a bracket that is not closed.");
+function tooDeepError(position: string): SpecFileError {
+  return new SpecFileError(`${position} this ${TOO_DEEP_MESSAGE}`, "Check for a bracket that is not closed.");
 }
 
-function place(lines: LineCounter, offset: number): string {
+function formatPosition(lines: LineCounter, offset: number): string {
   const { line, col } = lines.linePos(offset);
   return `: line ${line}, column ${col}:`;
 }
@@ -95,12 +95,12 @@ function requireShallow(text: string): void {
     // `parser.next` is a generator, which does its work only while its results are consumed.
     Array.from(parser.next(lexeme));
     // Besides the open lists and maps, the parser's stack holds the document and a scalar.
-    if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(place(lines, parser.offset));
+    if (parser.stack.length > NESTING_DEPTH_MAX + 2) throw tooDeepError(formatPosition(lines, parser.offset));
   }
 }
 
 /** A parsed value, with the size and nesting depth that it has when all aliases are expanded. */
-interface Read {
+interface ParsedValue {
   readonly value: unknown;
   readonly size: number;
   readonly depth: number;
@@ -109,108 +109,118 @@ interface Read {
 class SpecReader {
   readonly #text: string;
   readonly #lines = new LineCounter();
-  readonly #hasHidden: boolean;
+  readonly #hasInvisibleCharacters: boolean;
   /** Maps each anchor's name to the value of its latest definition. */
-  readonly #anchors = new Map<string, Read>();
+  readonly #anchors = new Map<string, ParsedValue>();
 
   constructor(text: string) {
     this.#text = text;
-    this.#hasHidden = hiddenCharacter(text) !== null;
+    this.#hasInvisibleCharacters = describeHiddenCharacter(text) !== null;
   }
 
   read(): Pick<SpecFile, "content" | "find"> {
     requireShallow(this.#text);
     // `#readMap` detects duplicate keys, because the parser's own check takes quadratic time.
     const documents = parseAllDocuments(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
-    const [first] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
+    const [firstError] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
     // Only the first line of the parser's message is shown. The other lines quote the file, which may contain
     // passwords.
-    if (first !== undefined)
-      throw new SpecFault(`: ${first.message.replace(/:?\n.*/s, "")}`, this.#hiddenNear(first.pos[0]));
-    const [root, second] = documents.map(({ contents }) => contents).filter((each) => !isEmpty(each));
-    if (second !== undefined)
-      throw new SpecFault(`${this.#at(second)} a second document begins`, "Remove the '---' before it.");
+    if (firstError !== undefined)
+      throw new SpecFileError(
+        `: ${firstError.message.replace(/:?\n.*/s, "")}`,
+        this.#invisibleCharacterHint(firstError.pos[0]),
+      );
+    const [root, secondDocument] = documents.map(({ contents }) => contents).filter((each) => !isEmpty(each));
+    if (secondDocument !== undefined)
+      throw new SpecFileError(
+        `${this.#positionOf(secondDocument)} a second document begins`,
+        "Remove the '---' before it.",
+      );
     if (!isMap(root))
-      throw new SpecFault(
+      throw new SpecFileError(
         " is not a spec: it has no sections",
         "'guacamole spec export' writes a valid one.",
       );
     // As in Docker Compose files, a top-level key that starts with `x-` only holds anchors.
-    const written = Object.entries(this.#readNode(root).value as SpecSections);
-    const content = Object.fromEntries(written.filter(([key]) => !key.startsWith("x-")));
+    const topLevelEntries = Object.entries(this.#readNode(root).value as SpecSections);
+    const content = Object.fromEntries(topLevelEntries.filter(([key]) => !key.startsWith("x-")));
     return { content, find: (path) => this.#find(root, root, path) };
   }
 
-  #find(named: Node, part: Node | null, path: readonly string[]): ReturnType<SpecFile["find"]> {
+  #find(lastMatch: Node, part: Node | null, path: readonly string[]): ReturnType<SpecFile["find"]> {
     const [first, ...rest] = path;
     const pairs = isMap(part) ? (part.items as readonly YamlPair[]) : [];
-    const pair = pairs.find(({ key }) => this.#nameIn(key) === first);
+    const pair = pairs.find(({ key }) => this.#keyNameOf(key) === first);
     if (pair?.key != null) return this.#find(pair.key, pair.value, rest);
     const item = isSeq(part) ? (part.items[Number(first)] as Node | undefined) : undefined;
     if (item !== undefined) return this.#find(item, item, rest);
-    return { line: this.#lines.linePos(named.range?.[0] ?? 0).line, lacking: path.length };
+    return { line: this.#lines.linePos(lastMatch.range?.[0] ?? 0).line, lacking: path.length };
   }
 
-  #readNode(part: Node | null): Read {
+  #readNode(part: Node | null): ParsedValue {
     if (part === null) return { value: EMPTY, size: 4, depth: 0 };
     if (isAlias(part)) return this.#readAlias(part);
-    const read = this.#readPlain(part);
-    if (read.depth > DEPTH_MAX) throw tooDeep(this.#at(part));
-    if (read.size > SPEC_BYTES_MAX)
-      throw new SpecFault(
-        `${this.#at(part)} its aliases (*name) stand for more than ${SPEC_BYTES_MAX / 1024 / 1024} MiB`,
+    const parsed = this.#readNonAlias(part);
+    if (parsed.depth > NESTING_DEPTH_MAX) throw tooDeepError(this.#positionOf(part));
+    if (parsed.size > SPEC_BYTES_MAX)
+      throw new SpecFileError(
+        `${this.#positionOf(part)} its aliases (*name) stand for more than ${SPEC_BYTES_MAX / 1024 / 1024} MiB`,
       );
-    if ("anchor" in part && part.anchor !== undefined) this.#anchors.set(part.anchor, read);
-    return read;
+    if ("anchor" in part && part.anchor !== undefined) this.#anchors.set(part.anchor, parsed);
+    return parsed;
   }
 
-  #readPlain(part: Node): Read {
+  #readNonAlias(part: Node): ParsedValue {
     if (isScalar(part)) return this.#readScalar(part);
     if (isSeq(part)) {
       const items = part.items.map((item) => this.#readNode(item as Node));
       return { value: items.map(({ value }) => value), size: sizeOf(items), depth: 1 + depthOf(items) };
     }
     if (isMap(part)) return this.#readMap(part.items as readonly YamlPair[]);
-    throw new SpecFault(`${this.#at(part)} this does not belong in a spec`);
+    throw new SpecFileError(`${this.#positionOf(part)} this does not belong in a spec`);
   }
 
-  #readMap(pairs: readonly YamlPair[]): Read {
-    const merged: Read[] = [];
-    const named = new Map<string, Read>();
+  #readMap(pairs: readonly YamlPair[]): ParsedValue {
+    const merged: ParsedValue[] = [];
+    const valuesByKey = new Map<string, ParsedValue>();
     for (const { key, value } of pairs) {
       if (isScalar(key) && key.source === "<<" && key.type === Scalar.PLAIN) {
-        const read = this.#readNode(value);
-        if (![read.value].flat().every(isRecord))
-          throw new SpecFault(`${this.#at(key)} '<<' takes a map or a list of maps`);
-        merged.push(read);
+        const parsed = this.#readNode(value);
+        if (![parsed.value].flat().every(isRecord))
+          throw new SpecFileError(`${this.#positionOf(key)} '<<' takes a map or a list of maps`);
+        merged.push(parsed);
         continue;
       }
-      const name = this.#nameIn(key);
-      if (named.has(name))
-        throw new SpecFault(
-          `${this.#at(key)} '${name.slice(0, 80)}' is used twice, and names must be unique`,
+      const name = this.#keyNameOf(key);
+      if (valuesByKey.has(name))
+        throw new SpecFileError(
+          `${this.#positionOf(key)} '${name.slice(0, 80)}' is used twice, and names must be unique`,
         );
-      named.set(name, this.#readNode(value));
+      valuesByKey.set(name, this.#readNode(value));
     }
-    const own = [...named].map(([name, { value }]) => [name, value] as const);
+    const explicitEntries = [...valuesByKey].map(([name, { value }]) => [name, value] as const);
     // If several merged maps have the same key, the earliest map wins.
     const maps = merged.flatMap(({ value }) => [value].flat() as SpecSections[]);
-    const others = maps.toReversed().flatMap((map) => Object.entries(map));
-    const size = named.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
-    const parts = [...named.values()];
+    const mergedEntries = maps.toReversed().flatMap((map) => Object.entries(map));
+    const size = valuesByKey.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
+    const parts = [...valuesByKey.values()];
     const depth = Math.max(depthOf(merged), 1 + depthOf(parts));
-    return { value: Object.fromEntries([...others, ...own]), size: size + sizeOf(parts), depth };
+    return {
+      value: Object.fromEntries([...mergedEntries, ...explicitEntries]),
+      size: size + sizeOf(parts),
+      depth,
+    };
   }
 
   /** Returns a key's name as it is written. For example, `004711` is a name and keeps its zeros. */
-  #nameIn(key: Node | null): string {
-    if (!isScalar(key)) throw new SpecFault(`${this.#at(key)} there is no name before the colon`);
-    this.#requireSeen(key);
+  #keyNameOf(key: Node | null): string {
+    if (!isScalar(key)) throw new SpecFileError(`${this.#positionOf(key)} there is no name before the colon`);
+    this.#requireVisibleEdges(key);
     return key.type === Scalar.PLAIN ? (key.source ?? String(key.value)) : String(key.value);
   }
 
-  #readScalar(part: Scalar): Read {
-    this.#requireSeen(part);
+  #readScalar(part: Scalar): ParsedValue {
+    this.#requireVisibleEdges(part);
     return { value: scalarValue(part), size: (part.source ?? "").length + 2, depth: 0 };
   }
 
@@ -218,32 +228,38 @@ class SpecReader {
    * Refuses an invisible character at the start or the end of a scalar, unless the scalar is quoted or a
    * block.
    */
-  #requireSeen(part: Scalar): void {
-    if (!this.#hasHidden) return;
+  #requireVisibleEdges(part: Scalar): void {
+    if (!this.#hasInvisibleCharacters) return;
     const { source = "", type } = part;
-    const hidden = type === Scalar.PLAIN ? hiddenCharacter(`${source.slice(0, 1)}${source.slice(-1)}`) : null;
-    if (hidden !== null)
-      throw new SpecFault(`${this.#at(part)} ${hidden} is at this position`, "Type a space instead.");
+    const invisibleCharacter =
+      type === Scalar.PLAIN ? describeHiddenCharacter(`${source.slice(0, 1)}${source.slice(-1)}`) : null;
+    if (invisibleCharacter !== null)
+      throw new SpecFileError(
+        `${this.#positionOf(part)} ${invisibleCharacter} is at this position`,
+        "Type a space instead.",
+      );
   }
 
-  #readAlias(part: Alias): Read {
-    const read = this.#anchors.get(part.source);
-    if (read !== undefined) return read;
-    throw new SpecFault(
-      `${this.#at(part)} one of its aliases, *${part.source}, refers to an undefined anchor or to a block that contains it`,
+  #readAlias(part: Alias): ParsedValue {
+    const parsed = this.#anchors.get(part.source);
+    if (parsed !== undefined) return parsed;
+    throw new SpecFileError(
+      `${this.#positionOf(part)} one of its aliases, *${part.source}, refers to an undefined anchor or to a block that contains it`,
     );
   }
 
-  #at(part: Node | null): string {
-    return place(this.#lines, part?.range?.[0] ?? 0);
+  #positionOf(part: Node | null): string {
+    return formatPosition(this.#lines, part?.range?.[0] ?? 0);
   }
 
   /** Returns a hint if the line that contains `offset` has an invisible character, and null otherwise. */
-  #hiddenNear(offset: number): string | null {
+  #invisibleCharacterHint(offset: number): string | null {
     const start = this.#text.lastIndexOf("\n", offset - 1) + 1;
     const end = this.#text.indexOf("\n", offset);
-    const hidden = hiddenCharacter(this.#text.slice(start, end === -1 ? undefined : end));
-    return hidden === null ? null : `${hidden} is in that line: type a space instead.`;
+    const invisibleCharacter = describeHiddenCharacter(this.#text.slice(start, end === -1 ? undefined : end));
+    return invisibleCharacter === null
+      ? null
+      : `${invisibleCharacter} is in that line: type a space instead.`;
   }
 }
 
@@ -268,10 +284,10 @@ function scalarValue(part: Scalar): unknown {
   return isBlock ? String(value).replace(/^([^\n]*)\n$/, "$1") : value;
 }
 
-function depthOf(parts: readonly Read[]): number {
+function depthOf(parts: readonly ParsedValue[]): number {
   return parts.reduce((most, { depth }) => Math.max(most, depth), 0);
 }
 
-function sizeOf(parts: readonly Read[]): number {
+function sizeOf(parts: readonly ParsedValue[]): number {
   return parts.reduce((sum, { size }) => sum + size + 1, 2);
 }

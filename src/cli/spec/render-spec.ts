@@ -16,38 +16,38 @@ export function renderHistory({ versions, generation, next, notices = [] }: Spec
 
 function renderVersion(version: SpecVersionDocument) {
   const { generation, at, by, byName, reason, request, checksum, changes } = version;
-  const why = reason === null ? "" : `  ${reason}`;
-  const how = request === null ? "" : `  ${request}`;
-  const head = `${generation}  ${at}  ${byName ?? by}${how}  ${checksum.slice(0, 12)}${why}`;
-  return `${withoutControls(head)}\n${renderChanges(changes, "    ")}`;
+  const reasonText = reason === null ? "" : `  ${reason}`;
+  const requestText = request === null ? "" : `  ${request}`;
+  const heading = `${generation}  ${at}  ${byName ?? by}${requestText}  ${checksum.slice(0, 12)}${reasonText}`;
+  return `${withoutControls(heading)}\n${renderChanges(changes, "    ")}`;
 }
 
-const ABSENCES = { removed: "removed", undeclared: "no longer managed" } as const;
+const ABSENCE_TEXTS = { removed: "removed", undeclared: "no longer managed" } as const;
 
 export function renderChanges(changes: readonly SpecChangeDocument[], indent: string): string {
   return changes
     .map(({ path, at, before, after, absence }) => {
-      const place = at === null ? path : `${path}[${at}…]`;
-      const result = absence === undefined ? textOf(after) : ABSENCES[absence];
-      return `${withoutControls(`${indent}${place}: ${textOf(before)} -> ${result}`)}\n`;
+      const location = at === null ? path : `${path}[${at}…]`;
+      const result = absence === undefined ? formatValue(after) : ABSENCE_TEXTS[absence];
+      return `${withoutControls(`${indent}${location}: ${formatValue(before)} -> ${result}`)}\n`;
     })
     .join("");
 }
 
 /** Renders what applying a spec has changed, or would change in a dry run. */
 export function renderApplied({ generation, isDryRun, changes, notices }: SpecAppliedDocument): string {
-  const notes = renderLines(notices);
-  if (changes.length === 0) return `${notes}Nothing to change (spec version ${generation}).\n`;
+  const noticeText = renderLines(notices);
+  if (changes.length === 0) return `${noticeText}Nothing to change (spec version ${generation}).\n`;
   const result = isDryRun
     ? `This would change spec version ${generation}. Nothing was changed.`
     : `The spec is now at version ${generation}.`;
-  return `${renderChanges(changes, "")}${notes}${result}\n`;
+  return `${renderChanges(changes, "")}${noticeText}${result}\n`;
 }
 
 export function renderBlame({ values, untold }: SpecBlameDocument): string {
   const rows = values.map(({ path, value, generation, at, by, reason }) => [
     path,
-    textOf(value),
+    formatValue(value),
     generation === null ? "-" : String(generation),
     at ?? "-",
     by ?? "-",
@@ -57,10 +57,10 @@ export function renderBlame({ values, untold }: SpecBlameDocument): string {
   return `${renderTable(["path", "value", "version", "since", "by", "reason"], rows)}${more}`;
 }
 
-const TEXT_MAX = 80;
+const VALUE_LENGTH_MAX = 80;
 
-function textOf(value: unknown): string {
+function formatValue(value: unknown): string {
   if (value === null || value === undefined) return "-";
   const text = typeof value === "string" ? value : JSON.stringify(value);
-  return text.length <= TEXT_MAX ? text : `${text.slice(0, TEXT_MAX)}…`;
+  return text.length <= VALUE_LENGTH_MAX ? text : `${text.slice(0, VALUE_LENGTH_MAX)}…`;
 }

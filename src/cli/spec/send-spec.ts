@@ -2,7 +2,7 @@
 import type { SpecAppliedDocument } from "../../api/spec/spec-documents.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { type Client, checkedByServer, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { type Client, checkedByServer, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import type { SpecFile } from "./read-spec.ts";
 import { hasSites, type SiteSpec, specOfSite } from "./spec-of-site.ts";
 
@@ -41,7 +41,7 @@ export async function sendSpec(
       body: checkedByServer(spec.sections),
       ifMatch: ifGeneration,
       reason,
-      deadlineMs: TRIAL_DEADLINE_MS,
+      deadlineMs: VALIDATION_DEADLINE_MS,
     });
   } catch (error) {
     if (!(error instanceof CliError) || error.exitCode !== EXIT.refused) throw error;
@@ -59,12 +59,18 @@ export async function sendSpec(
         "Upgrade guacamole to 0.5.0, or leave the passwords out and run 'guacamole role password ROLE'.",
         problem,
       );
-    const others = error.others.map((text, at) => {
-      const flaw = problem.errors?.[at + 1];
-      const isFlaw = flaw !== undefined && text.startsWith(flaw.field);
-      return isFlaw ? `${spec.placeOf({ detail: text, errors: [flaw] })}: ${text}` : text;
+    const otherErrors = error.furtherErrors.map((text, at) => {
+      const fieldError = problem.errors?.[at + 1];
+      const isFieldError = fieldError !== undefined && text.startsWith(fieldError.field);
+      return isFieldError ? `${spec.locationOf({ detail: text, errors: [fieldError] })}: ${text}` : text;
     });
-    const way = hint?.startsWith("/openapi.json") === true ? "docs/spec.md lists the fields." : hint;
-    throw new CliError(EXIT.refused, `${spec.placeOf(problem)}: ${error.message}`, way, problem, others);
+    const remedy = hint?.startsWith("/openapi.json") === true ? "docs/spec.md lists the fields." : hint;
+    throw new CliError(
+      EXIT.refused,
+      `${spec.locationOf(problem)}: ${error.message}`,
+      remedy,
+      problem,
+      otherErrors,
+    );
   }
 }

@@ -1,11 +1,17 @@
 import { Command } from "@commander-js/extra-typings";
 import type { SpecAtDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
-import { askAndPrint, clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
+import {
+  askAndPrint,
+  clientCommand,
+  openClient,
+  printResult,
+  REASON_OPTION,
+} from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
-import { numberFromOne } from "../client/typed-values.ts";
-import { YES } from "../client/warn-first.ts";
+import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
+import { positiveInteger } from "../client/typed-values.ts";
+import { YES_OPTION } from "../client/warn-first.ts";
 import { editCommand, warnOfLosses } from "./edit-command.ts";
 import { fullFileOf, renderFullFile } from "./full-file.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
@@ -31,8 +37,8 @@ function historyCommand(ports: CliPorts) {
   return clientCommand("history")
     .summary("list versions, newest first")
     .description("Lists the versions: when, by whom, why, and what changed.")
-    .option("--limit <count>", "the maximum number to show", numberFromOne, 20)
-    .option("--before <generation>", "only versions older than this", numberFromOne)
+    .option("--limit <count>", "the maximum number to show", positiveInteger, 20)
+    .option("--before <generation>", "only versions older than this", positiveInteger)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole spec history --limit 5\n  guacamole spec history --limit 5 --before 12",
@@ -51,22 +57,22 @@ function showCommand(ports: CliPorts) {
     .description(
       "Prints all settings as YAML: the current ones with the members that have applied them, or those of an earlier version.",
     )
-    .argument("[generation]", "the version (default: the current one)", numberFromOne)
+    .argument("[generation]", "the version (default: the current one)", positiveInteger)
     .addHelpText("after", "\nExample:\n  guacamole spec show 12")
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
-      printResult(ports, options.output, await specOf(client, generation), (shown) => {
+      printResult(ports, options.output, await fetchSpec(client, generation), (shown) => {
         const text = renderSpecFile(shown.spec);
-        return "members" in shown ? `${text}\n${renderInForce(shown)}` : text;
+        return "members" in shown ? `${text}\n${renderAppliedOn(shown)}` : text;
       });
     });
 }
 
 /** Renders a YAML comment that shows which members have applied the present version. */
-function renderInForce({ generation, members }: SpecDocument): string {
-  const others = members.filter(({ state }) => state !== "in-force");
-  const behind = others.map(({ name, state, generation: has }) =>
-    has === null ? `${name}: ${state}` : `${name}: ${state}, at version ${has}`,
+function renderAppliedOn({ generation, members }: SpecDocument): string {
+  const notApplied = members.filter(({ state }) => state !== "in-force");
+  const behind = notApplied.map(({ name, state, generation: memberGeneration }) =>
+    memberGeneration === null ? `${name}: ${state}` : `${name}: ${state}, at version ${memberGeneration}`,
   );
   const where = behind.length === 0 ? "every member" : `every member except ${behind.join("; ")}`;
   return `# Spec version ${generation}, applied on ${where}.\n`;
@@ -78,7 +84,7 @@ function exportCommand(ports: CliPorts) {
     .description(
       `Prints all settings as YAML with comments, to keep in git, edit, and pass to 'guacamole apply -f'. Equal settings give equal text. Secrets are masked: applying the file leaves them as they are.`,
     )
-    .argument("[generation]", "an earlier version (default: the current one)", numberFromOne)
+    .argument("[generation]", "an earlier version (default: the current one)", positiveInteger)
     .option(
       "--full",
       "print a file that can rebuild the cluster: adds its locale, the members' tags and the source of a standby cluster, with file references in place of secrets",
@@ -97,7 +103,7 @@ function exportCommand(ports: CliPorts) {
         const file = fullFileOf(await (await openClient(ports, options)).get("/v1/spec/full"));
         return printResult(ports, options.output, file.content, () => renderFullFile(file));
       }
-      const { spec } = await specOf(await openClient(ports, options), generation);
+      const { spec } = await fetchSpec(await openClient(ports, options), generation);
       printResult(ports, options.output, spec, (shown) => renderSpecFile(shown));
     });
 }
@@ -106,7 +112,7 @@ function exportCommand(ports: CliPorts) {
  * Fetches a stored version of the spec with masked secrets, or the present version if `generation` is
  * undefined.
  */
-async function specOf(
+async function fetchSpec(
   client: Client,
   generation: number | undefined,
 ): Promise<SpecAtDocument | SpecDocument> {
@@ -128,8 +134,8 @@ function diffCommand(ports: CliPorts) {
   return clientCommand("diff")
     .summary("compare two versions")
     .description("Prints the values that differ between two versions.")
-    .argument("<from>", "a version", numberFromOne)
-    .argument("[to]", "another version (default: the current one)", numberFromOne)
+    .argument("<from>", "a version", positiveInteger)
+    .argument("[to]", "another version (default: the current one)", positiveInteger)
     .addHelpText("after", "\nExample:\n  guacamole spec diff 10 12")
     .action(async (from, to, options) => {
       const client = await openClient(ports, options);
@@ -157,9 +163,9 @@ function rollbackCommand(ports: CliPorts) {
     .description(
       `Restores the settings of an earlier version, as a new version. Every reachable PostgreSQL checks them first. 'guacamole spec diff GENERATION' shows the differences.`,
     )
-    .argument("<generation>", "the version to restore", numberFromOne)
-    .option(...REASON)
-    .option(...YES)
+    .argument("<generation>", "the version to restore", positiveInteger)
+    .option(...REASON_OPTION)
+    .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole spec rollback 11 --reason "INC-4711: too little work_mem"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
@@ -167,11 +173,11 @@ function rollbackCommand(ports: CliPorts) {
         const { generation: present } = await client.get("/v1/spec");
         return client.get("/v1/spec/diff", { query: { from: present, to: generation } });
       });
-      const made = await client.post("/v1/spec/history/:generation/rollback", {
+      const history = await client.post("/v1/spec/history/:generation/rollback", {
         params: { generation },
         reason: options.reason,
-        deadlineMs: TRIAL_DEADLINE_MS,
+        deadlineMs: VALIDATION_DEADLINE_MS,
       });
-      printResult(ports, options.output, made, renderHistory);
+      printResult(ports, options.output, history, renderHistory);
     });
 }

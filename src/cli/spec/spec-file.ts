@@ -8,7 +8,7 @@ type Section = keyof SpecBody;
  * The comment at the top of an export. This text and the sections' comments keep the wording of release
  * 0.2.0, because exports are kept in version control, where a diff should show only changed settings.
  */
-const HEAD = ` What is wanted of the cluster. 'guacamole apply -f FILE' wants all of this, as one change or not at all.
+const HEADER_COMMENT = ` What is wanted of the cluster. 'guacamole apply -f FILE' wants all of this, as one change or not at all.
  A section that is taken out stays as it is; null is its default. What is *** is a secret, and stays what it is.`;
 
 /** The comment before each section, in the order in which the file lists the sections. */
@@ -38,21 +38,21 @@ export const SECTION_COMMENTS: Readonly<Record<Section, string>> = {
  * same text.
  */
 export function renderSpecFile(spec: SpecBody, only?: readonly Section[]): string {
-  const named = only ?? (Object.keys(SECTION_COMMENTS) as Section[]);
-  const sections = named
+  const sectionKeys = only ?? (Object.keys(SECTION_COMMENTS) as Section[]);
+  const sections = sectionKeys
     .filter((key) => only !== undefined || key !== "replication" || hasReplication(spec))
     .flatMap((key) => (spec[key] === undefined ? [] : [[key, spec[key]] as const]));
-  return renderCommented(Object.fromEntries(sections), HEAD, SECTION_COMMENTS);
+  return renderCommented(Object.fromEntries(sections), HEADER_COMMENT, SECTION_COMMENTS);
 }
 
 /** Renders YAML with a comment at the top, and a comment before each top-level key. */
 export function renderCommented(
   content: object,
-  head: string,
+  headerComment: string,
   comments: Readonly<Record<string, string>>,
 ): string {
   const document = new Document(content);
-  document.commentBefore = head;
+  document.commentBefore = headerComment;
   if (isMap(document.contents)) {
     for (const { key } of document.contents.items) {
       if (!isScalar(key)) continue;

@@ -6,14 +6,14 @@ import { normalize, resolve } from "node:path";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { SourceBody } from "../../api/site/site-documents.ts";
 import type { SpecForm } from "../../api/spec/spec-form.ts";
-import { isRecord, own } from "../../base/records.ts";
+import { isRecord, ownProperty } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
-import { isOwnSecret, MASK } from "../../cluster/spec/secrets.ts";
+import { hasSecretName, MASK } from "../../cluster/spec/secrets.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { readTextFile } from "../client/read-text.ts";
 import { readSource } from "../site/read-source.ts";
-import { asMeant, type Path, type ReadReference } from "./as-meant.ts";
-import { pathOfField, pathsNamedIn } from "./find-line.ts";
+import { coerceToSchema, type Path, type ReadReference } from "./as-meant.ts";
+import { pathOfField, pathsMentionedIn } from "./find-line.ts";
 import { EMPTY, type SpecFile, type SpecSections } from "./read-spec.ts";
 
 export interface SiteSpec {
@@ -40,7 +40,7 @@ export interface SiteSpec {
    * Returns the file and the line to which a member's refusal of the sections refers, such as "spec.yaml:
    * line 7". Returns only the file's name if the line is not known.
    */
-  placeOf(refusal: Pick<ProblemDocument, "detail" | "errors">): string;
+  locationOf(refusal: Pick<ProblemDocument, "detail" | "errors">): string;
 }
 
 interface InitializeBlock {
@@ -73,24 +73,25 @@ export interface FollowedServer {
   readSource(): Promise<SourceBody>;
 }
 
-type Reference = { readonly file: string };
-type SourceBlock = { readonly source: string; readonly password?: Reference; readonly slot?: string };
+type FileReference = { readonly file: string };
+type SourceBlock = { readonly source: string; readonly password?: FileReference; readonly slot?: string };
 type FollowBlock =
-  | { readonly site: string; readonly hosts: readonly string[]; readonly secret: Reference }
+  | { readonly site: string; readonly hosts: readonly string[]; readonly secret: FileReference }
   | SourceBlock;
 
 const API_PORT = 8008;
 const SECRET_LENGTH_MIN = 20;
 const SITES_MAX = 20;
-const FLAWS_SHOWN = 20;
-const NOT_EMPTY = "Write its value ({} for an entry without settings) to keep it, or null to remove it.";
+const ERRORS_SHOWN_MAX = 20;
+const EMPTY_VALUE_HINT =
+  "Write its value ({} for an entry without settings) to keep it, or null to remove it.";
 /**
  * Matches the paths of parameters, of the settings of roles and databases, and of the options of
  * `pg_hba.conf` rules. The keys of a path are joined with NUL characters.
  */
-const SETTING =
+const SETTING_PATH =
   /^(?:postgres\0parameters|declared\0\w+\0[^\0]+\0(?:settings|databaseSettings)|access\0rules\0\d+\0options)\0/;
-const NO_PASSWORD = "Put it into a file of its own, and write {file: PATH} here.";
+const PASSWORD_HINT = "Put it into a file of its own, and write {file: PATH} here.";
 
 /** Checks whether the file has a `sites` section. Only then does `specOfSite` need the cluster's name. */
 export function hasSites({ content }: SpecFile): boolean {
@@ -108,7 +109,7 @@ export function hasSites({ content }: SpecFile): boolean {
 export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isStrict = false): SiteSpec {
   const sites = requireSites(file, form, cluster, isStrict);
   const site = sites.find(({ name }) => name === cluster) as Site;
-  const { initialize = {}, follow: _, ...sections } = site.withFiles();
+  const { initialize = {}, follow: _, ...sections } = site.resolveReferences();
   const followers = sites.flatMap(({ name, follow }) =>
     follow?.kind === "site" && follow.site === cluster ? [{ site: name, readSecret: follow.readSecret }] : [],
   );
@@ -120,10 +121,12 @@ export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isSt
     follow: site.follow,
     followers,
     files: [
-      ...site.referred,
-      ...sites.flatMap((each) => (each === site || each.followed === cluster ? each.followFiles : [])),
+      ...site.referencedFiles,
+      ...sites.flatMap((each) =>
+        each === site || each.followedSiteName === cluster ? each.followFiles : [],
+      ),
     ],
-    placeOf: (refusal) => site.placeOf(refusal),
+    locationOf: (refusal) => site.locationOf(refusal),
   };
 }
 
@@ -138,24 +141,25 @@ export function requireSites(
   isStrict: boolean,
 ): readonly Site[] {
   const sites = siteNames(file, cluster).map((name) => new Site(file, form, name));
-  for (const site of sites) site.requireForm(isStrict || hasSites(file));
-  if (hasSites(file)) requireFitting(sites);
+  for (const site of sites) site.requireValid(isStrict || hasSites(file));
+  if (hasSites(file)) requireConsistentSites(sites);
   return sites;
 }
 
 function siteNames(file: SpecFile, cluster: string): readonly string[] {
   if (!hasSites(file)) return [cluster];
   const { sites } = file.content;
-  const wrong = (path: Path, what: string, hint: string) =>
+  const errorAt = (path: Path, what: string, hint: string) =>
     new CliError(EXIT.refused, `${file.name}: line ${file.find(["sites", ...path]).line}: ${what}`, hint);
-  const form = "Write a block for each site, under its cluster's name: sites: {east: {…}, west: {…}}";
-  if (!isRecord(sites)) throw wrong([], "sites must be a map", form);
+  const formatHint = "Write a block for each site, under its cluster's name: sites: {east: {…}, west: {…}}";
+  if (!isRecord(sites)) throw errorAt([], "sites must be a map", formatHint);
   const names = Object.keys(sites);
-  if (names.length > SITES_MAX) throw wrong([], `a file has at most ${SITES_MAX} sites`, "Split it.");
-  const odd = names.find((name) => (sites[name] ?? EMPTY) !== EMPTY && !isRecord(sites[name]));
-  if (odd !== undefined) throw wrong([odd], `sites.${odd} must be a map`, form);
+  if (names.length > SITES_MAX) throw errorAt([], `a file has at most ${SITES_MAX} sites`, "Split it.");
+  const invalidName = names.find((name) => (sites[name] ?? EMPTY) !== EMPTY && !isRecord(sites[name]));
+  if (invalidName !== undefined)
+    throw errorAt([invalidName], `sites.${invalidName} must be a map`, formatHint);
   if (names.includes(cluster)) return names;
-  throw wrong(
+  throw errorAt(
     [],
     `this cluster is called ${cluster}, and the file is for ${names.join(", ") || "no site"}`,
     `If it is the right cluster, add the block '${cluster}:' to sites.`,
@@ -167,32 +171,37 @@ function siteNames(file: SpecFile, cluster: string): readonly string[] {
  * @throws {CliError} unless each link joins one standby cluster to one primary site of the file, and no two
  * sites share a WAL archive.
  */
-function requireFitting(sites: readonly Site[]): void {
+function requireConsistentSites(sites: readonly Site[]): void {
   for (const [at, site] of sites.entries()) {
-    const earlier = sites.slice(0, at);
-    const { archive, followed } = site;
-    const sharer = earlier.find((other) => archive !== null && other.archive?.value === archive.value);
-    if (archive !== null && sharer !== undefined)
-      throw site.wrong(
+    const earlierSites = sites.slice(0, at);
+    const { archive, followedSiteName } = site;
+    const siteWithSameArchive = earlierSites.find(
+      (other) => archive !== null && other.archive?.value === archive.value,
+    );
+    if (archive !== null && siteWithSameArchive !== undefined)
+      throw site.errorAt(
         archive.path,
-        `${sharer.name} and ${site.name} would share an archive, and a restore could mix their WAL`,
+        `${siteWithSameArchive.name} and ${site.name} would share an archive, and a restore could mix their WAL`,
         `Give each site a stanza or directory of its own, in its block: sites.${site.name}.${archive.path.join(".")}`,
       );
-    if (followed === null) continue;
-    const source = sites.find(({ name }) => name === followed);
-    const wrong = (what: string, hint: string) => site.wrong(["follow", "site"], what, hint);
+    if (followedSiteName === null) continue;
+    const source = sites.find(({ name }) => name === followedSiteName);
+    const errorAt = (what: string, hint: string) => site.errorAt(["follow", "site"], what, hint);
     if (source === undefined)
-      throw wrong(
-        `the file has no site ${followed}`,
-        `Correct the name, or add the block '${followed}:' to sites.`,
+      throw errorAt(
+        `the file has no site ${followedSiteName}`,
+        `Correct the name, or add the block '${followedSiteName}:' to sites.`,
       );
     if (source.follow !== null)
-      throw wrong(
-        `${followed} is a standby cluster itself, so no site can replicate from it`,
+      throw errorAt(
+        `${followedSiteName} is a standby cluster itself, so no site can replicate from it`,
         "Write 'follow' only in the block of the standby cluster.",
       );
-    if (earlier.some((other) => other.followed === followed))
-      throw wrong(`two sites replicate from ${followed}`, "A cluster can be linked to only one other site.");
+    if (earlierSites.some((other) => other.followedSiteName === followedSiteName))
+      throw errorAt(
+        `two sites replicate from ${followedSiteName}`,
+        "A cluster can be linked to only one other site.",
+      );
   }
 }
 
@@ -200,50 +209,50 @@ function requireFitting(sites: readonly Site[]): void {
 class Site {
   readonly name: string;
   /** The absolute paths of the files whose texts replace references in this site's sections. */
-  readonly referred: string[] = [];
+  readonly referencedFiles: string[] = [];
   readonly #file: SpecFile;
   readonly #form: SpecForm;
-  readonly #written: SpecSections;
+  readonly #rawSections: SpecSections;
   /**
    * The site's sections with each file reference replaced by its own path instead of the file's text. Only
    * the site's hosts need to have those files.
    */
-  readonly #unread: SpecSections;
-  readonly #references: Path[] = [];
-  readonly #empties: Path[] = [];
+  readonly #unresolvedSections: SpecSections;
+  readonly #referencePaths: Path[] = [];
+  readonly #emptyPaths: Path[] = [];
 
   constructor(file: SpecFile, form: SpecForm, name: string) {
     const { sites, ...common } = file.content;
     [this.#file, this.#form, this.name] = [file, form, name];
     const block = valueAt(sites, [name]);
-    this.#written = laidOver(common, isRecord(block) ? block : {}) as SpecSections;
-    const note: ReadReference = (reference, path) => {
-      this.#references.push(path);
-      this.referred.push(resolve(file.directory, reference));
+    this.#rawSections = mergeOver(common, isRecord(block) ? block : {}) as SpecSections;
+    const recordReference: ReadReference = (reference, path) => {
+      this.#referencePaths.push(path);
+      this.referencedFiles.push(resolve(file.directory, reference));
       return reference;
     };
-    this.#unread = asMeant(this.#written, form.schema, note, (path) =>
-      this.#empties.push(path),
+    this.#unresolvedSections = coerceToSchema(this.#rawSections, form.schema, recordReference, (path) =>
+      this.#emptyPaths.push(path),
     ) as SpecSections;
   }
 
   get follow(): SiteSpec["follow"] {
-    const block = this.#unread["follow"] as FollowBlock | undefined;
+    const block = this.#unresolvedSections["follow"] as FollowBlock | undefined;
     if (block === undefined) return null;
     if ("source" in block) return { kind: "server", readSource: () => this.#readSource() };
     const hosts = block.hosts.map((host) => (/:\d+$/.test(host) ? host : `${host}:${API_PORT}`));
     const readSecret = () => {
-      const secret = this.#read(block.secret.file, ["follow", "secret"]).trim();
+      const secret = this.#readReferencedFile(block.secret.file, ["follow", "secret"]).trim();
       if (secret.length >= SECRET_LENGTH_MIN) return secret;
       const what = `${block.secret.file} has fewer than ${SECRET_LENGTH_MIN} characters`;
-      throw this.wrong(["follow", "secret"], what, "Make the secret with 'openssl rand -hex 32'.");
+      throw this.errorAt(["follow", "secret"], what, "Make the secret with 'openssl rand -hex 32'.");
     };
     return { kind: "site", site: block.site, hosts, readSecret };
   }
 
   /** Reads the connection settings in the `follow` block. @throws {CliError} with the line of the error. */
   async #readSource(): Promise<SourceBody> {
-    const { source, password, slot } = this.withFiles()["follow"] as SourceBlock;
+    const { source, password, slot } = this.resolveReferences()["follow"] as SourceBlock;
     const { directory } = this.#file;
     const passwordFile = password && resolve(directory, password.file);
     const options = {
@@ -251,13 +260,17 @@ class Site {
       ...(slot === undefined ? {} : { slot }),
       ...(passwordFile && { passwordFile }),
     };
-    const read = await readSource(source, options).catch((error: unknown) => {
+    const sourceBody = await readSource(source, options).catch((error: unknown) => {
       if (!(error instanceof CliError)) throw error;
-      throw new CliError(error.exitCode, `${this.#at([["follow"]])}: ${error.message}`, error.hint);
+      throw new CliError(
+        error.exitCode,
+        `${this.#formatLocation([["follow"]])}: ${error.message}`,
+        error.hint,
+      );
     });
-    const isWritten = typeof valueAt(this.#written, ["follow", "source"]) === "string";
-    if (!isWritten || password !== undefined || read.password === undefined) return read;
-    throw this.wrong(
+    const isInline = typeof valueAt(this.#rawSections, ["follow", "source"]) === "string";
+    if (!isInline || password !== undefined || sourceBody.password === undefined) return sourceBody;
+    throw this.errorAt(
       ["follow", "source"],
       "a spec cannot contain a password",
       "Put it into a file of its own, and write password: {file: PATH} beside source.",
@@ -266,18 +279,20 @@ class Site {
 
   get followFiles(): readonly string[] {
     return ["secret", "password"].flatMap((key) => {
-      const file = valueAt(this.#unread, ["follow", key, "file"]);
+      const file = valueAt(this.#unresolvedSections, ["follow", key, "file"]);
       return typeof file === "string" ? resolve(this.#file.directory, file) : [];
     });
   }
 
   get fromFiles(): readonly string[] {
-    const names = this.#references.flatMap((path) => (SETTING.test(path.join("\0")) ? path.slice(-1) : []));
-    return [...new Set(names)].filter((name) => !isOwnSecret(name));
+    const names = this.#referencePaths.flatMap((path) =>
+      SETTING_PATH.test(path.join("\0")) ? path.slice(-1) : [],
+    );
+    return [...new Set(names)].filter((name) => !hasSecretName(name));
   }
 
   /** The name of the site from which this site replicates. Null if it does not replicate from a site. */
-  get followed(): string | null {
+  get followedSiteName(): string | null {
     const { follow } = this;
     return follow?.kind === "site" ? follow.site : null;
   }
@@ -287,52 +302,57 @@ class Site {
    * file gives the site no archive.
    */
   get archive(): { readonly path: Path; readonly value: string } | null {
-    const places = [
+    const archivePaths = [
       ["backups", "archive", "stanza"],
       ["backups", "archive", "directory"],
       ["postgres", "parameters", "cluster", "archive_command"],
       ["postgres", "parameters", "primary", "archive_command"],
     ];
-    const path = places.find((each) => valueAt(this.#unread, each));
+    const path = archivePaths.find((each) => valueAt(this.#unresolvedSections, each));
     return path === undefined
       ? null
-      : { path, value: `${path.at(-1)} ${normalize(`${valueAt(this.#unread, path)}/`)}` };
+      : { path, value: `${path.at(-1)} ${normalize(`${valueAt(this.#unresolvedSections, path)}/`)}` };
   }
 
   /**
    * Refuses empty values where null would remove something, and values that violate the schema. Without
-   * `withSections`, only `initialize` and `follow` are checked against the schema.
+   * `shouldCheckSections`, only `initialize` and `follow` are checked against the schema.
    * @throws {CliError}
    */
-  requireForm(withSections: boolean): void {
-    const [empty, ...moreEmpty] = this.#empties
-      .slice(0, FLAWS_SHOWN)
+  requireValid(shouldCheckSections: boolean): void {
+    const [empty, ...moreEmpty] = this.#emptyPaths
+      .slice(0, ERRORS_SHOWN_MAX)
       .map(
         (path) =>
-          `${this.#at([path])}: ${path.join(".")} has no value, which YAML reads as null, and null would remove it`,
+          `${this.#formatLocation([path])}: ${path.join(".")} has no value, which YAML reads as null, and null would remove it`,
       );
-    if (empty !== undefined) throw new CliError(EXIT.refused, empty, NOT_EMPTY, null, moreEmpty);
-    const { initialize, follow } = this.#unread;
-    const checked = withSections ? this.#unread : { initialize, follow };
-    const unread = this.#references.map((path) => path.join("."));
+    if (empty !== undefined) throw new CliError(EXIT.refused, empty, EMPTY_VALUE_HINT, null, moreEmpty);
+    const { initialize, follow } = this.#unresolvedSections;
+    const checkedPart = shouldCheckSections ? this.#unresolvedSections : { initialize, follow };
+    const referenceFields = this.#referencePaths.map((path) => path.join("."));
     const [first, ...others] = this.#form
-      .flawsIn(checked)
-      .filter(({ field }) => !unread.includes(field))
-      .map(({ field, message }) => `${this.#at([pathOfField(this.#unread, field)])}: ${field}: ${message}`);
+      .flawsIn(checkedPart)
+      .filter(({ field }) => !referenceFields.includes(field))
+      .map(
+        ({ field, message }) =>
+          `${this.#formatLocation([pathOfField(this.#unresolvedSections, field)])}: ${field}: ${message}`,
+      );
     if (first !== undefined)
       throw new CliError(
         EXIT.refused,
         first,
         "docs/spec.md lists the fields.",
         null,
-        others.slice(0, FLAWS_SHOWN),
+        others.slice(0, ERRORS_SHOWN_MAX),
       );
   }
 
   /** Returns the site's sections with each file reference replaced by the file's text. @throws {CliError} */
-  withFiles(): SpecSections {
-    if (this.#references.length === 0) return this.#unread;
-    return asMeant(this.#written, this.#form.schema, (file, path) => this.#read(file, path)) as SpecSections;
+  resolveReferences(): SpecSections {
+    if (this.#referencePaths.length === 0) return this.#unresolvedSections;
+    return coerceToSchema(this.#rawSections, this.#form.schema, (file, path) =>
+      this.#readReferencedFile(file, path),
+    ) as SpecSections;
   }
 
   /**
@@ -342,47 +362,49 @@ class Site {
    */
   hasPasswords(): boolean {
     const isPassword = (path: Path) => path[0] === "declared" && path.at(-1) === "password";
-    if (!this.#references.some(isPassword)) return false;
-    const below = (path: Path) =>
-      Object.keys(valueAt(this.#written, path) ?? {}).map((key) => [...path, key]);
-    const subscriptions = below(["declared", "databases"]).flatMap((each) =>
-      below([...each, "subscriptions"]),
+    if (!this.#referencePaths.some(isPassword)) return false;
+    const childPathsOf = (path: Path) =>
+      Object.keys(valueAt(this.#rawSections, path) ?? {}).map((key) => [...path, key]);
+    const subscriptions = childPathsOf(["declared", "databases"]).flatMap((each) =>
+      childPathsOf([...each, "subscriptions"]),
     );
-    for (const owner of [...below(["declared", "roles"]), ...subscriptions]) {
+    for (const owner of [...childPathsOf(["declared", "roles"]), ...subscriptions]) {
       const path = [...owner, "password"];
-      const value = valueAt(this.#written, path) ?? MASK;
+      const value = valueAt(this.#rawSections, path) ?? MASK;
       if (!isRecord(value) && value !== MASK && !isScramVerifier(String(value)))
-        throw this.wrong(path, "a spec cannot contain a password", NO_PASSWORD);
+        throw this.errorAt(path, "a spec cannot contain a password", PASSWORD_HINT);
     }
     return true;
   }
 
-  placeOf({ detail, errors = [] }: Pick<ProblemDocument, "detail" | "errors">): string {
-    const exact = pathOfField(this.#unread, errors[0]?.field ?? "");
-    return this.#at(exact.length > 0 ? [exact] : pathsNamedIn(this.#unread, detail));
+  locationOf({ detail, errors = [] }: Pick<ProblemDocument, "detail" | "errors">): string {
+    const fieldPath = pathOfField(this.#unresolvedSections, errors[0]?.field ?? "");
+    return this.#formatLocation(
+      fieldPath.length > 0 ? [fieldPath] : pathsMentionedIn(this.#unresolvedSections, detail),
+    );
   }
 
-  wrong(path: Path, what: string, hint: string): CliError {
-    return new CliError(EXIT.refused, `${this.#at([path])}: ${what}`, hint);
+  errorAt(path: Path, what: string, hint: string): CliError {
+    return new CliError(EXIT.refused, `${this.#formatLocation([path])}: ${what}`, hint);
   }
 
   /**
    * Reads a referenced file. The final line break is removed, because editors and `echo` add one. An empty
    * file is refused, because it is usually the output of a command that failed.
    */
-  #read(file: string, path: Path): string {
-    const read = readTextFile(resolve(this.#file.directory, file));
-    const text = read.ok ? read.value.replace(/\n\s*$/, "") : "";
+  #readReferencedFile(file: string, path: Path): string {
+    const result = readTextFile(resolve(this.#file.directory, file));
+    const text = result.ok ? result.value.replace(/\n\s*$/, "") : "";
     if (path.at(-1) === "password" && /[\r\n]/.test(text))
       throw new CliError(
         EXIT.usage,
-        `${this.#at([path])}: ${file} has several lines, and a password has one`,
+        `${this.#formatLocation([path])}: ${file} has several lines, and a password has one`,
         "Leave only the password in it. Is the file still encrypted, or was a long password wrapped?",
       );
     if (text.trim() !== "") return text;
     throw new CliError(
       EXIT.usage,
-      `${this.#at([path])}: ${read.ok ? `${file} is empty` : read.error}`,
+      `${this.#formatLocation([path])}: ${result.ok ? `${file} is empty` : result.error}`,
       "The file is read on the same host and by the same user as the spec. A relative path starts at the spec's directory.",
     );
   }
@@ -391,11 +413,13 @@ class Site {
    * Formats the file's name with the lines of up to three paths. A line in the site's block is preferred to a
    * line in the shared sections.
    */
-  #at(paths: readonly Path[]): string {
+  #formatLocation(paths: readonly Path[]): string {
     if (paths.length === 0 || paths.length > 3) return this.#file.name;
     const lines = paths.map((path) => {
-      const [common, ofSite] = [this.#file.find(path), this.#file.find(["sites", this.name, ...path])];
-      return ofSite.lacking <= common.lacking && ofSite.lacking < path.length ? ofSite.line : common.line;
+      const [common, inSiteBlock] = [this.#file.find(path), this.#file.find(["sites", this.name, ...path])];
+      return inSiteBlock.lacking <= common.lacking && inSiteBlock.lacking < path.length
+        ? inSiteBlock.line
+        : common.line;
     });
     return `${this.#file.name}: line ${[...new Set(lines)].join(" or ")}`;
   }
@@ -405,12 +429,15 @@ class Site {
  * Merges `above` over `below`. Maps are merged field by field. Any other value in `above`, including a list,
  * replaces the value in `below`.
  */
-function laidOver(below: unknown, above: unknown): unknown {
+function mergeOver(below: unknown, above: unknown): unknown {
   if (!isRecord(below) || !isRecord(above)) return above;
-  const merged = Object.entries(above).map(([key, value]) => [key, laidOver(own(below, key), value)]);
+  const merged = Object.entries(above).map(([key, value]) => [
+    key,
+    mergeOver(ownProperty(below, key), value),
+  ]);
   return Object.fromEntries([...Object.entries(below), ...merged]);
 }
 
 function valueAt(value: unknown, path: Path): unknown {
-  return path.reduce((each, key) => (isRecord(each) ? own(each, key) : undefined), value);
+  return path.reduce((each, key) => (isRecord(each) ? ownProperty(each, key) : undefined), value);
 }

@@ -5,7 +5,7 @@ import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import {
   clientCommand,
   formatResult,
-  LINEARIZABLE,
+  LINEARIZABLE_OPTION,
   type OutputFormat,
   openClient,
   printResult,
@@ -20,21 +20,21 @@ import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "
 import { initFromFile } from "../spec/init-from-file.ts";
 import { readSpecFile } from "../spec/read-spec.ts";
 import { renderApplied } from "../spec/render-spec.ts";
-import { renderHeadline, renderStatus, renderVerdict, worstOf } from "./render-status.ts";
+import { renderHeadline, renderStatus, renderVerdict, worstProblemOf } from "./render-status.ts";
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;
 
 /** The states of a member that need no attention. */
 const GOOD_STATES: readonly string[] = ["running", "streaming", "delayed", "voting"];
 
-const CHECK_EXIT = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
+const CHECK_EXIT_CODES = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
 
-interface Checked {
-  readonly severity: keyof typeof CHECK_EXIT;
+interface CheckResult {
+  readonly severity: keyof typeof CHECK_EXIT_CODES;
   readonly text: string;
 }
 
-const WATCH_MS = 1_000;
+const WATCH_INTERVAL_MS = 1_000;
 /** The escape sequence that moves the cursor to the top left corner and clears the screen. */
 const CLEAR_SCREEN = "\u001b[H\u001b[J";
 
@@ -77,8 +77,11 @@ export function initCommand(ports: CliPorts) {
       if (options.follow !== undefined) {
         const body = { source: await readSource(options.follow, options), head: options.primary };
         const client = await openClient(ports, options);
-        const begun = await client.post("/v1/site/source", { body, deadlineMs: SURVEY_DEADLINE_MS });
-        return finishOperation(ports, client, begun, options);
+        const startedOperation = await client.post("/v1/site/source", {
+          body,
+          deadlineMs: SURVEY_DEADLINE_MS,
+        });
+        return finishOperation(ports, client, startedOperation, options);
       }
       if (options.slot !== undefined || options.passwordFile !== undefined)
         throw new CliError(EXIT.usage, "--slot and --password-file are for --follow");
@@ -90,11 +93,13 @@ export function initCommand(ports: CliPorts) {
       const { primary, encoding, locale, walSegmentMb, tune } = options;
       const body = { encoding, locale, walSegmentMb, primary, tune };
       if (file === null) {
-        const begun = await client.post("/v1/cluster/initialize", { body: checkedByServer(body) });
-        return finishOperation(ports, client, begun, options);
+        const startedOperation = await client.post("/v1/cluster/initialize", { body: checkedByServer(body) });
+        return finishOperation(ports, client, startedOperation, options);
       }
-      const given = Object.entries(body).filter(([name]) => command.getOptionValueSource(name) === "cli");
-      const applied = await initFromFile(ports, client, file, Object.fromEntries(given));
+      const explicitOptions = Object.entries(body).filter(
+        ([name]) => command.getOptionValueSource(name) === "cli",
+      );
+      const applied = await initFromFile(ports, client, file, Object.fromEntries(explicitOptions));
       printResult(ports, options.output, applied, renderApplied);
     });
 }
@@ -114,7 +119,7 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
         "verbose",
       ]),
     )
-    .option(...LINEARIZABLE)
+    .option(...LINEARIZABLE_OPTION)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole status --watch\n  guacamole status --check\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",
@@ -122,11 +127,11 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
     .action(async (options) => {
       const query = { consistency: options.linearizable && ("linearizable" as const) };
       if (options.check === true) {
-        const checked = await checkStatus(async () =>
+        const checkResult = await checkStatus(async () =>
           (await openClient(ports, options)).get("/v1/cluster", { query }),
         );
-        printResult(ports, options.output, checked, (each) => `${renderVerdict(each)}\n`);
-        return finish(CHECK_EXIT[checked.severity]);
+        printResult(ports, options.output, checkResult, (each) => `${renderVerdict(each)}\n`);
+        return finish(CHECK_EXIT_CODES[checkResult.severity]);
       }
       const client = await openClient(ports, options);
       const read = () => client.get("/v1/cluster", { query });
@@ -140,12 +145,12 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
         return;
       }
       const { terminal } = ports;
-      const watching = untilNobodyReads(ports);
+      const watchPorts = untilNobodyReads(ports);
       const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
       do {
         const text = await watchOnce(read, options.output, render);
         terminal.out(`${clear}${text}`);
-      } while (await pause(watching, WATCH_MS));
+      } while (await pause(watchPorts, WATCH_INTERVAL_MS));
     });
 }
 
@@ -175,14 +180,14 @@ async function watchOnce(
  * Returns the result of `--check`. If the status cannot be read, the severity is `unknown`, because
  * PostgreSQL may work even though guacamole does not answer.
  */
-export async function checkStatus(read: () => Promise<ClusterDocument>): Promise<Checked> {
+export async function checkStatus(read: () => Promise<ClusterDocument>): Promise<CheckResult> {
   try {
     const cluster = await read();
     // `recentFailover` is sent since release 0.6.0. An older member does not list every warning, so its
     // answer cannot be judged.
     if (cluster.recentFailover === undefined)
       return { severity: "unknown", text: `${cluster.freshness.answeredBy} runs a release before 0.6.0.` };
-    return worstOf(cluster) ?? { severity: "ok", text: renderHeadline(cluster) };
+    return worstProblemOf(cluster) ?? { severity: "ok", text: renderHeadline(cluster) };
   } catch (error) {
     if (error instanceof CliError) return { severity: "unknown", text: error.message };
     throw error;
@@ -194,21 +199,21 @@ export async function checkStatus(read: () => Promise<ClusterDocument>): Promise
  * means that data or service is at risk.
  */
 export function colorStatus(cluster: ClusterDocument, isVerbose = false): string {
-  const troubled = cluster.members.filter(({ state }) => !GOOD_STATES.includes(state));
+  const unhealthyMembers = cluster.members.filter(({ state }) => !GOOD_STATES.includes(state));
   const critical = cluster.warnings.filter(({ severity }) => severity === "critical");
-  const red = ["CRITICAL: ", ...critical.map(({ text }) => `warning: ${text}`)];
-  const yellow = ["WARNING: ", "warning: ", ...troubled.map(({ name }) => `${name} `)];
+  const redPrefixes = ["CRITICAL: ", ...critical.map(({ text }) => `warning: ${text}`)];
+  const yellowPrefixes = ["WARNING: ", "warning: ", ...unhealthyMembers.map(({ name }) => `${name} `)];
   const headline = renderHeadline(cluster);
-  const painted = (line: string) => {
+  const colorLine = (line: string) => {
     if (line === headline) return paint(colorOf(cluster), line);
-    if (red.some((start) => line.startsWith(start))) return paint("red", line);
-    return yellow.some((start) => line.startsWith(start)) ? paint("yellow", line) : line;
+    if (redPrefixes.some((start) => line.startsWith(start))) return paint("red", line);
+    return yellowPrefixes.some((start) => line.startsWith(start)) ? paint("yellow", line) : line;
   };
-  return renderStatus(cluster, isVerbose).split("\n").map(painted).join("\n");
+  return renderStatus(cluster, isVerbose).split("\n").map(colorLine).join("\n");
 }
 
 function colorOf(cluster: ClusterDocument): keyof typeof COLORS {
-  const worst = worstOf(cluster);
+  const worst = worstProblemOf(cluster);
   if (worst?.severity === "critical") return "red";
   return worst !== null || cluster.raft.leader === null || cluster.pauses.length > 0 ? "yellow" : "green";
 }

@@ -7,7 +7,7 @@
  */
 
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { READ_SUFFIX, WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import { PGBOUNCER_NAME_PATTERN, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 
@@ -27,9 +27,9 @@ export const FORMATS = [
 ] as const;
 export const TARGETS = ["primary", "standby", "any"] as const;
 
-type Values = Readonly<Record<string, string | number | undefined>>;
+type DriverParameters = Readonly<Record<string, string | number | undefined>>;
 
-export interface Connecting {
+export interface ConnectionRequest {
   readonly user?: string | undefined;
   readonly database?: string | undefined;
   /** The role of the server that the client should find. */
@@ -47,26 +47,26 @@ export interface Connecting {
   /** The address of a load balancer, which chooses the server. It is ignored if `poolers` is set. */
   readonly address?: string | undefined;
   /** Additional parameters for the driver. */
-  readonly more?: Values;
+  readonly more?: DriverParameters;
 }
 
 /**
  * The connect timeout for each host, including TLS and the login. It allows for a lost SYN, which is sent
  * again after 1 and after 3 seconds.
  */
-const CONNECT_SECONDS = 5;
+const CONNECT_TIMEOUT_SECONDS = 5;
 /**
  * The connect timeout for a single pooler. A login waits while the pooler is paused, which can take this
  * long.
  */
-const POOLED_CONNECT_SECONDS = 60;
+const POOLED_CONNECT_TIMEOUT_SECONDS = 60;
 
 /**
  * Returns the connect timeout. With a single pooler address it is long, because there is no other host to
  * try.
  */
-function connectSeconds({ poolers }: Connecting): number {
-  return poolers?.length === 1 ? POOLED_CONNECT_SECONDS : CONNECT_SECONDS;
+function connectSeconds({ poolers }: ConnectionRequest): number {
+  return poolers?.length === 1 ? POOLED_CONNECT_TIMEOUT_SECONDS : CONNECT_TIMEOUT_SECONDS;
 }
 /**
  * The TCP keepalive settings. A running host answers keepalive probes however long a query takes, so they
@@ -78,44 +78,44 @@ const KEEPALIVE = { idleSeconds: 2, intervalSeconds: 1, count: 8 } as const;
  * The value of `tcp_user_timeout`. TCP sends no keepalive probes while data is unacknowledged, so that case
  * needs its own timeout.
  */
-const UNACKNOWLEDGED_MS = 10_000;
-const LIBPQ_LIMITS = {
+const TCP_USER_TIMEOUT_MS = 10_000;
+const LIBPQ_KEEPALIVE_PARAMETERS = {
   keepalives_idle: KEEPALIVE.idleSeconds,
   keepalives_interval: KEEPALIVE.intervalSeconds,
   keepalives_count: KEEPALIVE.count,
-  tcp_user_timeout: UNACKNOWLEDGED_MS,
+  tcp_user_timeout: TCP_USER_TIMEOUT_MS,
 } as const;
 /**
  * How long pgJDBC and Npgsql may cache each host's role. Their default of 10 s is longer than a failover
  * takes.
  */
-const RECHECK_SECONDS = 1;
+const HOST_RECHECK_SECONDS = 1;
 
 /**
  * The value of `target_session_attrs` for each role. Writers use `read-write` instead of `primary`, because a
  * primary that is cut off is read-only, and may have been replaced.
  */
-const ATTRIBUTES = { primary: "read-write", standby: "prefer-standby", any: "any" } as const;
+const TARGET_SESSION_ATTRS = { primary: "read-write", standby: "prefer-standby", any: "any" } as const;
 /** The value of pgJDBC's `targetServerType` for each role. */
-const SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any: "any" } as const;
+const JDBC_SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any: "any" } as const;
 /**
  * The value of `target_session_attrs` for postgres.js, which accepts a standby as `read-write`, and rejects
  * the value `any`.
  */
 const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", any: undefined } as const;
 
-type Writer = (addresses: readonly string[], asked: Connecting) => string;
+type Writer = (addresses: readonly string[], request: ConnectionRequest) => string;
 
-const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
+const WRITERS: Readonly<Record<ConnectionRequest["format"], Writer>> = {
   uri,
   keywords,
   libpq,
   // `connect_timeout` is left out, because PDO overrides it with its own option.
-  pdo: (addresses, asked) => `pgsql:${unquotedKeywords(addresses, asked, LIBPQ_LIMITS)}`,
-  "dbd-pg": (addresses, asked) => {
-    const attributes = asked.mode === "transaction" ? "(pg_server_prepare=>0)" : "";
-    const limits = { connect_timeout: connectSeconds(asked), ...LIBPQ_LIMITS };
-    return `dbi:Pg${attributes}:${unquotedKeywords(addresses, asked, limits)}`;
+  pdo: (addresses, request) => `pgsql:${unquotedKeywords(addresses, request, LIBPQ_KEEPALIVE_PARAMETERS)}`,
+  "dbd-pg": (addresses, request) => {
+    const attributes = request.mode === "transaction" ? "(pg_server_prepare=>0)" : "";
+    const limits = { connect_timeout: connectSeconds(request), ...LIBPQ_KEEPALIVE_PARAMETERS };
+    return `dbi:Pg${attributes}:${unquotedKeywords(addresses, request, limits)}`;
   },
   psycopg: libpq,
   asyncpg,
@@ -123,8 +123,8 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   // The keyword format has a port for each host, and needs no brackets for IPv6. `sslmode` is `require`,
   // because with `prefer` pgx tries a standby again without TLS, and version 4 gives up if a `pg_hba.conf`
   // rule refuses that.
-  pgx: (addresses, asked) =>
-    keywords(addresses, asked, { sslmode: "require", connect_timeout: connectSeconds(asked) }),
+  pgx: (addresses, request) =>
+    keywords(addresses, request, { sslmode: "require", connect_timeout: connectSeconds(request) }),
   npgsql,
   "postgres.js": postgresJs,
   "node-postgres": nodePostgres,
@@ -134,16 +134,17 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
  * Builds the connection string in the requested format.
  * @throws {CliError} if no member has PostgreSQL, or if the driver cannot read the addresses or names.
  */
-export function connectionString({ members }: ClusterDocument, asked: Connecting): string {
-  if (asked.poolers !== undefined) return WRITERS[asked.format](asked.poolers, throughPooler(asked));
-  if (asked.address !== undefined) return WRITERS[asked.format]([asked.address], { ...asked, role: "any" });
+export function connectionString({ members }: ClusterDocument, request: ConnectionRequest): string {
+  if (request.poolers !== undefined) return WRITERS[request.format](request.poolers, throughPooler(request));
+  if (request.address !== undefined)
+    return WRITERS[request.format]([request.address], { ...request, role: "any" });
   const addresses = members
     .filter(({ kind }) => kind !== "witness")
     // Readers would get old rows from a delayed standby. Writers skip it anyway, and will need its address if
     // it becomes an ordinary standby again.
     .filter(
       ({ name, state }) =>
-        asked.role === "primary" || !(state === "delayed" || asked.delayed?.includes(name)),
+        request.role === "primary" || !(state === "delayed" || request.delayed?.includes(name)),
     )
     .map(({ postgresAddress }) => postgresAddress);
   if (addresses.length === 0)
@@ -152,7 +153,7 @@ export function connectionString({ members }: ClusterDocument, asked: Connecting
       "No member has PostgreSQL yet.",
       "'guacamole status' says what to do first.",
     );
-  return WRITERS[asked.format](addresses, asked);
+  return WRITERS[request.format](addresses, request);
 }
 
 /**
@@ -164,14 +165,14 @@ export function connectionString({ members }: ClusterDocument, asked: Connecting
  * and aborts the transaction. asyncpg and pgx cache a statement's types, but after a schema migration
  * PgBouncer prepares the statement again with other types.
  */
-export function driverOptions(asked: Connecting): string | null {
-  const { format, mode } = asked;
+export function driverOptions(request: ConnectionRequest): string | null {
+  const { format, mode } = request;
   if (format === "pdo") {
-    const unprepared = mode === "transaction" ? ", PDO::PGSQL_ATTR_DISABLE_PREPARES => true" : "";
-    return `[PDO::ATTR_TIMEOUT => ${connectSeconds(asked)}${unprepared}]`;
+    const disablePrepares = mode === "transaction" ? ", PDO::PGSQL_ATTR_DISABLE_PREPARES => true" : "";
+    return `[PDO::ATTR_TIMEOUT => ${connectSeconds(request)}${disablePrepares}]`;
   }
   if (format === "asyncpg")
-    return `timeout=${connectSeconds(asked)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
+    return `timeout=${connectSeconds(request)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
   if (format === "pgx" && mode === "transaction")
     return "config.DefaultQueryExecMode = pgx.QueryExecModeExec (version 4: config.PreferSimpleProtocol = true)";
   return format === "psycopg" && mode === "transaction" ? "prepare_threshold=None" : null;
@@ -182,25 +183,25 @@ export function driverOptions(asked: Connecting): string | null {
  * pooler will do. The driver must not check the server's role, because the read-only flag that a pooler sends
  * at login is only what some server once reported.
  */
-function throughPooler(asked: Connecting): Connecting {
-  const { database = "", role, format, mode } = asked;
+function throughPooler(request: ConnectionRequest): ConnectionRequest {
+  const { database = "", role, format, mode } = request;
   // Npgsql's session reset is useless in transaction pooling, where each transaction may get another server
   // session.
   const more = {
     ...(format === "npgsql" && mode === "transaction" && { "No Reset On Close": "true" }),
     // postgres.js also caches a statement's types (see `driverOptions`).
     ...(format === "postgres.js" && mode === "transaction" && { prepare: "false" }),
-    ...asked.more,
+    ...request.more,
   };
-  if (role !== "standby") return { ...asked, role: "any", more };
+  if (role !== "standby") return { ...request, role: "any", more };
   const name = `${database}${READ_SUFFIX}`;
-  if (database === "" || !new RegExp(WRITABLE_NAME).test(name))
+  if (database === "" || !new RegExp(PGBOUNCER_NAME_PATTERN).test(name))
     throw new CliError(
       EXIT.usage,
       `Through a pooler, readers connect to NAME${READ_SUFFIX}. That needs --database, with a name of at most 60 letters, digits, '_', '.' and '-'.`,
       "Without --pooler, readers reach the standbys of any database.",
     );
-  return { ...asked, role: "any", database: name, more };
+  return { ...request, role: "any", database: name, more };
 }
 
 /** Puts a text in single quotes, so that a shell reads it as one word. */
@@ -210,37 +211,45 @@ export function quoteForShell(text: string): string {
 
 function uri(
   addresses: readonly string[],
-  { user, database = "", role, more }: Connecting,
-  own: Values = {},
+  { user, database = "", role, more }: ConnectionRequest,
+  formatParameters: DriverParameters = {},
 ): string {
-  const who = user === undefined ? "" : `${encodeURIComponent(user)}@`;
-  const query = renderQuery({ target_session_attrs: ATTRIBUTES[role], ...own, ...more });
-  return `postgresql://${who}${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
+  const userPrefix = user === undefined ? "" : `${encodeURIComponent(user)}@`;
+  const query = renderQuery({
+    target_session_attrs: TARGET_SESSION_ATTRS[role],
+    ...formatParameters,
+    ...more,
+  });
+  return `postgresql://${userPrefix}${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
 }
 
-function libpq(addresses: readonly string[], asked: Connecting): string {
-  return uri(addresses, asked, { connect_timeout: connectSeconds(asked), ...LIBPQ_LIMITS });
+function libpq(addresses: readonly string[], request: ConnectionRequest): string {
+  return uri(addresses, request, { connect_timeout: connectSeconds(request), ...LIBPQ_KEEPALIVE_PARAMETERS });
 }
 
 function keywordValues(
   addresses: readonly string[],
-  { user, database, role, more }: Connecting,
-  own: Values,
-): Values {
-  const places = addresses.map(split);
+  { user, database, role, more }: ConnectionRequest,
+  formatParameters: DriverParameters,
+): DriverParameters {
+  const endpoints = addresses.map(splitHostPort);
   return {
-    host: places.map(({ host }) => host).join(","),
-    port: places.map(({ port }) => port).join(","),
+    host: endpoints.map(({ host }) => host).join(","),
+    port: endpoints.map(({ port }) => port).join(","),
     user,
     dbname: database,
-    target_session_attrs: ATTRIBUTES[role],
-    ...own,
+    target_session_attrs: TARGET_SESSION_ATTRS[role],
+    ...formatParameters,
     ...more,
   };
 }
 
-function keywords(addresses: readonly string[], asked: Connecting, own: Values = {}): string {
-  return render(keywordValues(addresses, asked, own), " ", (value) =>
+function keywords(
+  addresses: readonly string[],
+  request: ConnectionRequest,
+  formatParameters: DriverParameters = {},
+): string {
+  return joinParameters(keywordValues(addresses, request, formatParameters), " ", (value) =>
     /^[^\s'\\]+$/.test(value) ? value : `'${value.replaceAll(/['\\]/g, "\\$&")}'`,
   );
 }
@@ -250,14 +259,18 @@ function keywords(addresses: readonly string[], asked: Connecting, own: Values =
  * Values are escaped with backslashes instead of quoted, because DBD::Pg also rewrites `db=`, and rewrites
  * all double quotes if the database name is quoted.
  */
-function unquotedKeywords(addresses: readonly string[], asked: Connecting, own: Values): string {
-  if (`${asked.user}${asked.database}`.includes(";"))
+function unquotedKeywords(
+  addresses: readonly string[],
+  request: ConnectionRequest,
+  formatParameters: DriverParameters,
+): string {
+  if (`${request.user}${request.database}`.includes(";"))
     throw new CliError(
       EXIT.refused,
       "PDO and DBD::Pg cannot read a name with ';' in a connection string.",
       "Leave the name out, and give it to the application as PGUSER or PGDATABASE.",
     );
-  return render(keywordValues(addresses, asked, own), " ", (value) =>
+  return joinParameters(keywordValues(addresses, request, formatParameters), " ", (value) =>
     value === "" ? "''" : value.replaceAll(/[\s\\'"=]/g, "\\$&"),
   );
 }
@@ -266,13 +279,13 @@ function unquotedKeywords(addresses: readonly string[], asked: Connecting, own: 
  * Renders the URI for asyncpg. `target_session_attrs` is left out if any server will do, because asyncpg
  * before 0.29 passes it to the server, which refuses the session.
  */
-function asyncpg(addresses: readonly string[], asked: Connecting): string {
+function asyncpg(addresses: readonly string[], request: ConnectionRequest): string {
   // Python cannot parse an IPv6 address in a list of hosts before the path, so such a list goes into the
   // query.
-  const isInQuery = addresses.length > 1 && addresses.some((address) => address.startsWith("["));
-  return uri(isInQuery ? [] : addresses, asked, {
-    target_session_attrs: asked.role === "any" ? undefined : ATTRIBUTES[asked.role],
-    host: isInQuery ? addresses.join(",") : undefined,
+  const areHostsInQuery = addresses.length > 1 && addresses.some((address) => address.startsWith("["));
+  return uri(areHostsInQuery ? [] : addresses, request, {
+    target_session_attrs: request.role === "any" ? undefined : TARGET_SESSION_ATTRS[request.role],
+    host: areHostsInQuery ? addresses.join(",") : undefined,
   }).replace(/\?$/, "");
 }
 
@@ -280,64 +293,65 @@ function asyncpg(addresses: readonly string[], asked: Connecting): string {
  * Renders the URL for pgJDBC. It sets no `socketTimeout`, because that would also abort a query that is
  * merely slow.
  */
-function jdbc(addresses: readonly string[], asked: Connecting): string {
-  const { user, database = "", role, more } = asked;
+function jdbc(addresses: readonly string[], request: ConnectionRequest): string {
+  const { user, database = "", role, more } = request;
   const query = renderQuery({
     user,
-    targetServerType: SERVER_TYPES[role],
-    connectTimeout: connectSeconds(asked),
-    hostRecheckSeconds: RECHECK_SECONDS,
+    targetServerType: JDBC_SERVER_TYPES[role],
+    connectTimeout: connectSeconds(request),
+    hostRecheckSeconds: HOST_RECHECK_SECONDS,
     tcpKeepAlive: "true",
     // After a failed COPY, PgBouncer up to 1.25.2 forwards the replies to statements that it has prepared
     // again by itself, and pgJDBC loses track of the protocol.
-    prepareThreshold: asked.mode === "transaction" ? 0 : undefined,
+    prepareThreshold: request.mode === "transaction" ? 0 : undefined,
     ...more,
   });
   return `jdbc:postgresql://${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
 }
 
-function npgsql(addresses: readonly string[], asked: Connecting): string {
-  const { user, database, role, more } = asked;
+function npgsql(addresses: readonly string[], request: ConnectionRequest): string {
+  const { user, database, role, more } = request;
   const values = {
     Host: addresses.join(","),
     Username: user,
     Database: database,
     // Npgsql rejects this parameter if there is only one host.
-    "Target Session Attributes": addresses.length > 1 && role !== "any" ? ATTRIBUTES[role] : undefined,
-    Timeout: connectSeconds(asked),
-    "Host Recheck Seconds": RECHECK_SECONDS,
+    "Target Session Attributes":
+      addresses.length > 1 && role !== "any" ? TARGET_SESSION_ATTRS[role] : undefined,
+    Timeout: connectSeconds(request),
+    "Host Recheck Seconds": HOST_RECHECK_SECONDS,
     "TCP Keepalive Time": KEEPALIVE.idleSeconds,
     "TCP Keepalive Interval": KEEPALIVE.intervalSeconds,
     ...more,
   };
-  return render(values, ";", (value) =>
+  return joinParameters(values, ";", (value) =>
     /^[^\s;='"]+$/.test(value) ? value : `"${value.replaceAll('"', '""')}"`,
   );
 }
 
-function postgresJs(addresses: readonly string[], asked: Connecting): string {
-  const unreadable = addresses.find((address) => split(address).host.includes(":"));
+function postgresJs(addresses: readonly string[], request: ConnectionRequest): string {
+  const unreadable = addresses.find((address) => splitHostPort(address).host.includes(":"));
   if (unreadable !== undefined)
     throw new CliError(
       EXIT.refused,
       `postgres.js cannot read the IPv6 address ${unreadable} in a connection string.`,
       "Give it the hosts and ports of 'guacamole dsn --format keywords' as arrays, in its options host and port.",
     );
-  const { database = "", role } = asked;
+  const { database = "", role } = request;
   // postgres.js does not URL-decode the path. So a name that needs encoding goes into the parameter
   // `database`, which postgres.js sends to the server instead of the path.
-  const isPlain = encodeURIComponent(database) === database && !/^\.\.?$/.test(database);
+  const isPathSafe = encodeURIComponent(database) === database && !/^\.\.?$/.test(database);
   return uri(
     addresses,
-    { ...asked, database: isPlain ? database : "" },
+    { ...request, database: isPathSafe ? database : "" },
     {
       // A single host gets no role, because with `prefer-standby` postgres.js would never accept that host
       // while it is the primary.
       target_session_attrs: addresses.length > 1 ? POSTGRES_JS_ATTRIBUTES[role] : undefined,
-      database: isPlain ? undefined : database,
+      database: isPathSafe ? undefined : database,
       // `prefer` is the default of the other drivers, whereas postgres.js uses no TLS by default.
       sslmode: "prefer",
-      connect_timeout: connectSeconds(asked),
+      connect_timeout: connectSeconds(request),
       keep_alive: KEEPALIVE.idleSeconds,
     },
   );
@@ -347,9 +361,9 @@ function postgresJs(addresses: readonly string[], asked: Connecting): string {
  * Renders the URI for node-postgres. It has no `sslmode`, because that would override the driver's option
  * `ssl`, which holds the CA.
  */
-function nodePostgres([address]: readonly string[], asked: Connecting): string {
-  const { user, database = "" } = asked;
-  if (asked.poolers === undefined && asked.address === undefined)
+function nodePostgres([address]: readonly string[], request: ConnectionRequest): string {
+  const { user, database = "" } = request;
+  if (request.poolers === undefined && request.address === undefined)
     throw new CliError(
       EXIT.usage,
       "node-postgres takes one host, and cannot find the primary.",
@@ -365,20 +379,27 @@ function nodePostgres([address]: readonly string[], asked: Connecting): string {
   return `postgresql://${user === undefined ? "" : `${encodeURIComponent(user)}@`}${address}/${encodeURI(database)}`;
 }
 
-function split(address: string): { readonly host: string; readonly port: string } {
-  const at = address.lastIndexOf(":");
-  return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: address.slice(at + 1) };
+function splitHostPort(address: string): { readonly host: string; readonly port: string } {
+  const colonIndex = address.lastIndexOf(":");
+  return {
+    host: address.slice(0, colonIndex).replace(/^\[(.*)\]$/, "$1"),
+    port: address.slice(colonIndex + 1),
+  };
 }
 
 /**
  * Renders a URI's query. `URLSearchParams` is not used, because it encodes a space as a plus sign, which
  * libpq does not decode.
  */
-function renderQuery(values: Values): string {
-  return render(values, "&", encodeURIComponent);
+function renderQuery(values: DriverParameters): string {
+  return joinParameters(values, "&", encodeURIComponent);
 }
 
-function render(values: Values, separator: string, quote: (value: string) => string): string {
+function joinParameters(
+  values: DriverParameters,
+  separator: string,
+  quote: (value: string) => string,
+): string {
   return Object.entries(values)
     .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${quote(String(value))}`))
     .join(separator);

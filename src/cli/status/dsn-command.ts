@@ -2,21 +2,27 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
-import { type Connecting, connectionString, driverOptions, FORMATS, TARGETS } from "./connection-string.ts";
+import {
+  type ConnectionRequest,
+  connectionString,
+  driverOptions,
+  FORMATS,
+  TARGETS,
+} from "./connection-string.ts";
 
-const NO_LIMITS =
+const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/drivers.md.\n";
 
 /**
  * The drivers that do not try the next host after a dead one, whatever the connection string or the options
  * say.
  */
-const STOPPED_BY_DEAD_HOST: Partial<Record<Connecting["format"], string>> = {
+const DRIVERS_BLOCKED_BY_DEAD_HOST: Partial<Record<ConnectionRequest["format"], string>> = {
   asyncpg: "asyncpg",
   psycopg: "psycopg before 3.1.13",
 };
 
-const PAST_POOLERS =
+const BYPASSED_POOLERS_NOTICE =
   "This string bypasses the connection poolers, so a switchover ends its sessions. Add --pooler to connect through them.\n";
 
 /** Defines `guacamole dsn`. */
@@ -45,7 +51,7 @@ export function dsnCommand(ports: CliPorts) {
     .option(
       "--address <host:port>",
       "use only this address: a load balancer or virtual IP (VIP) in front of the servers or, with --pooler, the poolers",
-      address,
+      parseAddressOption,
     )
     .addHelpText(
       "after",
@@ -57,29 +63,39 @@ export function dsnCommand(ports: CliPorts) {
       const { members } = options.role === "primary" ? { members: [] } : await client.get("/v1/topology");
       const delayed = members.filter(({ delay }) => delay).map(({ name }) => name);
       const { poolers, notes } = options.pooler === true ? poolerAddresses(cluster, options) : { notes: [] };
-      const pooled = poolers && { poolers, mode: poolModeOf(await client.get("/v1/pooler"), options.user) };
-      const asked = { ...options, delayed, ...pooled };
-      const [dsn, needed] = [connectionString(cluster, asked), driverOptions(asked)];
-      printResult(ports, options.output, { dsn, ...(needed && { options: needed }) }, () => `${dsn}\n`);
-      if (needed !== null)
+      const poolerOptions = poolers && {
+        poolers,
+        mode: poolModeOf(await client.get("/v1/pooler"), options.user),
+      };
+      const request = { ...options, delayed, ...poolerOptions };
+      const [dsn, neededOptions] = [connectionString(cluster, request), driverOptions(request)];
+      printResult(
+        ports,
+        options.output,
+        { dsn, ...(neededOptions && { options: neededOptions }) },
+        () => `${dsn}\n`,
+      );
+      if (neededOptions !== null)
         ports.terminal.err(
-          `Also pass these options to the driver, which cannot read them from the string: ${needed}\n`,
+          `Also pass these options to the driver, which cannot read them from the string: ${neededOptions}\n`,
         );
-      const stopped = options.address === undefined ? STOPPED_BY_DEAD_HOST[options.format] : undefined;
-      if (stopped !== undefined)
+      const blockedDriver =
+        options.address === undefined ? DRIVERS_BLOCKED_BY_DEAD_HOST[options.format] : undefined;
+      if (blockedDriver !== undefined)
         ports.terminal.err(
-          `${stopped} does not try the next host if one is dead. Put HAProxy in front, and name it with --address: see docs/drivers.md.\n`,
+          `${blockedDriver} does not try the next host if one is dead. Put HAProxy in front, and name it with --address: see docs/drivers.md.\n`,
         );
-      const isPlain = options.format === "uri" || options.format === "keywords";
-      if (isPlain && ports.terminal.isInteractive) ports.terminal.err(NO_LIMITS);
+      const isGenericFormat = options.format === "uri" || options.format === "keywords";
+      if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);
       for (const note of notes) ports.terminal.err(`${note}\n`);
-      const isPassedBy = poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
-      if (isPassedBy && ports.terminal.isInteractive) ports.terminal.err(PAST_POOLERS);
+      const bypassesPoolers =
+        poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
+      if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);
     });
 }
 
 /** Validates the value of `--address`. @throws {InvalidArgumentError} if it is not `host:port`. */
-function address(text: string): string {
+function parseAddressOption(text: string): string {
   const [, port] = /^(?:[\w.-]{1,253}|\[[\da-f:.]{2,45}\]):(\d{1,5})$/i.exec(text) ?? [];
   if (Number(port) >= 1 && Number(port) <= 65_535) return text;
   throw new InvalidArgumentError("Must be a host and a port, such as 10.0.0.9:6432 or [fd00::9]:6432.");

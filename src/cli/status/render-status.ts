@@ -1,9 +1,9 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
 import { renderProgress } from "../../api/history/operation-words.ts";
-import { toSecond } from "../../api/http/instant.ts";
+import { toWholeSecondInstant } from "../../api/http/instant.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
-import { type Worst, worstWarning } from "../../api/status/worst-warning.ts";
+import { type WorstProblem, worstWarning } from "../../api/status/worst-warning.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderJob } from "../backup/render-jobs.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
@@ -15,14 +15,14 @@ import { renderLines, renderTable, withoutControls } from "../client/render-tabl
  * @param isVerbose adds the lines about poolers and backups even if they only show that all is well.
  */
 export function renderStatus(cluster: ClusterDocument, isVerbose = false): string {
-  const worst = worstOf(cluster);
+  const worst = worstProblemOf(cluster);
   const failover = cluster.recentFailover;
-  const first = [
+  const leadingLines = [
     ...(worst === null || isBeingSetUp(cluster) ? [] : [renderVerdict(worst)]),
     ...(failover == null ? [] : [`${failover.text} Details: 'guacamole history show ${failover.number}'`]),
   ];
-  const top = first.length === 0 ? "" : `${renderLines(first)}\n`;
-  return `${top}${renderHeadline(cluster)}\n\n${renderMembers(cluster.members)}${footnotes(cluster, isVerbose)}`;
+  const top = leadingLines.length === 0 ? "" : `${renderLines(leadingLines)}\n`;
+  return `${top}${renderHeadline(cluster)}\n\n${renderMembers(cluster.members)}${renderFootnotes(cluster, isVerbose)}`;
 }
 
 /**
@@ -32,12 +32,12 @@ export function renderStatus(cluster: ClusterDocument, isVerbose = false): strin
 const isBeingSetUp = ({ reign, site }: ClusterDocument) => reign === null && site === undefined;
 
 /** Returns the cluster's most severe problem, or null if nothing is wrong. */
-export function worstOf(cluster: ClusterDocument): Worst | null {
+export function worstProblemOf(cluster: ClusterDocument): WorstProblem | null {
   if (cluster.isWritable || cluster.site?.role === "standby") return worstWarning(cluster);
-  const doubt = cluster.isCutOff ? ` (as far as ${cluster.freshness.answeredBy} can tell)` : "";
+  const caveat = cluster.isCutOff ? ` (as far as ${cluster.freshness.answeredBy} can tell)` : "";
   return {
     severity: "critical",
-    text: `not writable${renderSince(cluster)}: ${cluster.writableReason}${doubt}`,
+    text: `not writable${renderSince(cluster)}: ${cluster.writableReason}${caveat}`,
   };
 }
 
@@ -74,10 +74,10 @@ function renderWritable({ isWritable, isCutOff, freshness, reign, members }: Clu
     return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
   const primary = members.find(({ name }) => name === reign?.primary);
   if (primary?.state !== "unreachable") return "writable";
-  return `writable, but guacamole on ${primary.name} has not responded${renderUnseen(primary)}`;
+  return `writable, but guacamole on ${primary.name} has not responded${renderTimeSinceContact(primary)}`;
 }
 
-function renderUnseen({ seenAgoMs }: MemberDocument): string {
+function renderTimeSinceContact({ seenAgoMs }: MemberDocument): string {
   return seenAgoMs === null ? "" : ` for ${Math.round(seenAgoMs / 1000)} s`;
 }
 
@@ -108,16 +108,16 @@ export function renderMembers(members: readonly MemberDocument[]): string {
 function renderReason(member: MemberDocument, primary: string | undefined): string {
   const { work, follows } = member;
   // The last status of an unreachable member is outdated, so its reason is not shown.
-  if (member.state === "unreachable") return `no response${renderUnseen(member)}`;
+  if (member.state === "unreachable") return `no response${renderTimeSinceContact(member)}`;
   const reason = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
   const isCascaded = member.reason === "streaming" && follows != null && follows !== primary;
   const base = isCascaded ? `${reason} from ${follows}` : reason;
   if (work === null) return base;
-  const done = renderProgress(work);
-  return [base, `${work.kind} ${work.phase}`, done].filter((each) => each !== "").join(" · ");
+  const progressText = renderProgress(work);
+  return [base, `${work.kind} ${work.phase}`, progressText].filter((each) => each !== "").join(" · ");
 }
 
-function footnotes(cluster: ClusterDocument, isVerbose: boolean): string {
+function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
   const { decision, archive, backup, rehearsal } = cluster;
   const notes = [
     cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
@@ -178,8 +178,8 @@ function renderPoolers(members: readonly MemberDocument[]): string | null {
   const poolers = members.flatMap(({ name, pooler }) => {
     if (pooler === undefined) return [];
     const { state, clients, waiting } = pooler;
-    const waits = waiting ? `, ${waiting} waiting` : "";
-    return `${name} ${state}${clients ? ` (${clients} client${clients === 1 ? "" : "s"}${waits})` : ""}`;
+    const waitingText = waiting ? `, ${waiting} waiting` : "";
+    return `${name} ${state}${clients ? ` (${clients} client${clients === 1 ? "" : "s"}${waitingText})` : ""}`;
   });
   return poolers.length === 0 ? null : `poolers: ${poolers.join(", ")}`;
 }
@@ -191,7 +191,7 @@ export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocumen
 
 function renderArchive(archive: ArchiveDocument): string {
   const { lastWal, archivedAt, waitingFiles } = archive;
-  const when = archivedAt === null ? "" : `, last at ${toSecond(archivedAt)}`;
+  const when = archivedAt === null ? "" : `, last at ${toWholeSecondInstant(archivedAt)}`;
   // The time is shown only together with `lastWal`, because the archiver's last success may have been a
   // history file, or a file after a gap.
   const last = lastWal === null ? "no file is known to be archived yet" : `archived up to ${lastWal}${when}`;
@@ -208,6 +208,6 @@ export function renderRestorable({
 }: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
   if (restorable == null) return restorableNote;
   // The start is rounded up to a full second, so that the printed time is a valid recovery target.
-  const from = toSecond(Date.parse(restorable.from) + 999);
-  return `Restorable from ${from}, verified up to ${toSecond(restorable.until)}. ${restorableNote}`;
+  const from = toWholeSecondInstant(Date.parse(restorable.from) + 999);
+  return `Restorable from ${from}, verified up to ${toWholeSecondInstant(restorable.until)}. ${restorableNote}`;
 }

@@ -1,13 +1,13 @@
 /** The calls between hosts that an adoption uses. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import type { HostFacts, Needs } from "./host.ts";
+import type { DataRequirements, HostFacts } from "./host.ts";
 
 /** Asks a host for the facts from which an adoption is planned. */
 export const DESCRIBE_HOST = hostCall({
   method: "describe-host",
   deadlineMs: 20_000,
-  request: trusted<Needs>,
+  request: trusted<DataRequirements>,
   answer: trusted<HostFacts>,
 });
 
@@ -26,7 +26,7 @@ export const DESCRIBE_EXISTING = hostCall({
  * Disables the methods by which a member's PostgreSQL was started before its adoption. The error names the
  * methods that still work.
  */
-export const CLOSE_FORMER_WAYS = hostCall({
+export const DISABLE_FORMER_STARTS = hostCall({
   method: "close-former-ways",
   deadlineMs: 20_000,
   request: nothing,

@@ -5,14 +5,14 @@
 
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import type { HbaRule } from "../hba/hba-rule.ts";
-import { FEATURE_LEVEL_OF_OWN_TLS, NO_OWN_TLS, type OwnTlsInUse } from "../identity/own-tls.ts";
+import { CUSTOM_TLS_FEATURE_LEVEL, type CustomTlsInUse, NO_CUSTOM_TLS } from "../identity/own-tls.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
+import { type Adoption, type AdoptionHost, serverOn } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { readRules } from "./read-rules.ts";
 import type { FormerTls } from "./tls-facts.ts";
 
-const DEFAULTS = {
+const TLS_DEFAULTS = {
   ssl: "off",
   ssl_cert_file: "server.crt",
   ssl_key_file: "server.key",
@@ -21,49 +21,50 @@ const DEFAULTS = {
   ssl_crl_dir: "",
 } as const;
 
-type TlsParameter = keyof typeof DEFAULTS;
+type TlsParameter = keyof typeof TLS_DEFAULTS;
 
 /**
  * Returns the value of a TLS parameter on the server, or PostgreSQL's default if the server does not set it.
  */
 export function tlsSetting({ settings }: ExistingServer, parameter: TlsParameter): string {
-  return settings.find(({ name }) => name === parameter)?.value ?? DEFAULTS[parameter];
+  return settings.find(({ name }) => name === parameter)?.value ?? TLS_DEFAULTS[parameter];
 }
 
 /** The end of the path of the self-signed certificate that Debian's package creates on every host. */
-const PLACEHOLDER = "/ssl-cert-snakeoil.pem";
+const SNAKEOIL_PATH_SUFFIX = "/ssl-cert-snakeoil.pem";
 
 /**
  * Plans the TLS settings of every host. Hosts without data are included, because clients connect to them
  * after a failover.
  */
-export function planCertificates(takeover: Takeover): PlanPart {
-  const hosts = [takeover.primary, ...takeover.others];
+export function planCertificates(adoption: Adoption): PlanPart {
+  const hosts = [adoption.primary, ...adoption.others];
   const rules = certificateRules(hosts);
-  const parts = hosts.map((host) => planHost(takeover, host, rules.length > 0));
-  const namesOf = (has: (inUse: OwnTlsInUse) => boolean) =>
-    hosts.flatMap((host) => (has(inUseOn(host)) ? [host.member.name] : [])).join(", ");
-  const showing = namesOf(({ shown }) => shown !== null);
-  const trusting = namesOf(({ clientAuthorities }) => clientAuthorities.length > 0);
-  const placeholders = hosts.filter(
-    (host) => showsPlaceholder(formerOn(takeover, host)) && inUseOn(host).shown === null,
+  const parts = hosts.map((host) => planHost(adoption, host, rules.length > 0));
+  const hostNamesWhere = (matches: (inUse: CustomTlsInUse) => boolean) =>
+    hosts.flatMap((host) => (matches(operatorTlsOn(host)) ? [host.member.name] : [])).join(", ");
+  const hostsWithOwnCertificate = hostNamesWhere(({ shown }) => shown !== null);
+  const hostsWithClientCas = hostNamesWhere(({ clientAuthorities }) => clientAuthorities.length > 0);
+  const snakeoilHosts = hosts.filter(
+    (host) => presentsSnakeoil(formerTlsOn(adoption, host)) && operatorTlsOn(host).shown === null,
   );
   const roles = [...new Set(rules.flatMap(({ users }) => users))].join(", ");
   return {
-    changes: hosts.flatMap((host) => changesOn(takeover, host)),
+    changes: hosts.flatMap((host) => changesOn(adoption, host)),
     warnings: [
       ...parts.flatMap(({ warnings = [] }) => warnings),
-      ...(placeholders.length === 0
+      ...(snakeoilHosts.length === 0
         ? []
         : [
-            `PostgreSQL on ${placeholders.map(({ member }) => member.name).join(", ")} will present a certificate from the cluster's CA instead of Debian's snakeoil certificate. Clients that verify the old one will be locked out: give them the CA that 'guacamole certificates ca' prints.`,
+            `PostgreSQL on ${snakeoilHosts.map(({ member }) => member.name).join(", ")} will present a certificate from the cluster's CA instead of Debian's snakeoil certificate. Clients that verify the old one will be locked out: give them the CA that 'guacamole certificates ca' prints.`,
           ]),
-      ...(showing === ""
+      ...(hostsWithOwnCertificate === ""
         ? []
         : [
-            `PostgreSQL on ${showing} will present your own certificate: clients that verify it need your CA, not the one from 'guacamole certificates ca'.`,
+            `PostgreSQL on ${hostsWithOwnCertificate} will present your own certificate: clients that verify it need your CA, not the one from 'guacamole certificates ca'.`,
           ]),
-      ...(trusting === "" && (rules.length === 0 || takeover.primary.facts.tls.former?.caFile == null)
+      ...(hostsWithClientCas === "" &&
+      (rules.length === 0 || adoption.primary.facts.tls.former?.caFile == null)
         ? []
         : [
             `The CAs in client-ca-file can sign for every role with a 'cert' rule, superusers too${roles === "" ? "" : ` (rules that ask for a certificate: ${roles})`}. They cannot sign for members, which also need a password.`,
@@ -78,11 +79,11 @@ export function planCertificates(takeover: Takeover): PlanPart {
  * skipped, because `planRules` reports them as an obstacle. Rules only for guacamole's replication role are
  * skipped too: a server that `guacamole release` has left has them for its former members.
  */
-function certificateRules(hosts: readonly TakeoverHost[]): readonly HbaRule[] {
+function certificateRules(hosts: readonly AdoptionHost[]): readonly HbaRule[] {
   return hosts
     .flatMap(({ facts: { access } }) => {
-      const read = access === null ? null : readRules(access);
-      return read?.ok === true ? read.value.hba : [];
+      const parsedRules = access === null ? null : readRules(access);
+      return parsedRules?.ok === true ? parsedRules.value.hba : [];
     })
     .filter(({ method, options }) => method === "cert" || options?.["clientcert"] !== undefined)
     .filter(({ users }) => users.some((user) => user !== REPLICATION_ROLE));
@@ -92,7 +93,7 @@ function certificateRules(hosts: readonly TakeoverHost[]): readonly HbaRule[] {
  * Returns the TLS files that clients expect on this host. If no server with TLS runs there, they expect what
  * they know from the primary.
  */
-function formerOn({ primary }: Takeover, { facts }: TakeoverHost): FormerTls | null {
+function formerTlsOn({ primary }: Adoption, { facts }: AdoptionHost): FormerTls | null {
   return facts.tls.former ?? primary.facts.tls.former;
 }
 
@@ -100,102 +101,106 @@ function formerOn({ primary }: Takeover, { facts }: TakeoverHost): FormerTls | n
  * Returns the operator's own certificates that this host will use. They are used only on a server that asks
  * members for their password.
  */
-function inUseOn({ member, facts }: TakeoverHost): OwnTlsInUse {
-  return member.asksPassword === true ? facts.tls.offered : NO_OWN_TLS;
+function operatorTlsOn({ member, facts }: AdoptionHost): CustomTlsInUse {
+  return member.asksPassword === true ? facts.tls.offered : NO_CUSTOM_TLS;
 }
 
-function showsPlaceholder(former: FormerTls | null): boolean {
-  return former?.certificateFile.endsWith(PLACEHOLDER) === true;
+function presentsSnakeoil(former: FormerTls | null): boolean {
+  return former?.certificateFile.endsWith(SNAKEOIL_PATH_SUFFIX) === true;
 }
 
 /**
  * Compares the former TLS files of one host with the ones that it will use, and reports the clients that are
  * affected.
  */
-function planHost(takeover: Takeover, host: TakeoverHost, areCertificatesAsked: boolean): PlanPart {
-  const former = formerOn(takeover, host);
+function planHost(adoption: Adoption, host: AdoptionHost, hasCertificateRules: boolean): PlanPart {
+  const former = formerTlsOn(adoption, host);
   if (former === null) return {};
   const { name } = host.member;
-  const { shown, clientAuthorities, hasClientRevocations } = inUseOn(host);
-  const lacks = {
-    certificate: shown === null && !showsPlaceholder(former),
+  const { shown, clientAuthorities, hasClientRevocations } = operatorTlsOn(host);
+  const missing = {
+    certificate: shown === null && !presentsSnakeoil(former),
     authorities: former.caFile !== null && clientAuthorities.length === 0,
     revocations:
       former.caFile !== null && (former.crlFile ?? former.crlDirectory) !== null && !hasClientRevocations,
   };
   const effects = [
-    ...(lacks.certificate ? ["clients that verify the server's certificate would be locked out"] : []),
-    ...(lacks.authorities ? ["clients that present a certificate from your CA would be locked out"] : []),
-    ...(lacks.revocations && !lacks.authorities
+    ...(missing.certificate ? ["clients that verify the server's certificate would be locked out"] : []),
+    ...(missing.authorities ? ["clients that present a certificate from your CA would be locked out"] : []),
+    ...(missing.revocations && !missing.authorities
       ? ["certificates that your CA has revoked would be accepted"]
       : []),
   ];
-  const lacking =
+  const missingFileMessages =
     effects.length === 0
       ? []
-      : [`On ${name} ${effects.join(", and ")}. ${wayOut(takeover, host, former, lacks)}`];
-  const untrusted = former.authorities?.filter(
+      : [`On ${name} ${effects.join(", and ")}. ${describeRemedy(adoption, host, former, missing)}`];
+  const untrustedCas = former.authorities?.filter(
     (each) => !clientAuthorities.some(({ sha256 }) => sha256 === each),
   );
-  const isObstacle = lacks.authorities && areCertificatesAsked;
+  const isObstacle = missing.authorities && hasCertificateRules;
   return {
-    obstacles: isObstacle ? lacking : [],
+    obstacles: isObstacle ? missingFileMessages : [],
     warnings: [
-      ...(isObstacle ? [] : lacking),
-      ...(shown === null || shown.issuer === former.issuer || showsPlaceholder(former)
+      ...(isObstacle ? [] : missingFileMessages),
+      ...(shown === null || shown.issuer === former.issuer || presentsSnakeoil(former)
         ? []
         : [
             `The certificate-file of ${name} was issued by ${shown.issuer}, and the former certificate ${former.issuer === null ? "cannot be read" : `by ${former.issuer}`}: clients that do not trust the new issuer are locked out.`,
           ]),
-      ...(lacks.authorities || untrusted?.length === 0
+      ...(missing.authorities || untrustedCas?.length === 0
         ? []
         : [
-            `The client-ca-file of ${name} ${untrusted === undefined ? "may lack" : "lacks"} CAs of ${former.caFile}: clients with their certificates are locked out.`,
+            `The client-ca-file of ${name} ${untrustedCas === undefined ? "may lack" : "lacks"} CAs of ${former.caFile}: clients with their certificates are locked out.`,
           ]),
     ],
   };
 }
 
-type Lacks = Readonly<Record<"certificate" | "authorities" | "revocations", boolean>>;
+type MissingTlsFiles = Readonly<Record<"certificate" | "authorities" | "revocations", boolean>>;
 
 /** Returns the instructions for naming the missing TLS files in the host's `guacamole.toml`. */
-function wayOut(
-  { state, primary, server }: Takeover,
-  host: TakeoverHost,
+function describeRemedy(
+  { state, primary, server }: Adoption,
+  host: AdoptionHost,
   former: FormerTls,
-  lacks: Lacks,
+  missing: MissingTlsFiles,
 ): string {
-  const isOwn = host.facts.tls.former !== null;
-  const { dataDirectory } = (isOwn ? host : primary).facts.tls;
+  const hasFormerTls = host.facts.tls.former !== null;
+  const { dataDirectory } = (hasFormerTls ? host : primary).facts.tls;
   const files = [
-    ...(lacks.certificate
+    ...(missing.certificate
       ? [
           ["certificate-file", former.certificateFile],
           ["key-file", former.keyFile],
         ]
       : []),
-    ...(lacks.authorities ? [["client-ca-file", former.caFile ?? ""]] : []),
-    ...(lacks.revocations ? [["client-crl-file", former.crlFile ?? `${former.crlDirectory}.pem`]] : []),
+    ...(missing.authorities ? [["client-ca-file", former.caFile ?? ""]] : []),
+    ...(missing.revocations ? [["client-crl-file", former.crlFile ?? `${former.crlDirectory}.pem`]] : []),
   ].map(([key = "", file = ""]) => {
-    const isInside = file.startsWith(`${dataDirectory}/`);
-    return { key, file, place: isInside ? `/etc/guacamole/${file.slice(file.lastIndexOf("/") + 1)}` : file };
+    const isInDataDirectory = file.startsWith(`${dataDirectory}/`);
+    return {
+      key,
+      file,
+      place: isInDataDirectory ? `/etc/guacamole/${file.slice(file.lastIndexOf("/") + 1)}` : file,
+    };
   });
-  const moved = files.filter(({ file, place }) => file !== place).map(({ file }) => file);
+  const filesToMove = files.filter(({ file, place }) => file !== place).map(({ file }) => file);
   const hasPassphrase = (serverOn(host) ?? server).settings.some(
     ({ name, value }) => name === "ssl_passphrase_command" && value !== "",
   );
   return [
-    ...(state.featureLevel < FEATURE_LEVEL_OF_OWN_TLS ? ["Run 'guacamole upgrade finish' first."] : []),
-    ...(isOwn
+    ...(state.featureLevel < CUSTOM_TLS_FEATURE_LEVEL ? ["Run 'guacamole upgrade finish' first."] : []),
+    ...(hasFormerTls
       ? []
       : [`Give that host TLS files like those of ${primary.member.name}, with its own certificate.`]),
-    ...(isOwn && moved.length > 0
-      ? [`Copy ${moved.join(", ")} out of the data directory, which a clone replaces.`]
+    ...(hasFormerTls && filesToMove.length > 0
+      ? [`Copy ${filesToMove.join(", ")} out of the data directory, which a clone replaces.`]
       : []),
-    ...(lacks.revocations && former.crlDirectory !== null
+    ...(missing.revocations && former.crlDirectory !== null
       ? [`Concatenate the revocation lists in ${former.crlDirectory} into one file.`]
       : []),
-    ...(lacks.certificate && hasPassphrase ? ["The key must have no passphrase."] : []),
+    ...(missing.certificate && hasPassphrase ? ["The key must have no passphrase."] : []),
     "Add this under [postgres] in its guacamole.toml, and restart guacamole there (if it is there already, 'guacamole status' says why it is not used):",
     ...files.map(({ key, place }) => `\n    ${key} = ${JSON.stringify(place)}`),
   ]
@@ -203,15 +208,15 @@ function wayOut(
     .replaceAll(" \n", "\n");
 }
 
-function changesOn({ state, server }: Takeover, host: TakeoverHost): readonly PlannedChange[] {
+function changesOn({ state, server }: Adoption, host: AdoptionHost): readonly PlannedChange[] {
   const { places } = host.facts.tls;
-  const { shown, clientAuthorities, hasClientRevocations } = inUseOn(host);
-  const trusts = clientAuthorities.length > 0;
-  const hasLists = trusts
+  const { shown, clientAuthorities, hasClientRevocations } = operatorTlsOn(host);
+  const hasClientCas = clientAuthorities.length > 0;
+  const hasRevocationLists = hasClientCas
     ? hasClientRevocations
     : (state.roleCertificates ?? []).some(({ revoked }) => revoked !== undefined);
-  const noLists = "revocation lists of your own CAs are set with client-crl-file";
-  const after: readonly (readonly [TlsParameter, string, string])[] = [
+  const whyNoRevocationLists = "revocation lists of your own CAs are set with client-crl-file";
+  const plannedSettings: readonly (readonly [TlsParameter, string, string])[] = [
     ["ssl", "on", "members replicate over TLS, and clients may use it"],
     [
       "ssl_cert_file",
@@ -222,19 +227,21 @@ function changesOn({ state, server }: Takeover, host: TakeoverHost): readonly Pl
     [
       "ssl_ca_file",
       places.authorities,
-      trusts ? "the cluster's CA, and those of client-ca-file" : "only the cluster's CA",
+      hasClientCas ? "the cluster's CA, and those of client-ca-file" : "only the cluster's CA",
     ],
     [
       "ssl_crl_file",
-      hasLists ? places.revocations : "",
-      hasClientRevocations ? "the cluster's revocation list, and those of client-crl-file" : noLists,
+      hasRevocationLists ? places.revocations : "",
+      hasClientRevocations
+        ? "the cluster's revocation list, and those of client-crl-file"
+        : whyNoRevocationLists,
     ],
-    ["ssl_crl_dir", "", noLists],
+    ["ssl_crl_dir", "", whyNoRevocationLists],
   ];
   // A host without data has no server whose settings could change.
-  const former = host.data === null ? null : (serverOn(host) ?? server);
-  return after.flatMap(([subject, value, why]) => {
-    const before = former === null ? value : tlsSetting(former, subject);
+  const formerServer = host.data === null ? null : (serverOn(host) ?? server);
+  return plannedSettings.flatMap(([subject, value, why]) => {
+    const before = formerServer === null ? value : tlsSetting(formerServer, subject);
     return before === value ? [] : [{ member: host.member.name, subject, before, after: value, why }];
   });
 }

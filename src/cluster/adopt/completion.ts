@@ -4,17 +4,17 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { USED_BY_GUACAMOLE } from "../parameters/parameter-rules.ts";
+import { RESTORE_COMMAND_PARAMETER } from "../parameters/parameter-rules.ts";
 import { namesOf, type ParameterLayers, type Parameters, parametersOf } from "../parameters/parameters.ts";
 import { isMemberSlot } from "../replication/logical-slots.ts";
 import type { ExistingSetting } from "./existing-server.ts";
-import { planFormerWays } from "./former-ways.ts";
-import { serverOn, type Takeover } from "./host.ts";
-import { pendingWarning, shownSetting } from "./parameters.ts";
+import { planFormerStarts } from "./former-ways.ts";
+import { type Adoption, serverOn } from "./host.ts";
+import { displayedSetting, pendingWarning } from "./parameters.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
-import { adoptedLayers, type ReadServer, runsWith, textOf } from "./settings.ts";
+import { adoptedLayers, configTextOf, type MemberServer, runsWith } from "./settings.ts";
 
-export interface Completion extends Required<Pick<PlanPart, "changes" | "warnings" | "obstacles">> {
+export interface CompletionPlan extends Required<Pick<PlanPart, "changes" | "warnings" | "obstacles">> {
   /** The parameters to add to the spec. */
   readonly parameters: ParameterLayers;
 }
@@ -29,49 +29,56 @@ function isMisread({ name, value }: ExistingSetting): boolean {
 }
 
 /** Plans the completion of the adoption. No value that the spec already has is changed. */
-export function planCompletion(takeover: Takeover): Completion {
-  const { state, primary, others } = takeover;
+export function planCompletion(adoption: Adoption): CompletionPlan {
+  const { state, primary, others } = adoption;
   const layers = state.spec.postgres?.parameters ?? {};
-  const isLeft = ({ name }: ExistingSetting) => layers.cluster?.[name] === undefined;
-  const left = (member: ReadServer["member"], server: ReadServer["server"]): ReadServer => ({
+  const isMissingFromSpec = ({ name }: ExistingSetting) => layers.cluster?.[name] === undefined;
+  const withMissingSettings = (
+    member: MemberServer["member"],
+    server: MemberServer["server"],
+  ): MemberServer => ({
     member,
     server: {
       ...server,
       slots: [],
-      settings: server.settings.filter((each) => isLeft(each) && !isMisread(each)),
+      settings: server.settings.filter((each) => isMissingFromSpec(each) && !isMisread(each)),
     },
   });
   const standbys = others.flatMap((host) => {
     const server = serverOn(host);
-    return server === null ? [] : [left(host.member, server)];
+    return server === null ? [] : [withMissingSettings(host.member, server)];
   });
-  const adopted = adoptedLayers(left(primary.member, takeover.server), standbys);
-  const parameters = belowPresent(adopted, layers);
-  const misread = takeover.server.settings.filter((each) => isLeft(each) && isMisread(each));
-  const former = planFormerWays(takeover);
+  const adoptedParameters = adoptedLayers(withMissingSettings(primary.member, adoption.server), standbys);
+  const parameters = withoutSpecOverrides(adoptedParameters, layers);
+  const misreadSettings = adoption.server.settings.filter(
+    (each) => isMissingFromSpec(each) && isMisread(each),
+  );
+  const formerStartsPlan = planFormerStarts(adoption);
   const isGuarded = [primary, ...others].every(({ facts }) => facts.isGuarded);
   return {
     parameters,
     changes: [
-      ...intoSpec(null, parameters.cluster),
-      ...[primary, ...others].flatMap(({ member }) => intoSpec(member.name, parameters.members?.[member.id])),
-      ...standbys.flatMap((standby) => asOnPrimary(standby, parameters, layers)),
-      ...(former.changes ?? []).filter(({ member }) => member !== null || !isGuarded),
+      ...movesIntoSpec(null, parameters.cluster),
+      ...[primary, ...others].flatMap(({ member }) =>
+        movesIntoSpec(member.name, parameters.members?.[member.id]),
+      ),
+      ...standbys.flatMap((standby) => standbyChanges(standby, parameters, layers)),
+      ...(formerStartsPlan.changes ?? []).filter(({ member }) => member !== null || !isGuarded),
     ],
     warnings: [
-      ...(misread.length === 0
+      ...(misreadSettings.length === 0
         ? []
         : [
-            `The takeover may have lost the values of ${misread.map(({ name }) => name).join(", ")}. Look them up in the former configuration, and set them with 'guacamole config set'.`,
+            `The takeover may have lost the values of ${misreadSettings.map(({ name }) => name).join(", ")}. Look them up in the former configuration, and set them with 'guacamole config set'.`,
           ]),
-      ...limitedSlots(takeover),
+      ...slotLimitWarnings(adoption),
       ...[primary, ...others].flatMap((host) =>
         pendingWarning(
           host.member.name,
           serverOn(host)?.pending?.filter(({ name }) => layers.cluster?.[name] === undefined),
         ),
       ),
-      ...(former.warnings ?? []),
+      ...(formerStartsPlan.warnings ?? []),
       ...(isGuarded || [primary, ...others].some(({ facts }) => facts.former.configurations.length > 0)
         ? []
         : [
@@ -82,7 +89,7 @@ export function planCompletion(takeover: Takeover): Completion {
       ...others.flatMap(({ member, facts: { server } }) =>
         server.ok ? [] : [`The settings of ${member.name} cannot be read: ${server.error}.`],
       ),
-      ...(former.obstacles ?? []),
+      ...(formerStartsPlan.obstacles ?? []),
     ],
   };
 }
@@ -91,42 +98,46 @@ export function planCompletion(takeover: Takeover): Completion {
  * Removes each member-specific value that would override what the spec already sets for that member, for the
  * primary or for the standbys.
  */
-function belowPresent(
+function withoutSpecOverrides(
   { cluster = {}, members = {} }: ParameterLayers,
-  present: ParameterLayers,
+  specLayers: ParameterLayers,
 ): ParameterLayers {
-  const own = Object.entries(members).flatMap(([id, layer]) => {
-    const said = { ...present.primary, ...present.standby, ...present.members?.[id as MemberId] };
-    const left = Object.entries(layer).filter(([name]) => said[name] === undefined);
-    return left.length === 0 ? [] : [[id, Object.fromEntries(left)] as const];
+  const memberLayers = Object.entries(members).flatMap(([id, layer]) => {
+    const specValues = {
+      ...specLayers.primary,
+      ...specLayers.standby,
+      ...specLayers.members?.[id as MemberId],
+    };
+    const newEntries = Object.entries(layer).filter(([name]) => specValues[name] === undefined);
+    return newEntries.length === 0 ? [] : [[id, Object.fromEntries(newEntries)] as const];
   });
-  return { cluster, members: Object.fromEntries(own) };
+  return { cluster, members: Object.fromEntries(memberLayers) };
 }
 
 /**
  * Warns that release 0.3.0 silently applied guacamole's default `max_slot_wal_keep_size` to slots that had no
  * limit before.
  */
-function limitedSlots({ server, state }: Takeover): readonly string[] {
+function slotLimitWarnings({ server, state }: Adoption): readonly string[] {
   const name = "max_slot_wal_keep_size";
-  const isSaid =
+  const isConfigured =
     namesOf(state.spec.postgres?.parameters ?? {}).includes(name) ||
     server.settings.some((each) => each.name === name);
-  return isSaid || server.slots.every((slot) => isMemberSlot(slot.name))
+  return isConfigured || server.slots.every((slot) => isMemberSlot(slot.name))
     ? []
     : [
         `Since the takeover PostgreSQL invalidates a replication slot that is 4 GB behind. To have no limit, as before: 'guacamole config set ${name}=-1'.`,
       ];
 }
 
-function intoSpec(member: string | null, parameters: Parameters = {}): readonly PlannedChange[] {
+function movesIntoSpec(member: string | null, parameters: Parameters = {}): readonly PlannedChange[] {
   return Object.entries(parameters).map(([name, value]) => ({
     member,
     subject: name,
     before: "in the data directory",
-    after: `in the spec: ${shownSetting(name, value)}`,
+    after: `in the spec: ${displayedSetting(name, value)}`,
     why:
-      name === USED_BY_GUACAMOLE
+      name === RESTORE_COMMAND_PARAMETER
         ? "it was never used; guacamole runs it when a member needs WAL from the archive"
         : "the value stays; 'guacamole config set' changes it, and changes with ALTER SYSTEM are reverted",
   }));
@@ -136,23 +147,25 @@ function intoSpec(member: string | null, parameters: Parameters = {}): readonly 
  * Lists the values that change on a standby when the primary's settings move into the spec. They can differ
  * because `ALTER SYSTEM` on the primary does not reach a standby.
  */
-function asOnPrimary(
-  { member, server }: ReadServer,
+function standbyChanges(
+  { member, server }: MemberServer,
   { cluster, members }: ParameterLayers,
-  present: ParameterLayers,
+  specLayers: ParameterLayers,
 ): readonly PlannedChange[] {
   return Object.entries(cluster ?? {}).flatMap(([name, value]) => {
-    const isOwn =
-      (members?.[member.id]?.[name] ?? parametersOf(present, member.id, "standby")?.[name]) !== undefined;
-    if (isOwn || name === USED_BY_GUACAMOLE || runsWith(server, name, value)) return [];
-    const running = server.parameters?.find((each) => each.name === name);
-    const before = shownSetting(name, running === undefined ? "" : textOf(running)) || "(none)";
+    const hasOwnValue =
+      (members?.[member.id]?.[name] ?? parametersOf(specLayers, member.id, "standby")?.[name]) !== undefined;
+    if (hasOwnValue || name === RESTORE_COMMAND_PARAMETER || runsWith(server, name, value)) return [];
+    const runningParameter = server.parameters?.find((each) => each.name === name);
+    const before =
+      displayedSetting(name, runningParameter === undefined ? "" : configTextOf(runningParameter)) ||
+      "(none)";
     return [
       {
         member: member.name,
         subject: name,
         before,
-        after: shownSetting(name, value),
+        after: displayedSetting(name, value),
         why: "as on the primary",
       },
     ];

@@ -8,32 +8,41 @@ import { isOn } from "../parameters/check-parameters.ts";
 import { changedLayers, type ParameterChanges, type Parameters } from "../parameters/parameters.ts";
 import { validateLogical } from "../replication/check-logical.ts";
 import { DEFAULT_PLUGIN } from "../replication/logical-replication.ts";
-import { isMemberSlot, memberSlotOf, whyNoCopies } from "../replication/logical-slots.ts";
+import { isMemberSlot, memberSlotOf, whyNoSlotSync } from "../replication/logical-slots.ts";
 import { dropSlotsSql, failoverSlotCommand } from "../replication/slot-advice.ts";
 import { validateDatabaseName } from "../roles/check-database.ts";
 import { changedDeclaration } from "../roles/declared.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import { planFollowing } from "./following.ts";
-import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
-import { type PlannedChange, type PlanPart, sumOf } from "./part.ts";
+import { planUpstreamsAndDelays } from "./following.ts";
+import { type Adoption, type AdoptionHost, serverOn } from "./host.ts";
+import { combineParts, type PlannedChange, type PlanPart } from "./part.ts";
 import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
-import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";
-import { FORMER_SLOTS_LEVEL, ownersOf } from "./slots.ts";
+import {
+  hostsWithData,
+  isPermanentPatroniSlot,
+  namesOfHosts,
+  type SlotOnHost,
+  slotsByName,
+} from "./slot-places.ts";
+import { FORMER_SLOTS_LEVEL, slotOwnersOf } from "./slots.ts";
 
 /**
  * Plans logical replication. This part must come after `planParameters`, because it edits the parameters that
  * `planParameters` puts into the spec.
  */
-export function planConsumers(takeover: Takeover): PlanPart {
-  const facts = takeover.primary.facts.slots;
+export function planConsumers(adoption: Adoption): PlanPart {
+  const facts = adoption.primary.facts.slots;
   if (facts === null) return { obstacles: ["The server's replication slots could not be read. Try again."] };
-  const copies = facts.settings.wal_level === "logical" && whyNoCopies(takeover.server.version) === null;
-  return sumOf([
-    { changes: changedSettings(takeover, copies) },
-    ...(copies ? [ofRoom(takeover, facts), { spec: withoutFeedbackOff }] : []),
-    ...[...slotsByName(takeover, "logical").values()].map((places) => ofSlot(takeover, places, copies)),
-    copies && facts.all.some(({ database }) => database !== null) ? ofCascades(takeover) : {},
-    ofSubscriptions(facts.subscriptions),
+  const isSlotSyncOn =
+    facts.settings.wal_level === "logical" && whyNoSlotSync(adoption.server.version) === null;
+  return combineParts([
+    { changes: changedSettings(adoption, isSlotSyncOn) },
+    ...(isSlotSyncOn ? [planSlotCapacity(adoption, facts), { spec: withoutFeedbackOff }] : []),
+    ...[...slotsByName(adoption, "logical").values()].map((hostSlots) =>
+      planLogicalSlot(adoption, hostSlots, isSlotSyncOn),
+    ),
+    isSlotSyncOn && facts.all.some(({ database }) => database !== null) ? planCascadedStandbys(adoption) : {},
+    planSubscriptionWarnings(facts.subscriptions),
   ]);
 }
 
@@ -41,19 +50,19 @@ export function planConsumers(takeover: Takeover): PlanPart {
  * Lists the changes of the parameters for slot synchronization.
  * @param copies whether the cluster's standbys will synchronize logical slots from the primary.
  */
-function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedChange[] {
-  const why = copies
+function changedSettings(adoption: Adoption, isSlotSyncOn: boolean): readonly PlannedChange[] {
+  const why = isSlotSyncOn
     ? "standbys copy the logical slots that have failover = true"
     : "guacamole uses it only with wal_level = logical, on PostgreSQL 17.10, 18.4 and newer";
-  const owned = {
-    primary_slot_name: copies ? "a slot managed by guacamole, on a standby" : "",
-    sync_replication_slots: copies ? "on, on a standby" : "off",
-    synchronized_standby_slots: copies
+  const managedValues = {
+    primary_slot_name: isSlotSyncOn ? "a slot managed by guacamole, on a standby" : "",
+    sync_replication_slots: isSlotSyncOn ? "on, on a standby" : "off",
+    synchronized_standby_slots: isSlotSyncOn
       ? "the slots of the standbys that commits wait for; none with async"
       : "",
   };
-  const ofPrimary = takeover.primary.facts.slots?.settings[FEEDBACK] ?? "off";
-  return hostsWithData(takeover).flatMap((host) => {
+  const primaryFeedback = adoption.primary.facts.slots?.settings[FEEDBACK_PARAMETER] ?? "off";
+  return hostsWithData(adoption).flatMap((host) => {
     const { settings = {} } = host.facts.slots ?? {};
     const change = (subject: keyof SlotFacts["settings"], after: string, because: string) => {
       const before = settings[subject];
@@ -69,20 +78,24 @@ function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedC
       ];
     };
     return [
-      ...Object.entries(owned).flatMap(([name, after]) => change(name as keyof typeof owned, after, why)),
-      ...(copies ? change(FEEDBACK, "on", why) : []),
-      ...(copies || says(host, FEEDBACK) ? [] : change(FEEDBACK, ofPrimary, "as on the primary")),
+      ...Object.entries(managedValues).flatMap(([name, after]) =>
+        change(name as keyof typeof managedValues, after, why),
+      ),
+      ...(isSlotSyncOn ? change(FEEDBACK_PARAMETER, "on", why) : []),
+      ...(isSlotSyncOn || setsParameter(host, FEEDBACK_PARAMETER)
+        ? []
+        : change(FEEDBACK_PARAMETER, primaryFeedback, "as on the primary")),
     ];
   });
 }
 
-const FEEDBACK = "hot_standby_feedback";
+const FEEDBACK_PARAMETER = "hot_standby_feedback";
 
 /**
  * Checks whether a host's server sets this parameter itself. A standby keeps such a value, and gets the
  * primary's value of a parameter that it does not set.
  */
-function says(host: TakeoverHost, parameter: string): boolean {
+function setsParameter(host: AdoptionHost, parameter: string): boolean {
   return serverOn(host)?.settings.some(({ name }) => name === parameter) === true;
 }
 
@@ -92,15 +105,15 @@ function says(host: TakeoverHost, parameter: string): boolean {
  */
 function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
   const layers = spec.postgres?.parameters ?? {};
-  const off = (layer: Parameters = {}): ParameterChanges =>
-    isOn(layer[FEEDBACK] ?? "on") ? {} : { [FEEDBACK]: null };
+  const removalIfOff = (layer: Parameters = {}): ParameterChanges =>
+    isOn(layer[FEEDBACK_PARAMETER] ?? "on") ? {} : { [FEEDBACK_PARAMETER]: null };
   const members = Object.fromEntries(
-    Object.entries(layers.members ?? {}).map(([id, layer]) => [id, off(layer)]),
+    Object.entries(layers.members ?? {}).map(([id, layer]) => [id, removalIfOff(layer)]),
   );
   const change = {
-    cluster: off(layers.cluster),
-    primary: off(layers.primary),
-    standby: off(layers.standby),
+    cluster: removalIfOff(layers.cluster),
+    primary: removalIfOff(layers.primary),
+    standby: removalIfOff(layers.standby),
     members,
   };
   const parameters = changedLayers(layers, change, Object.keys(members) as MemberId[]);
@@ -113,19 +126,19 @@ function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
  * Checks that `max_replication_slots` allows a slot for each other member. Logical consumers wait for the
  * standbys that stream through these slots, so they would wait forever if the slots could not be created.
  */
-function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
-  const staying = all.filter(({ name }) => ownersOf(takeover, name).length === 0).length;
-  const needed = staying + takeover.others.length;
-  const obstacles = hostsWithData(takeover).flatMap((host) => {
-    const most = Number(host.facts.slots?.settings.max_replication_slots);
-    const isOwn = host === takeover.primary || says(host, "max_replication_slots");
-    return isOwn && most < needed
+function planSlotCapacity(adoption: Adoption, { all }: SlotFacts): PlanPart {
+  const remainingSlotCount = all.filter(({ name }) => slotOwnersOf(adoption, name).length === 0).length;
+  const neededSlotCount = remainingSlotCount + adoption.others.length;
+  const obstacles = hostsWithData(adoption).flatMap((host) => {
+    const slotLimit = Number(host.facts.slots?.settings.max_replication_slots);
+    const keepsOwnLimit = host === adoption.primary || setsParameter(host, "max_replication_slots");
+    return keepsOwnLimit && slotLimit < neededSlotCount
       ? [
-          `max_replication_slots is ${most} on ${host.member.name}, and with a slot for each other member it needs ${needed}. Drop slots that nothing needs, or raise it and restart PostgreSQL there.`,
+          `max_replication_slots is ${slotLimit} on ${host.member.name}, and with a slot for each other member it needs ${neededSlotCount}. Drop slots that nothing needs, or raise it and restart PostgreSQL there.`,
         ]
       : [];
   });
-  const changes = [takeover.primary, ...takeover.others].map(({ member }) => ({
+  const changes = [adoption.primary, ...adoption.others].map(({ member }) => ({
     member: null,
     subject: `slot ${memberSlotOf(member.id)}`,
     before: "not there",
@@ -138,21 +151,22 @@ function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
 /**
  * Returns the names of the standbys that will stream from another standby or read the archive. PostgreSQL
  * synchronizes slots only from the primary.
- * @param counts `promotable` leaves out the delayed standbys, which are never promoted.
+ * @param scope `promotable` leaves out the delayed standbys, which are never promoted.
  */
-function notFollowingPrimary(takeover: Takeover, counts: "all" | "promotable" = "all"): readonly string[] {
-  const { state, primary, others } = takeover;
-  const { upstreams = {}, delays = {} } = sumOf([planFollowing(takeover)]).spec(state.spec).replication ?? {};
+function notFollowingPrimary(adoption: Adoption, scope: "all" | "promotable" = "all"): readonly string[] {
+  const { state, primary, others } = adoption;
+  const { upstreams = {}, delays = {} } =
+    combineParts([planUpstreamsAndDelays(adoption)]).spec(state.spec).replication ?? {};
   const isCascaded = (name: string) =>
     Object.hasOwn(upstreams, name) && upstreams[name] !== primary.member.name;
   return others
     .map(({ member }) => member.name)
-    .filter((name) => (Object.hasOwn(delays, name) ? counts === "all" : isCascaded(name)));
+    .filter((name) => (Object.hasOwn(delays, name) ? scope === "all" : isCascaded(name)));
 }
 
-function ofCascades(takeover: Takeover): PlanPart {
+function planCascadedStandbys(adoption: Adoption): PlanPart {
   return {
-    warnings: notFollowingPrimary(takeover, "promotable").map(
+    warnings: notFollowingPrimary(adoption, "promotable").map(
       (name) =>
         `${name} gets no copies of logical slots while it follows a standby: if it becomes primary, their consumers must resynchronize from scratch. To make it stream from the primary, run this after the takeover: 'guacamole topology set --upstream ${name}=primary'`,
     ),
@@ -163,20 +177,26 @@ function ofCascades(takeover: Takeover): PlanPart {
  * Plans the logical slots of one name: the primary's slot, its copies on standbys, and independent slots of
  * standbys.
  */
-function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boolean): PlanPart {
-  const original = places.find(({ isOnPrimary }) => isOnPrimary);
-  const elsewhere = places.filter(({ isOnPrimary }) => !isOnPrimary);
-  const copied = elsewhere.filter((slot) => isCopy(takeover, slot, original));
+function planLogicalSlot(
+  adoption: Adoption,
+  hostSlots: readonly SlotOnHost[],
+  isSlotSyncOn: boolean,
+): PlanPart {
+  const primarySlot = hostSlots.find(({ isOnPrimary }) => isOnPrimary);
+  const standbySlots = hostSlots.filter(({ isOnPrimary }) => !isOnPrimary);
+  const slotCopies = standbySlots.filter((slot) => isCopy(adoption, slot, primarySlot));
   // PostgreSQL keeps advancing the copies that it has synchronized itself, if slot synchronization stays on
   // and the standby streams from the primary. All other copies become stale.
-  const apart = notFollowingPrimary(takeover);
-  const stale = copied.filter(
-    ({ isSynced, member }) => !(isSynced && copies && !apart.includes(member.name)),
+  const indirectStandbyNames = notFollowingPrimary(adoption);
+  const staleCopies = slotCopies.filter(
+    ({ isSynced, member }) => !(isSynced && isSlotSyncOn && !indirectStandbyNames.includes(member.name)),
   );
-  return sumOf([
-    original === undefined ? {} : ofOriginal(takeover, original, copies, copied.length > 0),
-    ofStaleCopies(takeover, stale),
-    ...elsewhere.filter((slot) => !copied.includes(slot)).map(ofStandbysOwn),
+  return combineParts([
+    primarySlot === undefined
+      ? {}
+      : planPrimarySlot(adoption, primarySlot, isSlotSyncOn, slotCopies.length > 0),
+    planStaleCopies(adoption, staleCopies),
+    ...standbySlots.filter((slot) => !slotCopies.includes(slot)).map(planIndependentSlot),
   ]);
 }
 
@@ -184,13 +204,18 @@ function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boole
  * Checks whether a logical slot on a standby is a copy of the primary's slot. The name is not enough: from
  * PostgreSQL 16 on, a consumer may have an independent slot of any name on a standby.
  */
-function isCopy(takeover: Takeover, slot: PlacedSlot, original: PlacedSlot | undefined): boolean {
+function isCopy(adoption: Adoption, slot: SlotOnHost, primarySlot: SlotOnHost | undefined): boolean {
   if (slot.isSynced) return true;
-  if (slot.user !== null || original?.database !== slot.database) return false;
-  return isPermanent(takeover, slot.name) || Number.parseInt(takeover.server.version, 10) < 16;
+  if (slot.user !== null || primarySlot?.database !== slot.database) return false;
+  return isPermanentPatroniSlot(adoption, slot.name) || Number.parseInt(adoption.server.version, 10) < 16;
 }
 
-function ofOriginal(takeover: Takeover, slot: PlacedSlot, copies: boolean, wasCopied: boolean): PlanPart {
+function planPrimarySlot(
+  adoption: Adoption,
+  slot: SlotOnHost,
+  isSlotSyncOn: boolean,
+  wasCopied: boolean,
+): PlanPart {
   const { name, member, isLost, isFailover } = slot;
   if (isLost)
     return {
@@ -198,18 +223,18 @@ function ofOriginal(takeover: Takeover, slot: PlacedSlot, copies: boolean, wasCo
         `PostgreSQL has invalidated the logical replication slot ${name}, so its consumer gets nothing. On ${member.name}: ${dropSlotsSql([name])}`,
       ],
     };
-  const isKept = copies && isFailover;
-  const never = whyNoCopies(takeover.server.version);
+  const isKeptOnFailover = isSlotSyncOn && isFailover;
+  const never = whyNoSlotSync(adoption.server.version);
   const why = never ?? "it lacks failover = true";
-  const lost = `The consumer of the logical replication slot ${name} keeps working after the takeover. But a failover or switchover loses the slot, and the consumer must then resynchronize from scratch`;
-  const isPatronis = isPermanent(takeover, name);
+  const lossWarning = `The consumer of the logical replication slot ${name} keeps working after the takeover. But a failover or switchover loses the slot, and the consumer must then resynchronize from scratch`;
+  const isPermanentInPatroni = isPermanentPatroniSlot(adoption, name);
   const change = { member: null, subject: `slot ${name}`, why };
-  return sumOf([
-    isPatronis ? declaring(takeover, slot) : {},
-    !isKept && (wasCopied || isPatronis)
+  return combineParts([
+    isPermanentInPatroni ? planSlotDeclaration(adoption, slot) : {},
+    !isKeptOnFailover && (wasCopied || isPermanentInPatroni)
       ? { changes: [{ ...change, before: "copied to standbys", after: "lost when the primary changes" }] }
       : {},
-    isKept ? {} : { warnings: [`${lost}: ${why}`] },
+    isKeptOnFailover ? {} : { warnings: [`${lossWarning}: ${why}`] },
     isFailover || never !== null
       ? {}
       : {
@@ -224,15 +249,15 @@ function ofOriginal(takeover: Takeover, slot: PlacedSlot, copies: boolean, wasCo
  * Declares a logical slot in the spec. This is only for slots that an operator had made permanent in Patroni:
  * a subscriber drops its slot by itself, and a declared slot would then be reported as lost.
  */
-function declaring({ state }: Takeover, { name, database, plugin }: PlacedSlot): PlanPart {
+function planSlotDeclaration({ state }: Adoption, { name, database, plugin }: SlotOnHost): PlanPart {
   const slot = plugin === null || plugin === DEFAULT_PLUGIN ? {} : { plugin };
   if (database === null || isMemberSlot(name)) return {};
   if ((validateDatabaseName(database) ?? validateLogical({ logicalSlots: { [name]: slot } })) !== null)
     return {};
   const withSlot = (spec: ClusterSpec): ClusterSpec => {
-    const { since: _, ...present } = spec.declared?.databases?.[database] ?? { since: 0 };
+    const { since: _, ...declaredDatabase } = spec.declared?.databases?.[database] ?? { since: 0 };
     const logicalSlots = { ...spec.declared?.databases?.[database]?.logicalSlots, [name]: slot };
-    const databases = { [database]: { ...present, isTrusted: true as const, logicalSlots } };
+    const databases = { [database]: { ...declaredDatabase, isTrusted: true as const, logicalSlots } };
     const declared = changedDeclaration(spec.declared, { databases }, state.generation + 1);
     return declared === null ? spec : { ...spec, declared };
   };
@@ -243,43 +268,43 @@ function declaring({ state }: Takeover, { name, database, plugin }: PlacedSlot):
   };
 }
 
-function ofStaleCopies({ state }: Takeover, stale: readonly PlacedSlot[]): PlanPart {
-  const name = stale[0]?.name;
+function planStaleCopies({ state }: Adoption, staleCopies: readonly SlotOnHost[]): PlanPart {
+  const name = staleCopies[0]?.name;
   if (name === undefined) return {};
   if (state.featureLevel < FORMER_SLOTS_LEVEL)
     return {
       obstacles: [
-        `Nothing would advance the copies of the replication slot ${name} on ${namesOfHosts(stale)}, and they would fill the disks. Members drop them once the upgrade of guacamole is finished: 'guacamole upgrade finish'.`,
+        `Nothing would advance the copies of the replication slot ${name} on ${namesOfHosts(staleCopies)}, and they would fill the disks. Members drop them once the upgrade of guacamole is finished: 'guacamole upgrade finish'.`,
       ],
     };
   return {
-    changes: stale.map(({ member }) => ({
+    changes: staleCopies.map(({ member }) => ({
       member: member.name,
       subject: `slot ${name}`,
       before: "a copy of the primary's",
       after: "dropped",
       why: "nothing would advance it, and its WAL would fill the disk",
     })),
-    formerSlots: [{ name, memberIds: stale.map(({ member }) => member.id), isCopy: true }],
+    formerSlots: [{ name, memberIds: staleCopies.map(({ member }) => member.id), isCopy: true }],
   };
 }
 
-function ofStandbysOwn({ name, member, user }: PlacedSlot): PlanPart {
-  const stays = `The logical replication slot ${name} on the standby ${member.name} stays there and is not copied to other members`;
+function planIndependentSlot({ name, member, user }: SlotOnHost): PlanPart {
+  const summary = `The logical replication slot ${name} on the standby ${member.name} stays there and is not copied to other members`;
   return user === null
     ? {
         toDo: [
-          `${stays}, and keeps WAL. It is unused. If it is not needed, run there: ${dropSlotsSql([name])}`,
+          `${summary}, and keeps WAL. It is unused. If it is not needed, run there: ${dropSlotsSql([name])}`,
         ],
       }
     : {
         warnings: [
-          `${stays}. Whenever ${member.name} streams without a slot and disconnects, for example during a restart, a VACUUM of the catalogs on the primary can invalidate it`,
+          `${summary}. Whenever ${member.name} streams without a slot and disconnects, for example during a restart, a VACUUM of the catalogs on the primary can invalidate it`,
         ],
       };
 }
 
-function ofSubscriptions(subscriptions: readonly FoundSubscription[]): PlanPart {
+function planSubscriptionWarnings(subscriptions: readonly FoundSubscription[]): PlanPart {
   if (subscriptions.length === 0) return {};
   const names = subscriptions.map(({ name, database }) => `${name} (${database})`).join(", ");
   return {

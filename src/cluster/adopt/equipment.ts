@@ -3,11 +3,11 @@
  * programs, the packages of extensions, directories for tablespaces, and readable files.
  */
 import type { ExistingServer } from "./existing-server.ts";
-import type { Needs, Takeover } from "./host.ts";
+import type { Adoption, DataRequirements } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** Returns the server's major version and the directories of its tablespaces. */
-export function needsOf({ version, tablespaces }: ExistingServer): Needs {
+export function dataRequirementsOf({ version, tablespaces }: ExistingServer): DataRequirements {
   const directories = tablespaces.flatMap((each) => / \((\/.*)\)$/.exec(each)?.[1] ?? []);
   return { major: Number.parseInt(version, 10), directories };
 }
@@ -16,33 +16,35 @@ export function needsOf({ version, tablespaces }: ExistingServer): Needs {
  * Reports each missing prerequisite as an obstacle. An extension that the primary's host lacks too is no
  * obstacle, because it does not work before the adoption either.
  */
-export function planEquipment({ server, primary, others }: Takeover): PlanPart {
-  const needed = server.extensions.filter(
+export function planPrerequisites({ server, primary, others }: Adoption): PlanPart {
+  const neededExtensions = server.extensions.filter(
     (name) => primary.facts.equipment.extensions?.includes(name) ?? true,
   );
   const obstacles = others.flatMap(({ member, data, facts: { equipment } }) => {
-    const missing = needed.filter((name) => equipment.extensions?.includes(name) === false);
-    const closed = data === null ? equipment.closedDirectories : [];
+    const missingExtensions = neededExtensions.filter(
+      (name) => equipment.extensions?.includes(name) === false,
+    );
+    const unwritableDirectories = data === null ? equipment.closedDirectories : [];
     return [
       ...(equipment.whyNoPrograms === null ? [] : [`On ${member.name}, ${equipment.whyNoPrograms}.`]),
-      ...(missing.length === 0
+      ...(missingExtensions.length === 0
         ? []
         : [
-            `${member.name} lacks the extensions ${missing.join(", ")}, which would fail there. Install their packages.`,
+            `${member.name} lacks the extensions ${missingExtensions.join(", ")}, which would fail there. Install their packages.`,
           ]),
-      ...(closed.length === 0
+      ...(unwritableDirectories.length === 0
         ? []
         : [
-            `${member.name} cannot keep its copies of the tablespaces in ${closed.join(", ")}. Create each directory there, for PostgreSQL's system user.`,
+            `${member.name} cannot keep its copies of the tablespaces in ${unwritableDirectories.join(", ")}. Create each directory there, for PostgreSQL's system user.`,
           ]),
     ];
   });
-  const unreadable = [primary, ...others].flatMap(({ member, facts: { equipment } }) =>
+  const unreadableObstacles = [primary, ...others].flatMap(({ member, facts: { equipment } }) =>
     equipment.unreadable.length === 0
       ? []
       : [
           `On ${member.name}, PostgreSQL's system user cannot read ${equipment.unreadable.slice(0, 10).join(", ")}, so clones, rewinds and backups would fail. Move that out of the data directory, or give it to that user.`,
         ],
   );
-  return { obstacles: [...obstacles, ...unreadable] };
+  return { obstacles: [...obstacles, ...unreadableObstacles] };
 }

@@ -28,7 +28,7 @@ export interface ExistingData {
 }
 
 /** The epoch that an adopted standby is to follow, with the primary's timeline history. */
-export interface StandbyToBe {
+export interface EpochToFollow {
   readonly systemIdentifier: string;
   readonly epoch: Epoch;
   readonly timelines: readonly TimelineEpoch[];
@@ -42,8 +42,8 @@ export interface StandbyToBe {
 }
 
 /** The leader recognizes a permanent refusal to adopt a standby by this phrase in the member's status. */
-export const KEPT_AS_IT_IS = "is kept as it is";
-export const TO_HAVE_IT_CLONED =
+export const DATA_UNCHANGED_PHRASE = "is kept as it is";
+export const CLONE_INSTEAD_REMEDY =
   "To have it cloned, stop the PostgreSQL that runs there, and rename the directory";
 
 /** What a data directory shows about its history, in addition to `FoundData`. */
@@ -73,22 +73,31 @@ export interface HistoryFacts {
  */
 export function whyNoStandby(
   data: StandbyData,
-  { systemIdentifier, timeline, ancestors }: Pick<StandbyToBe, "systemIdentifier" | "timeline" | "ancestors">,
+  {
+    systemIdentifier,
+    timeline,
+    ancestors,
+  }: Pick<EpochToFollow, "systemIdentifier" | "timeline" | "ancestors">,
 ): string | null {
   if (data.systemIdentifier !== systemIdentifier) return "it is the data of another PostgreSQL cluster";
   if (data.isBackup || data.isToRecover) return "it is a backup that was not recovered yet";
   if (data.isPrimary)
     return `it was a primary itself, on timeline ${data.newestTimeline}, and may have commits that the cluster's primary lacks`;
-  const parted = data.ancestors.find(
-    (own) => !ancestors.some(({ timeline: its, endLsn }) => its === own.timeline && endLsn === own.endLsn),
+  const divergedAncestor = data.ancestors.find(
+    (dataAncestor) =>
+      !ancestors.some(
+        ({ timeline: primaryTimeline, endLsn }) =>
+          primaryTimeline === dataAncestor.timeline && endLsn === dataAncestor.endLsn,
+      ),
   );
-  if (parted !== undefined) return `it left timeline ${parted.timeline} at another LSN than the primary did`;
+  if (divergedAncestor !== undefined)
+    return `it left timeline ${divergedAncestor.timeline} at another LSN than the primary did`;
   if (data.newestTimeline === timeline) return null;
-  const left = ancestors.find((ancestor) => ancestor.timeline === data.newestTimeline);
-  if (left === undefined)
+  const endedTimeline = ancestors.find((ancestor) => ancestor.timeline === data.newestTimeline);
+  if (endedTimeline === undefined)
     return `it is on timeline ${data.newestTimeline}, which the cluster's primary never had`;
-  const reached = Math.max(data.checkpoint.lsn, data.consistentAt?.lsn ?? 0);
-  return reached > left.endLsn || data.continuesAfter(left.endLsn)
-    ? `it has WAL after ${formatLsn(left.endLsn)} of timeline ${left.timeline}, which the cluster's primary lacks`
+  const reachedLsn = Math.max(data.checkpoint.lsn, data.consistentAt?.lsn ?? 0);
+  return reachedLsn > endedTimeline.endLsn || data.continuesAfter(endedTimeline.endLsn)
+    ? `it has WAL after ${formatLsn(endedTimeline.endLsn)} of timeline ${endedTimeline.timeline}, which the cluster's primary lacks`
     : null;
 }

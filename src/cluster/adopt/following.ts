@@ -3,19 +3,19 @@ import { formatDuration } from "../../base/duration.ts";
 import { isCascaded } from "../failover/outside-cohort.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import { delayOf } from "../replication/delays.ts";
-import { upstreamChoice, whyNotUpstreams } from "../replication/upstreams.ts";
+import { configuredUpstreamOf, whyNotUpstreams } from "../replication/upstreams.ts";
 import { type ClusterSpec, replicationWithoutDefaults } from "../spec/spec.ts";
-import { serverOn, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import { type Adoption, type AdoptionHost, serverOn, standbyHosts } from "./host.ts";
 import type { PlanPart } from "./part.ts";
-import { feederOf } from "./streams.ts";
+import { upstreamHostOf } from "./streams.ts";
 
 /**
  * Puts the standbys' upstreams and apply delays into the spec. An upstream or delay that the spec already has
  * for a member is not replaced.
  */
-export function planFollowing(takeover: Takeover): PlanPart {
-  const { state, primary } = takeover;
-  const standbys = standbyHosts(takeover);
+export function planUpstreamsAndDelays(adoption: Adoption): PlanPart {
+  const { state, primary } = adoption;
+  const standbys = standbyHosts(adoption);
   const hosts = [primary, ...standbys];
   const delays = standbys.flatMap(({ member: { name }, facts }) => {
     const ms = facts.replication?.delayMs ?? 0;
@@ -23,11 +23,11 @@ export function planFollowing(takeover: Takeover): PlanPart {
   });
   const upstreams = hosts.flatMap((host) => {
     const { name } = host.member;
-    const upstream = namedByPatroni(host, hosts) ?? feederOf(host, standbys);
-    const isNew = upstream !== null && upstreamChoice(state.spec, name) === null;
+    const upstream = patroniUpstreamOf(host, hosts) ?? upstreamHostOf(host, standbys);
+    const isNew = upstream !== null && configuredUpstreamOf(state.spec, name) === null;
     return isNew ? [[name, upstream.member.name] as const] : [];
   });
-  const adopt = (spec: ClusterSpec): ClusterSpec => {
+  const withUpstreamsAndDelays = (spec: ClusterSpec): ClusterSpec => {
     const replication = replicationWithoutDefaults({
       ...spec.replication,
       delays: { ...spec.replication?.delays, ...Object.fromEntries(delays) },
@@ -35,7 +35,7 @@ export function planFollowing(takeover: Takeover): PlanPart {
     });
     return replication === null ? spec : { ...spec, replication };
   };
-  const spec = adopt(state.spec);
+  const spec = withUpstreamsAndDelays(state.spec);
   const whyNoCascade = whyNotUpstreams({ ...state, spec }, spec.replication?.upstreams ?? {});
   return {
     warnings: [
@@ -46,10 +46,10 @@ export function planFollowing(takeover: Takeover): PlanPart {
       ...upstreams
         .filter(([name]) => delayOf(spec, name) === null)
         .map(([name, upstream]) => `As a standby, ${name} keeps streaming from ${upstream}.`),
-      ...standbys.flatMap((host) => unknownOf(host, hosts, spec)),
+      ...standbys.flatMap((host) => unknownUpstreamWarnings(host, hosts, spec)),
     ],
     obstacles: [
-      ...(hasRestoreCommand(takeover)
+      ...(hasRestoreCommand(adoption)
         ? []
         : delays.map(
             ([name]) =>
@@ -61,7 +61,7 @@ export function planFollowing(takeover: Takeover): PlanPart {
             `The current cascading replication cannot be kept: ${whyNoCascade}. Point the standbys at the primary first (primary_conninfo, or Patroni's tag replicatefrom).`,
           ]),
     ],
-    spec: adopt,
+    spec: withUpstreamsAndDelays,
   };
 }
 
@@ -69,16 +69,16 @@ export function planFollowing(takeover: Takeover): PlanPart {
  * Checks whether a standby will stream from another standby. The primary receives no acknowledgements from
  * such a standby.
  */
-export function isToCascade(takeover: Takeover, { member }: TakeoverHost): boolean {
-  const spec = planFollowing(takeover).spec?.(takeover.state.spec) ?? takeover.state.spec;
-  return isCascaded({ ...takeover.state, spec }, takeover.primary.member.id, member);
+export function isCascadedAfterAdoption(adoption: Adoption, { member }: AdoptionHost): boolean {
+  const spec = planUpstreamsAndDelays(adoption).spec?.(adoption.state.spec) ?? adoption.state.spec;
+  return isCascaded({ ...adoption.state, spec }, adoption.primary.member.id, member);
 }
 
 /**
  * Returns the host that Patroni's tag `replicatefrom` names. As in Patroni, a tag that names no other member
  * is ignored.
  */
-function namedByPatroni(host: TakeoverHost, hosts: readonly TakeoverHost[]): TakeoverHost | null {
+function patroniUpstreamOf(host: AdoptionHost, hosts: readonly AdoptionHost[]): AdoptionHost | null {
   const local = host.facts.patroni?.local;
   const name = local?.ok === true ? local.value.tags.replicateFrom : null;
   return hosts.find((each) => name !== null && each !== host && each.facts.patroni?.name === name) ?? null;
@@ -88,7 +88,11 @@ function namedByPatroni(host: TakeoverHost, hosts: readonly TakeoverHost[]): Tak
  * Warns if a standby's replication settings could not be read, or if it streams from a server that was not
  * recognized as a member's.
  */
-function unknownOf(host: TakeoverHost, hosts: readonly TakeoverHost[], spec: ClusterSpec): readonly string[] {
+function unknownUpstreamWarnings(
+  host: AdoptionHost,
+  hosts: readonly AdoptionHost[],
+  spec: ClusterSpec,
+): readonly string[] {
   const { name } = host.member;
   const { replication } = host.facts;
   if (replication === null)
@@ -96,15 +100,17 @@ function unknownOf(host: TakeoverHost, hosts: readonly TakeoverHost[], spec: Clu
       `The server on ${name} could not be read, so a recovery_min_apply_delay or cascading replication is not carried over. If it uses either, start it and run the command again.`,
     ];
   const { receiver } = replication;
-  return receiver === null || feederOf(host, hosts) !== null || upstreamChoice(spec, name) !== null
+  return receiver === null ||
+    upstreamHostOf(host, hosts) !== null ||
+    configuredUpstreamOf(spec, name) !== null
     ? []
     : [
         `${name} streams from ${receiver.host}:${receiver.port}, which was not recognized as a member's server. It will follow the primary.`,
       ];
 }
 
-function hasRestoreCommand({ state, primary, others }: Takeover): boolean {
-  const has = (host: TakeoverHost) =>
+function hasRestoreCommand({ state, primary, others }: Adoption): boolean {
+  const setsRestoreCommand = (host: AdoptionHost) =>
     serverOn(host)?.settings.some(({ name, value }) => name === "restore_command" && value !== "");
-  return restoreCommandOf(state.spec) !== "" || [primary, ...others].some(has);
+  return restoreCommandOf(state.spec) !== "" || [primary, ...others].some(setsRestoreCommand);
 }

@@ -5,14 +5,14 @@
  * A primary's data has no `standby.signal`, so each of these methods could start a second primary after a
  * failover. This file describes them, and decides which of them still have to be disabled.
  */
-import { shellWord } from "../replication/slot-advice.ts";
+import { quoteShellArgument } from "../replication/slot-advice.ts";
 
 /** The other HA managers that guacamole recognizes. They start, stop or promote a server. */
 export const MANAGERS = ["patroni", "pg_autoctl", "repmgrd"] as const;
 export type Manager = (typeof MANAGERS)[number];
 
 /** The methods by which PostgreSQL could be started on one host without guacamole. */
-export interface FormerWays {
+export interface FormerStartMethods {
   readonly configurations: readonly FormerConfiguration[];
   readonly units: readonly FormerUnit[];
   /** Why systemd's units could not be listed. Null if they were listed, or if the host has no systemd. */
@@ -70,18 +70,18 @@ export interface FormerUnit {
  * Something on a host that endangers the cluster's data, such as a former start method that still works.
  * `what` describes the danger, and `remedy` says how to remove it.
  */
-export interface OpenWay {
+export interface HostHazard {
   readonly what: string;
   readonly remedy: string;
 }
 
 /** Returns the clause of a warning that systemd's units could not be listed. */
-export function unknownUnits(why: string): string {
+export function describeUnknownUnits(why: string): string {
   return `it is not known which of systemd's services start PostgreSQL (${why}): disable them yourself`;
 }
 
 /** Joins a hazard and its remedy into the text of a refusal. */
-export function sentenceOf({ what, remedy }: OpenWay): string {
+export function describeHazard({ what, remedy }: HostHazard): string {
   return `${what}. ${remedy}`;
 }
 
@@ -89,17 +89,17 @@ export function sentenceOf({ what, remedy }: OpenWay): string {
  * Returns the working start methods that guacamole cannot or may not disable, so that an administrator has
  * to.
  */
-export function leftToRoot(ways: FormerWays): readonly OpenWay[] {
-  const readOnly = ({ what, remedy }: OpenWay) => ({
+export function hazardsForRoot(methods: FormerStartMethods): readonly HostHazard[] {
+  const asReadOnly = ({ what, remedy }: HostHazard) => ({
     what: `${what}, and guacamole may not write to it`,
     remedy,
   });
   return [
-    ...ways.configurations.flatMap(({ file, isGuarded, isWritable, start }) => [
-      ...(start?.mode === "auto" && !start.isWritable ? [readOnly(openStart(start))] : []),
-      ...(isGuarded || isWritable ? [] : [readOnly(openFile(file, ways.guardLine))]),
+    ...methods.configurations.flatMap(({ file, isGuarded, isWritable, start }) => [
+      ...(start?.mode === "auto" && !start.isWritable ? [asReadOnly(startConfHazard(start))] : []),
+      ...(isGuarded || isWritable ? [] : [asReadOnly(configFileHazard(file, methods.guardLine))]),
     ]),
-    ...openServices(ways),
+    ...serviceHazards(methods),
   ];
 }
 
@@ -109,33 +109,34 @@ export function leftToRoot(ways: FormerWays): readonly OpenWay[] {
  * @param hasGuard whether the file that `guardLine` includes exists. Without that file the line has no
  * effect.
  */
-export function openWays(ways: FormerWays, hasGuard: boolean): readonly OpenWay[] {
+export function remainingStartHazards(methods: FormerStartMethods, hasGuard: boolean): readonly HostHazard[] {
   return [
-    ...ways.configurations.flatMap(({ file, isGuarded, start }) => {
-      const isClosed = start === null || start.mode === "disabled" || (start.mode === "manual" && isGuarded);
+    ...methods.configurations.flatMap(({ file, isGuarded, start }) => {
+      const isDisabled =
+        start === null || start.mode === "disabled" || (start.mode === "manual" && isGuarded);
       return [
-        ...(isClosed ? [] : [openStart(start)]),
-        ...(isGuarded || !hasGuard ? [] : [openFile(file, ways.guardLine)]),
+        ...(isDisabled ? [] : [startConfHazard(start)]),
+        ...(isGuarded || !hasGuard ? [] : [configFileHazard(file, methods.guardLine)]),
       ];
     }),
-    ...openServices(ways),
+    ...serviceHazards(methods),
   ];
 }
 
-function openStart({ file, mode }: StartConf): OpenWay {
-  const how = mode === "auto" ? "Debian start PostgreSQL at each boot" : "pg_ctlcluster start PostgreSQL";
+function startConfHazard({ file, mode }: StartConf): HostHazard {
+  const effect = mode === "auto" ? "Debian start PostgreSQL at each boot" : "pg_ctlcluster start PostgreSQL";
   return {
-    what: `${file} lets ${how}`,
-    remedy: asRoot(`printf '%s\\n' "${startNote(mode)}" disabled > ${pathWord(file)}`),
+    what: `${file} lets ${effect}`,
+    remedy: asRoot(`printf '%s\\n' "${startConfComment(mode)}" disabled > ${shellQuotePath(file)}`),
   };
 }
 
 /** Returns the comment line for `start.conf` from which `guacamole release` learns the former mode. */
-export function startNote(mode: StartConf["mode"]): string {
+export function startConfComment(mode: StartConf["mode"]): string {
   return `# guacamole starts this PostgreSQL. Before: ${mode}`;
 }
 
-function openFile(file: string, guardLine: string): OpenWay {
+function configFileHazard(file: string, guardLine: string): HostHazard {
   return {
     what: `${file} can start PostgreSQL without guacamole`,
     remedy: asRoot(guardCommand(file, guardLine)),
@@ -144,40 +145,49 @@ function openFile(file: string, guardLine: string): OpenWay {
 
 /** Returns the shell command that appends the guard line to a configuration file. */
 export function guardCommand(file: string, guardLine: string): string {
-  return `printf '\\n%s\\n' ${pathWord(guardLine)} >> ${pathWord(file)}`;
+  return `printf '\\n%s\\n' ${shellQuotePath(guardLine)} >> ${shellQuotePath(file)}`;
 }
 
-function openServices({ units, manager }: FormerWays): readonly OpenWay[] {
-  const running = { what: `${manager} still manages this data directory`, remedy: "Stop and disable it." };
-  return [...units.flatMap(openUnit), ...(manager === null ? [] : [running])];
+function serviceHazards({ units, manager }: FormerStartMethods): readonly HostHazard[] {
+  const managerHazard = {
+    what: `${manager} still manages this data directory`,
+    remedy: "Stop and disable it.",
+  };
+  return [...units.flatMap(unitHazards), ...(manager === null ? [] : [managerHazard])];
 }
 
-function openUnit(unit: FormerUnit): readonly OpenWay[] {
+function unitHazards(unit: FormerUnit): readonly HostHazard[] {
   const { name, runs, isEnabled, isActive, startedBy } = unit;
   const isManager = runs !== "postgres" && runs !== "debian";
-  const starts = `starts ${isManager ? runs : "PostgreSQL"}`;
+  const startsClause = `starts ${isManager ? runs : "PostgreSQL"}`;
   if (isManager && isActive) {
     // `systemctl disable --now` does not stop a script in /etc/init.d, such as Debian's script for repmgrd.
-    const command = `systemctl disable ${pathWord(name)} && systemctl stop ${pathWord(name)}`;
-    return [{ what: `${name} runs ${runs}`, remedy: `${BEFORE_STOP[runs]}${asRoot(command)}` }];
+    const command = `systemctl disable ${shellQuotePath(name)} && systemctl stop ${shellQuotePath(name)}`;
+    return [{ what: `${name} runs ${runs}`, remedy: `${ADVICE_BEFORE_STOP[runs]}${asRoot(command)}` }];
   }
   // A masked unit has no commands to run, and its running processes continue.
-  const masked = (what: string) => [{ what, remedy: asRoot(maskCommand(unit)) }];
+  const withMaskRemedy = (what: string) => [{ what, remedy: asRoot(maskCommand(unit)) }];
   if (isActive && unit.restart !== "no") {
     const what = `${name} would start PostgreSQL again when guacamole stops it (Restart=${unit.restart})`;
     // Debian's unit is not masked, because it is needed again after `guacamole release`.
-    return runs === "debian" ? [{ what, remedy: asRoot(noRestartCommand(name)) }] : masked(what);
+    return runs === "debian" ? [{ what, remedy: asRoot(noRestartCommand(name)) }] : withMaskRemedy(what);
   }
   if (isActive && unit.stopsLater)
-    return masked(`${name} would stay active, and later stop guacamole's PostgreSQL (ExecStop=)`);
+    return withMaskRemedy(`${name} would stay active, and later stop guacamole's PostgreSQL (ExecStop=)`);
   if (runs === "debian") return [];
-  if (startedBy.length > 0) return masked(`${name} ${starts} together with ${startedBy.join(", ")}`);
+  if (startedBy.length > 0)
+    return withMaskRemedy(`${name} ${startsClause} together with ${startedBy.join(", ")}`);
   if (!isEnabled) return [];
-  return [{ what: `${name} ${starts} at each boot`, remedy: asRoot(`systemctl disable ${pathWord(name)}`) }];
+  return [
+    {
+      what: `${name} ${startsClause} at each boot`,
+      remedy: asRoot(`systemctl disable ${shellQuotePath(name)}`),
+    },
+  ];
 }
 
 /** What an administrator has to do or know before stopping each HA manager. */
-const BEFORE_STOP: Readonly<Record<Manager, string>> = {
+const ADVICE_BEFORE_STOP: Readonly<Record<Manager, string>> = {
   patroni: "First 'patronictl pause --wait', or it stops PostgreSQL. ",
   pg_autoctl: "Its PostgreSQL stops with it: begin with the standbys, and start each again with pg_ctl. ",
   repmgrd: "",
@@ -188,15 +198,15 @@ const BEFORE_STOP: Readonly<Record<Manager, string>> = {
  * file at that path has to be moved away first.
  */
 function maskCommand({ name, file }: FormerUnit): string {
-  const mask = `systemctl mask ${pathWord(name)}`;
+  const mask = `systemctl mask ${shellQuotePath(name)}`;
   if (file !== `/etc/systemd/system/${name}`) return mask;
-  return `mv ${pathWord(file)} ${pathWord(`${file}.before-guacamole`)} && ${mask}`;
+  return `mv ${shellQuotePath(file)} ${shellQuotePath(`${file}.before-guacamole`)} && ${mask}`;
 }
 
 function noRestartCommand(name: string): string {
   const directory = `/etc/systemd/system/${name}.d`;
-  const file = pathWord(`${directory}/zz-guacamole.conf`);
-  return `mkdir -p ${pathWord(directory)} && printf '[Service]\\nRestart=no\\n' > ${file} && systemctl daemon-reload`;
+  const file = shellQuotePath(`${directory}/zz-guacamole.conf`);
+  return `mkdir -p ${shellQuotePath(directory)} && printf '[Service]\\nRestart=no\\n' > ${file} && systemctl daemon-reload`;
 }
 
 /** Formats a command as a remedy that root has to run. */
@@ -204,7 +214,7 @@ export function asRoot(command: string): string {
   return `As root: ${command}`;
 }
 
-/** Quotes text as `shellWord` does, but leaves an ordinary path or unit name without quotes. */
-export function pathWord(text: string): string {
-  return /^[\w@./-]+$/.test(text) ? text : shellWord(text);
+/** Quotes text as `quoteShellArgument` does, but leaves an ordinary path or unit name without quotes. */
+export function shellQuotePath(text: string): string {
+  return /^[\w@./-]+$/.test(text) ? text : quoteShellArgument(text);
 }

@@ -10,7 +10,7 @@ import type { ClusterState } from "../state.ts";
 import type { AccessFacts } from "./access-facts.ts";
 import type { ExistingData, HistoryFacts } from "./existing-data.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import type { FormerWays } from "./former-starts.ts";
+import type { FormerStartMethods } from "./former-starts.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
 import type { ReplicationFacts } from "./replication-facts.ts";
 import type { SlotFacts } from "./slot-facts.ts";
@@ -37,21 +37,21 @@ export interface HostFacts {
   /** Null if the host has no data, or the data cannot be read. */
   readonly history: HistoryFacts | null;
   /** The methods by which PostgreSQL could be started on this host without guacamole. */
-  readonly former: FormerWays;
+  readonly former: FormerStartMethods;
   /** True if the start guard of an adoption is already installed, so that only guacamole starts this data. */
   readonly isGuarded: boolean;
-  readonly equipment: Equipment;
+  readonly equipment: HostPrerequisites;
   /**
    * The names of the running server's environment variables that would be missing or different under
    * guacamole.
    */
   readonly lostEnvironment: readonly string[];
   /** The settings that guacamole will apply on this host. The member adds them to its supervisor's answer. */
-  readonly own?: OwnSettings;
+  readonly own?: PlannedHostSettings;
 }
 
 /** Which of the things that the primary's data needs are present on a host. */
-export interface Equipment {
+export interface HostPrerequisites {
   /** The installed extensions. Null if not known. */
   readonly extensions: readonly string[] | null;
   /** The directories of the request in which PostgreSQL's system user cannot create files. */
@@ -63,7 +63,7 @@ export interface Equipment {
 }
 
 /** What the primary's data requires of another host. */
-export interface Needs {
+export interface DataRequirements {
   /** The major version of PostgreSQL. If null, the host checks for the version of its own data. */
   readonly major: number | null;
   /** The directories of the primary's tablespaces. */
@@ -71,7 +71,7 @@ export interface Needs {
 }
 
 /** The settings that guacamole will apply on a host, by parameter name. */
-export interface OwnSettings {
+export interface PlannedHostSettings {
   /** guacamole's defaults, which apply unless the parameter is set elsewhere. */
   readonly defaults: Parameters;
   /** The parameters that guacamole sets while the server is the primary. */
@@ -88,7 +88,7 @@ export interface OwnSettings {
   readonly canMakeSocket: boolean;
 }
 
-export interface TakeoverHost {
+export interface AdoptionHost {
   readonly member: Member;
   /**
    * The data on the host that is not the cluster's yet. Null if the member reports no such data, as with an
@@ -100,32 +100,32 @@ export interface TakeoverHost {
 }
 
 /** The options that the operator has given in the request. */
-export interface TakeoverChoices {
+export interface AdoptionChoices {
   readonly durability?: "quorum" | "async";
   /** If true, the operator accepts that unlogged tables are emptied. */
   readonly emptyUnlogged?: boolean;
 }
 
 /** Everything that the plan of an adoption is computed from. */
-export interface Takeover {
+export interface Adoption {
   readonly state: ClusterState;
-  readonly primary: TakeoverHost;
+  readonly primary: AdoptionHost;
   /** The server that runs on the host `primary`. */
   readonly server: ExistingServer;
   /** The other data members that have answered. */
-  readonly others: readonly TakeoverHost[];
-  readonly choices: TakeoverChoices;
+  readonly others: readonly AdoptionHost[];
+  readonly choices: AdoptionChoices;
 }
 
 /** Returns the other hosts whose data has the primary's system identifier. */
-export function standbyHosts({ primary, others }: Takeover): readonly TakeoverHost[] {
+export function standbyHosts({ primary, others }: Adoption): readonly AdoptionHost[] {
   return others.filter(
     ({ data }) => data != null && data.systemIdentifier === primary.data?.systemIdentifier,
   );
 }
 
 /** Returns the server that runs on a host, or null if it was not read. */
-export function serverOn({ facts }: TakeoverHost): ExistingServer | null {
+export function serverOn({ facts }: AdoptionHost): ExistingServer | null {
   return facts.server.ok ? facts.server.value : null;
 }
 
@@ -133,6 +133,6 @@ export function serverOn({ facts }: TakeoverHost): ExistingServer | null {
  * Returns the host part of the member's PostgreSQL address, without brackets, as `pg_stat_replication` shows
  * an address.
  */
-export function addressOf({ member: { postgresAddress } }: TakeoverHost): string {
+export function addressOf({ member: { postgresAddress } }: AdoptionHost): string {
   return postgresAddress.slice(0, postgresAddress.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1");
 }

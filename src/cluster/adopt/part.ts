@@ -39,7 +39,7 @@ export interface PlanPart {
 }
 
 /** Combines the parts into one, keeping their order. */
-export function sumOf(parts: readonly PlanPart[]): Required<PlanPart> {
+export function combineParts(parts: readonly PlanPart[]): Required<PlanPart> {
   return {
     changes: parts.flatMap(({ changes = [] }) => changes),
     warnings: parts.flatMap(({ warnings = [] }) => warnings),

@@ -6,12 +6,12 @@
 import { planCertificates } from "./certificates.ts";
 import { planConsumers } from "./consumers.ts";
 import { planDurability } from "./durability.ts";
-import { planEquipment } from "./equipment.ts";
-import { planFollowing } from "./following.ts";
-import { planFormerWays } from "./former-ways.ts";
-import type { Takeover } from "./host.ts";
+import { planPrerequisites } from "./equipment.ts";
+import { planUpstreamsAndDelays } from "./following.ts";
+import { planFormerStarts } from "./former-ways.ts";
+import type { Adoption } from "./host.ts";
 import { planParameters } from "./parameters.ts";
-import { type PlanPart, sumOf } from "./part.ts";
+import { combineParts, type PlanPart } from "./part.ts";
 import { planPatroni } from "./patroni/plan.ts";
 import { planRoles } from "./roles.ts";
 import { planRules } from "./rules.ts";
@@ -20,21 +20,21 @@ import { planSlots } from "./slots.ts";
 import { planStandbys } from "./standbys.ts";
 import { planUnlogged } from "./unlogged.ts";
 
-export type TakeoverPlan = Required<PlanPart>;
+export type AdoptionPlan = Required<PlanPart>;
 
-const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
+const PART_PLANNERS: readonly ((adoption: Adoption) => PlanPart)[] = [
   // The parts are listed in the order in which people read them.
   planServers,
-  planFormerWays,
+  planFormerStarts,
   planParameters,
   planStandbys,
-  planEquipment,
+  planPrerequisites,
   planUnlogged,
   planRoles,
   planRules,
   planCertificates,
   planDurability,
-  planFollowing,
+  planUpstreamsAndDelays,
   planPatroni,
   planSlots,
   planConsumers,
@@ -42,8 +42,8 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
 
 /**
  * Combines the parts of all subjects into one plan.
- * @param more additional parts that a higher layer has computed.
+ * @param extraParts additional parts that a higher layer has computed.
  */
-export function planTakeover(takeover: Takeover, ...more: readonly PlanPart[]): TakeoverPlan {
-  return sumOf([...PARTS.map((plan) => plan(takeover)), ...more]);
+export function planAdoption(adoption: Adoption, ...extraParts: readonly PlanPart[]): AdoptionPlan {
+  return combineParts([...PART_PLANNERS.map((plan) => plan(adoption)), ...extraParts]);
 }

@@ -18,47 +18,57 @@ export interface FoundRules {
  * The names of the two maps that guacamole's own rules use. After `guacamole release`, a server has these
  * rules and maps in its files.
  */
-const OWN_MAP = /^guacamole(_members)?$/;
+const GUACAMOLE_MAP_NAME = /^guacamole(_members)?$/;
 
 /**
  * Parses a host's rules and maps, and leaves out the ones that guacamole itself wrote earlier. Each error
  * starts with the file and the line.
  */
 export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, readonly string[]> {
-  const rules = parsed(hba, parseHba);
-  const wasOurs = rules.ok && rules.value.some(isForMembers);
-  const isOwnEntry = ({ text }: RuleFileLine) => wasOurs && OWN_MAP.test(text.split(/\s/, 1)[0] ?? "");
-  const maps = parsed({ ...ident, lines: ident.lines.filter((line) => !isOwnEntry(line)) }, parseIdent);
+  const rules = parseRuleFile(hba, parseHba);
+  const wasManagedByGuacamole = rules.ok && rules.value.some(isForMembers);
+  const isGuacamoleEntry = ({ text }: RuleFileLine) =>
+    wasManagedByGuacamole && GUACAMOLE_MAP_NAME.test(text.split(/\s/, 1)[0] ?? "");
+  const maps = parseRuleFile(
+    { ...ident, lines: ident.lines.filter((line) => !isGuacamoleEntry(line)) },
+    parseIdent,
+  );
   if (!rules.ok || !maps.ok) return err([...(rules.ok ? [] : rules.error), ...(maps.ok ? [] : maps.error)]);
-  const isOwn = (rule: HbaRule) =>
+  const isGuacamoleRule = (rule: HbaRule) =>
     isForMembers(rule) ||
-    (wasOurs &&
-      ([POOLER_ROLE, LINK_ROLE].includes(rule.users.join()) || OWN_MAP.test(rule.options?.["map"] ?? "")));
-  return ok({ hba: rules.value.filter((rule) => !isOwn(rule)), maps: maps.value });
+    (wasManagedByGuacamole &&
+      ([POOLER_ROLE, LINK_ROLE].includes(rule.users.join()) ||
+        GUACAMOLE_MAP_NAME.test(rule.options?.["map"] ?? "")));
+  return ok({ hba: rules.value.filter((rule) => !isGuacamoleRule(rule)), maps: maps.value });
 }
 
 function isForMembers({ users }: HbaRule): boolean {
   return [REPLICATION_ROLE, `${REPLICATION_ROLE},${LINK_ROLE}`].includes(users.join());
 }
 
-function parsed<Item>(
+function parseRuleFile<Item>(
   { lines, faults }: RuleFile,
   parse: (text: string) => Result<readonly Item[], readonly LineFault[]>,
 ): Result<readonly Item[], readonly string[]> {
   // Continuation lines are already joined. A space after a trailing backslash keeps the parser from joining
   // them again.
-  const read = parse(lines.map(({ text }) => (text.endsWith("\\") ? `${text} ` : text)).join("\n"));
-  const ours = read.ok
+  const result = parse(lines.map(({ text }) => (text.endsWith("\\") ? `${text} ` : text)).join("\n"));
+  const parseFaults = result.ok
     ? []
-    : read.error.map(({ line, message }) => ({ place: lines[line - 1]?.place ?? "", text: message }));
-  const all = [...faults, ...ours.filter(({ place }) => !faults.some((each) => each.place === place))];
-  if (read.ok && all.length === 0) return read;
+    : result.error.map(({ line, message }) => ({ place: lines[line - 1]?.place ?? "", text: message }));
+  const allFaults = [
+    ...faults,
+    ...parseFaults.filter(({ place }) => !faults.some((each) => each.place === place)),
+  ];
+  if (result.ok && allFaults.length === 0) return result;
   // An error message quotes the text that could not be parsed, which may be part of a secret that lacks its
   // quotes.
-  const hasSecret = (at: string) =>
-    lines.some(({ place, text }) => place === at && [...SECRET_OPTIONS].some((name) => text.includes(name)));
+  const hasSecret = (location: string) =>
+    lines.some(
+      ({ place, text }) => place === location && [...SECRET_OPTIONS].some((name) => text.includes(name)),
+    );
   return err(
-    all.map(({ place, text }) =>
+    allFaults.map(({ place, text }) =>
       hasSecret(place)
         ? `${place}: it has an error that is not shown, because the line has a secret (a value with blanks or commas needs double quotes)`
         : `${place}: ${text}`,
@@ -67,14 +77,14 @@ function parsed<Item>(
 }
 
 /** Formats a rule as one line for people, with its secrets masked. */
-export function shownRule(rule: HbaRule): string {
+export function displayedRule(rule: HbaRule): string {
   const options = Object.entries(rule.options ?? {}).map(
     ([name, value]) => [name, SECRET_OPTIONS.has(name) ? MASK : value] as const,
   );
-  return shownLine(renderRuleLine({ ...rule, options: Object.fromEntries(options) }));
+  return collapseSpaces(renderRuleLine({ ...rule, options: Object.fromEntries(options) }));
 }
 
 /** Collapses the spaces that align the columns of a line. Text in double quotes is not changed. */
-export function shownLine(line: string): string {
+export function collapseSpaces(line: string): string {
   return line.replace(/("[^"]*")| +/g, (_, quoted: string | undefined) => quoted ?? " ");
 }

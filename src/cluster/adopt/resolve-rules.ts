@@ -19,10 +19,10 @@ export interface RuleSource {
   list(path: string): Result<readonly string[], string>;
 }
 
-type Resolved = Pick<RuleFile, "lines" | "faults" | "included">;
+type ResolvedRuleFile = Pick<RuleFile, "lines" | "faults" | "included">;
 
 /** The result that is collected while the files are read. */
-interface Walk {
+interface Resolution {
   readonly source: RuleSource;
   readonly lines: RuleFileLine[];
   readonly faults: RuleFileLine[];
@@ -36,34 +36,39 @@ const DEPTH_MAX = 10;
  * Reads a rule file with all the files that it refers to. A line that refers to no file is returned as it is
  * written, even if it has errors.
  */
-export function resolveRules(path: string, source: RuleSource): Resolved {
-  const walk: Walk = { source, lines: [], faults: [], included: new Set() };
-  const failure = addFile(walk, path, 0, false);
-  if (failure !== null) walk.faults.push({ place: path, text: failure });
-  return { lines: walk.lines, faults: walk.faults, included: [...walk.included] };
+export function resolveRules(path: string, source: RuleSource): ResolvedRuleFile {
+  const resolution: Resolution = { source, lines: [], faults: [], included: new Set() };
+  const failure = addFile(resolution, path, 0, false);
+  if (failure !== null) resolution.faults.push({ place: path, text: failure });
+  return { lines: resolution.lines, faults: resolution.faults, included: [...resolution.included] };
 }
 
-function textOf(walk: Walk, path: string, depth: number, mayLack: boolean): Result<string, string> {
+function readIncludedText(
+  resolution: Resolution,
+  path: string,
+  depth: number,
+  mayBeMissing: boolean,
+): Result<string, string> {
   if (depth > DEPTH_MAX) return err(`${path} is nested more than ${DEPTH_MAX} files deep`);
-  const read = walk.source.read(path);
-  if (!read.ok) return read;
-  if (read.value === null) return mayLack ? ok("") : err(`there is no file ${path}`);
-  if (depth > 0) walk.included.add(path);
-  return ok(read.value);
+  const result = resolution.source.read(path);
+  if (!result.ok) return result;
+  if (result.value === null) return mayBeMissing ? ok("") : err(`there is no file ${path}`);
+  if (depth > 0) resolution.included.add(path);
+  return ok(result.value);
 }
 
 /**
  * Adds the lines of a file to the result.
  * @returns why the file cannot be read, or that an included file has an error. Returns null otherwise.
  */
-function addFile(walk: Walk, path: string, depth: number, mayLack: boolean): string | null {
-  const read = textOf(walk, path, depth, mayLack);
-  if (!read.ok) return read.error;
-  for (const { line, text } of joinLines(read.value)) {
+function addFile(resolution: Resolution, path: string, depth: number, mayBeMissing: boolean): string | null {
+  const result = readIncludedText(resolution, path, depth, mayBeMissing);
+  if (!result.ok) return result.error;
+  for (const { line, text } of joinLines(result.value)) {
     const place = `${path}:${line}`;
-    const failure = addLine(walk, { place, text }, path, depth);
+    const failure = addLine(resolution, { place, text }, path, depth);
     if (failure === null) continue;
-    walk.faults.push({ place, text: failure });
+    resolution.faults.push({ place, text: failure });
     // An included file is abandoned at its first error. Otherwise files that include each other would be read
     // again for each of their lines.
     if (depth > 0) return `${path} has an error`;
@@ -71,81 +76,88 @@ function addFile(walk: Walk, path: string, depth: number, mayLack: boolean): str
   return null;
 }
 
-function addLine(walk: Walk, { place, text }: RuleFileLine, path: string, depth: number): string | null {
-  const read = readLine(text);
-  const written = read.ok ? read.value.fields : [];
+function addLine(
+  resolution: Resolution,
+  { place, text }: RuleFileLine,
+  path: string,
+  depth: number,
+): string | null {
+  const result = readLine(text);
+  const writtenFields = result.ok ? result.value.fields : [];
   const fields: (readonly Token[])[] = [];
-  for (const field of written) {
-    const tokens = expanded(walk, field, path, depth);
+  for (const field of writtenFields) {
+    const tokens = expandFileReferences(resolution, field, path, depth);
     if (!tokens.ok) return tokens.error;
     if (tokens.value.length > 0) fields.push(tokens.value);
   }
-  const [word = "", name = ""] = fields.map((field) => field[0]?.text);
-  if (fields.length === 2 && /^include(_if_exists|_dir)?$/.test(word))
-    return include(walk, word, walk.source.pathOf(name, path), depth + 1);
-  const comment = read.ok && read.value.comment !== null ? ` #${read.value.comment}` : "";
-  const texts = written.flat().some(namesFile)
-    ? inPortions(fields).map((each) => `${each.map(fieldText).join(" ")}${comment}`)
+  const [directive = "", name = ""] = fields.map((field) => field[0]?.text);
+  if (fields.length === 2 && /^include(_if_exists|_dir)?$/.test(directive))
+    return include(resolution, directive, resolution.source.pathOf(name, path), depth + 1);
+  const comment = result.ok && result.value.comment !== null ? ` #${result.value.comment}` : "";
+  const texts = writtenFields.flat().some(isFileReference)
+    ? splitLongRule(fields).map((each) => `${each.map(fieldText).join(" ")}${comment}`)
     : [text];
-  walk.lines.push(...texts.map((each) => ({ place, text: each })));
+  resolution.lines.push(...texts.map((each) => ({ place, text: each })));
   return null;
 }
 
-function include(walk: Walk, word: string, path: string, depth: number): string | null {
-  if (word !== "include_dir") return addFile(walk, path, depth, word === "include_if_exists");
-  const listed = walk.source.list(path);
-  if (!listed.ok) return listed.error;
-  for (const file of listed.value.filter((each) => /\/[^./][^/]*\.conf$/.test(each)).sort()) {
-    const failure = addFile(walk, file, depth, false);
+function include(resolution: Resolution, directive: string, path: string, depth: number): string | null {
+  if (directive !== "include_dir") return addFile(resolution, path, depth, directive === "include_if_exists");
+  const listing = resolution.source.list(path);
+  if (!listing.ok) return listing.error;
+  for (const file of listing.value.filter((each) => /\/[^./][^/]*\.conf$/.test(each)).sort()) {
+    const failure = addFile(resolution, file, depth, false);
     if (failure !== null) return failure;
   }
   return null;
 }
 
-function namesFile({ text, isQuoted }: Token): boolean {
+function isFileReference({ text, isQuoted }: Token): boolean {
   return !isQuoted && text.length > 1 && text.startsWith("@");
 }
 
 /** Replaces each `@file` token by the names in that file. */
-function expanded(
-  walk: Walk,
+function expandFileReferences(
+  resolution: Resolution,
   tokens: readonly Token[],
   from: string,
   depth: number,
 ): Result<readonly Token[], string> {
-  const all: (readonly Token[])[] = [];
+  const expansions: (readonly Token[])[] = [];
   for (const token of tokens) {
-    const names = namesFile(token)
-      ? namesIn(walk, walk.source.pathOf(token.text.slice(1), from), depth + 1)
+    const names = isFileReference(token)
+      ? namesIn(resolution, resolution.source.pathOf(token.text.slice(1), from), depth + 1)
       : ok([token]);
     if (!names.ok) return names;
-    all.push(names.value);
+    expansions.push(names.value);
   }
-  return ok(all.flat());
+  return ok(expansions.flat());
 }
 
-function namesIn(walk: Walk, path: string, depth: number): Result<readonly Token[], string> {
-  const read = textOf(walk, path, depth, false);
-  if (!read.ok) return read;
+function namesIn(resolution: Resolution, path: string, depth: number): Result<readonly Token[], string> {
+  const result = readIncludedText(resolution, path, depth, false);
+  if (!result.ok) return result;
   const tokens: Token[] = [];
-  for (const { line, text } of joinLines(read.value)) {
-    const split = readLine(text);
-    if (!split.ok) return err(`${path}:${line}: ${split.error}`);
-    tokens.push(...split.value.fields.flat());
+  for (const { line, text } of joinLines(result.value)) {
+    const parsedLine = readLine(text);
+    if (!parsedLine.ok) return err(`${path}:${line}: ${parsedLine.error}`);
+    tokens.push(...parsedLine.value.fields.flat());
   }
-  return expanded(walk, tokens, path, depth);
+  return expandFileReferences(resolution, tokens, path, depth);
 }
 
 /**
  * Splits a rule that has more than `NAMES_MAX` databases or users. Consecutive rules with some of the names
  * each mean the same as the long rule.
  */
-function inPortions(fields: readonly (readonly Token[])[]): readonly (readonly (readonly Token[])[])[] {
-  const at = fields.findIndex((field, index) => (index === 1 || index === 2) && field.length > NAMES_MAX);
-  const long = fields[at];
-  if (long === undefined) return [fields];
-  return [long.slice(0, NAMES_MAX), long.slice(NAMES_MAX)].flatMap((part) =>
-    inPortions(fields.with(at, part)),
+function splitLongRule(fields: readonly (readonly Token[])[]): readonly (readonly (readonly Token[])[])[] {
+  const longFieldIndex = fields.findIndex(
+    (field, index) => (index === 1 || index === 2) && field.length > NAMES_MAX,
+  );
+  const longField = fields[longFieldIndex];
+  if (longField === undefined) return [fields];
+  return [longField.slice(0, NAMES_MAX), longField.slice(NAMES_MAX)].flatMap((part) =>
+    splitLongRule(fields.with(longFieldIndex, part)),
   );
 }
 

@@ -6,23 +6,23 @@ import { hasPoolers, POOLER_ROLE } from "../pooler/pooler-access.ts";
 import { BREAK_GLASS_PREFIX } from "../roles/break-glass.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
 import { LINK_ROLE } from "../site/link.ts";
-import type { Takeover } from "./host.ts";
+import type { Adoption } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /**
  * Plans guacamole's roles and their `pg_hba.conf` rules. An existing role that has one of guacamole's names
  * but is not guacamole's is an obstacle, because it would lose its password or be dropped.
  */
-export function planRoles({ primary, state }: Takeover): PlanPart {
+export function planRoles({ primary, state }: Adoption): PlanPart {
   const { roles = [], connectionLimit = -1 } = primary.facts.access ?? {};
-  const taken = roles.filter(({ name, isAsOurs }) =>
+  const conflictingRoles = roles.filter(({ name, isAsOurs }) =>
     name === REPLICATION_ROLE || name === LINK_ROLE ? !isAsOurs : name.startsWith(BREAK_GLASS_PREFIX),
   );
-  const isNew = !roles.some(({ name }) => name === REPLICATION_ROLE);
+  const isReplicationRoleNew = !roles.some(({ name }) => name === REPLICATION_ROLE);
   // A server that was released while it was linked to another site still has the link's role. The new cluster
   // has no data yet, and so has no link.
-  const hasOldLink = roles.some(({ name, isAsOurs }) => name === LINK_ROLE && isAsOurs);
-  const made = {
+  const hasOldLinkRole = roles.some(({ name, isAsOurs }) => name === LINK_ROLE && isAsOurs);
+  const replicationRoleChange = {
     member: null,
     subject: `role ${REPLICATION_ROLE}`,
     before: "not there",
@@ -31,19 +31,19 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
   };
   return {
     changes: [
-      ...(isNew ? [made] : []),
+      ...(isReplicationRoleNew ? [replicationRoleChange] : []),
       {
-        ...made,
+        ...replicationRoleChange,
         subject: `rules for ${REPLICATION_ROLE}`,
         after: "first in pg_hba.conf: only members can log in",
       },
       {
-        ...made,
+        ...replicationRoleChange,
         subject: `rules for ${LINK_ROLE}`,
         after: "first in pg_hba.conf: rejected over TCP until a second site is linked",
         why: "a second site logs in with it",
       },
-      ...(hasOldLink
+      ...(hasOldLinkRole
         ? [
             {
               member: null,
@@ -57,7 +57,7 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
       ...(hasPoolers(state)
         ? [
             {
-              ...made,
+              ...replicationRoleChange,
               subject: `rules for ${POOLER_ROLE}`,
               after: "first in pg_hba.conf: only poolers can log in",
               why: "poolers look up passwords with it",
@@ -65,9 +65,9 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
           ]
         : []),
     ],
-    warnings: ofDeclared(state.spec.declared),
+    warnings: declaredObjectWarnings(state.spec.declared),
     obstacles: [
-      ...taken.map(
+      ...conflictingRoles.map(
         ({ name }) =>
           `The role ${name} has a name that guacamole needs for itself. Rename it: ALTER ROLE "${name.replaceAll('"', '""')}" RENAME TO …`,
       ),
@@ -84,7 +84,10 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
  * Warns of the roles and databases that the spec already declares, because a spec may have been applied
  * before the adoption.
  */
-function ofDeclared({ roles = {}, databases = {} }: Partial<DeclaredSpec> = {}): readonly string[] {
+function declaredObjectWarnings({
+  roles = {},
+  databases = {},
+}: Partial<DeclaredSpec> = {}): readonly string[] {
   const names = [
     ...Object.keys(roles).map((name) => `role ${name}`),
     ...Object.keys(databases).map((name) => `database ${name}`),

@@ -3,18 +3,18 @@
  * access rules.
  */
 import { isSameJson } from "../../base/json-hash.ts";
-import { isVouchedFor } from "../hba/access-trust.ts";
-import { mayBeUser } from "../hba/hba-match.ts";
+import { bypassesStoredPassword } from "../hba/access-trust.ts";
+import { mayMatchUser } from "../hba/hba-match.ts";
 import { type AccessSpec, type HbaRule, IDENT_MAPS_MAX, type IdentMap, RULES_MAX } from "../hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine, tokenOf } from "../hba/hba-text.ts";
-import { sameName } from "../hba/list-edit.ts";
+import { findDuplicateName } from "../hba/list-edit.ts";
 import type { ClusterState } from "../state.ts";
 import type { AccessFacts } from "./access-facts.ts";
-import { standbyHosts, type Takeover } from "./host.ts";
+import { type Adoption, standbyHosts } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
-import { type FoundRules, readRules, shownLine, shownRule } from "./read-rules.ts";
+import { collapseSpaces, displayedRule, type FoundRules, readRules } from "./read-rules.ts";
 
-interface ReadHost extends FoundRules {
+interface HostRules extends FoundRules {
   readonly name: string;
   readonly access: AccessFacts;
 }
@@ -23,87 +23,91 @@ interface ReadHost extends FoundRules {
  * Plans the access rules. The primary's rules apply on every member, and a rule that only a standby has keeps
  * applying only on that standby.
  */
-export function planRules(takeover: Takeover): PlanPart {
-  const { state, primary } = takeover;
-  const hosts: ReadHost[] = [];
+export function planRules(adoption: Adoption): PlanPart {
+  const { state, primary } = adoption;
+  const hosts: HostRules[] = [];
   const obstacles: string[] = [];
-  for (const { member, facts } of [primary, ...standbyHosts(takeover)]) {
+  for (const { member, facts } of [primary, ...standbyHosts(adoption)]) {
     const { name } = member;
     const { access } = facts;
     if (access === null) continue;
-    const read = readRules(access);
-    if (read.ok) hosts.push({ name, access, ...read.value });
+    const parsedRules = readRules(access);
+    if (parsedRules.ok) hosts.push({ name, access, ...parsedRules.value });
     else
       obstacles.push(
-        ...read.error.map((fault) => `On ${name}, ${fault}. Correct it, and reload PostgreSQL.`),
+        ...parsedRules.error.map((fault) => `On ${name}, ${fault}. Correct it, and reload PostgreSQL.`),
       );
   }
-  const [first, ...standbys] = hosts;
-  if (first?.name !== primary.member.name)
+  const [primaryRules, ...standbys] = hosts;
+  if (primaryRules?.name !== primary.member.name)
     return {
       obstacles: obstacles.length > 0 ? obstacles : ["Its pg_hba.conf rules could not be read. Try again."],
     };
-  const { hba, maps, changes } = merged(first, standbys);
-  const wanted = { hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
-  const access: AccessSpec = { revision: state.generation + 1, ...wanted };
-  const { revision: _, ...present } = state.spec.access ?? { revision: 0 };
+  const { hba, maps, changes } = mergeRules(primaryRules, standbys);
+  const adoptedAccess = { hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
+  const access: AccessSpec = { revision: state.generation + 1, ...adoptedAccess };
+  const { revision: _, ...accessInSpec } = state.spec.access ?? { revision: 0 };
   return {
     changes: [
-      ...replaced(state.spec.access, access),
+      ...replacedRuleChanges(state.spec.access, access),
       ...changes,
-      ...hosts.flatMap((host) => [...includedFiles(host), ...localSuperuser(host), ...switchedByTls(host)]),
+      ...hosts.flatMap((host) => [
+        ...includedFileChanges(host),
+        ...localSuperuserChanges(host),
+        ...tlsRuleChanges(host),
+      ]),
     ],
-    warnings: [...hosts.flatMap(notLoaded), ...ofScopes(hba)],
-    obstacles: [...obstacles, ...whyNotStored(state, access)],
-    spec: (spec) => (isSameJson(present, wanted) ? spec : { ...spec, access }),
+    warnings: [...hosts.flatMap(editedFileWarnings), ...scopeWarnings(hba)],
+    obstacles: [...obstacles, ...specObstacles(state, access)],
+    spec: (spec) => (isSameJson(accessInSpec, adoptedAccess) ? spec : { ...spec, access }),
   };
 }
 
 const keyOf = (rule: HbaRule) => renderRuleLine(rule);
-const shownEntry = (entry: IdentMap) => shownLine(renderIdentLine(entry));
+const displayedMapEntry = (entry: IdentMap) => collapseSpaces(renderIdentLine(entry));
 
-function merged(primary: ReadHost, standbys: readonly ReadHost[]) {
+function mergeRules(primary: HostRules, standbys: readonly HostRules[]) {
   const changes: PlannedChange[] = [];
   /**
    * Element i holds the standbys' additional rules that go before the primary's rule i. The last element
    * holds the ones that go at the end.
    */
-  const own = Array.from({ length: primary.hba.length + 1 }, (): HbaRule[] => []);
+  const extraRulesByIndex = Array.from({ length: primary.hba.length + 1 }, (): HbaRule[] => []);
   const maps = [...primary.maps];
   for (const [at, standby] of standbys.entries()) {
     const member = standby.name;
-    const { extra, lacking } = compared(primary.hba, standby.hba);
+    const { extra, lacking } = compareRules(primary.hba, standby.hba);
     for (const { rule, before } of extra) {
       const { name: _, ...nameless } = rule;
-      own[before]?.push({ ...nameless, members: [member] });
-      const after = `${shownRule(rule)}, with members=${member}`;
+      extraRulesByIndex[before]?.push({ ...nameless, members: [member] });
+      const after = `${displayedRule(rule)}, with members=${member}`;
       changes.push({
         member,
         subject: "rule",
-        before: shownRule(rule),
+        before: displayedRule(rule),
         after,
         why: "it applies only to this member",
       });
     }
     const why = "the primary's rules apply on every member";
     for (const rule of lacking)
-      changes.push({ member, subject: "rule", before: "not there", after: shownRule(rule), why });
+      changes.push({ member, subject: "rule", before: "not there", after: displayedRule(rule), why });
     // Map entries apply on every member. So a standby's entry is adopted only if every other server that uses
     // the same map already has the entry.
     const others = [primary, ...standbys.filter((_, index) => index !== at)];
-    const isPrivate = (entry: IdentMap) =>
+    const isHarmlessToOthers = (entry: IdentMap) =>
       others.every((other) => !usesMap(other, entry) || hasEntry(other.maps, entry));
-    maps.push(...standby.maps.filter((entry) => !hasEntry(maps, entry) && isPrivate(entry)));
+    maps.push(...standby.maps.filter((entry) => !hasEntry(maps, entry) && isHarmlessToOthers(entry)));
   }
-  for (const { name: member, maps: its, hba } of standbys) {
+  for (const { name: member, maps: standbyMaps, hba } of standbys) {
     const change = { member, subject: "map entry", why: "entries of pg_ident.conf apply on every member" };
-    for (const entry of its.filter((each) => !hasEntry(maps, each)))
-      changes.push({ ...change, before: shownEntry(entry), after: "gone" });
-    const inForce = { hba: [...hba, ...primary.hba] };
-    for (const entry of maps.filter((each) => !hasEntry(its, each) && usesMap(inForce, each)))
-      changes.push({ ...change, before: "not there", after: shownEntry(entry) });
+    for (const entry of standbyMaps.filter((each) => !hasEntry(maps, each)))
+      changes.push({ ...change, before: displayedMapEntry(entry), after: "gone" });
+    const rulesInEffect = { hba: [...hba, ...primary.hba] };
+    for (const entry of maps.filter((each) => !hasEntry(standbyMaps, each) && usesMap(rulesInEffect, each)))
+      changes.push({ ...change, before: "not there", after: displayedMapEntry(entry) });
   }
-  const hba = own.flatMap((rules, at) => [...rules, ...primary.hba.slice(at, at + 1)]);
+  const hba = extraRulesByIndex.flatMap((rules, at) => [...rules, ...primary.hba.slice(at, at + 1)]);
   return { hba, maps, changes };
 }
 
@@ -121,44 +125,47 @@ function usesMap({ hba }: Pick<FoundRules, "hba">, { map }: IdentMap): boolean {
  * rules keep their order, and each additional rule goes as early as possible: before the rules that the
  * standby gets from the primary.
  */
-function compared(primary: readonly HbaRule[], standby: readonly HbaRule[]) {
+function compareRules(primary: readonly HbaRule[], standby: readonly HbaRule[]) {
   const keys = primary.map(keyOf);
-  const shared = new Set<number>();
-  const extra: { readonly rule: HbaRule; readonly before: number }[] = [];
-  let next = 0;
+  const sharedIndexes = new Set<number>();
+  const extraRules: { readonly rule: HbaRule; readonly before: number }[] = [];
+  let nextIndex = 0;
   for (const rule of standby) {
-    const at = keys.indexOf(keyOf(rule), next);
-    if (at === -1) extra.push({ rule, before: next });
+    const at = keys.indexOf(keyOf(rule), nextIndex);
+    if (at === -1) extraRules.push({ rule, before: nextIndex });
     else {
-      shared.add(at);
-      next = at + 1;
+      sharedIndexes.add(at);
+      nextIndex = at + 1;
     }
   }
-  return { extra, lacking: primary.filter((_, at) => !shared.has(at)) };
+  return { extra: extraRules, lacking: primary.filter((_, at) => !sharedIndexes.has(at)) };
 }
 
 /**
  * Lists the rules and map entries of the spec that the server's rules replace. An operator or an earlier
  * attempt at adoption has put them there, and they were never in effect on any server.
  */
-function replaced(present: AccessSpec | undefined, { hba, identMaps = [] }: AccessSpec): PlannedChange[] {
-  const kept = new Set(hba.map(keyOf));
+function replacedRuleChanges(
+  accessInSpec: AccessSpec | undefined,
+  { hba, identMaps = [] }: AccessSpec,
+): PlannedChange[] {
+  const retainedKeys = new Set(hba.map(keyOf));
   const change = {
     member: null,
     after: "gone",
     why: "it was set in the cluster, and the server's rules replace those",
   };
   return [
-    ...(present?.hba ?? [])
-      .filter((rule) => !kept.has(keyOf(rule)))
-      .map((rule) => ({ ...change, subject: "rule", before: shownRule(rule) })),
-    ...(present?.identMaps ?? [])
+    ...(accessInSpec?.hba ?? [])
+      .filter((rule) => !retainedKeys.has(keyOf(rule)))
+      .map((rule) => ({ ...change, subject: "rule", before: displayedRule(rule) })),
+    ...(accessInSpec?.identMaps ?? [])
       .filter((entry) => !hasEntry(identMaps, entry))
-      .map((entry) => ({ ...change, subject: "map entry", before: shownEntry(entry) })),
+      .map((entry) => ({ ...change, subject: "map entry", before: displayedMapEntry(entry) })),
   ];
 }
 
-function includedFiles({ name, access: { hba, ident } }: ReadHost): PlannedChange[] {
+function includedFileChanges({ name, access: { hba, ident } }: HostRules): PlannedChange[] {
   return [...new Set([...hba.included, ...ident.included])].map((file) => ({
     member: name,
     subject: file,
@@ -172,22 +179,22 @@ function includedFiles({ name, access: { hba, ident } }: ReadHost): PlannedChang
  * Lists how the login of `postgres` on the Unix socket changes. guacamole's own rules come first, and decide
  * every such login.
  */
-function localSuperuser({ name, hba, access }: ReadHost): PlannedChange[] {
-  const rules = hba.filter((rule) => rule.type === "local" && mayBeUser(rule, "postgres", null));
-  const isForAny = ({ users }: HbaRule) => users.includes("all") || users.includes("postgres");
-  const lastFor = (database: string) => {
-    const at = rules.findIndex((rule) => isForAny(rule) && rule.databases.includes(database));
+function localSuperuserChanges({ name, hba, access }: HostRules): PlannedChange[] {
+  const rules = hba.filter((rule) => rule.type === "local" && mayMatchUser(rule, "postgres", null));
+  const isForPostgres = ({ users }: HbaRule) => users.includes("all") || users.includes("postgres");
+  const decidingIndexFor = (database: string) => {
+    const at = rules.findIndex((rule) => isForPostgres(rule) && rule.databases.includes(database));
     return at === -1 ? rules.length : at;
   };
-  const reached = rules.filter(({ databases }, at) =>
-    databases.some((each) => at <= lastFor(each === "replication" ? each : "all")),
+  const reachableRules = rules.filter(({ databases }, at) =>
+    databases.some((each) => at <= decidingIndexFor(each === "replication" ? each : "all")),
   );
   const users = [...new Set(["root", access.systemUser])].join(" and ");
   return [
     {
       member: name,
       subject: "login of postgres on the Unix socket",
-      before: reached.map(shownRule).join("; ") || "by guacamole's rules",
+      before: reachableRules.map(displayedRule).join("; ") || "by guacamole's rules",
       after: `the system users ${users} without a password, also for replication, and nobody else`,
       why: "guacamole's own rules come first",
     },
@@ -195,20 +202,20 @@ function localSuperuser({ name, hba, access }: ReadHost): PlannedChange[] {
 }
 
 /** Lists the `hostssl` and `hostnossl` rules that match other clients once the server offers TLS. */
-function switchedByTls({ name, hba, access }: ReadHost): PlannedChange[] {
+function tlsRuleChanges({ name, hba, access }: HostRules): PlannedChange[] {
   if (access.hasTls) return [];
   return hba
     .filter(({ type }) => type === "hostssl" || type === "hostnossl")
     .map((rule) => ({
       member: name,
       subject: "rule",
-      before: `${shownRule(rule)}: ${rule.type === "hostssl" ? "matches nobody" : "matches every client"}`,
+      before: `${displayedRule(rule)}: ${rule.type === "hostssl" ? "matches nobody" : "matches every client"}`,
       after: `matches the clients that ${rule.type === "hostssl" ? "use" : "do without"} TLS`,
       why: "the server offers TLS from now on, and most clients prefer it",
     }));
 }
 
-function notLoaded({ name, access: { hba, ident } }: ReadHost): string[] {
+function editedFileWarnings({ name, access: { hba, ident } }: HostRules): string[] {
   const files = [...new Set([...hba.edited, ...ident.edited])];
   return files.length === 0
     ? []
@@ -217,8 +224,8 @@ function notLoaded({ name, access: { hba, ident } }: ReadHost): string[] {
       ];
 }
 
-function ofScopes(hba: readonly HbaRule[]): string[] {
-  const methods = [...new Set(hba.filter(isVouchedFor).map(({ method }) => method))];
+function scopeWarnings(hba: readonly HbaRule[]): string[] {
+  const methods = [...new Set(hba.filter(bypassesStoredPassword).map(({ method }) => method))];
   return methods.length === 0
     ? []
     : [
@@ -227,16 +234,18 @@ function ofScopes(hba: readonly HbaRule[]): string[] {
 }
 
 /** Returns the reasons why the spec cannot hold these rules. */
-function whyNotStored({ members }: ClusterState, { hba, identMaps = [] }: AccessSpec): string[] {
-  const named = new Set(hba.flatMap((rule) => rule.members ?? []));
-  const strangers = [...named].filter((name) => !members.some((member) => member.name === name));
-  const twice = sameName(hba) ?? sameName(identMaps);
+function specObstacles({ members }: ClusterState, { hba, identMaps = [] }: AccessSpec): string[] {
+  const memberNamesInRules = new Set(hba.flatMap((rule) => rule.members ?? []));
+  const unknownNames = [...memberNamesInRules].filter(
+    (name) => !members.some((member) => member.name === name),
+  );
+  const duplicate = findDuplicateName(hba) ?? findDuplicateName(identMaps);
   return [
-    ...strangers.map(
+    ...unknownNames.map(
       (name) =>
         `A comment '# guacamole: members=…' in pg_hba.conf names ${name}, which is not a member. Correct it.`,
     ),
-    ...(twice === null ? [] : [`Two comments say '# guacamole: name=${twice.name}'. Remove one.`]),
+    ...(duplicate === null ? [] : [`Two comments say '# guacamole: name=${duplicate.name}'. Remove one.`]),
     ...(hba.length > RULES_MAX
       ? [`There are ${hba.length} pg_hba.conf rules. Keep ${RULES_MAX} at most.`]
       : []),

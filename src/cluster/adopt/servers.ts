@@ -3,14 +3,14 @@
  * and its standbys.
  */
 import type { ExistingServer } from "./existing-server.ts";
-import { addressOf, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import { type Adoption, type AdoptionHost, addressOf, standbyHosts } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** Checks the servers on all hosts, and lists the standbys that are not on a member's host. */
-export function planServers(takeover: Takeover): PlanPart {
-  const { server, others } = takeover;
-  const standbys = standbyHosts(takeover);
-  const elsewhere = server.standbys
+export function planServers(adoption: Adoption): PlanPart {
+  const { server, others } = adoption;
+  const standbys = standbyHosts(adoption);
+  const externalStandbyNames = server.standbys
     .filter(({ address }) => !others.some((host) => host.data !== null && addressOf(host) === address))
     .map(({ name }) => name);
   return {
@@ -24,14 +24,14 @@ export function planServers(takeover: Takeover): PlanPart {
       },
     ],
     toDo: [
-      ...(elsewhere.length === 0
+      ...(externalStandbyNames.length === 0
         ? []
         : [
-            `These replicas are not on a member's host: ${elsewhere.join(", ")}. They keep streaming as long as pg_hba.conf and the port allow it, but will not follow a new primary after a failover`,
+            `These replicas are not on a member's host: ${externalStandbyNames.join(", ")}. They keep streaming as long as pg_hba.conf and the port allow it, but will not follow a new primary after a failover`,
           ]),
     ],
     obstacles: [
-      ...(takeover.state.systemIdentifier === null ? [] : ["This cluster already has PostgreSQL data."]),
+      ...(adoption.state.systemIdentifier === null ? [] : ["This cluster already has PostgreSQL data."]),
       ...obstaclesOf(server),
       ...others.flatMap((host) => obstacleOn(host, standbys.includes(host))),
     ],
@@ -39,29 +39,29 @@ export function planServers(takeover: Takeover): PlanPart {
 }
 
 /** Returns a sentence for each other member that will be cloned, or whose standby will be adopted. */
-export function fateOfOthers(takeover: Takeover): readonly string[] {
-  const standbys = standbyHosts(takeover);
-  return takeover.others.flatMap((host) => {
+export function describeOtherMembers(adoption: Adoption): readonly string[] {
+  const standbys = standbyHosts(adoption);
+  return adoption.others.flatMap((host) => {
     const { name } = host.member;
     if (host.data === null) return [`${name} is cloned from the primary`];
     return standbys.includes(host) ? [`${name}: its standby is taken over as it is, and restarted once`] : [];
   });
 }
 
-function obstacleOn({ member: { name }, data }: TakeoverHost, isSame: boolean): readonly string[] {
+function obstacleOn({ member: { name }, data }: AdoptionHost, hasPrimarysData: boolean): readonly string[] {
   if (data === null) return [];
-  if (data === undefined || !isSame)
+  if (data === undefined || !hasPrimarysData)
     return [`The data directory of ${name} has other files, which are never overwritten: rename it.`];
   if (data.serves === "primary")
     return [
       `The PostgreSQL on ${name} is a primary, too, and may have replaced this one. Find out which one has the commits that you need, and take that one over. Stop the other, and rename its data directory.`,
     ];
-  return data.manager === null ? [] : [stillManaged(name, data.manager)];
+  return data.manager === null ? [] : [describeOtherManager(name, data.manager)];
 }
 
-function stillManaged(where: string, manager: string): string {
-  const how = manager.startsWith("patroni") ? "'patronictl pause --wait', then " : "";
-  return `${manager} still manages the PostgreSQL on ${where === "" ? "this host" : where}, and would work against guacamole: ${how}stop and disable its service.`;
+function describeOtherManager(hostName: string, manager: string): string {
+  const firstStep = manager.startsWith("patroni") ? "'patronictl pause --wait', then " : "";
+  return `${manager} still manages the PostgreSQL on ${hostName === "" ? "this host" : hostName}, and would work against guacamole: ${firstStep}stop and disable its service.`;
 }
 
 /**
@@ -77,7 +77,7 @@ export function obstaclesOf({
   const walLevel = settings.find(({ name }) => name === "wal_level")?.value;
   return [
     ...(isStandby ? ["It is a standby. Take over its primary instead."] : []),
-    ...(manager === null ? [] : [stillManaged("", manager)]),
+    ...(manager === null ? [] : [describeOtherManager("", manager)]),
     ...(hasSuperuser
       ? []
       : ["It has no superuser 'postgres' that can log in. Create it: CREATE ROLE postgres SUPERUSER LOGIN"]),

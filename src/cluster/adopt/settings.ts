@@ -6,9 +6,9 @@
 import type { Member } from "../member.ts";
 import {
   isStandbyLimit,
-  ownerOf,
-  USED_BY_GUACAMOLE,
+  RESTORE_COMMAND_PARAMETER,
   WAL_SENDERS_MIN,
+  whyManagedByGuacamole,
 } from "../parameters/parameter-rules.ts";
 import { normalizeValue, showValue, validateText } from "../parameters/parameter-value.ts";
 import { type ParameterLayers, type Parameters, parseParameterName } from "../parameters/parameters.ts";
@@ -19,28 +19,31 @@ import type { ExistingParameter, ExistingServer, ExistingSetting } from "./exist
  * These parameters name the locations of the former service's files, and mean nothing to a server that
  * guacamole starts.
  */
-export const OF_THE_OLD_FILES: ReadonlySet<string> = new Set(["external_pid_file", "stats_temp_directory"]);
+export const FORMER_SERVICE_PARAMETERS: ReadonlySet<string> = new Set([
+  "external_pid_file",
+  "stats_temp_directory",
+]);
 
 /**
  * This command removes WAL from the archive, and runs only on a standby. It stays with the member that has
  * it, because no other server may run it.
  */
-const OF_ONE_HOST = "archive_cleanup_command";
+const HOST_ONLY_PARAMETER = "archive_cleanup_command";
 
 /**
  * These parameters get the same value on all members, because a standby's differing value would break the
  * cluster once that standby is the primary.
  */
-const OF_ALL: ReadonlySet<string> = new Set([
+const CLUSTER_WIDE_PARAMETERS: ReadonlySet<string> = new Set([
   "archive_mode",
   "default_transaction_read_only",
   "max_replication_slots",
-  USED_BY_GUACAMOLE,
+  RESTORE_COMMAND_PARAMETER,
   "wal_level",
 ]);
 
 /** The settings and slots of an existing server, with the member on its host. */
-export interface ReadServer {
+export interface MemberServer {
   readonly member: Member;
   readonly server: Pick<ExistingServer, "settings" | "parameters" | "slots">;
 }
@@ -49,13 +52,15 @@ export interface ReadServer {
  * Returns the settings that stay in effect under guacamole: all except the ones that guacamole manages, and
  * the locations of the former service's files.
  */
-export function keptSettings(settings: readonly ExistingSetting[]): readonly ExistingSetting[] {
-  return settings.filter(({ name }) => ownerOf(name) === null && !OF_THE_OLD_FILES.has(name));
+export function adoptedSettings(settings: readonly ExistingSetting[]): readonly ExistingSetting[] {
+  return settings.filter(
+    ({ name }) => whyManagedByGuacamole(name) === null && !FORMER_SERVICE_PARAMETERS.has(name),
+  );
 }
 
 /** Returns those of the primary's settings that every member gets. */
 export function sharedSettings(settings: readonly ExistingSetting[]): readonly ExistingSetting[] {
-  return keptSettings(settings).filter(({ name }) => name !== OF_ONE_HOST);
+  return adoptedSettings(settings).filter(({ name }) => name !== HOST_ONLY_PARAMETER);
 }
 
 /** Checks whether the setting's name and value are valid in the spec. */
@@ -64,7 +69,7 @@ export function fitsSpec({ name, value }: ExistingSetting): boolean {
 }
 
 /** Formats a parameter's value as it can be written in a configuration file. */
-export function textOf(parameter: ExistingParameter): string {
+export function configTextOf(parameter: ExistingParameter): string {
   const { name, type, setting, unit } = parameter;
   if (/_(?:permissions|file_mode)$/.test(name) && type === "integer")
     return `0${Number(setting).toString(8)}`;
@@ -72,7 +77,7 @@ export function textOf(parameter: ExistingParameter): string {
 }
 
 /** Checks whether the server runs with this value, even if it is spelled differently. */
-export function runsWith(server: ReadServer["server"], name: string, value: string): boolean {
+export function runsWith(server: MemberServer["server"], name: string, value: string): boolean {
   if (server.settings.some((each) => each.name === name && each.value === value)) return true;
   const parameter = server.parameters?.find((each) => each.name === name);
   if (parameter === undefined) return false;
@@ -84,35 +89,37 @@ export function runsWith(server: ReadServer["server"], name: string, value: stri
  * Returns the layers of the spec that let each server keep its values, except where all members need the same
  * value.
  */
-export function adoptedLayers(primary: ReadServer, standbys: readonly ReadServer[]): ParameterLayers {
+export function adoptedLayers(primary: MemberServer, standbys: readonly MemberServer[]): ParameterLayers {
   const cluster = clusterLayer(primary, standbys);
-  const isOwn = ({ server }: ReadServer, { name, value }: ExistingSetting) => {
-    if (name === OF_ONE_HOST) return value !== "";
-    if (server === primary.server || OF_ALL.has(name) || isStandbyLimit(name)) return false;
+  const isMemberSpecific = ({ server }: MemberServer, { name, value }: ExistingSetting) => {
+    if (name === HOST_ONLY_PARAMETER) return value !== "";
+    if (server === primary.server || CLUSTER_WIDE_PARAMETERS.has(name) || isStandbyLimit(name)) return false;
     // With an empty `archive_command`, this standby would archive nothing after a promotion.
     if (name === "archive_command" && value === "") return false;
     return !runsWith(primary.server, name, value);
   };
   const members = [primary, ...standbys].flatMap((each) => {
-    const own = keptSettings(each.server.settings).filter((setting) => isOwn(each, setting));
-    return own.length === 0 ? [] : [[each.member.id, layerOf(own)] as const];
+    const memberSettings = adoptedSettings(each.server.settings).filter((setting) =>
+      isMemberSpecific(each, setting),
+    );
+    return memberSettings.length === 0 ? [] : [[each.member.id, layerOf(memberSettings)] as const];
   });
   return { cluster, members: Object.fromEntries(members) };
 }
 
-function clusterLayer({ server }: ReadServer, standbys: readonly ReadServer[]): Parameters {
-  const said = layerOf(sharedSettings(server.settings));
+function clusterLayer({ server }: MemberServer, standbys: readonly MemberServer[]): Parameters {
+  const primaryValues = layerOf(sharedSettings(server.settings));
   // Only standbys need `restore_command`, so the primary often has none, and a standby's is used.
   const [restoreCommand] = [server, ...standbys.map((each) => each.server)]
     .flatMap(({ settings }) => settings)
-    .filter((each) => each.name === USED_BY_GUACAMOLE && each.value !== "" && fitsSpec(each));
-  const senders = Number(said["max_wal_senders"] ?? WAL_SENDERS_MIN);
+    .filter((each) => each.name === RESTORE_COMMAND_PARAMETER && each.value !== "" && fitsSpec(each));
+  const walSenderLimit = Number(primaryValues["max_wal_senders"] ?? WAL_SENDERS_MIN);
   return {
     // With guacamole's default limit, PostgreSQL could invalidate slots that had no limit before.
     ...(server.slots.length > 0 ? { max_slot_wal_keep_size: "-1" } : {}),
-    ...said,
-    ...(restoreCommand === undefined ? {} : { [USED_BY_GUACAMOLE]: restoreCommand.value }),
-    ...(senders < WAL_SENDERS_MIN ? { max_wal_senders: String(WAL_SENDERS_MIN) } : {}),
+    ...primaryValues,
+    ...(restoreCommand === undefined ? {} : { [RESTORE_COMMAND_PARAMETER]: restoreCommand.value }),
+    ...(walSenderLimit < WAL_SENDERS_MIN ? { max_wal_senders: String(WAL_SENDERS_MIN) } : {}),
   };
 }
 

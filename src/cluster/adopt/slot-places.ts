@@ -3,18 +3,18 @@
  * permanent in Patroni.
  */
 import type { Member } from "../member.ts";
-import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import { type Adoption, type AdoptionHost, standbyHosts } from "./host.ts";
 import type { FoundSlot } from "./slot-facts.ts";
 
 /** A replication slot, with the member on whose host it is. */
-export interface PlacedSlot extends FoundSlot {
+export interface SlotOnHost extends FoundSlot {
   readonly member: Member;
   readonly isOnPrimary: boolean;
 }
 
 /** Returns the primary's host, followed by the hosts of its standbys. */
-export function hostsWithData(takeover: Takeover): readonly TakeoverHost[] {
-  return [takeover.primary, ...standbyHosts(takeover)];
+export function hostsWithData(adoption: Adoption): readonly AdoptionHost[] {
+  return [adoption.primary, ...standbyHosts(adoption)];
 }
 
 /**
@@ -22,23 +22,23 @@ export function hostsWithData(takeover: Takeover): readonly TakeoverHost[] {
  * is one, comes first.
  */
 export function slotsByName(
-  takeover: Takeover,
+  adoption: Adoption,
   kind: "physical" | "logical",
-): ReadonlyMap<string, readonly PlacedSlot[]> {
-  const all = hostsWithData(takeover).flatMap((host) =>
+): ReadonlyMap<string, readonly SlotOnHost[]> {
+  const all = hostsWithData(adoption).flatMap((host) =>
     (host.facts.slots?.all ?? [])
       .filter(({ database }) => (database === null) === (kind === "physical"))
-      .map((slot) => ({ ...slot, member: host.member, isOnPrimary: host === takeover.primary })),
+      .map((slot) => ({ ...slot, member: host.member, isOnPrimary: host === adoption.primary })),
   );
   return Map.groupBy(all, ({ name }) => name);
 }
 
 /** Returns the members' names as a list such as `m2, m3`. */
-export function namesOfHosts(places: readonly { readonly member: Member }[]): string {
-  return places.map(({ member }) => member.name).join(", ");
+export function namesOfHosts(items: readonly { readonly member: Member }[]): string {
+  return items.map(({ member }) => member.name).join(", ");
 }
 
 /** Checks whether this is one of Patroni's permanent slots, which Patroni maintains on all of its members. */
-export function isPermanent(takeover: Takeover, name: string): boolean {
-  return hostsWithData(takeover).some(({ facts }) => facts.patroni?.slots.some((slot) => slot.name === name));
+export function isPermanentPatroniSlot(adoption: Adoption, name: string): boolean {
+  return hostsWithData(adoption).some(({ facts }) => facts.patroni?.slots.some((slot) => slot.name === name));
 }

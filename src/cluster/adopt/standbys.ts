@@ -3,43 +3,44 @@
  * primary. The final decision is made later by the standby's supervisor, when it adopts the standby.
  */
 import { renderBytes } from "../../base/byte-size.ts";
-import { type HistoryFacts, TO_HAVE_IT_CLONED, whyNoStandby } from "./existing-data.ts";
-import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import { CLONE_INSTEAD_REMEDY, type HistoryFacts, whyNoStandby } from "./existing-data.ts";
+import { type Adoption, type AdoptionHost, standbyHosts } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** The lag above which the plan warns. A standby that keeps up is less far behind, even for a moment. */
-const BEHIND_BYTES_TOLD = 64 * 2 ** 20;
+const LAG_WARNING_BYTES = 64 * 2 ** 20;
 
 /**
  * Checks the standbys' histories. A standby that could not be adopted is an obstacle, because the operator
  * relies on it.
  */
-export function planStandbys(takeover: Takeover): PlanPart {
-  const primary = takeover.primary.facts.history;
+export function planStandbys(adoption: Adoption): PlanPart {
+  const primary = adoption.primary.facts.history;
   // `planServers` already reports a second primary as an obstacle.
-  const hosts = standbyHosts(takeover).filter(({ data }) => data?.serves !== "primary");
-  const judged = hosts.map((host) => ({ host, why: whyKept(host.facts.history, primary) }));
+  const hosts = standbyHosts(adoption).filter(({ data }) => data?.serves !== "primary");
+  const verdicts = hosts.map((host) => ({ host, why: whyNotAdoptable(host.facts.history, primary) }));
   return {
-    obstacles: judged.flatMap(({ host, why }) =>
+    obstacles: verdicts.flatMap(({ host, why }) =>
       why === null
         ? []
-        : [`The data on ${host.member.name} cannot follow the primary: ${why}. ${TO_HAVE_IT_CLONED}.`],
+        : [`The data on ${host.member.name} cannot follow the primary: ${why}. ${CLONE_INSTEAD_REMEDY}.`],
     ),
-    warnings: judged.flatMap(({ host, why }) => (why === null ? doubtsOf(host, primary) : [])),
+    warnings: verdicts.flatMap(({ host, why }) => (why === null ? standbyWarnings(host, primary) : [])),
   };
 }
 
 /** Returns why a standby's data cannot follow the primary, or null if no reason is known. */
-function whyKept(own: HistoryFacts | null, primary: HistoryFacts | null): string | null {
-  if (own === null) return "its control file or its WAL cannot be read";
+function whyNotAdoptable(standby: HistoryFacts | null, primary: HistoryFacts | null): string | null {
+  if (standby === null) return "its control file or its WAL cannot be read";
   if (primary === null) return null;
-  const { newestLsn } = own;
+  const { newestLsn } = standby;
   const { systemIdentifier, checkpoint, ancestors, newestTimeline } = primary.data;
   // The primary's timeline history is read for its last checkpoint. For a moment after a promotion that
   // checkpoint is still on the previous timeline, and the standby cannot be judged.
-  if (checkpoint.timeline !== newestTimeline && own.data.newestTimeline >= checkpoint.timeline) return null;
+  if (checkpoint.timeline !== newestTimeline && standby.data.newestTimeline >= checkpoint.timeline)
+    return null;
   const why = whyNoStandby(
-    { ...own.data, continuesAfter: (lsn) => newestLsn > lsn },
+    { ...standby.data, continuesAfter: (lsn) => newestLsn > lsn },
     { systemIdentifier, timeline: checkpoint.timeline, ancestors },
   );
   if (why !== null) return why;
@@ -48,17 +49,20 @@ function whyKept(own: HistoryFacts | null, primary: HistoryFacts | null): string
     : null;
 }
 
-function doubtsOf({ member: { name }, data, facts }: TakeoverHost, primary: HistoryFacts | null): string[] {
+function standbyWarnings(
+  { member: { name }, data, facts }: AdoptionHost,
+  primary: HistoryFacts | null,
+): string[] {
   const risk = "It is taken over only if the primary still has its newest WAL after the restart";
   if (!facts.server.ok) {
-    const what = data?.serves === null ? "is stopped" : `could not be read (${facts.server.error})`;
+    const condition = data?.serves === null ? "is stopped" : `could not be read (${facts.server.error})`;
     return [
-      `The standby on ${name} ${what}, so this plan lacks its settings, rules and replication slots. It gets the primary's settings and rules, and its slots stay. ${risk}`,
+      `The standby on ${name} ${condition}, so this plan lacks its settings, rules and replication slots. It gets the primary's settings and rules, and its slots stay. ${risk}`,
     ];
   }
-  const behind = (primary?.newestLsn ?? 0) - (facts.history?.newestLsn ?? 0);
+  const lagBytes = (primary?.newestLsn ?? 0) - (facts.history?.newestLsn ?? 0);
   if (facts.slots?.receiver === null) return [`The standby on ${name} does not stream. ${risk}`];
-  return behind > BEHIND_BYTES_TOLD
-    ? [`The standby on ${name} is ${renderBytes(behind)} behind. ${risk}`]
+  return lagBytes > LAG_WARNING_BYTES
+    ? [`The standby on ${name} is ${renderBytes(lagBytes)} behind. ${risk}`]
     : [];
 }

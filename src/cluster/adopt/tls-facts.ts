@@ -2,7 +2,7 @@
  * What a host reports about PostgreSQL's certificates, for the plan of an adoption. Certificates are
  * identified by their SHA-256 fingerprint.
  */
-import type { OwnTlsInUse } from "../identity/own-tls.ts";
+import type { CustomTlsInUse } from "../identity/own-tls.ts";
 
 export interface TlsFacts {
   /** The TLS files of the existing server. Null if no running server was read, or if it has TLS off. */
@@ -10,7 +10,7 @@ export interface TlsFacts {
   /**
    * The operator's own certificates that the host's `guacamole.toml` names, as far as their files are usable.
    */
-  readonly offered: OwnTlsInUse;
+  readonly offered: CustomTlsInUse;
   /**
    * The paths that `ssl_cert_file`, `ssl_key_file`, `ssl_ca_file` and `ssl_crl_file` will have under
    * guacamole.

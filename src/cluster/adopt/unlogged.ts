@@ -1,16 +1,20 @@
 /** The part of an adoption's plan that covers unlogged tables and sequences. */
-import { UNLOGGED_NAMED_MAX, type UnloggedTables } from "../failover/price-facts.ts";
-import type { Takeover } from "./host.ts";
+import { UNLOGGED_TABLES_LISTED_MAX, type UnloggedTables } from "../failover/price-facts.ts";
+import type { Adoption } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /**
  * Returns the unlogged tables with contents, for the impact of the adoption. Returns null if they are not
  * known.
  */
-export function unloggedOf({ unlogged }: Takeover["server"]): UnloggedTables | null {
+export function unloggedOf({ unlogged }: Adoption["server"]): UnloggedTables | null {
   if (unlogged === undefined) return null;
-  const filled = unlogged.filter(({ isFilled }) => isFilled).map(({ name }) => name);
-  return { count: filled.length, first: filled.slice(0, UNLOGGED_NAMED_MAX), unreadDatabases: 0 };
+  const filledRelations = unlogged.filter(({ isFilled }) => isFilled).map(({ name }) => name);
+  return {
+    count: filledRelations.length,
+    first: filledRelations.slice(0, UNLOGGED_TABLES_LISTED_MAX),
+    unreadDatabases: 0,
+  };
 }
 
 /**
@@ -18,9 +22,9 @@ export function unloggedOf({ unlogged }: Takeover["server"]): UnloggedTables | n
  * The cluster's first primary starts as a standby, and PostgreSQL then empties unlogged tables. The operator
  * may not expect that, because an ordinary restart preserves them.
  */
-export function planUnlogged({ server: { unlogged = [] }, choices }: Takeover): PlanPart {
+export function planUnlogged({ server: { unlogged = [] }, choices }: Adoption): PlanPart {
   if (unlogged.length === 0) return {};
-  const filled = unlogged.filter(({ isFilled }) => isFilled);
+  const filledRelations = unlogged.filter(({ isFilled }) => isFilled);
   const change = {
     member: null,
     subject: `unlogged tables and sequences (${namesOf(unlogged)})`,
@@ -28,15 +32,15 @@ export function planUnlogged({ server: { unlogged = [] }, choices }: Takeover): 
     after: "are emptied, now and at each change of the primary",
     why: "they are not WAL-logged, and the primary starts as a standby",
   };
-  const obstacle = `The takeover would empty these unlogged tables and sequences: ${namesOf(filled)}. Keep each with ALTER TABLE … SET LOGGED or ALTER SEQUENCE … SET LOGGED, or accept the loss with 'guacamole adopt --empty-unlogged'.`;
+  const obstacle = `The takeover would empty these unlogged tables and sequences: ${namesOf(filledRelations)}. Keep each with ALTER TABLE … SET LOGGED or ALTER SEQUENCE … SET LOGGED, or accept the loss with 'guacamole adopt --empty-unlogged'.`;
   return {
     changes: [change],
-    obstacles: filled.length === 0 || choices.emptyUnlogged === true ? [] : [obstacle],
+    obstacles: filledRelations.length === 0 || choices.emptyUnlogged === true ? [] : [obstacle],
   };
 }
 
 function namesOf(relations: readonly { readonly name: string }[]): string {
-  const named = relations.slice(0, UNLOGGED_NAMED_MAX).map(({ name }) => name);
-  const more = relations.length - named.length;
-  return `${named.join(", ")}${more === 0 ? "" : ` and ${more} more`}`;
+  const listedNames = relations.slice(0, UNLOGGED_TABLES_LISTED_MAX).map(({ name }) => name);
+  const unlistedCount = relations.length - listedNames.length;
+  return `${listedNames.join(", ")}${unlistedCount === 0 ? "" : ` and ${unlistedCount} more`}`;
 }

@@ -5,22 +5,26 @@
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { ClusterEvent, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
-import { readingOperation } from "./expiry.ts";
+import { operationReadingBackups } from "./expiry.ts";
 
 /**
  * Records the time at which a command of any kind has set or shortened the retention, from feature level 7
  * on. That time starts a grace period for the existing backups. Removing the schedule of restore tests is a
  * shortening too, because the schedule retains the last backup that passed.
  */
-export function withShorteningNoted(before: ClusterState, after: ClusterState, atMs: number): ClusterState {
-  const [old, next] = [before.spec.backups?.retention, after.spec.backups?.retention];
-  if (after.featureLevel < 7 || next === undefined) return after;
-  const isRehearsed = ({ spec }: ClusterState) => spec.backups?.rehearsal?.schedule !== undefined;
+export function withShorteningRecorded(
+  before: ClusterState,
+  after: ClusterState,
+  atMs: number,
+): ClusterState {
+  const [oldRetention, newRetention] = [before.spec.backups?.retention, after.spec.backups?.retention];
+  if (after.featureLevel < 7 || newRetention === undefined) return after;
+  const hasRestoreTestSchedule = ({ spec }: ClusterState) => spec.backups?.rehearsal?.schedule !== undefined;
   const isShorter =
-    old === undefined ||
-    (next.windowMs ?? 0) < (old.windowMs ?? 0) ||
-    (next.fullBackups ?? 1) < (old.fullBackups ?? 1) ||
-    (isRehearsed(before) && !isRehearsed(after));
+    oldRetention === undefined ||
+    (newRetention.windowMs ?? 0) < (oldRetention.windowMs ?? 0) ||
+    (newRetention.fullBackups ?? 1) < (oldRetention.fullBackups ?? 1) ||
+    (hasRestoreTestSchedule(before) && !hasRestoreTestSchedule(after));
   return isShorter ? { ...after, retentionShortenedAtMs: atMs } : after;
 }
 
@@ -43,7 +47,7 @@ export function beginExpiry(
 ): Applied {
   if (generation !== state.generation) return refuse(state, "stale-generation");
   if (epoch !== state.reign?.epoch) return refuse(state, "stale-epoch");
-  if (state.expiry?.backups != null || readingOperation(state.operations) !== undefined)
+  if (state.expiry?.backups != null || operationReadingBackups(state.operations) !== undefined)
     return refuse(state, "operation-running");
   return accept({ ...state, expiry: { id, backups, ...(walBefore === null ? {} : { walBefore }) } });
 }
@@ -58,19 +62,23 @@ export function endExpiry(
   { expiryId: id, removed, walBefore }: ChangeOf<"end-expiry">,
 ): Applied {
   if (state.expiry?.id !== id || state.expiry.backups === null) return refuse(state, "stale-operation");
-  const ended = { ...state, expiry: { id, backups: null } };
-  if (removed.length === 0 && walBefore === null) return accept(ended);
-  const gone = (path: string, value: string) => ({ path, before: JSON.stringify(value), after: null });
+  const finishedState = { ...state, expiry: { id, backups: null } };
+  if (removed.length === 0 && walBefore === null) return accept(finishedState);
+  const removedValue = (path: string, value: string) => ({
+    path,
+    before: JSON.stringify(value),
+    after: null,
+  });
   const values = [
-    ...removed.map((name) => gone("backup", name)),
-    ...(walBefore === null ? [] : [gone("wal", `before ${walBefore}`)]),
+    ...removed.map((name) => removedValue("backup", name)),
+    ...(walBefore === null ? [] : [removedValue("wal", `before ${walBefore}`)]),
   ];
-  const entry: ClusterEvent = {
+  const auditEntry: ClusterEvent = {
     name: "audit.end-expiry",
     atMs: command.atMs,
     fields: { by: command.by },
     audit: { kind: "end-expiry", byName: null, address: null, request: "retention", values, untold: 0 },
   };
   const fields = { backups: removed.join(", "), count: removed.length, walBefore };
-  return accept(ended, event(command, "backup.expired", fields), entry);
+  return accept(finishedState, event(command, "backup.expired", fields), auditEntry);
 }

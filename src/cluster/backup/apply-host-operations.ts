@@ -10,7 +10,7 @@ import { line } from "../history/operation-lines.ts";
 import { OPERATIONS } from "../history/operation-table.ts";
 import { logOperation, operationById } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import type { Cause } from "./job-records.ts";
+import type { RunCause } from "./job-records.ts";
 import { withJobRecord } from "./record-jobs.ts";
 
 /** Adds the operation to the cluster state, before the member's host is asked to do anything. */
@@ -23,15 +23,18 @@ export function beginHostOperation(
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving === true) return refuse(state, "member-leaving");
   const fields = { member: member.name, kind, detail };
-  const begun = admit(state, command, {
+  const admitted = admit(state, command, {
     id: operationId,
     kind,
     memberId,
     phase: "starting",
     line: line("host-operation.begun", { ...fields, attempt }),
   });
-  if (!begun.ok) return begun.error;
-  return accept(begun.value, event(command, "host-operation.begun", { ...fields, operation: operationId }));
+  if (!admitted.ok) return admitted.error;
+  return accept(
+    admitted.value,
+    event(command, "host-operation.begun", { ...fields, operation: operationId }),
+  );
 }
 
 /**
@@ -48,18 +51,18 @@ export function cancelHostOperation(
   if (!OPERATIONS[operation.kind].isCancellableWork) return refuse(state, "not-steerable");
   if (operation.cancelledBy !== undefined) return accept(state);
   const [member, { by }] = [memberName(state, operation.memberId), command];
-  const said = line("host-operation.cancelled", { member, by });
-  const told = logOperation(state, command, operationId, "cancelling", said);
-  const operations = told.operations.map((each) =>
+  const logLine = line("host-operation.cancelled", { member, by });
+  const loggedState = logOperation(state, command, operationId, "cancelling", logLine);
+  const operations = loggedState.operations.map((each) =>
     each.id === operationId ? { ...each, cancelledBy: by } : each,
   );
   return accept(
-    { ...told, operations },
+    { ...loggedState, operations },
     event(command, "host-operation.cancelled", { member, kind: operation.kind, operation: operationId }),
   );
 }
 
-const CAUSES: Readonly<Record<Cause, readonly string[]>> = {
+const CAUSE_TEXTS: Readonly<Record<RunCause, readonly string[]>> = {
   schedule: [],
   first: ["the first"],
   rehearsal: ["after a failed rehearsal"],
@@ -83,7 +86,9 @@ export function beginJob(
   const record = state.jobs?.[job] ?? {};
   if (run.number !== (record.turn?.number ?? 0) + 1) return refuse(state, "stale-operation");
   const { type, cause, attempt } = run;
-  const detail = [type ?? [], CAUSES[cause], attempt === 1 ? [] : `attempt ${attempt}`].flat().join(", ");
+  const detail = [type ?? [], CAUSE_TEXTS[cause], attempt === 1 ? [] : `attempt ${attempt}`]
+    .flat()
+    .join(", ");
   const change = {
     kind: "begin-host-operation",
     operationId,
@@ -92,7 +97,10 @@ export function beginJob(
     detail,
     attempt: operationId,
   } as const;
-  const begun = beginHostOperation(state, command, change);
-  if (begun.state === null || !begun.outcome.ok) return begun;
-  return { ...begun, state: withJobRecord(begun.state, job, { ...record, turn: { ...run, operationId } }) };
+  const started = beginHostOperation(state, command, change);
+  if (started.state === null || !started.outcome.ok) return started;
+  return {
+    ...started,
+    state: withJobRecord(started.state, job, { ...record, turn: { ...run, operationId } }),
+  };
 }

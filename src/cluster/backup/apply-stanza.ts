@@ -8,21 +8,21 @@ import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { withJobRecord } from "./record-jobs.ts";
 
-const NOTED_MAX = 8;
+const RECORDED_STANZAS_MAX = 8;
 
 /**
  * Records the repositories in which a stanza was seen. The most recent stanzas stay recorded, so that an
  * earlier stanza to which the cluster returns is not created again if it seems to be missing.
  */
-export function noteStanza(state: ClusterState, _: Command, { stanza }: ChangeOf<"note-stanza">): Applied {
+export function recordStanza(state: ClusterState, _: Command, { stanza }: ChangeOf<"note-stanza">): Applied {
   const record = state.jobs?.backup ?? {};
   const others = (record.stanzas ?? []).filter(({ name }) => name !== stanza.name);
   return accept(
-    withJobRecord(state, "backup", { ...record, stanzas: [...others, stanza].slice(-NOTED_MAX) }),
+    withJobRecord(state, "backup", { ...record, stanzas: [...others, stanza].slice(-RECORDED_STANZAS_MAX) }),
   );
 }
 
-const commandOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.cluster?.["archive_command"];
+const archiveCommandOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.cluster?.["archive_command"];
 
 /**
  * Records a hash of the current `archive_command` when the cluster reaches feature level 7. Earlier releases
@@ -30,12 +30,12 @@ const commandOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.cluster
  * missing may well exist.
  */
 export function withInheritedArchive(state: ClusterState): ClusterState {
-  const command = commandOf(state);
+  const command = archiveCommandOf(state);
   if (!command) return state;
   return withJobRecord(state, "backup", { ...state.jobs?.backup, inheritedArchive: hashJson(command) });
 }
 
 /** Checks whether `archive_command` is still the one that the cluster had when it reached feature level 7. */
 export function hasInheritedArchive(state: ClusterState): boolean {
-  return state.jobs?.backup?.inheritedArchive === hashJson(commandOf(state) ?? "");
+  return state.jobs?.backup?.inheritedArchive === hashJson(archiveCommandOf(state) ?? "");
 }

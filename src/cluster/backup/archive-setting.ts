@@ -17,17 +17,21 @@ export type ArchiveCommands = {
 /** The program and the configuration file with which the hosts run pgBackRest. */
 export type PgBackRestCall = Pick<PgBackRest, "program" | "configFile">;
 
-export const PLAIN_PGBACKREST: PgBackRestCall = { program: "pgbackrest", configFile: null };
+export const DEFAULT_PGBACKREST_CALL: PgBackRestCall = { program: "pgbackrest", configFile: null };
 
 /**
  * Matches the subdirectory that a major upgrade appends to the archive directory. The subdirectory is not
  * part of the setting, so users' spec files stay the same across an upgrade.
  */
-const OF_MAJOR = /\/major-\d+(?:\.\d+)?$/;
+const MAJOR_SUBDIRECTORY = /\/major-\d+(?:\.\d+)?$/;
 /** A pattern for one shell word, as `quoted` writes it. */
-const WORD = String.raw`(?:[\w./=-]+|(?:'[^']*'|\\')+)`;
-const OWN = new RegExp(`^guacamole wal (?:archive %p (${WORD})|fetch (${WORD}) %f %p)$`);
-const CALL = new RegExp(`^(${WORD})(?: --config=(${WORD}))? --stanza=([\\w.-]+) `);
+const SHELL_WORD = String.raw`(?:[\w./=-]+|(?:'[^']*'|\\')+)`;
+const DIRECTORY_COMMAND = new RegExp(
+  `^guacamole wal (?:archive %p (${SHELL_WORD})|fetch (${SHELL_WORD}) %f %p)$`,
+);
+const STANZA_COMMAND_PREFIX = new RegExp(
+  `^(${SHELL_WORD})(?: --config=(${SHELL_WORD}))? --stanza=([\\w.-]+) `,
+);
 
 /**
  * Returns the commands that archive WAL into a directory and fetch it from there. They name `guacamole`
@@ -56,12 +60,12 @@ export function stanzaCommands(stanza: string, { program, configFile }: PgBackRe
  * @returns null if the cluster does not archive, or archives with commands that a user wrote.
  */
 export function archiveSettingOf(spec: ClusterSpec): ArchiveSetting | null {
-  const cluster = spec.postgres?.parameters?.cluster ?? {};
-  if (!isArchiveModeOn(cluster)) return null;
+  const clusterParameters = spec.postgres?.parameters?.cluster ?? {};
+  if (!isArchiveModeOn(clusterParameters)) return null;
   const directory = archiveDirectoryOf(spec);
   if (directory !== null) return { directory: withoutMajor(directory) };
   const tool = stanzaToolIn(spec);
-  return tool !== null && hasCommands(cluster, stanzaCommands(tool.stanza, tool))
+  return tool !== null && hasCommands(clusterParameters, stanzaCommands(tool.stanza, tool))
     ? { stanza: tool.stanza }
     : null;
 }
@@ -71,14 +75,14 @@ export function archiveSettingOf(spec: ClusterSpec): ArchiveSetting | null {
  * @returns null for any other command.
  */
 export function toolInCommand(command: string): PgBackRest | null {
-  const [, program = "", configFile, stanza] = CALL.exec(command) ?? [];
+  const [, program = "", configFile, stanza] = STANZA_COMMAND_PREFIX.exec(command) ?? [];
   if (stanza === undefined) return null;
   const call = {
     program: unquoted(program),
     configFile: configFile === undefined ? null : unquoted(configFile),
   };
-  const isOwn = Object.values(stanzaCommands(stanza, call)).includes(command);
-  return isOwn ? { kind: "pgbackrest", ...call, stanza, repository: null } : null;
+  const isGeneratedCommand = Object.values(stanzaCommands(stanza, call)).includes(command);
+  return isGeneratedCommand ? { kind: "pgbackrest", ...call, stanza, repository: null } : null;
 }
 
 /**
@@ -94,16 +98,18 @@ export function stanzaToolIn({ postgres }: ClusterSpec): PgBackRest | null {
  * @returns null if the spec's commands are not the `directoryCommands` of one directory.
  */
 export function archiveDirectoryOf({ postgres }: ClusterSpec): string | null {
-  const cluster = postgres?.parameters?.cluster ?? {};
-  const directory = directoryInCommand(cluster["restore_command"] ?? "");
-  return directory !== null && hasCommands(cluster, directoryCommands(directory)) ? directory : null;
+  const clusterParameters = postgres?.parameters?.cluster ?? {};
+  const directory = directoryInCommand(clusterParameters["restore_command"] ?? "");
+  return directory !== null && hasCommands(clusterParameters, directoryCommands(directory))
+    ? directory
+    : null;
 }
 
 /** Extracts the directory from one of the two `directoryCommands`. @returns null for any other command. */
 export function directoryInCommand(command: string): string | null {
-  const [, written, read] = OWN.exec(command) ?? [];
-  const word = written ?? read;
-  return word?.match(/^'?\//) ? unquoted(word) : null;
+  const [, archiveTarget, fetchSource] = DIRECTORY_COMMAND.exec(command) ?? [];
+  const quotedDirectory = archiveTarget ?? fetchSource;
+  return quotedDirectory?.match(/^'?\//) ? unquoted(quotedDirectory) : null;
 }
 
 /**
@@ -140,8 +146,8 @@ export function toolFor(tool: HostTool | null, archiveCommand: string): BackupTo
  * @param attempt the number of the upgrade attempt, from 1. Each attempt needs a new directory, because an
  * upgrade that was rolled back has left WAL in the previous one.
  */
-export function directoryOfMajor(present: string, major: number, attempt: number): string {
-  return `${withoutMajor(present)}/major-${major}${attempt === 1 ? "" : `.${attempt}`}`;
+export function directoryOfMajor(currentDirectory: string, major: number, attempt: number): string {
+  return `${withoutMajor(currentDirectory)}/major-${major}${attempt === 1 ? "" : `.${attempt}`}`;
 }
 
 /**
@@ -149,7 +155,7 @@ export function directoryOfMajor(present: string, major: number, attempt: number
  * directory.
  */
 export function withoutMajor(directory: string): string {
-  return directory.replace(OF_MAJOR, "") || directory;
+  return directory.replace(MAJOR_SUBDIRECTORY, "") || directory;
 }
 
 /** Checks whether `archive_mode` is `on` or `always`. PostgreSQL accepts several spellings of `off`. */

@@ -104,7 +104,7 @@ export interface InheritedFile {
  * What a supervisor has recorded about the archive. `lastWal` and `fromWal` have the same meaning as in
  * `ArchiveStatus`.
  */
-export interface NotedArchive {
+export interface RecordedArchive {
   readonly lastWal: string | null;
   readonly fromWal: string | null;
   /**

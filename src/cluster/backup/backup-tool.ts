@@ -82,7 +82,7 @@ export interface RepositoryStanza {
  * The cluster state's record of a stanza: the repositories in which it has been seen, and the cluster's
  * system identifier at the last time that it was seen.
  */
-export interface NotedStanza {
+export interface RecordedStanza {
   readonly name: string;
   readonly system: string;
   readonly repositories: readonly number[];
@@ -93,11 +93,11 @@ export const STANZA_STEPS = ["stanza-create", "stanza-upgrade"] as const;
 export type StanzaStep = (typeof STANZA_STEPS)[number];
 
 /** Describes a stanza as the location of backups, for use in messages. */
-export function placeOfStanza(stanza: string): string {
+export function describeStanzaLocation(stanza: string): string {
   return `pgBackRest's stanza ${stanza}`;
 }
 
-export const STANZA = /^\w[\w.-]{0,99}$/;
+export const STANZA_NAME_PATTERN = /^\w[\w.-]{0,99}$/;
 
 /**
  * A differential backup has the changes since the last full backup. An incremental backup has the changes

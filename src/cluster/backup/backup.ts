@@ -74,11 +74,11 @@ export function isBackupOf(
  * Groups backups into backup sets, oldest first. A set is a full backup with the backups that build on it,
  * and is retained or removed as a unit.
  */
-export function setsOf(backups: readonly Backup[]): readonly (readonly Backup[])[] {
-  const roots = new Map<string, string>();
+export function backupSetsOf(backups: readonly Backup[]): readonly (readonly Backup[])[] {
+  const fullBackupNames = new Map<string, string>();
   for (const { name, prior } of backups)
-    roots.set(name, prior === undefined ? name : (roots.get(prior) ?? prior));
-  return [...Map.groupBy(backups, ({ name }) => roots.get(name)).values()];
+    fullBackupNames.set(name, prior === undefined ? name : (fullBackupNames.get(prior) ?? prior));
+  return [...Map.groupBy(backups, ({ name }) => fullBackupNames.get(name)).values()];
 }
 
 /**
@@ -150,7 +150,7 @@ export function completeMessage(name: string, directory = "", remarks: readonly 
 }
 
 /** Checks whether `name` is the last backup that the cluster state records as successful. */
-export function isLastMade({ jobs }: Pick<ClusterState, "jobs">, name: string): boolean {
+export function isLastSuccessfulBackup({ jobs }: Pick<ClusterState, "jobs">, name: string): boolean {
   return jobs?.backup?.succeeded?.line.message?.startsWith(completeMessage(name)) === true;
 }
 

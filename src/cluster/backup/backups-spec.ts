@@ -19,7 +19,7 @@ export interface BackupsSpec {
   /** If absent, guacamole removes no backups and no WAL. */
   readonly retention?: Retention;
   /** The schedule and the queries of restore tests. */
-  readonly rehearsal?: RehearsalSpec;
+  readonly rehearsal?: RestoreTestSpec;
   /** The source from which standbys are cloned. If absent, it is `primary`. */
   readonly cloneFrom?: CloneFrom;
   /**
@@ -40,18 +40,18 @@ export interface Retention {
   readonly fullBackups?: number;
 }
 
-export interface RehearsalSpec {
+export interface RestoreTestSpec {
   /** If absent, restore tests run only on request. */
   readonly schedule?: string;
   /**
    * The user's queries that the restored data must pass. If absent, only the recovery and the built-in checks
    * such as `pg_amcheck` decide the result.
    */
-  readonly checks?: readonly RehearsalCheck[];
+  readonly checks?: readonly RestoreTestCheck[];
 }
 
 /** A user's query for restore tests. It must return one row with one column whose value is true. */
-export interface RehearsalCheck {
+export interface RestoreTestCheck {
   readonly database: string;
   readonly sql: string;
 }
@@ -67,8 +67,9 @@ export interface JobSchedule extends Schedule {
  */
 export function schedulesOf(spec: BackupsSpec | undefined, job: Job): readonly JobSchedule[] {
   const timeZone = spec?.timeZone ?? DEFAULT_TIME_ZONE;
-  const rehearsal = spec?.rehearsal?.schedule;
-  if (job === "rehearsal") return rehearsal === undefined ? [] : [{ text: rehearsal, timeZone }];
+  const restoreTestSchedule = spec?.rehearsal?.schedule;
+  if (job === "rehearsal")
+    return restoreTestSchedule === undefined ? [] : [{ text: restoreTestSchedule, timeZone }];
   return BACKUP_TYPES.flatMap((type) => {
     const text = spec?.schedule?.[type];
     return text === undefined ? [] : [{ text, timeZone, type }];
@@ -79,6 +80,6 @@ export function schedulesOf(spec: BackupsSpec | undefined, job: Job): readonly J
  * Returns the first time after `afterMs` at which any of the schedules is due, or `Infinity` if there is no
  * schedule.
  */
-export function nextOf(schedules: readonly Schedule[], afterMs: number): number {
+export function nextDueOfAny(schedules: readonly Schedule[], afterMs: number): number {
   return Math.min(...schedules.map((each) => nextDue(each, afterMs)));
 }

@@ -7,8 +7,8 @@ import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
 import type { ExpiryReport, HostStorage, RemovalStep, StepResult } from "./expiry.ts";
-import type { LookBackQuestion, LookBackReport } from "./look-back.ts";
-import type { RehearsalQuestion, RehearsalReport } from "./rehearsal.ts";
+import type { SearchOrCopyQuestion, SearchOrCopyReport } from "./look-back.ts";
+import type { RestoreTestQuestion, RestoreTestReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 
 /**
@@ -71,7 +71,7 @@ export const TRY_BACKUP_TOOL = hostCall({
  * Asks a member for what the retention must know: the backups that it sees, the work that it is doing, and
  * the WAL that it needs.
  */
-export const STORAGE = hostCall({
+export const BACKUP_STORAGE = hostCall({
   method: "storage",
   deadlineMs: 15_000,
   request: nothing,
@@ -82,7 +82,7 @@ export const STORAGE = hostCall({
  * Makes a member run one step of the removal with the id `expiryId`. The id is null for a step that only
  * checks and removes nothing.
  */
-export const REMOVE_OLD = hostCall({
+export const REMOVE_EXPIRED = hostCall({
   method: "remove-old",
   deadlineMs: 20_000,
   request: trusted<{ readonly step: RemovalStep; readonly expiryId: string | null }>,
@@ -104,7 +104,7 @@ export const EXPIRE = hostCall({
  * Makes the primary write the WAL that a backup or a restore needs. `point` names a restore point that
  * `close-wal` creates first. The answer is null if there was nothing to do.
  */
-export const PREPARE = hostCall({
+export const PREPARE_WAL = hostCall({
   method: "prepare",
   deadlineMs: 25_000,
   request: trusted<{ readonly what: Preparation; readonly point?: string }>,
@@ -132,11 +132,11 @@ export const OFFER_WAL = hostCall({
  * Makes a member start a restore test, or report on its last one. The answer is null if the member has run no
  * restore test.
  */
-export const REHEARSAL = hostCall({
+export const RESTORE_TEST = hostCall({
   method: "rehearsal",
   deadlineMs: 20_000,
-  request: trusted<RehearsalQuestion>,
-  answer: trusted<RehearsalReport | null>,
+  request: trusted<RestoreTestQuestion>,
+  answer: trusted<RestoreTestReport | null>,
   answerField: "rehearsal",
 });
 
@@ -156,10 +156,10 @@ export const RESTORE = hostCall({
  * Makes a member search the WAL, open or close a temporary copy, or report on its last search or copy. The
  * answer is null if the member has done neither.
  */
-export const LOOK_BACK = hostCall({
+export const SEARCH_OR_COPY = hostCall({
   method: "look-back",
   deadlineMs: 55_000,
-  request: trusted<LookBackQuestion>,
-  answer: trusted<LookBackReport | null>,
+  request: trusted<SearchOrCopyQuestion>,
+  answer: trusted<SearchOrCopyReport | null>,
   answerField: "report",
 });

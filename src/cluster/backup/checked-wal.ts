@@ -18,7 +18,7 @@ export type NeededFile = { readonly lsn: number } | { readonly history: Timeline
 /**
  * A segment boundary with a time. Everything that was committed by `atMs` is in the WAL before this position.
  */
-export interface WalMark extends Position {
+export interface TimedWalPosition extends Position {
   readonly atMs: number;
 }
 
@@ -29,7 +29,7 @@ export interface CheckedWal {
    * is used.
    */
   readonly count: number;
-  /** The fingerprint (`commandMarkOf`) of the `restore_command` that returned the files. */
+  /** The fingerprint (`restoreCommandHashOf`) of the `restore_command` that returned the files. */
   readonly commandMark: string;
   /** The timeline to whose history all positions in this record refer. */
   readonly timeline: TimelineId;
@@ -46,12 +46,12 @@ export interface CheckedWal {
   /** The timelines whose history files `restore_command` has returned. */
   readonly histories: readonly TimelineId[];
   /** The latest point up to which the check has fetched the WAL. */
-  readonly reached: WalMark | null;
+  readonly reached: TimedWalPosition | null;
   /**
    * The point that the check is working towards. The goal does not move until it is reached, because the
    * archive may grow faster than the check proceeds.
    */
-  readonly goal: WalMark | null;
+  readonly goal: TimedWalPosition | null;
   /**
    * The last file that `restore_command` failed to return. Null if there is none, or if the file has been
    * returned since.
@@ -132,9 +132,14 @@ export interface CheckStatus {
  * may contain keys. After a change of the major version the hash includes the system identifier, because
  * pgBackRest's command is the same for every major version.
  */
-export function commandMarkOf({ clusterId, spec, systemIdentifier, formerSystems }: ClusterState): string {
+export function restoreCommandHashOf({
+  clusterId,
+  spec,
+  systemIdentifier,
+  formerSystems,
+}: ClusterState): string {
   // The system identifier is omitted until the first change of the major version, because members of earlier
   // releases must compute the same hash.
-  const system = formerSystems === undefined ? "" : ` ${systemIdentifier}`;
-  return hashJson(`${clusterId} ${restoreCommandOf(spec)}${system}`);
+  const systemSuffix = formerSystems === undefined ? "" : ` ${systemIdentifier}`;
+  return hashJson(`${clusterId} ${restoreCommandOf(spec)}${systemSuffix}`);
 }

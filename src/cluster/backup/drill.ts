@@ -17,7 +17,7 @@ import type { ClusterState } from "../state.ts";
  * The parameters that keep a drill from acting on the live cluster. They are set explicitly, because the
  * backup's own `postgresql.conf` and `postgresql.auto.conf` may have other values.
  */
-const SILENCED: Parameters = {
+const DRILL_PARAMETERS: Parameters = {
   archive_mode: "off",
   archive_command: "",
   archive_library: "",
@@ -38,15 +38,19 @@ export function asDrill(state: ClusterState): ClusterState {
     formerClusters: _former,
     jobs: _jobs,
     expiry: _expiry,
-    ...kept
+    ...remainingState
   } = withoutUnconfirmed(state, ["left-slots", "unlinked-site"]);
   const { backups: _backups, declared, postgres, ...spec } = state.spec;
-  const unset = Object.fromEntries(Object.keys(SILENCED).map((name) => [name, null]));
+  const unsetParameters = Object.fromEntries(Object.keys(DRILL_PARAMETERS).map((name) => [name, null]));
   // The parameters of individual members are dropped, because those members are not part of the drill.
   const { members: _members, ...layers } = postgres?.parameters ?? {};
-  const parameters = changedLayers(layers, { cluster: SILENCED, primary: unset, standby: unset }, []);
+  const parameters = changedLayers(
+    layers,
+    { cluster: DRILL_PARAMETERS, primary: unsetParameters, standby: unsetParameters },
+    [],
+  );
   return {
-    ...kept,
+    ...remainingState,
     isDrill: true,
     generation: (state.generation + 1) as ClusterState["generation"],
     spec: {
@@ -73,27 +77,30 @@ function withoutSubscriptions(declared: DeclaredSpec): DeclaredSpec {
  * Lists the names of the parts of a spec that would act on the live cluster, and that a drill must therefore
  * not have.
  */
-export function liveIn({ backups, postgres, declared }: ClusterSpec): readonly string[] {
+export function partsForbiddenInDrill({ backups, postgres, declared }: ClusterSpec): readonly string[] {
   const subscribers = Object.entries(declared?.databases ?? {}).filter(
     ([, { subscriptions = {} }]) => Object.keys(subscriptions).length > 0,
   );
   return [
     ...(backups === undefined ? [] : ["backups"]),
     ...(postgres?.drift === undefined ? [] : ["postgres.drift"]),
-    ...Object.keys(SILENCED).filter((name) => !isSilenced(postgres?.parameters ?? {}, name)),
+    ...Object.keys(DRILL_PARAMETERS).filter((name) => !hasDrillValue(postgres?.parameters ?? {}, name)),
     ...subscribers.map(([name]) => `the subscriptions of ${name}`),
   ];
 }
 
-function isSilenced({ cluster, primary, standby, members = {} }: ParameterLayers, name: string): boolean {
-  const others = [primary, standby, ...Object.values(members)];
-  return cluster?.[name] === SILENCED[name] && others.every((layer) => layer?.[name] === undefined);
+function hasDrillValue({ cluster, primary, standby, members = {} }: ParameterLayers, name: string): boolean {
+  const otherLayers = [primary, standby, ...Object.values(members)];
+  return (
+    cluster?.[name] === DRILL_PARAMETERS[name] && otherLayers.every((layer) => layer?.[name] === undefined)
+  );
 }
 
 /** Refuses a command of any kind that would let a drill act on the live cluster. */
-export function unlessLiveInDrill(before: ClusterState, applied: Applied): Applied {
+export function enforceDrillIsolation(before: ClusterState, applied: Applied): Applied {
   const { state } = applied;
   if (before.isDrill !== true || state === null) return applied;
-  const isLive = state.link != null || (state.spec !== before.spec && liveIn(state.spec).length > 0);
-  return isLive ? refuse(before, "drill") : applied;
+  const affectsLiveCluster =
+    state.link != null || (state.spec !== before.spec && partsForbiddenInDrill(state.spec).length > 0);
+  return affectsLiveCluster ? refuse(before, "drill") : applied;
 }

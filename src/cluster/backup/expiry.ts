@@ -12,7 +12,7 @@ import type { BackupTool, BackupType } from "./backup-tool.ts";
 /**
  * Returns a running operation that reads backups or the archive, or that changes which backups are needed.
  */
-export function readingOperation(operations: readonly Operation[]): Operation | undefined {
+export function operationReadingBackups(operations: readonly Operation[]): Operation | undefined {
   return operations.find(({ kind, status }) => status === "running" && OPERATIONS[kind].readsBackups);
 }
 
@@ -38,7 +38,7 @@ export interface BackupStore {
    * The location of the backup directory. Absent for a pgBackRest repository, because pgBackRest itself
    * notices when its repository is missing.
    */
-  readonly place?: BackupPlace;
+  readonly place?: BackupLocation;
   /** Whether the host can remove old WAL. False if `wal-dir` is not set. */
   readonly removesWal: boolean;
   /** True if a removal was interrupted, and files of its backups remain. */
@@ -46,7 +46,7 @@ export interface BackupStore {
 }
 
 /** The path of `backup-dir` with symbolic links resolved, and the mount point of its file system. */
-export interface BackupPlace {
+export interface BackupLocation {
   readonly directory: string;
   readonly mountPoint: string;
 }
@@ -121,7 +121,7 @@ export interface JudgedBackup {
  * A problem of the retention. Either something prevents the removal of what has expired, or a removal has
  * failed.
  */
-export interface Hindrance {
+export interface RetentionProblem {
   /** The cause of the problem, as a clause that fits into a longer sentence. */
   readonly why: string;
   /** What the user can do about the problem, as a sentence. */
@@ -138,8 +138,8 @@ export interface ExpiryReport {
   readonly walFrom: string | null;
   /** True if the archive still has WAL from before `walFrom`. */
   readonly hasOldWal: boolean;
-  readonly holds: readonly Hindrance[];
-  readonly failures: readonly Hindrance[];
+  readonly holds: readonly RetentionProblem[];
+  readonly failures: readonly RetentionProblem[];
   /** True if every host has listed its backups. */
   readonly isComplete: boolean;
   /** True while a removal is running. */
@@ -147,6 +147,6 @@ export interface ExpiryReport {
 }
 
 /** A warning of the leader about the retention. */
-export interface RetentionTrouble extends Hindrance {
+export interface RetentionWarning extends RetentionProblem {
   readonly code: "expiry-failed" | "expiry-held" | "wal-dir-unset";
 }

@@ -3,10 +3,10 @@
  * (`roadmap/0022-backups.md`). All functions are pure.
  */
 import type { ClusterState } from "../state.ts";
-import { type Backup, setsOf } from "./backup.ts";
-import type { Fault, JobRecord, Rehearsed } from "./job-records.ts";
+import { type Backup, backupSetsOf } from "./backup.ts";
+import type { Fault, JobRecord, RestoreTestResult } from "./job-records.ts";
 
-type Records = Pick<ClusterState, "jobs">;
+type StateWithJobs = Pick<ClusterState, "jobs">;
 
 /**
  * The limit for recorded faults. It is needed because nothing removes a fault from the list when its backup
@@ -20,29 +20,31 @@ export function isOpen({ passedAtMs }: Fault): boolean {
 }
 
 /** Returns the record of restore tests, updated with the result of one more test. */
-export function withRehearsed(
-  { faults: before = [], ...record }: JobRecord,
-  { fault: kind, ...about }: Rehearsed,
+export function withRestoreTestResult(
+  { faults: earlierFaults = [], ...record }: JobRecord,
+  { fault: kind, ...testResult }: RestoreTestResult,
   run: Pick<Fault, "operationId" | "atMs">,
 ): JobRecord {
-  const passedAtMs = Math.max(record.passedAtMs ?? 0, kind === undefined ? about.backupAtMs : 0);
-  const had = about.backupAtMs === record.passedAtMs ? ({ hadPassed: true } as const) : {};
+  const passedAtMs = Math.max(record.passedAtMs ?? 0, kind === undefined ? testResult.backupAtMs : 0);
+  const hadPassedField = testResult.backupAtMs === record.passedAtMs ? ({ hadPassed: true } as const) : {};
   const faults = [
-    ...before.filter((each) => each.backup !== about.backup || (kind !== undefined && kind !== each.kind)),
-    ...(kind === undefined ? [] : [{ ...about, kind, ...run, ...had }]),
+    ...earlierFaults.filter(
+      (each) => each.backup !== testResult.backup || (kind !== undefined && kind !== each.kind),
+    ),
+    ...(kind === undefined ? [] : [{ ...testResult, kind, ...run, ...hadPassedField }]),
   ].map((each: Fault) => (isOpen(each) && each.backupAtMs < passedAtMs ? { ...each, passedAtMs } : each));
   // The oldest open `contents` fault is retained beyond the limit, because it shows since when the cluster's
   // own data may be damaged.
-  const first = faults.find((each) => isOpen(each) && each.kind === "contents");
+  const oldestContentsFault = faults.find((each) => isOpen(each) && each.kind === "contents");
   return {
     ...record,
     ...(passedAtMs === 0 ? {} : { passedAtMs }),
-    faults: faults.filter((each, at) => each === first || at >= faults.length - FAULTS_MAX),
+    faults: faults.filter((each, at) => each === oldestContentsFault || at >= faults.length - FAULTS_MAX),
   };
 }
 
 /** Lists the open faults, oldest first. */
-export function openFaults({ jobs }: Records): readonly Fault[] {
+export function openFaults({ jobs }: StateWithJobs): readonly Fault[] {
   return jobs?.rehearsal?.faults?.filter(isOpen) ?? [];
 }
 
@@ -54,12 +56,12 @@ export function openFaults({ jobs }: Records): readonly Fault[] {
  * - `suspected` means that an unproven fault affects the backup.
  * - `damaged` means that there is evidence of damage in the backup.
  */
-export const TRUSTS = ["sound", "doubted", "suspected", "damaged"] as const;
+export const TRUST_LEVELS = ["sound", "doubted", "suspected", "damaged"] as const;
 
-export type Trust = (typeof TRUSTS)[number];
+export type Trust = (typeof TRUST_LEVELS)[number];
 
 /** What restore tests and page checksums have shown about one backup. */
-export interface Standing {
+export interface BackupAssessment {
   readonly backup: Backup;
   /**
    * How far the backup's data is trusted. A restore uses the most trusted backup that fits, and a damaged one
@@ -83,28 +85,32 @@ export interface Standing {
  * assessment.
  * @param backups oldest first.
  */
-export function standingsOf(state: Records, backups: readonly Backup[]): readonly Standing[] {
+export function assessBackups(state: StateWithJobs, backups: readonly Backup[]): readonly BackupAssessment[] {
   const { faults = [], passedAtMs = 0 } = state.jobs?.rehearsal ?? {};
-  const affected = faults.map((fault) => ({ fault, backups: new Set(affectedBy(fault, backups)) }));
-  const inCluster = openFaults(state).find(({ kind }) => kind === "contents");
+  const backupsByFault = faults.map((fault) => ({
+    fault,
+    backups: new Set(backupsAffectedBy(fault, backups)),
+  }));
+  const clusterDataFault = openFaults(state).find(({ kind }) => kind === "contents");
   return backups.map((backup) => {
-    const own = affected.flatMap((each) => (each.backups.has(backup) ? [each.fault] : []));
-    const ofData = own.filter(({ kind }) => kind !== "wal");
-    const doubt = backup.endedAtMs > passedAtMs ? inCluster : undefined;
-    const holds: Readonly<Record<Trust, boolean>> = {
+    const backupFaults = backupsByFault.flatMap((each) => (each.backups.has(backup) ? [each.fault] : []));
+    const dataFaults = backupFaults.filter(({ kind }) => kind !== "wal");
+    const doubtingFault = backup.endedAtMs > passedAtMs ? clusterDataFault : undefined;
+    const trustApplies: Readonly<Record<Trust, boolean>> = {
       sound: true,
-      doubted: doubt !== undefined,
-      suspected: ofData.length > 0,
-      damaged: backup.hasDamagedPages === true || ofData.some(({ isProven }) => isProven),
+      doubted: doubtingFault !== undefined,
+      suspected: dataFaults.length > 0,
+      damaged: backup.hasDamagedPages === true || dataFaults.some(({ isProven }) => isProven),
     };
-    const fault = own.at(-1) ?? doubt;
-    const pages = backup.hasDamagedPages === true ? `backup ${backup.name} has damaged pages` : null;
+    const fault = backupFaults.at(-1) ?? doubtingFault;
+    const damagedPagesFlaw =
+      backup.hasDamagedPages === true ? `backup ${backup.name} has damaged pages` : null;
     return {
       backup,
-      trust: TRUSTS.findLast((trust) => holds[trust]) ?? "sound",
-      isRestorable: !holds.damaged && !own.some(({ isProven }) => isProven),
-      flaw: fault === undefined ? pages : `the restore test of ${fault.backup} has failed`,
-      failedRehearsal: own.at(-1)?.operationId ?? null,
+      trust: TRUST_LEVELS.findLast((trust) => trustApplies[trust]) ?? "sound",
+      isRestorable: !trustApplies.damaged && !backupFaults.some(({ isProven }) => isProven),
+      flaw: fault === undefined ? damagedPagesFlaw : `the restore test of ${fault.backup} has failed`,
+      failedRehearsal: backupFaults.at(-1)?.operationId ?? null,
     };
   });
 }
@@ -114,9 +120,10 @@ export function standingsOf(state: Records, backups: readonly Backup[]): readonl
  * Missing WAL is also needed by all older backups. Damage in the cluster's own data is also copied into later
  * backups.
  */
-function affectedBy(fault: Fault, backups: readonly Backup[]): readonly Backup[] {
+function backupsAffectedBy(fault: Fault, backups: readonly Backup[]): readonly Backup[] {
   const { kind, backup, backupAtMs, passedAtMs = Infinity } = fault;
-  if (kind === "files") return setsOf(backups).find((set) => set.some(({ name }) => name === backup)) ?? [];
+  if (kind === "files")
+    return backupSetsOf(backups).find((set) => set.some(({ name }) => name === backup)) ?? [];
   if (kind === "wal") return backups.filter(({ endedAtMs }) => endedAtMs <= backupAtMs);
   const fromMs = fault.hadPassed === true ? backupAtMs + 1 : backupAtMs;
   return backups.filter(({ endedAtMs }) => fromMs <= endedAtMs && endedAtMs < passedAtMs);

@@ -10,45 +10,49 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import type { Ancestor } from "../failover/timelines.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
-import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
+import type { ClusterState, EpochState, Lineage, ReplacedHistory } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
 
-const REPLACED_MAX = 20;
+const REPLACED_HISTORIES_MAX = 20;
 
 /**
  * Returns the timeline history of an epoch's primary. Until its promotion, the primary is on the timeline on
  * which it was chosen, and that timeline's ancestors are not recorded.
  * @returns null if the cluster has no data yet.
  */
-export function historyOf({ lineage, appointedAt }: Reign): Lineage | null {
+export function historyOf({ lineage, appointedAt }: EpochState): Lineage | null {
   return lineage ?? (appointedAt === null ? null : { timeline: appointedAt.timeline, ancestors: [] });
 }
 
 /**
  * Returns the list of replaced histories after the choice of a successor has replaced the history of the
- * epoch `ended`.
+ * epoch `endedEpoch`.
  */
-export function withReplaced(
+export function withReplacedHistory(
   { replacedHistories = [] }: ClusterState,
-  ended: Reign,
+  endedEpoch: EpochState,
   untilMs: number,
 ): readonly ReplacedHistory[] {
-  const history = historyOf(ended);
+  const history = historyOf(endedEpoch);
   if (history === null) return replacedHistories;
-  return [...replacedHistories.slice(1 - REPLACED_MAX), { ...history, untilMs }];
+  return [...replacedHistories.slice(1 - REPLACED_HISTORIES_MAX), { ...history, untilMs }];
 }
 
 /**
  * Returns the list of replaced histories after this site has abandoned its history for the other site's,
  * without a site switchover.
  */
-export function withGivenUp(state: ClusterState, ended: Reign, untilMs: number): readonly ReplacedHistory[] {
-  const history = historyOf(ended);
+export function withAbandonedHistory(
+  state: ClusterState,
+  endedEpoch: EpochState,
+  untilMs: number,
+): readonly ReplacedHistory[] {
+  const history = historyOf(endedEpoch);
   const { replacedHistories = [] } = state;
   if (history === null) return replacedHistories;
-  const givenUp = { ...history, untilMs, givenUpTo: highestTimeline(state) };
-  return [...replacedHistories.slice(1 - REPLACED_MAX), givenUp];
+  const abandonedHistory = { ...history, untilMs, givenUpTo: highestTimeline(state) };
+  return [...replacedHistories.slice(1 - REPLACED_HISTORIES_MAX), abandonedHistory];
 }
 
 /**
@@ -72,11 +76,11 @@ export function givenUpTimeline(
  * Returns the backups whose recovery reads no file of the given timeline or of an earlier one. If no timeline
  * is given, all backups are returned.
  */
-export function laterThan(
-  givenUp: TimelineId | null | undefined,
+export function backupsAfterTimeline(
+  timeline: TimelineId | null | undefined,
   backups: readonly Backup[],
 ): readonly Backup[] {
-  return givenUp == null ? backups : backups.filter(({ startWal }) => timelineOfWal(startWal) > givenUp);
+  return timeline == null ? backups : backups.filter(({ startWal }) => timelineOfWal(startWal) > timeline);
 }
 
 /**
@@ -100,8 +104,8 @@ export function recordedAncestors(
 ): readonly Ancestor[] | null {
   for (const history of [reign?.lineage, ...replacedHistories.toReversed()]) {
     if (history == null) continue;
-    const at = [...history.ancestors, history].findIndex((each) => each.timeline === timeline);
-    if (at > 0) return history.ancestors.slice(0, at);
+    const index = [...history.ancestors, history].findIndex((each) => each.timeline === timeline);
+    if (index > 0) return history.ancestors.slice(0, index);
   }
   return null;
 }
@@ -109,9 +113,9 @@ export function recordedAncestors(
 /** Returns the highest timeline number that a primary of this cluster has used, or is about to use. */
 export function highestTimeline({ reign, replacedHistories = [] }: ClusterState): TimelineId {
   const { takenTimeline: taken = 0, appointedAt, lineage } = reign ?? {};
-  const present = lineage?.timeline ?? Math.max(appointedAt?.timeline ?? 0, taken) + 1;
+  const currentTimeline = lineage?.timeline ?? Math.max(appointedAt?.timeline ?? 0, taken) + 1;
   return Math.max(
-    present,
+    currentTimeline,
     taken,
     ...replacedHistories.map((each) => each.givenUpTo ?? each.timeline),
   ) as TimelineId;
@@ -122,11 +126,14 @@ export function highestTimeline({ reign, replacedHistories = [] }: ClusterState)
  * have started, in this cluster or at a standby cluster's source. The field is set only from feature level 7
  * on, and only if it is above the timeline of the successor's position `at`.
  */
-export function takenAtAppointment(state: ClusterState, at: Position | null): Pick<Reign, "takenTimeline"> {
-  const followed = state.following?.history.timeline ?? 0;
+export function takenTimelineForSuccessor(
+  state: ClusterState,
+  at: Position | null,
+): Pick<EpochState, "takenTimeline"> {
+  const sourceTimeline = state.following?.history.timeline ?? 0;
   const takenTimeline = mayLeaveGap(state)
-    ? highestSeen(state)
-    : (Math.max(highestTimeline(state), followed) as TimelineId);
+    ? highestSeenTimeline(state)
+    : (Math.max(highestTimeline(state), sourceTimeline) as TimelineId);
   return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
 }
 
@@ -134,10 +141,10 @@ export function takenAtAppointment(state: ClusterState, at: Position | null): Pi
  * Returns the `takenTimeline` for an epoch whose `appointedAt` is being cleared. With it, `highestTimeline`
  * still allows for that epoch's promotion, which nobody has recorded.
  */
-export function takenWithoutPosition(
+export function takenTimelineWithoutPosition(
   { featureLevel }: ClusterState,
-  { lineage, appointedAt, takenTimeline }: Reign,
-): Pick<Reign, "takenTimeline"> {
+  { lineage, appointedAt, takenTimeline }: EpochState,
+): Pick<EpochState, "takenTimeline"> {
   if (featureLevel < 7 || lineage !== null || appointedAt === null) return {};
   return { takenTimeline: Math.max(appointedAt.timeline, takenTimeline ?? 0) as TimelineId };
 }
@@ -156,7 +163,7 @@ function mayLeaveGap({ spec }: ClusterState): boolean {
  * Works like `highestTimeline`, but ignores a promotion that nobody has seen. Reusing a number is the smaller
  * risk, because an archive that refuses a file reports an error, whereas a gap goes unnoticed.
  */
-function highestSeen(state: ClusterState): TimelineId {
+function highestSeenTimeline(state: ClusterState): TimelineId {
   const { reign } = state;
   return highestTimeline({
     ...state,
@@ -168,7 +175,7 @@ function highestSeen(state: ClusterState): TimelineId {
  * Returns the timeline number up to which a promotion must skip. The archive may have files with these
  * numbers, so the new timeline must use none of them.
  */
-export function timelinesToSkip(state: ClusterState, reign: Reign): Pick<Reign, "takenTimeline"> {
+export function timelinesToSkip(state: ClusterState, reign: EpochState): Pick<EpochState, "takenTimeline"> {
   const takenTimeline = reign.takenTimeline ?? givenUpTimeline(state);
   return takenTimeline !== null && takenTimeline > (reign.appointedAt?.timeline ?? 0)
     ? { takenTimeline }
@@ -182,6 +189,6 @@ export function timelinesToSkip(state: ClusterState, reign: Reign): Pick<Reign, 
 export function isOnHistory({ timeline, lsn }: Position, history: Lineage): boolean {
   if (timeline === history.timeline) return true;
   if (history.ancestors.length === 0) return timeline < history.timeline;
-  const at = history.ancestors.findIndex((each) => each.timeline === timeline);
-  return at >= 0 && history.ancestors.slice(at).every(({ endLsn }) => lsn <= endLsn);
+  const index = history.ancestors.findIndex((each) => each.timeline === timeline);
+  return index >= 0 && history.ancestors.slice(index).every(({ endLsn }) => lsn <= endLsn);
 }

@@ -4,13 +4,13 @@
  * their own list.
  */
 import type { OperationLine } from "../history/operation-lines.ts";
-import type { BackupType, NotedStanza } from "./backup-tool.ts";
+import type { BackupType, RecordedStanza } from "./backup-tool.ts";
 
 /** The kinds of scheduled work. `rehearsal` is the stored spelling for a restore test. */
 export const JOBS = ["backup", "rehearsal"] as const;
 
 /** The author of the operations that a schedule starts. No member or token can have this name. */
-export const SCHEDULE = "the schedule";
+export const SCHEDULE_AUTHOR = "the schedule";
 
 /** A kind of scheduled work. Each job is also a kind of operation. */
 export type Job = (typeof JOBS)[number];
@@ -24,7 +24,7 @@ export interface JobRecord {
    */
   readonly sinceMs?: number;
   /** The last run that the schedule started. */
-  readonly turn?: Turn;
+  readonly turn?: StartedRun;
   readonly succeeded?: JobResult;
   /** The last failure. Absent if no run has failed since the last success. */
   readonly failed?: JobResult;
@@ -49,7 +49,7 @@ export interface JobRecord {
    * The most recent pgBackRest stanzas, oldest first. Only the record of backups has this field. Absent if no
    * member has seen a stanza since feature level 7.
    */
-  readonly stanzas?: readonly NotedStanza[];
+  readonly stanzas?: readonly RecordedStanza[];
   /**
    * The hash of the `archive_command` that was set when the cluster reached feature level 7. Only the record
    * of backups has this field.
@@ -68,7 +68,7 @@ export interface JobRecord {
  * `gap`, `tablespace` and `rehearsal` (a failed restore test) mean that the newest backup cannot be recovered
  * to the present.
  */
-export type Cause =
+export type RunCause =
   | "schedule"
   | "first"
   | "restore"
@@ -87,7 +87,7 @@ export interface DueRun {
   readonly number: number;
   /** This run covers all scheduled times up to this time. */
   readonly servesMs: number;
-  readonly cause: Cause;
+  readonly cause: RunCause;
   /** The type of a backup. Absent for a restore test. */
   readonly type?: BackupType;
   /** The number of the attempt, counted from 1. */
@@ -104,7 +104,7 @@ export interface DueRun {
 }
 
 /** A run that the leader has started, with its operation. */
-export interface Turn extends DueRun {
+export interface StartedRun extends DueRun {
   readonly operationId: string;
   /**
    * When and on which member the run failed. Absent if it is still running, has succeeded, or was cancelled.
@@ -128,7 +128,7 @@ export interface JobResult {
 export type FaultKind = "files" | "wal" | "contents";
 
 /** What a restore test has shown about its backup. The test has succeeded if `fault` is absent. */
-export interface Rehearsed {
+export interface RestoreTestResult {
   readonly backup: string;
   /** The time at which the tested backup finished. */
   readonly backupAtMs: number;
@@ -143,7 +143,7 @@ export interface Rehearsed {
 /**
  * A fault that a restore test has found. It stays recorded until a restore test of the same backup succeeds.
  */
-export interface Fault extends Omit<Rehearsed, "fault"> {
+export interface Fault extends Omit<RestoreTestResult, "fault"> {
   readonly kind: FaultKind;
   readonly operationId: string;
   readonly atMs: number;
@@ -161,14 +161,14 @@ export interface Fault extends Omit<Rehearsed, "fault"> {
 const FIRST_RETRY_MS = 10_000;
 const RETRY_MS_MAX = 24 * 3_600_000;
 /** The limit for attempts of one restore test. A test that fails repeatedly has found a real problem. */
-const REHEARSAL_ATTEMPTS_MAX = 3;
+const RESTORE_TEST_ATTEMPTS_MAX = 3;
 
 /**
  * Returns the time at which a failed run is retried, or `Infinity` if there is no retry. The intervals grow,
  * because an attempt may copy for hours before it fails.
  */
 export function retryAtMs(job: Job, { turn }: JobRecord): number {
-  if (turn?.failure === undefined || (job === "rehearsal" && turn.attempt >= REHEARSAL_ATTEMPTS_MAX))
+  if (turn?.failure === undefined || (job === "rehearsal" && turn.attempt >= RESTORE_TEST_ATTEMPTS_MAX))
     return Infinity;
   return turn.failure.atMs + Math.min(RETRY_MS_MAX, FIRST_RETRY_MS * 4 ** (turn.attempt - 1));
 }

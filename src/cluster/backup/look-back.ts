@@ -5,7 +5,7 @@
  * for either step.
  */
 import type { Lineage } from "../state.ts";
-import type { RehearsalReport } from "./rehearsal.ts";
+import type { RestoreTestReport } from "./rehearsal.ts";
 import type { RestoreRequest } from "./restore.ts";
 
 export interface SearchRequest {
@@ -57,7 +57,7 @@ export interface CopyRequest extends RestoreRequest {
  * A supervisor's report on its last search or temporary copy. Every `viewer` may read the message, but only
  * an `admin` may read `instructions` and `found`.
  */
-export interface LookBackReport extends Pick<RehearsalReport, "operationId" | "phase" | "message"> {
+export interface SearchOrCopyReport extends Pick<RestoreTestReport, "operationId" | "phase" | "message"> {
   /** The recovery target of a temporary copy. Absent for a search. */
   readonly target?: string;
   /**
@@ -72,9 +72,9 @@ export interface LookBackReport extends Pick<RehearsalReport, "operationId" | "p
   readonly found?: { readonly changes: FoundChange[]; readonly notes: string[] };
 }
 
-export type LookBackWork = { readonly search: SearchRequest } | { readonly copy: CopyRequest };
+export type SearchOrCopyWork = { readonly search: SearchRequest } | { readonly copy: CopyRequest };
 
-export type LookBackQuestion =
-  | ({ readonly kind: "begin-look-back"; readonly operationId: string } & LookBackWork)
+export type SearchOrCopyQuestion =
+  | ({ readonly kind: "begin-look-back"; readonly operationId: string } & SearchOrCopyWork)
   | { readonly kind: "describe-look-back" }
   | { readonly kind: "close-look-back" };

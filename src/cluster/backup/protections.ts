@@ -15,33 +15,34 @@ import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 import { isArchiveModeOn } from "./archive-setting.ts";
 
-type Cluster = Pick<ClusterState, "spec" | "members">;
+type SpecAndMembers = Pick<ClusterState, "spec" | "members">;
 
 /** Lists the protections that the cluster has, and would lose with `spec`. */
-export function endedProtections(before: Cluster, spec: ClusterSpec): readonly Protection[] {
+export function lostProtections(before: SpecAndMembers, spec: ClusterSpec): readonly Protection[] {
   return PROTECTIONS.filter((protection) =>
     protection === "archive"
-      ? endingArchivers(before, spec).length > 0
-      : IS_SET[protection](before.spec) && !IS_SET[protection](spec),
+      ? membersLosingArchiving(before, spec).length > 0
+      : IS_SET_BY_PROTECTION[protection](before.spec) && !IS_SET_BY_PROTECTION[protection](spec),
   );
 }
 
-const IS_SET: Readonly<Record<Exclude<Protection, "archive">, (spec: ClusterSpec) => boolean>> = {
-  "restore-command": (spec) => !doesNothing(restoreCommandOf(spec)),
-  "backup-schedule": ({ backups }) => backups?.schedule !== undefined,
-  "rehearsal-schedule": ({ backups }) => backups?.rehearsal?.schedule !== undefined,
-  retention: ({ backups }) => backups?.retention !== undefined,
-  "backup-keys": ({ backups }) => (backups?.publicKeys ?? []).length > 0,
-};
+const IS_SET_BY_PROTECTION: Readonly<Record<Exclude<Protection, "archive">, (spec: ClusterSpec) => boolean>> =
+  {
+    "restore-command": (spec) => !isNoOpCommand(restoreCommandOf(spec)),
+    "backup-schedule": ({ backups }) => backups?.schedule !== undefined,
+    "rehearsal-schedule": ({ backups }) => backups?.rehearsal?.schedule !== undefined,
+    retention: ({ backups }) => backups?.retention !== undefined,
+    "backup-keys": ({ backups }) => (backups?.publicKeys ?? []).length > 0,
+  };
 
 /** Checks whether the spec by itself provides a protection, whichever member is the primary. */
-export function hasProtection(cluster: Cluster, protection: Protection): boolean {
-  if (protection !== "archive") return IS_SET[protection](cluster.spec);
+export function hasProtection(cluster: SpecAndMembers, protection: Protection): boolean {
+  if (protection !== "archive") return IS_SET_BY_PROTECTION[protection](cluster.spec);
   return archivingOf(cluster).every(({ parts }) => parts.every((part) => part === true));
 }
 
 /** Lists the names of the members on which the spec turns archiving off. */
-export function withArchivingOff(cluster: Cluster): readonly string[] {
+export function membersWithArchivingOff(cluster: SpecAndMembers): readonly string[] {
   return archivingOf(cluster).flatMap(({ name, parts }) => (parts.includes(false) ? [name] : []));
 }
 
@@ -50,7 +51,7 @@ export function withArchivingOff(cluster: Cluster): readonly string[] {
  * `spec`. A server's own configuration files may set the archiving parameters that the spec does not name. So
  * one such parameter in the spec, or a `restore_command`, is taken as evidence of an archive.
  */
-export function endingArchivers(before: Cluster, spec: ClusterSpec): readonly string[] {
+export function membersLosingArchiving(before: SpecAndMembers, spec: ClusterSpec): readonly string[] {
   const after = archivingOf({ members: before.members, spec });
   return archivingOf(before).flatMap(({ name, parts }, at) => {
     const hadArchive =
@@ -65,14 +66,14 @@ export function endingArchivers(before: Cluster, spec: ClusterSpec): readonly st
  * `archive_mode` is on, and whether a command or library archives. A condition is undefined if the spec does
  * not set its parameter.
  */
-function archivingOf({ spec, members }: Cluster) {
+function archivingOf({ spec, members }: SpecAndMembers) {
   return members
     .filter(({ kind }) => kind === "data")
     .map(({ id, name }) => {
       const values = parametersOf(spec.postgres?.parameters, id, "primary") ?? {};
       const { archive_mode: mode, archive_command: command, archive_library: library = "" } = values;
       const isOn = mode === undefined ? undefined : isArchiveModeOn(values);
-      const hasArchiver = library !== "" || (command === undefined ? undefined : !doesNothing(command));
+      const hasArchiver = library !== "" || (command === undefined ? undefined : !isNoOpCommand(command));
       return { name, parts: [isOn, hasArchiver] };
     });
 }
@@ -81,7 +82,7 @@ function archivingOf({ spec, members }: Cluster) {
  * Match the usual forms of a command that was switched off: an empty text, a comment, `exit 0`, a program
  * without effect that is all that runs, or a copy to `/dev/null`.
  */
-const IDLE_COMMANDS = [
+const NO_OP_COMMANDS = [
   /^(?:$|#)/,
   /^exit(?:\s+0)?\s*(?:$|[;#])/,
   /^(?:(?:\/usr)?(?:\/bin\/)?(?:true|echo)|:|cd)(?:\s[^;&|>`$#]*)?(?:;\s*)?(?:$|#|\|\|)/,
@@ -92,8 +93,8 @@ const IDLE_COMMANDS = [
  * Checks whether an `archive_command` or a `restore_command` is a no-op, which only serves to switch the
  * feature off.
  */
-export function doesNothing(command: string): boolean {
-  return IDLE_COMMANDS.some((pattern) => pattern.test(command.trim()));
+export function isNoOpCommand(command: string): boolean {
+  return NO_OP_COMMANDS.some((pattern) => pattern.test(command.trim()));
 }
 
 /**
@@ -110,7 +111,7 @@ export function withProtectionsRecorded(
   // A drill is meant to have no protections.
   if (state.isDrill === true) return applied;
   if (state.spec === before.spec && state.members.length === before.members.length) return applied;
-  const present = PROTECTIONS.filter((each) => hasProtection(state, each));
-  const ended = endedProtections({ spec: before.spec, members: state.members }, state.spec);
-  return { ...applied, state: withUnconfirmed(withoutUnconfirmed(state, present), command, ended) };
+  const activeProtections = PROTECTIONS.filter((each) => hasProtection(state, each));
+  const lost = lostProtections({ spec: before.spec, members: state.members }, state.spec);
+  return { ...applied, state: withUnconfirmed(withoutUnconfirmed(state, activeProtections), command, lost) };
 }

@@ -3,11 +3,11 @@
  * a new restore point, and the copy is checked and then removed (`roadmap/0022-backups.md`).
  */
 import type { Position } from "../../base/lsn.ts";
-import type { RehearsalCheck } from "./backups-spec.ts";
+import type { RestoreTestCheck } from "./backups-spec.ts";
 import type { FaultKind } from "./job-records.ts";
 import type { RestoreExpectation, RestoreRequest } from "./restore.ts";
 
-export interface RehearsalRequest
+export interface RestoreTestRequest
   extends Pick<RestoreExpectation, "history" | "takenTimeline" | "givenUpTimeline" | "systemIdentifier"> {
   readonly operationId: string;
   readonly backup: {
@@ -23,12 +23,12 @@ export interface RehearsalRequest
    * given position, and the archive has all WAL up to that position.
    */
   readonly point: Position & { readonly name: string };
-  readonly checks: readonly RehearsalCheck[];
+  readonly checks: readonly RestoreTestCheck[];
 }
 
 /** A request to a member to start a restore test, or to report on its last one. */
-export type RehearsalQuestion =
-  | { readonly kind: "begin-rehearsal"; readonly rehearsal: RehearsalRequest }
+export type RestoreTestQuestion =
+  | { readonly kind: "begin-rehearsal"; readonly rehearsal: RestoreTestRequest }
   | { readonly kind: "describe-rehearsal" };
 
 /**
@@ -41,7 +41,7 @@ type WorkPhase = "copying" | "verifying" | "recovering" | "checking" | "open" | 
  * A supervisor's report on its last restore test. Every `viewer` may read the report, so it contains no rows
  * and no error texts of queries.
  */
-export interface RehearsalReport {
+export interface RestoreTestReport {
   readonly operationId: string;
   readonly backup: string;
   /** The time at which the tested backup finished. */
@@ -56,6 +56,6 @@ export interface RehearsalReport {
    * nothing about the backup.
    */
   readonly fault?: FaultKind;
-  /** Set if the fault rests on evidence, as in `Rehearsed`. A supervisor of release 0.4.0 never sets it. */
+  /** Set if the fault rests on evidence, as in `RestoreTestResult`. A supervisor of release 0.4.0 never sets it. */
   readonly isProven?: true;
 }

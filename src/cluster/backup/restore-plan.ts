@@ -8,53 +8,65 @@ import type { ClusterState, Lineage } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
 import { givenUpTimeline, highestTimeline, historyOf, isOnHistory, replacedHistoryAt } from "./histories.ts";
-import { RESTORED_LOSS, type RestoreExpectation, type RestoreTarget } from "./restore.ts";
+import { RESTORE_LOSS_TEXT, type RestoreExpectation, type RestoreTarget } from "./restore.ts";
 
 /** A restore target together with its parsed time or LSN. */
-export interface Aim extends RestoreTarget {
+export interface ParsedTarget extends RestoreTarget {
   readonly atMs?: number;
   readonly lsn?: Lsn;
 }
 
 /**
  * Returns what the cluster expects of a restore to a target, except for how far the WAL must reach.
- * @param named the timeline that the operator has chosen, which is used without any check.
+ * @param namedTimeline the timeline that the operator has chosen, which is used without any check.
  */
 export function expectationOf(
   state: ClusterState,
-  { atMs }: Aim,
-  named: TimelineId | null,
+  { atMs }: ParsedTarget,
+  namedTimeline: TimelineId | null,
 ): RestoreExpectation {
-  const present = state.reign === null ? null : historyOf(state.reign);
-  const replaced = atMs === undefined ? null : replacedHistoryAt(state, atMs);
-  const found = named === null ? (replaced ?? present) : historyNamed(state, present, named);
+  const currentHistory = state.reign === null ? null : historyOf(state.reign);
+  const replacedHistory = atMs === undefined ? null : replacedHistoryAt(state, atMs);
+  const targetHistory =
+    namedTimeline === null
+      ? (replacedHistory ?? currentHistory)
+      : historyOfTimeline(state, currentHistory, namedTimeline);
   // The failover history is searched because it also lists the restores from before feature level 6.
-  const restore = state.failovers?.find(
-    (each) => named === null && each.loss === RESTORED_LOSS && each.atMs > (atMs ?? Infinity),
+  const laterRestore = state.failovers?.find(
+    (each) => namedTimeline === null && each.loss === RESTORE_LOSS_TEXT && each.atMs > (atMs ?? Infinity),
   );
-  const givenUp = givenUpTimeline(state, found === present ? undefined : found?.timeline);
+  const abandonedTimeline = givenUpTimeline(
+    state,
+    targetHistory === currentHistory ? undefined : targetHistory?.timeline,
+  );
   return {
     takenTimeline: highestTimeline(state),
-    ...(givenUp === null ? {} : { givenUpTimeline: givenUp }),
+    ...(abandonedTimeline === null ? {} : { givenUpTimeline: abandonedTimeline }),
     ...(state.systemIdentifier === null ? {} : { systemIdentifier: state.systemIdentifier }),
-    ...(found === null ? {} : { history: { timeline: found.timeline, ancestors: found.ancestors } }),
+    ...(targetHistory === null
+      ? {}
+      : { history: { timeline: targetHistory.timeline, ancestors: targetHistory.ancestors } }),
     ...(atMs === undefined ? {} : { atMs }),
-    ...(restore === undefined ? {} : { replacedAtMs: restore.atMs }),
+    ...(laterRestore === undefined ? {} : { replacedAtMs: laterRestore.atMs }),
   };
 }
 
-function historyNamed(
+function historyOfTimeline(
   { replacedHistories = [] }: ClusterState,
-  present: Lineage | null,
+  currentHistory: Lineage | null,
   timeline: TimelineId,
 ): Lineage {
   // Abandoned histories are searched first. If two timelines have the same number, the archive has the one
   // that this site wrote.
-  const givenUp = replacedHistories.filter(({ givenUpTo }) => givenUpTo !== undefined);
-  for (const history of [...givenUp, ...(present === null ? [] : [present]), ...replacedHistories]) {
+  const abandonedHistories = replacedHistories.filter(({ givenUpTo }) => givenUpTo !== undefined);
+  for (const history of [
+    ...abandonedHistories,
+    ...(currentHistory === null ? [] : [currentHistory]),
+    ...replacedHistories,
+  ]) {
     if (history.timeline === timeline) return history;
-    const at = history.ancestors.findIndex((each) => each.timeline === timeline);
-    if (at >= 0) return { timeline, ancestors: history.ancestors.slice(0, at) };
+    const index = history.ancestors.findIndex((each) => each.timeline === timeline);
+    if (index >= 0) return { timeline, ancestors: history.ancestors.slice(0, index) };
   }
   return { timeline, ancestors: [] };
 }
@@ -69,16 +81,17 @@ function historyNamed(
  */
 export function chooseBackup(
   backups: readonly Backup[],
-  { kind, atMs = Infinity, lsn = Infinity as Lsn }: Aim,
+  { kind, atMs = Infinity, lsn = Infinity as Lsn }: ParsedTarget,
   history: Lineage | undefined,
   fromWal: string | null,
 ): Backup | null {
-  const fitting = backups.filter(({ end, startWal, endedAtMs }) => {
+  const candidates = backups.filter(({ end, startWal, endedAtMs }) => {
     const position = end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn };
     return (
       endedAtMs <= atMs && position.lsn <= lsn && (history === undefined || isOnHistory(position, history))
     );
   });
-  const oldest = kind === "name" ? fitting.find(({ startWal }) => startWal >= (fromWal ?? "")) : undefined;
-  return oldest ?? fitting.at(-1) ?? null;
+  const oldestWithoutGap =
+    kind === "name" ? candidates.find(({ startWal }) => startWal >= (fromWal ?? "")) : undefined;
+  return oldestWithoutGap ?? candidates.at(-1) ?? null;
 }

@@ -41,7 +41,7 @@ export interface RecoveryResult {
  * Returns why the recovered data is not of the requested moment or timeline history, or null if it is. No
  * option lets an operator accept such data.
  */
-export function whyWrong(expected: RestoreExpectation, result: RecoveryResult): string | null {
+export function whyWrongRecovery(expected: RestoreExpectation, result: RecoveryResult): string | null {
   const { atMs, replacedAtMs } = expected;
   const { lastCommitMs, nextCommitMs, backupAtMs } = result;
   if (atMs !== undefined && lastCommitMs === null && atMs < backupAtMs)
@@ -54,12 +54,14 @@ export function whyWrong(expected: RestoreExpectation, result: RecoveryResult): 
 function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult): string | null {
   const end = result.ancestors.at(-1);
   if (history === undefined || end === undefined) return null;
-  const isOther = result.ancestors
+  const hasOtherAncestors = result.ancestors
     .slice(0, -1)
     .some(({ timeline, endLsn }) =>
-      history.ancestors.some((own) => own.timeline === timeline && own.endLsn !== endLsn),
+      history.ancestors.some(
+        (expectedAncestor) => expectedAncestor.timeline === timeline && expectedAncestor.endLsn !== endLsn,
+      ),
     );
-  if (isOther)
+  if (hasOtherAncestors)
     return `the archive has another server's history file for timeline ${history.timeline}. Move the files of that timeline out of the archive`;
   // The timeline is taken from the last fetched file. If the first file of a timeline is missing, PostgreSQL
   // continues to read the parent timeline's files.
@@ -74,22 +76,23 @@ function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult
  * Returns why the recovery ended too early, or null if it reached everything that was expected. PostgreSQL
  * treats a failing `restore_command` as the end of the archive.
  */
-export function whyShort(
+export function whyIncompleteRecovery(
   { lastWal, endLsn, isEndUnknown }: RestoreExpectation,
   result: RecoveryResult,
 ): string | null {
   const { backupWal, highestWal, hasReachedTarget } = result;
-  const got = `restore_command ${highestWal === null ? "returned no WAL" : `returned WAL up to ${highestWal}`}`;
-  if (!hasReachedTarget) return `${got}, and the target was not reached`;
+  const fetchedText = `restore_command ${highestWal === null ? "returned no WAL" : `returned WAL up to ${highestWal}`}`;
+  if (!hasReachedTarget) return `${fetchedText}, and the target was not reached`;
   if (typeof lastWal === "string" && backupWal <= lastWal && (highestWal ?? "") < lastWal)
-    return `${got}, but the archive has all WAL up to ${lastWal}`;
+    return `${fetchedText}, but the archive has all WAL up to ${lastWal}`;
   // The replayed position is compared too, because a returned file may be damaged, and members may have more
   // WAL than the archive.
   const replayedLsn = result.ancestors.at(-1)?.endLsn ?? LSN_ZERO;
   if (endLsn !== undefined && replayedLsn < endLsn)
-    return `${got}, and replay ended at ${formatLsn(replayedLsn)}, but the cluster's WAL goes up to ${formatLsn(endLsn)}`;
-  if (isEndUnknown === true) return `${got}, and no primary could report where the cluster's WAL ends`;
+    return `${fetchedText}, and replay ended at ${formatLsn(replayedLsn)}, but the cluster's WAL goes up to ${formatLsn(endLsn)}`;
+  if (isEndUnknown === true)
+    return `${fetchedText}, and no primary could report where the cluster's WAL ends`;
   return lastWal === null && endLsn === undefined
-    ? `${got}, and no member knows where the archive ends`
+    ? `${fetchedText}, and no member knows where the archive ends`
     : null;
 }

@@ -13,7 +13,7 @@ import type { BackupTool } from "./backup-tool.ts";
  * The text with which the failover history records the data loss of a restore. It must not change, because
  * released versions have stored it.
  */
-export const RESTORED_LOSS = "the data was restored to an earlier time";
+export const RESTORE_LOSS_TEXT = "the data was restored to an earlier time";
 
 /** The point at which a recovery ends. `latest` means the end of the WAL in the archive. */
 export interface RestoreTarget {
@@ -81,7 +81,7 @@ export interface RestoreRequest extends RestoreExpectation {
   readonly operationId?: string;
   /**
    * The backup's name, if the host belongs to no cluster (`guacamole recover from-backup`). After copying the
-   * backup, the restore waits for a `LonePlan`.
+   * backup, the restore waits for a `StandaloneRecoveryPlan`.
    */
   readonly loneBackup?: string;
 }
@@ -90,7 +90,7 @@ export interface RestoreRequest extends RestoreExpectation {
  * The plan for recovering a backup on a host that belongs to no cluster. It comes from the cluster state in
  * the backup, and from the operator.
  */
-export interface LonePlan {
+export interface StandaloneRecoveryPlan {
   /** The host's backup tool, which may be able to list the archive. */
   readonly tool: BackupTool;
   readonly restoreCommand: string;
@@ -109,7 +109,7 @@ export interface LonePlan {
 }
 
 /** The result of a recovery on a host that belongs to no cluster. */
-export interface LoneFindings {
+export interface StandaloneRecoveryResult {
   readonly stateAtMs: number;
   readonly history: Lineage;
   readonly endLsn: Lsn;
@@ -196,13 +196,13 @@ export interface RestoreReport {
   /** The directory that holds the copy of the backup, until the copy becomes the member's data. */
   readonly copyIn?: string;
   /** Set for a request with `loneBackup`. `found` is added once the backup is recovered. */
-  readonly lone?: { readonly backup: string; readonly found?: LoneFindings };
+  readonly lone?: { readonly backup: string; readonly found?: StandaloneRecoveryResult };
 }
 
 /**
  * Restored data with which somebody has replaced a member's data by hand. It stays untouched until an
  * operator decides (F7).
  */
-export type FoundRestore = Pick<RestoreReport, "phase" | "reached" | "problem"> & {
+export type ManualRestore = Pick<RestoreReport, "phase" | "reached" | "problem"> & {
   readonly foundBy: string;
 };

@@ -8,8 +8,8 @@ export const PUBLIC_KEY = /^gcm_backup_public\.[0-9a-f]{64}$/;
 /** The limit for the number of keys. The ids of all keys must fit into one file name. */
 export const KEYS_MAX = 8;
 
-const ID_LENGTH = 12;
-const STATE_FILE = /^guacamole-state((?:\.[0-9a-f]{12})+)\.jwe$/;
+const KEY_ID_LENGTH = 12;
+const STATE_FILE_PATTERN = /^guacamole-state((?:\.[0-9a-f]{12})+)\.jwe$/;
 
 /** The encrypted cluster state, with the ids of the keys that can decrypt it. */
 export interface SealedState {
@@ -19,7 +19,7 @@ export interface SealedState {
 
 /** Returns the id by which people refer to a key, which is the first digits of its public key. */
 export function keyIdOf(publicKey: string): string {
-  return publicKey.slice(PUBLIC_KEY_PREFIX.length, PUBLIC_KEY_PREFIX.length + ID_LENGTH);
+  return publicKey.slice(PUBLIC_KEY_PREFIX.length, PUBLIC_KEY_PREFIX.length + KEY_ID_LENGTH);
 }
 
 /**
@@ -32,7 +32,7 @@ export function stateFileName(keyIds: readonly string[]): string {
 
 /** Returns the key ids in the name of a cluster state file, or null for any other file name. */
 export function keyIdsOfFile(name: string): readonly string[] | null {
-  return STATE_FILE.exec(name)?.[1]?.slice(1).split(".") ?? null;
+  return STATE_FILE_PATTERN.exec(name)?.[1]?.slice(1).split(".") ?? null;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** A console session that was signed out before it expired. */
-export interface SignedOut {
+export interface SignedOutSession {
   readonly id: string;
   /** The id of the caller that the session belongs to. */
   readonly by: string;
@@ -16,13 +16,13 @@ export const SIGNED_OUT_PER_CALLER_MAX = 100;
  * expired sessions are dropped, because any other session would become valid again.
  */
 export function withSignedOut(
-  list: readonly SignedOut[],
-  session: SignedOut,
+  list: readonly SignedOutSession[],
+  session: SignedOutSession,
   wallMs: number,
-): readonly SignedOut[] | null {
+): readonly SignedOutSession[] | null {
   const others = list.filter(({ id, endsAtMs }) => id !== session.id && wallMs < endsAtMs);
-  const own = others.filter(({ by }) => by === session.by);
-  return others.length >= SIGNED_OUT_MAX || own.length >= SIGNED_OUT_PER_CALLER_MAX
+  const ofSameCaller = others.filter(({ by }) => by === session.by);
+  return others.length >= SIGNED_OUT_MAX || ofSameCaller.length >= SIGNED_OUT_PER_CALLER_MAX
     ? null
     : [...others, session];
 }

@@ -10,22 +10,22 @@ import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "
 import type { Command } from "../command.ts";
 import { refuseFor } from "../history/admit.ts";
 import type { EventFields } from "../history/event-fields.ts";
-import { holdsAppointment } from "../major-upgrade/major-upgrade.ts";
-import { withoutNote } from "../member.ts";
-import { withWindowsUnder } from "../members/apply-window.ts";
-import { droppedSlotsAfter } from "../replication/apply-slots.ts";
-import { pauseAfter } from "../replication/paused-subscriptions.ts";
-import { slotsAfterDeclaration } from "../replication/slots-before-loss.ts";
+import { blocksPromotion } from "../major-upgrade/major-upgrade.ts";
+import { withoutRecordedData } from "../member.ts";
+import { withWindowRecordFor } from "../members/apply-window.ts";
+import { droppedSlotsAfterSpecChange } from "../replication/apply-slots.ts";
+import { restorePauseAfter } from "../replication/paused-subscriptions.ts";
+import { slotsBeforeLossAfterSpecChange } from "../replication/slots-before-loss.ts";
 import { changedDeclaration, countDeclared, DECLARED_MAX } from "../roles/declared.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import { changesBetween } from "../spec/spec-history.ts";
 import {
   type AcceptedLoss,
   type ClusterState,
+  type EpochState,
   leaseMsOf,
   longestLeaseMs,
   memberById,
-  type Reign,
 } from "../state.ts";
 import { beginFailover } from "./failover-history.ts";
 
@@ -39,16 +39,16 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
   if (countDeclared(spec.declared ?? null) > DECLARED_MAX) return refuse(state, "too-many-declared");
   return accept(
     {
-      ...withWindowsUnder(withReturnsUnder(state, spec), spec, command.atMs),
+      ...withWindowRecordFor(withFailbackFor(state, spec), spec, command.atMs),
       generation,
       spec,
       ...(change.fromFiles && {
         fromFiles: [...new Set(change.fromFiles.concat(state.fromFiles ?? []))].sort(),
       }),
-      reign: reignUnder(state, spec),
-      ...droppedSlotsAfter(state, spec, generation),
-      ...pauseAfter(state.restorePause, spec.declared),
-      ...slotsAfterDeclaration(state, spec.declared),
+      reign: epochStateFor(state, spec),
+      ...droppedSlotsAfterSpecChange(state, spec, generation),
+      ...restorePauseAfter(state.restorePause, spec.declared),
+      ...slotsBeforeLossAfterSpecChange(state, spec.declared),
     },
     event(command, "spec.changed", {
       generation,
@@ -62,7 +62,7 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
  * Returns the state for a new spec. If the placement has changed, the record of earlier failbacks is removed,
  * and a failback that has not started yet is cancelled.
  */
-function withReturnsUnder(state: ClusterState, spec: ClusterSpec): ClusterState {
+function withFailbackFor(state: ClusterState, spec: ClusterSpec): ClusterState {
   const { zoneReturn, ...rest } = state;
   if (zoneReturn === undefined || isSameJson(state.spec.placement, spec.placement)) return state;
   return rest.scheduledSwitchover?.id === zoneReturn.operationId
@@ -72,18 +72,20 @@ function withReturnsUnder(state: ClusterState, spec: ClusterSpec): ClusterState 
 
 /** Returns the spec that results from a change. */
 function specAfter(
-  { spec: present }: ClusterState,
+  { spec: currentSpec }: ClusterState,
   { spec, keepsDeclared, declares }: ChangeOf<"change-spec">,
   generation: Generation,
 ): ClusterSpec {
-  const { declared: said, ...rest } = spec;
-  const kept = keepsDeclared === true ? present.declared : said;
+  const { declared: declaredInChange, ...rest } = spec;
+  const baseDeclared = keepsDeclared === true ? currentSpec.declared : declaredInChange;
   const declared =
-    declares === undefined ? kept : (changedDeclaration(kept, declares, generation) ?? undefined);
+    declares === undefined
+      ? baseDeclared
+      : (changedDeclaration(baseDeclared, declares, generation) ?? undefined);
   return declared === undefined ? rest : { ...rest, declared };
 }
 
-const KEYS_TOLD = 20;
+const KEYS_LISTED_MAX = 20;
 
 /** Lists the paths of the changed values for the event, up to a limit, and counts the rest. */
 function changedKeys(
@@ -92,8 +94,8 @@ function changedKeys(
 ): Pick<EventFields["spec.changed"], "changed" | "unnamed"> {
   const paths = changesBetween(before, after).map(({ path }) => path.join("."));
   return {
-    changed: paths.slice(0, KEYS_TOLD).join(", "),
-    unnamed: Math.max(0, paths.length - KEYS_TOLD),
+    changed: paths.slice(0, KEYS_LISTED_MAX).join(", "),
+    unnamed: Math.max(0, paths.length - KEYS_LISTED_MAX),
   };
 }
 
@@ -101,7 +103,7 @@ function changedKeys(
  * Returns the epoch's state for a new spec. If the spec shortens the lease, the longer duration is recorded:
  * a lease from before the change keeps its duration, and a failover must wait that long.
  */
-function reignUnder(state: ClusterState, spec: ClusterSpec): Reign | null {
+function epochStateFor(state: ClusterState, spec: ClusterSpec): EpochState | null {
   const { reign } = state;
   const longestMs = longestLeaseMs(state);
   if (reign === null || longestMs <= leaseMsOf({ ...state, spec })) return reign;
@@ -113,9 +115,9 @@ export function pause(state: ClusterState, command: Command, change: ChangeOf<"p
   const pauses = state.pauses ?? [];
   if (pauses.some(({ reason }) => reason === change.reason) || pauses.length >= PAUSES_MAX)
     return refuse(state, "paused-already");
-  const added = { reason: change.reason, by: command.by, atMs: command.atMs };
+  const newPause = { reason: change.reason, by: command.by, atMs: command.atMs };
   return accept(
-    { ...state, pauses: [...pauses, added] },
+    { ...state, pauses: [...pauses, newPause] },
     event(command, "failover.paused", { reason: change.reason }),
   );
 }
@@ -123,11 +125,11 @@ export function pause(state: ClusterState, command: Command, change: ChangeOf<"p
 /** Removes the pause with the given reason, or all pauses if the reason is null. */
 export function resume(state: ClusterState, command: Command, change: ChangeOf<"resume">): Applied {
   const pauses = state.pauses ?? [];
-  const kept = pauses.filter(({ reason }) => change.reason !== null && reason !== change.reason);
-  if (kept.length === pauses.length) return refuse(state, "not-paused");
+  const remainingPauses = pauses.filter(({ reason }) => change.reason !== null && reason !== change.reason);
+  if (remainingPauses.length === pauses.length) return refuse(state, "not-paused");
   return accept(
-    { ...state, pauses: kept },
-    event(command, "failover.resumed", { reason: change.reason, left: kept.length }),
+    { ...state, pauses: remainingPauses },
+    event(command, "failover.resumed", { reason: change.reason, left: remainingPauses.length }),
   );
 }
 
@@ -140,16 +142,23 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
   const member = memberById(state, change.memberId);
   if (reign === null || reign.epoch !== change.epoch) return refuse(state, "stale-epoch");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
-  if (holdsAppointment(state.upgrade)) return refuseFor(state, state.upgrade?.operationId);
+  if (blocksPromotion(state.upgrade)) return refuseFor(state, state.upgrade?.operationId);
   if (member === undefined) return refuse(state, "member-unknown");
   const isPrimary = member.id === reign.primaryId && change.isRestored !== true;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (command.atMs > change.expiresAtMs) return refuse(state, "stale-loss");
   const { epoch, memberId, position, expiresAtMs } = change;
-  const restored =
+  const restoredField =
     change.isRestored === true && state.featureLevel >= 6 ? ({ isRestored: true } as const) : {};
-  const acceptedLoss: AcceptedLoss = { epoch, memberId, position, expiresAtMs, by: command.by, ...restored };
+  const acceptedLoss: AcceptedLoss = {
+    epoch,
+    memberId,
+    position,
+    expiresAtMs,
+    by: command.by,
+    ...restoredField,
+  };
   const reason = "loss-accepted";
   const fenced: ClusterState =
     reign.fence !== null
@@ -162,7 +171,10 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
           },
         };
   return accept(
-    { ...(change.isRestored === true ? withMember(fenced, withoutNote(member)) : fenced), acceptedLoss },
+    {
+      ...(change.isRestored === true ? withMember(fenced, withoutRecordedData(member)) : fenced),
+      acceptedLoss,
+    },
     event(command, "failover.loss-accepted", {
       epoch,
       member: member.name,
@@ -181,7 +193,7 @@ export function isLossAccepted(
   nowWallMs: number,
 ): boolean {
   if (acceptedLoss == null || reign === null || acceptedLoss.epoch !== reign.epoch) return false;
-  const isShown = acceptedLoss.memberId === candidate.memberId;
-  const isNoShorter = comparePositions(candidate.position, acceptedLoss.position) >= 0;
-  return isShown && isNoShorter && nowWallMs <= acceptedLoss.expiresAtMs;
+  const isNamedMember = acceptedLoss.memberId === candidate.memberId;
+  const hasEnoughWal = comparePositions(candidate.position, acceptedLoss.position) >= 0;
+  return isNamedMember && hasEnoughWal && nowWallMs <= acceptedLoss.expiresAtMs;
 }

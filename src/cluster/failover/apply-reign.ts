@@ -5,7 +5,7 @@
  * primary, and `recordLineage` records the promotion. Each command names the epoch on which it was decided,
  * and is refused if that is no longer the current one. So each epoch is given out once, to one primary (F2).
  *
- * The synchronous standbys change in two steps: `changeCohort` announces the new set, and `settleCohort`
+ * The synchronous standbys change in two steps: `changeSyncStandbys` announces the new set, and `settleSyncStandbys`
  * confirms it. In between, and after an appointment, commits may have been acknowledged under several rules.
  * The state retains each of those rules, because a failover needs enough pledges under all of them (F1).
  */
@@ -14,21 +14,27 @@ import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
-import { takenAtAppointment, withReplaced } from "../backup/histories.ts";
+import { takenTimelineForSuccessor, withReplacedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
-import type { CohortFields } from "../history/event-fields.ts";
-import { holdsAppointment } from "../major-upgrade/major-upgrade.ts";
-import { stayAfterAll } from "../members/apply-removal.ts";
-import { beginPause } from "../replication/paused-subscriptions.ts";
-import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
-import { afterFollowing, withOwnMark } from "../site/apply-following.ts";
+import type { SyncStandbysFields } from "../history/event-fields.ts";
+import { blocksPromotion } from "../major-upgrade/major-upgrade.ts";
+import { cancelRemovalOrStop } from "../members/apply-removal.ts";
+import { createRestorePause } from "../replication/paused-subscriptions.ts";
+import { slotsBeforeLossAtPromotion } from "../replication/slots-before-loss.ts";
+import { updateSiteAfterAppointment, withOwnTimelineFingerprint } from "../site/apply-following.ts";
 import { afterForcedPromotion } from "../site/apply-mirror.ts";
-import { takeoverAtAppointment, takeoverAtPromotion } from "../site/takeover-point.ts";
-import type { ClusterState, Cohort, Reign } from "../state.ts";
-import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
+import { correctedPromotionPoint, promotionPointForNextEpoch } from "../site/takeover-point.ts";
+import type { ClusterState, EpochState, SyncStandbys } from "../state.ts";
+import { commitRulesOf, memberById, memberName, newestSyncStandbysId } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
-import { beginFailover, recordOf, tellAppointment, tellPhase, tellShortReplay } from "./failover-history.ts";
-import { followingEpoch } from "./following-epoch.ts";
+import {
+  beginFailover,
+  failoverRecordOf,
+  withAppointmentRecorded,
+  withPhaseRecorded,
+  withShortReplayRecorded,
+} from "./failover-history.ts";
+import { nextUnusedEpoch } from "./following-epoch.ts";
 
 /**
  * Fences the epoch, which starts to end it. The standbys answer with pledges, after which they acknowledge no
@@ -38,7 +44,7 @@ export function fence(state: ClusterState, command: Command, change: ChangeOf<"f
   const reign = state.reign;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
-  const fenced: Reign = {
+  const fenced: EpochState = {
     ...reign,
     fence: { reason: change.reason, preferredId: change.preferredId, fencedAtWallMs: command.atMs },
   };
@@ -60,7 +66,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     return refuse(state, "stale-epoch");
   if (previous?.fence === null || following?.ending === null) return refuse(state, "stale-epoch");
   if (link?.own.offer != null) return refuse(state, "site-ceded");
-  if (holdsAppointment(state.upgrade)) return refuse(state, "operation-running");
+  if (blocksPromotion(state.upgrade)) return refuse(state, "operation-running");
   if (previous === null && following === null && state.initialization?.memberId !== change.memberId) {
     return refuse(state, "member-unsuitable");
   }
@@ -68,7 +74,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
   const member = memberById(state, change.memberId);
   if (member === undefined || member.kind !== "data") return refuse(state, "member-unsuitable");
 
-  const epoch = followingEpoch(state, change.previousEpoch);
+  const epoch = nextUnusedEpoch(state, change.previousEpoch);
   const { continues } = change;
   const renumbered = [
     ...(previous?.renumbered ?? []),
@@ -77,8 +83,8 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
   // Inherited rules are normally flagged `isOfBefore`, so that a member with the WAL up to the appointment
   // satisfies them. A primary that keeps running into the new epoch has acknowledged commits beyond that
   // position, so its rules are inherited without the flag.
-  const inherit = continues === undefined ? rulesOfBefore : rulesOf;
-  const reign: Reign = {
+  const inheritRules = continues === undefined ? rulesFromEarlierEpoch : commitRulesOf;
+  const reign: EpochState = {
     epoch,
     primaryId: change.memberId,
     appointedAt: change.position,
@@ -90,13 +96,13 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     // rule is added that requires the next primary to have all WAL that this one starts with.
     inheritedRules:
       previous !== null
-        ? inherit(previous)
+        ? inheritRules(previous)
         : following === null
           ? []
           : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
-    ...takeoverAtAppointment(state, change, epoch),
-    ...takenAtAppointment(state, change.position),
-    ...doubtUpTo(previous, change.position?.lsn),
+    ...promotionPointForNextEpoch(state, change, epoch),
+    ...takenTimelineForSuccessor(state, change.position),
+    ...carrySuspectLsn(previous, change.position?.lsn),
     timelines: change.timelines,
     lineage: null,
     fence: null,
@@ -104,21 +110,23 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
   };
   const wasPlanned = state.switchover !== null && previous?.fence?.preferredId === change.memberId;
   const appointed: ClusterState = {
-    ...stayAfterAll(endSwitchover(state, command, change.memberId), command, change.memberId),
+    ...cancelRemovalOrStop(endSwitchover(state, command, change.memberId), command, change.memberId),
     reign,
     failoverCount:
       state.failoverCount + (previous !== null && !wasPlanned && continues === undefined ? 1 : 0),
     switchoverCount: state.switchoverCount + (wasPlanned ? 1 : 0),
     ...(state.acceptedLoss == null ? {} : { acceptedLoss: null }),
     ...(previous !== null && state.acceptedLoss?.memberId === member.id && state.featureLevel >= 6
-      ? { replacedHistories: withReplaced(state, previous, command.atMs) }
+      ? { replacedHistories: withReplacedHistory(state, previous, command.atMs) }
       : {}),
-    ...(state.acceptedLoss?.memberId === member.id ? pauseAtLoss(state, epoch, command.atMs) : {}),
-    ...slotsAtAppointment(state, member.id, wasPlanned),
+    ...(state.acceptedLoss?.memberId === member.id
+      ? pauseSubscriptionsAtLoss(state, epoch, command.atMs)
+      : {}),
+    ...slotsBeforeLossAtPromotion(state, member.id, wasPlanned),
     ...afterForcedPromotion(state, command, epoch),
   };
   return accept(
-    tellAppointment(afterFollowing(appointed, command, change), command, change),
+    withAppointmentRecorded(updateSiteAfterAppointment(appointed, command, change), command, change),
     event(command, "primary.appointed", {
       epoch: reign.epoch,
       member: member.name,
@@ -127,7 +135,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
         .map(({ memberId, reason }) => `${memberName(state, memberId)}: ${reason}`)
         .join("; "),
       position: change.position === null ? null : formatPosition(change.position),
-      ...cohortFields(state, change.cohort),
+      ...syncStandbysFields(state, change.cohort),
     }),
   );
 }
@@ -136,21 +144,29 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
  * Pauses the subscriptions after an accepted loss, because the lost commits may include changes that a
  * publisher considers delivered.
  */
-function pauseAtLoss(state: ClusterState, epoch: Epoch, atMs: number): Pick<ClusterState, "restorePause"> {
-  const pause = beginPause(state.spec.declared, epoch, atMs);
+function pauseSubscriptionsAtLoss(
+  state: ClusterState,
+  epoch: Epoch,
+  atMs: number,
+): Pick<ClusterState, "restorePause"> {
+  const pause = createRestorePause(state.spec.declared, epoch, atMs);
   if (state.acceptedLoss?.isRestored === true) return { restorePause: pause };
   // Subscriptions that a major upgrade has paused cannot be resumed. Only the reason of that pause shows
   // this, so the pause must not be replaced.
-  const isOfUpgrade =
+  const isUpgradePause =
     state.restorePause?.reason === "major-upgrade" && state.restorePause.declared.length > 0;
-  if (state.featureLevel < 7 || isOfUpgrade) return {};
+  if (state.featureLevel < 7 || isUpgradePause) return {};
   // The slots of the previous pause are carried over, because the new primary may not have dropped them.
-  const { slots, atMs: earlierMs = atMs, slotsSinceMs = earlierMs } = state.restorePause ?? {};
+  const {
+    slots,
+    atMs: previousPauseAtMs = atMs,
+    slotsSinceMs = previousPauseAtMs,
+  } = state.restorePause ?? {};
   return { restorePause: { ...pause, reason: "accepted-loss", ...(slots && { slots, slotsSinceMs }) } };
 }
 
-function rulesOfBefore(reign: Reign): readonly Cohort[] {
-  const rules = rulesOf(reign);
+function rulesFromEarlierEpoch(reign: EpochState): readonly SyncStandbys[] {
+  const rules = commitRulesOf(reign);
   return rules.map((rule) => ({ ...rule, isOfBefore: true }));
 }
 
@@ -166,19 +182,27 @@ export function recordLineage(
   // The timeline's fingerprint may arrive in a later command, because the first check of a new primary can
   // precede its first WAL record.
   if (change.mark !== undefined && reign.lineage?.timeline === change.timeline)
-    return accept(withOwnMark(state, change));
+    return accept(withOwnTimelineFingerprint(state, change));
   if (reign.lineage !== null) return refuse(state, "stale-epoch");
   const { epoch, sinceFenceMs = null } = change;
-  const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
+  const stateWithPhase = withPhaseRecorded(withOwnTimelineFingerprint(state, change), command, {
+    epoch,
+    phase: "promoted",
+    sinceFenceMs,
+  });
   const lineage = { timeline: change.timeline, ancestors: change.ancestors };
   // After an accepted loss, the promotion may have stopped at damaged WAL before the position of the
   // appointment. So `doubtedLsn` is derived again, from where the new timeline really starts.
-  const { doubtedLsn: _doubtedLsn, ...undoubted } = reign;
-  const promoted = { ...undoubted, ...doubtUpTo(reign, lineage.ancestors.at(-1)?.endLsn), lineage };
+  const { doubtedLsn: _doubtedLsn, ...withoutSuspectLsn } = reign;
+  const promoted = {
+    ...withoutSuspectLsn,
+    ...carrySuspectLsn(reign, lineage.ancestors.at(-1)?.endLsn),
+    lineage,
+  };
   return accept(
     {
-      ...tellShortReplay(told, reign, lineage),
-      reign: { ...promoted, ...takeoverAtPromotion(reign, lineage) },
+      ...withShortReplayRecorded(stateWithPhase, reign, lineage),
+      reign: { ...promoted, ...correctedPromotionPoint(reign, lineage) },
     },
     event(command, "primary.promoted", {
       epoch: change.epoch,
@@ -200,8 +224,11 @@ export function allowResume(
   const { reign } = state;
   const { epoch, fromLsn, bootId } = change;
   if (reign?.epoch !== epoch || reign.fence !== null) return refuse(state, "stale-epoch");
-  const before = reign.resume;
-  if (before !== undefined && (before.isUsed ? fromLsn <= before.fromLsn : fromLsn < before.fromLsn))
+  const previousResume = reign.resume;
+  if (
+    previousResume !== undefined &&
+    (previousResume.isUsed ? fromLsn <= previousResume.fromLsn : fromLsn < previousResume.fromLsn)
+  )
     return refuse(state, "stale-epoch");
   const resume = { fromLsn, bootId, atMs: command.atMs, isUsed: false };
   return accept({ ...state, reign: { ...reign, resume } });
@@ -225,7 +252,7 @@ export function recordResumed(
  * Records that WAL segments before `lsn` have vanished from the primary, so that standbys may have received
  * zeros instead. This is accepted in a fenced epoch too, because the successor has to replay that WAL.
  */
-export function doubtWal(
+export function recordSuspectWal(
   state: ClusterState,
   _command: Command,
   { epoch, lsn }: ChangeOf<"doubt-wal">,
@@ -239,9 +266,9 @@ export function doubtWal(
  * Carries `doubtedLsn` over to the new history, because other standbys may still have zeros ahead of their
  * replay. It is dropped if the new history diverges before that position.
  */
-function doubtUpTo(reign: Reign | null, forkLsn = 0): Pick<Reign, "doubtedLsn"> {
+function carrySuspectLsn(reign: EpochState | null, divergenceLsn = 0): Pick<EpochState, "doubtedLsn"> {
   const doubtedLsn = reign?.doubtedLsn;
-  return doubtedLsn !== undefined && doubtedLsn <= forkLsn ? { doubtedLsn } : {};
+  return doubtedLsn !== undefined && doubtedLsn <= divergenceLsn ? { doubtedLsn } : {};
 }
 
 /** Adds a phase that a failover has reached to its record in the history. */
@@ -250,16 +277,16 @@ export function recordPhase(
   command: Command,
   change: ChangeOf<"record-phase">,
 ): Applied {
-  if (state.reign?.epoch !== change.epoch || recordOf(state, change.epoch) === undefined)
+  if (state.reign?.epoch !== change.epoch || failoverRecordOf(state, change.epoch) === undefined)
     return refuse(state, "stale-epoch");
-  return accept(tellPhase(state, command, change));
+  return accept(withPhaseRecorded(state, command, change));
 }
 
 /**
  * Announces a new set of synchronous standbys. Until the change is settled, standbys of both the old and the
  * new set may acknowledge commits.
  */
-export function changeCohort(
+export function changeSyncStandbys(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"change-cohort">,
@@ -275,21 +302,21 @@ export function changeCohort(
   return accept(
     {
       ...state,
-      reign: { ...reign, pendingCohort: change.cohort, inheritedRules, ...nextNumber(reign) },
+      reign: { ...reign, pendingCohort: change.cohort, inheritedRules, ...nextSyncStandbysNumber(reign) },
     },
-    event(command, "cohort.changing", { epoch: change.epoch, ...cohortFields(state, change.cohort) }),
+    event(command, "cohort.changing", { epoch: change.epoch, ...syncStandbysFields(state, change.cohort) }),
   );
 }
 
-function nextNumber(reign: Reign): Pick<Reign, "cohortNumber"> {
-  return { cohortNumber: newestCohort(reign).number + 1 };
+function nextSyncStandbysNumber(reign: EpochState): Pick<EpochState, "cohortNumber"> {
+  return { cohortNumber: newestSyncStandbysId(reign).number + 1 };
 }
 
 /**
  * Records that the announced synchronous standbys are in effect, and have every commit that was acknowledged
  * earlier. The earlier rules are dropped.
  */
-export function settleCohort(
+export function settleSyncStandbys(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"settle-cohort">,
@@ -297,19 +324,20 @@ export function settleCohort(
   const { reign } = state;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
-  if (!isSameCohort(reign.pendingCohort ?? reign.cohort, change.cohort)) return refuse(state, "stale-epoch");
+  if (!isSameSyncStandbys(reign.pendingCohort ?? reign.cohort, change.cohort))
+    return refuse(state, "stale-epoch");
   // An equal set may have been announced since this command was decided. The observation behind the command
   // was then about the earlier announcement, and does not settle the new one.
-  if (change.number !== undefined && change.number !== newestCohort(reign).number)
+  if (change.number !== undefined && change.number !== newestSyncStandbysId(reign).number)
     return refuse(state, "stale-epoch");
   return accept(
     { ...state, reign: { ...reign, cohort: change.cohort, pendingCohort: null, inheritedRules: [] } },
-    event(command, "cohort.changed", { epoch: change.epoch, ...cohortFields(state, change.cohort) }),
+    event(command, "cohort.changed", { epoch: change.epoch, ...syncStandbysFields(state, change.cohort) }),
   );
 }
 
 /** Checks whether both have the same standbys, in any order, the same `k`, and the same `isLeased`. */
-export function isSameCohort(a: Cohort, b: Cohort): boolean {
+export function isSameSyncStandbys(a: SyncStandbys, b: SyncStandbys): boolean {
   const isSameSize = a.standbyIds.length === b.standbyIds.length;
   return (
     a.k === b.k &&
@@ -320,7 +348,10 @@ export function isSameCohort(a: Cohort, b: Cohort): boolean {
 }
 
 /** Returns the fields that describe the synchronous standbys in an event. */
-export function cohortFields(state: ClusterState, { standbyIds, k, isLeased = false }: Cohort): CohortFields {
+export function syncStandbysFields(
+  state: ClusterState,
+  { standbyIds, k, isLeased = false }: SyncStandbys,
+): SyncStandbysFields {
   const names = standbyIds.map((id) => memberName(state, id)).sort();
   return { standbys: names.join(", "), k, isLeased };
 }

@@ -6,11 +6,11 @@
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit, type Wanted } from "../history/admit.ts";
+import { admit, type RequestedOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
-import { BY_PREFERRED_ZONE, withReturn } from "./placement.ts";
+import { BY_PREFERRED_ZONE, withFailback } from "./placement.ts";
 
 /**
  * Schedules a switchover. Only one can be scheduled at a time. Its conditions are checked when it is due, so
@@ -47,7 +47,11 @@ export function scheduleSwitchover(
  * Schedules an immediate failback to the preferred zone. The failback is recorded before it starts, so that
  * no leader retries it immediately, whatever its outcome.
  */
-export function planReturn(state: ClusterState, command: Command, change: ChangeOf<"plan-return">): Applied {
+export function planFailback(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"plan-return">,
+): Applied {
   const { scheduleId, primaryId, targetId, generation, lastId } = change;
   if (generation !== state.generation) return refuse(state, "stale-generation");
   if (lastId !== (state.zoneReturn?.operationId ?? null)) return refuse(state, "stale-operation");
@@ -57,7 +61,7 @@ export function planReturn(state: ClusterState, command: Command, change: Change
     { kind: "schedule-switchover", scheduleId, primaryId, targetId, dueAtMs: command.atMs + 1 },
   );
   if (!planned.outcome.ok || planned.state === null) return planned;
-  const zoneReturn = withReturn(state.zoneReturn, scheduleId, command.atMs);
+  const zoneReturn = withFailback(state.zoneReturn, scheduleId, command.atMs);
   return { ...planned, state: { ...planned.state, zoneReturn } };
 }
 
@@ -73,23 +77,23 @@ export function cancelSwitchover(
   const scheduled = state.scheduledSwitchover;
   if (scheduled == null || scheduled.id !== change.scheduleId) return refuse(state, "not-scheduled");
   const { from, to } = namesOf(state, scheduled);
-  const ended: ClusterState = { ...state, scheduledSwitchover: null };
+  const withoutSchedule: ClusterState = { ...state, scheduledSwitchover: null };
   const fields = { from, to, dueAtMs: scheduled.dueAtMs, operation: scheduled.id };
   const { reason } = change;
-  if (reason === null) return accept(ended, event(command, "switchover.unscheduled", fields));
+  if (reason === null) return accept(withoutSchedule, event(command, "switchover.unscheduled", fields));
   return accept(
-    asFailed(ended, command, scheduled, reason),
+    recordAsFailed(withoutSchedule, command, scheduled, reason),
     event(command, "switchover.not-done", { ...fields, reason }),
   );
 }
 
-function asFailed(
+function recordAsFailed(
   state: ClusterState,
   command: Command,
   scheduled: ScheduledSwitchover,
   reason: string,
 ): ClusterState {
-  const begun = beginOperation(
+  const withOperation = beginOperation(
     state,
     { ...command, by: scheduled.by },
     {
@@ -103,7 +107,13 @@ function asFailed(
       line: line("switchover.due", namesOf(state, scheduled)),
     },
   );
-  return closeOperation(begun, command, scheduled.id, "failed", line("switchover.not-done", { reason }));
+  return closeOperation(
+    withOperation,
+    command,
+    scheduled.id,
+    "failed",
+    line("switchover.not-done", { reason }),
+  );
 }
 
 function namesOf(
@@ -117,7 +127,7 @@ function namesOf(
 }
 
 /** Returns the id of the switchover that a stop or a restart operation starts in this epoch. */
-export function ownSwitchoverId(operationId: string, epoch: Epoch): string {
+export function childSwitchoverId(operationId: string, epoch: Epoch): string {
   return `${operationId}-switchover-${epoch}`;
 }
 
@@ -125,7 +135,7 @@ export function ownSwitchoverId(operationId: string, epoch: Epoch): string {
  * Describes a switchover for the check against conflicting operations. A switchover that a stop or a restart
  * starts is part of that operation, and inherits its claims.
  */
-export function wantedSwitchover(id: string, targetId: MemberId): Wanted {
+export function switchoverRequestOf(id: string, targetId: MemberId): RequestedOperation {
   return {
     kind: "switchover",
     memberId: targetId,
@@ -137,7 +147,7 @@ export function wantedSwitchover(id: string, targetId: MemberId): Wanted {
 /** Starts a switchover. The primary then shuts down cleanly, so that the target can be promoted. */
 export function beginSwitchover(
   state: ClusterState,
-  proposed: Command,
+  proposedCommand: Command,
   change: ChangeOf<"begin-switchover">,
 ): Applied {
   const { reign } = state;
@@ -146,19 +156,19 @@ export function beginSwitchover(
   // others are refused.
   if (change.scheduleId !== undefined && scheduled?.id !== change.scheduleId)
     return refuse(state, "not-scheduled");
-  const command = scheduled === null ? proposed : { ...proposed, by: scheduled.by };
+  const command = scheduled === null ? proposedCommand : { ...proposedCommand, by: scheduled.by };
   const target = memberById(state, change.targetId);
   if (reign === null) return refuse(state, "not-initialized");
   if (target === undefined) return refuse(state, "member-unknown");
   if (reign.epoch !== change.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
   const from = memberName(state, reign.primaryId);
-  const begun = admit(state, command, {
-    ...wantedSwitchover(change.operationId, target.id),
+  const admitted = admit(state, command, {
+    ...switchoverRequestOf(change.operationId, target.id),
     id: change.operationId,
     handsOver: { primaryId: reign.primaryId, epoch: reign.epoch },
     line: line("switchover.begun", { from, to: target.name }),
   });
-  if (!begun.ok) return begun.error;
+  if (!admitted.ok) return admitted.error;
   // Until its promotion is recorded, the primary would be treated as still being promoted, so a switchover
   // cannot start yet.
   if (reign.lineage === null) return refuse(state, "stale-epoch");
@@ -170,12 +180,14 @@ export function beginSwitchover(
   const rules = reign.pendingCohort === null ? [reign.cohort] : [reign.cohort, reign.pendingCohort];
   // Under a lease no standby acknowledges commits, so any target qualifies: the primary stops first, and a
   // standby that has its shutdown checkpoint has every commit.
-  const mayFollow = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(target.id));
-  if (!mayFollow && change.isOutside !== true) return refuse(state, "member-unsuitable");
+  const isTargetSynchronous = rules.every(
+    (rule) => rule.isLeased === true || rule.standbyIds.includes(target.id),
+  );
+  if (!isTargetSynchronous && change.isOutside !== true) return refuse(state, "member-unsuitable");
   const { operationId, epoch, targetId, interrupts } = change;
   const switchover = { operationId, epoch, targetId, ...(interrupts === undefined ? {} : { interrupts }) };
   return accept(
-    { ...begun.value, switchover, ...(scheduled === null ? {} : { scheduledSwitchover: null }) },
+    { ...admitted.value, switchover, ...(scheduled === null ? {} : { scheduledSwitchover: null }) },
     event(command, "switchover.begun", {
       from,
       to: target.name,
@@ -195,15 +207,15 @@ export function abortSwitchover(
 ): Applied {
   if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
-  const isOfUpgrade = state.upgrade?.operationId === change.operationId;
+  const isMajorUpgrade = state.upgrade?.operationId === change.operationId;
   // After the fence, a major upgrade may have linked data files, so it cannot be aborted this way. An upgrade
   // that was cancelled before the fence has linked none, and must be abortable, because its primary may never
   // stop.
   const mayBeLinked = state.upgrade?.phase !== "stopping" && state.reign?.fence != null;
-  if (isOfUpgrade && mayBeLinked) return refuse(state, "stale-operation");
+  if (isMajorUpgrade && mayBeLinked) return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
   return accept(
-    { ...closed, switchover: null, ...(isOfUpgrade ? { upgrade: null } : {}) },
+    { ...closed, switchover: null, ...(isMajorUpgrade ? { upgrade: null } : {}) },
     event(command, "switchover.aborted", { operation: change.operationId, reason: change.reason }),
   );
 }
@@ -215,15 +227,33 @@ export function abortSwitchover(
 export function endSwitchover(state: ClusterState, command: Command, appointedId: MemberId): ClusterState {
   const { switchover } = state;
   if (switchover === null) return state;
-  const ended = { ...state, switchover: null };
+  const withoutSwitchover = { ...state, switchover: null };
   const { operationId, targetId } = switchover;
   const member = memberName(state, appointedId);
-  if (state.upgrade?.operationId === operationId) return ended;
+  if (state.upgrade?.operationId === operationId) return withoutSwitchover;
   if (switchover.toSite !== undefined)
     return isRunning(state, operationId)
-      ? closeOperation(ended, command, operationId, "failed", line("handover.not-offered", { member }))
-      : ended;
+      ? closeOperation(
+          withoutSwitchover,
+          command,
+          operationId,
+          "failed",
+          line("handover.not-offered", { member }),
+        )
+      : withoutSwitchover;
   return appointedId === targetId
-    ? logOperation(ended, command, operationId, "promoting", line("switchover.appointed", { member }))
-    : closeOperation(ended, command, operationId, "failed", line("switchover.other-appointed", { member }));
+    ? logOperation(
+        withoutSwitchover,
+        command,
+        operationId,
+        "promoting",
+        line("switchover.appointed", { member }),
+      )
+    : closeOperation(
+        withoutSwitchover,
+        command,
+        operationId,
+        "failed",
+        line("switchover.other-appointed", { member }),
+      );
 }

@@ -1,16 +1,16 @@
 /** Declares the calls to a member's host that concern failovers and switchovers. */
 import { parseMemberName } from "../../base/ids.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { Fork } from "./fork.ts";
-import type { ServerUsers, UnloggedTables } from "./price-facts.ts";
+import type { DivergedWal } from "./fork.ts";
+import type { SessionsAndSlots, UnloggedTables } from "./price-facts.ts";
 
 /** Lists a former primary's diverged WAL, which it wrote and its successor never received. */
-export const LIST_FORKS = hostCall({
+export const LIST_DIVERGED_WAL = hostCall({
   method: "list-forks",
   // Reading some minutes' worth of WAL takes seconds.
   deadlineMs: 8_000,
   request: nothing,
-  answer: trusted<readonly Fork[]>,
+  answer: trusted<readonly DivergedWal[]>,
   answerField: "forks",
 });
 
@@ -24,11 +24,11 @@ export const UNLOGGED_TABLES = hostCall({
 });
 
 /** Counts the sessions and lists the replication slots on a member's PostgreSQL. */
-export const LIST_USERS = hostCall({
+export const LIST_SESSIONS_AND_SLOTS = hostCall({
   method: "server-users",
   deadlineMs: 2_000,
   request: nothing,
-  answer: trusted<ServerUsers>,
+  answer: trusted<SessionsAndSlots>,
 });
 
 /**
@@ -39,8 +39,8 @@ export const BEFORE_SWITCHOVER = hostCall({
   method: "before-switchover",
   // The deadline is longer than a hook may take, and shorter than the API's client waits.
   deadlineMs: 25_000,
-  request: (sent) => {
-    const { to } = trusted<{ readonly to: unknown }>(sent);
+  request: (payload) => {
+    const { to } = trusted<{ readonly to: unknown }>(payload);
     if (typeof to === "string" && parseMemberName(to).ok) return { to };
     throw new Error("a switchover goes to a member that has a name");
   },

@@ -7,20 +7,20 @@ import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import {
   type ClusterState,
+  type EpochState,
   type FailoverPhase,
   type FailoverRecord,
   type Lineage,
   memberName,
-  type Reign,
 } from "../state.ts";
 
-const FAILOVERS_MAX = 50;
+const FAILOVER_RECORDS_MAX = 50;
 
 /** Adds a record to the history for the epoch that is being fenced. */
 export function beginFailover(
   state: ClusterState,
   command: Command,
-  reign: Reign,
+  reign: EpochState,
   change: Pick<ChangeOf<"fence">, "reason" | "evidence" | "detectionMs">,
 ): ClusterState {
   const failovers = state.failovers ?? [];
@@ -41,7 +41,7 @@ export function beginFailover(
     passedOver: [],
     loss: null,
   };
-  return { ...state, failovers: [...failovers.slice(1 - FAILOVERS_MAX), record] };
+  return { ...state, failovers: [...failovers.slice(1 - FAILOVER_RECORDS_MAX), record] };
 }
 
 function kindOf(state: ClusterState, command: Command): FailoverRecord["kind"] {
@@ -50,7 +50,7 @@ function kindOf(state: ClusterState, command: Command): FailoverRecord["kind"] {
 }
 
 /** Adds the appointed successor to the failover's record. `appointed` is the state after the appointment. */
-export function tellAppointment(
+export function withAppointmentRecorded(
   appointed: ClusterState,
   command: Command,
   change: ChangeOf<"appoint">,
@@ -58,7 +58,7 @@ export function tellAppointment(
   const record = appointed.failovers?.findLast(({ epoch }) => epoch === change.previousEpoch);
   if (record === undefined || appointed.reign === null) return appointed;
   const afterMs = change.sinceFenceMs ?? command.atMs - record.atMs;
-  const told: FailoverRecord = {
+  const updatedRecord: FailoverRecord = {
     ...record,
     nextEpoch: appointed.reign.epoch,
     to: memberName(appointed, change.memberId),
@@ -70,26 +70,26 @@ export function tellAppointment(
     loss: change.loss ?? record.loss,
     phases: [{ phase: "revoked", afterMs }],
   };
-  return withRecord(appointed, told);
+  return withRecord(appointed, updatedRecord);
 }
 
 /**
  * Adds a phase to the record of the failover that started the given epoch. A phase that is recorded already
  * stays unchanged.
  */
-export function tellPhase(
+export function withPhaseRecorded(
   state: ClusterState,
   command: Command,
-  told: {
-    readonly epoch: Reign["epoch"];
+  reached: {
+    readonly epoch: EpochState["epoch"];
     readonly phase: FailoverPhase;
     readonly sinceFenceMs?: number | null;
   },
 ): ClusterState {
-  const record = recordOf(state, told.epoch);
-  if (record === undefined || hasPhase(record, told.phase)) return state;
-  const afterMs = told.sinceFenceMs ?? command.atMs - record.atMs;
-  return withRecord(state, { ...record, phases: [...record.phases, { phase: told.phase, afterMs }] });
+  const record = failoverRecordOf(state, reached.epoch);
+  if (record === undefined || hasPhase(record, reached.phase)) return state;
+  const afterMs = reached.sinceFenceMs ?? command.atMs - record.atMs;
+  return withRecord(state, { ...record, phases: [...record.phases, { phase: reached.phase, afterMs }] });
 }
 
 /**
@@ -97,14 +97,23 @@ export function tellPhase(
  * the WAL that it has received, but its promotion retains only the WAL that it can replay. A position at a
  * page boundary is no evidence of a loss, because it may have been inside a torn record.
  */
-export function tellShortReplay(state: ClusterState, reign: Reign, lineage: Lineage): ClusterState {
-  const [record, { appointedAt }] = [recordOf(state, reign.epoch), reign];
-  const beganAt = lineage.ancestors.at(-1)?.endLsn;
-  if (state.featureLevel < 8 || record?.loss !== null || appointedAt === null || beganAt === undefined)
+export function withShortReplayRecorded(
+  state: ClusterState,
+  reign: EpochState,
+  lineage: Lineage,
+): ClusterState {
+  const [record, { appointedAt }] = [failoverRecordOf(state, reign.epoch), reign];
+  const timelineStartLsn = lineage.ancestors.at(-1)?.endLsn;
+  if (
+    state.featureLevel < 8 ||
+    record?.loss !== null ||
+    appointedAt === null ||
+    timelineStartLsn === undefined
+  )
     return state;
-  const isShort = lineage.timeline > appointedAt.timeline && beganAt < appointedAt.lsn;
+  const isShort = lineage.timeline > appointedAt.timeline && timelineStartLsn < appointedAt.lsn;
   if (!isShort || mayBeInsideRecord(appointedAt.lsn)) return state;
-  const loss = `${record.to} had received WAL up to ${formatLsn(appointedAt.lsn)}, but could replay it only up to ${formatLsn(beganAt)}`;
+  const loss = `${record.to} had received WAL up to ${formatLsn(appointedAt.lsn)}, but could replay it only up to ${formatLsn(timelineStartLsn)}`;
   return withRecord(state, { ...record, loss });
 }
 
@@ -117,13 +126,16 @@ export function recordLost(
   _: Command,
   { epoch, lost }: ChangeOf<"record-lost">,
 ): Applied {
-  const record = recordOf(state, epoch);
+  const record = failoverRecordOf(state, epoch);
   if (record === undefined) return refuse(state, "stale-epoch");
   return accept(withRecord(state, { lost, ...record }));
 }
 
 /** Returns the record of the change of the primary that started this epoch, if there is one. */
-export function recordOf(state: ClusterState, epoch: Reign["epoch"]): FailoverRecord | undefined {
+export function failoverRecordOf(
+  state: ClusterState,
+  epoch: EpochState["epoch"],
+): FailoverRecord | undefined {
   return state.failovers?.findLast(({ nextEpoch }) => nextEpoch === epoch);
 }
 

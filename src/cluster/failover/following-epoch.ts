@@ -5,7 +5,7 @@ import type { ClusterState } from "../state.ts";
  * Returns the epoch that follows `previous`. After a recovery it is at least `epochFloor`, so that it is
  * never one that the lost members can have used.
  */
-export function followingEpoch(state: ClusterState, previous: Epoch): Epoch {
+export function nextUnusedEpoch(state: ClusterState, previous: Epoch): Epoch {
   const next = nextEpoch(previous);
   return state.epochFloor !== undefined && state.epochFloor > next ? state.epochFloor : next;
 }

@@ -5,7 +5,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 
-export interface Fork {
+export interface DivergedWal {
   readonly timeline: TimelineId;
   /** The LSN at which the WAL diverged from the successor's history. */
   readonly forkLsn: Lsn;
@@ -17,7 +17,7 @@ export interface Fork {
    * The transactions in the diverged WAL, in the order in which they were written. The list has a limit, so
    * it may be shorter than `transactionCount`.
    */
-  readonly transactions: readonly ForkTransaction[];
+  readonly transactions: readonly DivergedTransaction[];
   readonly transactionCount: number;
   /** Why the WAL could not be read to its end. Null if it was read completely. */
   readonly problem: string | null;
@@ -27,7 +27,7 @@ export interface Fork {
  * A transaction that only the former primary has committed or prepared. It was never acknowledged, or its
  * loss was accepted.
  */
-export interface ForkTransaction {
+export interface DivergedTransaction {
   readonly transactionId: number;
   readonly kind: "commit" | "prepare";
   /** The time of the transaction's WAL record, as PostgreSQL prints it, with the time zone. */

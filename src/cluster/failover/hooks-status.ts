@@ -6,14 +6,14 @@ export interface HooksStatus {
   /** The result of the hook that ran last. Null if no hook has run. */
   readonly last: HookResult | null;
   /** The configured hooks, in the order in which they run. Absent if the member does not report them. */
-  readonly named?: readonly NamedHook[];
+  readonly named?: readonly ConfiguredHook[];
   /** The last result of each hook that has run. Absent if the member does not report them. */
   readonly results?: readonly HookResult[];
 }
 
 export type HookName = "before-switchover" | "on-role-change" | "after-switchover" | "after-failover";
 
-export interface NamedHook {
+export interface ConfiguredHook {
   readonly hook: HookName;
   /** The program's path. */
   readonly program: string;

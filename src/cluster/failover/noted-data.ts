@@ -14,7 +14,7 @@ import type { Ancestor } from "./timelines.ts";
  * The contents of the marker file `guacamole.json`. The file is in the data directory, so that it is copied
  * and moved with the data.
  */
-export interface Marker {
+export interface DataMarkerFile {
   readonly clusterId: ClusterId;
   /**
    * The data directory's random id, which `FencingState` has too. Absent if the supervisor has not seen the
@@ -29,7 +29,7 @@ export interface Marker {
 }
 
 /** The facts about a data directory that are both recorded and read again for the comparison. */
-interface DataTrace {
+interface DataFacts {
   readonly systemIdentifier: string;
   /** The position of the latest checkpoint, which only ever advances. */
   readonly checkpoint: Position;
@@ -65,7 +65,7 @@ export interface WalTail extends WalPage {
 }
 
 /** The supervisor's record of the data directory, as it last saw it. */
-export interface NotedData extends DataTrace {
+export interface RecordedData extends DataFacts {
   readonly clusterId: ClusterId;
   /**
    * The `walEpoch` of the fencing state when this record was made. The record applies only in that epoch: the
@@ -88,8 +88,8 @@ export interface NotedData extends DataTrace {
   readonly hasSentinel?: true;
 }
 
-/** What the data directory contains now, for the comparison with `NotedData`. */
-export interface FoundData extends DataTrace {
+/** What the data directory contains now, for the comparison with `RecordedData`. */
+export interface FoundData extends DataFacts {
   /** The parents of the checkpoint's timeline, oldest first. */
   readonly ancestors: readonly Ancestor[];
   /** The checkpoint's redo LSN. Recovery would start there, so all WAL from that LSN on must be present. */
@@ -101,7 +101,7 @@ export interface FoundData extends DataTrace {
    * guacamole never leaves that file behind.
    */
   readonly isToRecover: boolean;
-  readonly marker: Marker | null;
+  readonly marker: DataMarkerFile | null;
   /** The WAL pages that are now at the position of the recorded page, on any timeline. */
   readonly pages: readonly WalPage[];
   /**
@@ -117,7 +117,7 @@ export interface FoundData extends DataTrace {
 }
 
 /** The finding that a data directory is not the data that the member had. */
-export interface OtherData {
+export interface DataMismatch {
   /** The reason as a clause, in which "it" is the data. */
   readonly why: string;
   /**
@@ -131,41 +131,47 @@ export interface OtherData {
  * Returns why the data that was found is not the data that was recorded, or null if nothing shows a
  * difference.
  *
- * @param noted null if nothing was recorded, or if the data has been replaced on purpose since.
+ * @param recorded null if nothing was recorded, or if the data has been replaced on purpose since.
  * @param dataId the directory's id according to the fencing state.
  */
-export function whyOther(noted: NotedData | null, found: FoundData, dataId?: string): OtherData | null {
-  const lasting = (why: string) => ({ why, isFading: found.marker === null });
-  const fading = (why: string) => ({ why, isFading: true });
-  if (found.isToRecover) return lasting("it contains recovery.signal");
-  if (found.marker?.foundBy !== undefined) return lasting(found.marker.foundBy);
-  if (noted?.isOverwritten === true) return fading("a restore has written into its tablespaces");
-  if (noted !== null) {
-    const { checkpoint, page, tail } = noted;
-    if (!contains(found, noted))
-      return lasting(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
-    if (isReset(noted, found)) return lasting("the WAL that this member had is gone, as after pg_resetwal");
-    const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
+export function findDataMismatch(
+  recorded: RecordedData | null,
+  found: FoundData,
+  dataId?: string,
+): DataMismatch | null {
+  const mismatch = (why: string) => ({ why, isFading: found.marker === null });
+  const erasableMismatch = (why: string) => ({ why, isFading: true });
+  if (found.isToRecover) return mismatch("it contains recovery.signal");
+  if (found.marker?.foundBy !== undefined) return mismatch(found.marker.foundBy);
+  if (recorded?.isOverwritten === true) return erasableMismatch("a restore has written into its tablespaces");
+  if (recorded !== null) {
+    const { checkpoint, page, tail } = recorded;
+    if (!includesCheckpoint(found, recorded))
+      return mismatch(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
+    if (isReset(recorded, found))
+      return mismatch("the WAL that this member had is gone, as after pg_resetwal");
+    const isSamePrimary = recorded.isPrimary && found.newestTimeline === recorded.newestTimeline;
     // A base backup is exempt, because its control file is that of the server from which it was taken.
     if (found.isPrimary && !found.isBackup && !isSamePrimary)
-      return fading(`it was promoted without guacamole, on timeline ${found.newestTimeline}`);
+      return erasableMismatch(`it was promoted without guacamole, on timeline ${found.newestTimeline}`);
     // A backup that somebody has simply started continues on the same timeline but writes different WAL, so
     // the contents of the page are compared.
     if (page !== null && !found.pages.some(({ hash }) => hash === page.hash)) {
-      const at = formatLsn(page.lsn);
-      if (found.pages.length > 0) return fading(`its WAL at ${at} is other than this member had`);
-      if (found.redoLsn <= page.lsn) return lasting(`it lacks WAL at ${at}, which this member had`);
+      const pageLsn = formatLsn(page.lsn);
+      if (found.pages.length > 0)
+        return erasableMismatch(`its WAL at ${pageLsn} is other than this member had`);
+      if (found.redoLsn <= page.lsn) return mismatch(`it lacks WAL at ${pageLsn}, which this member had`);
     }
     const { tails = [] } = found;
     if (tail !== undefined && tails.length > 0 && !tails.some(({ hash }) => hash === tail.hash))
-      return fading(`its WAL at ${formatLsn(tail.lsn)} is other than this member had`);
+      return erasableMismatch(`its WAL at ${formatLsn(tail.lsn)} is other than this member had`);
   }
-  if (found.marker === null) return fading("it has no guacamole.json");
-  const isAnother = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;
+  if (found.marker === null) return erasableMismatch("it has no guacamole.json");
+  const hasOtherId = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;
   // Somebody may rebuild a standby by hand, so a base backup with another id is accepted if it has everything
   // that was recorded.
-  const isNewerCopy = noted !== null && found.isBackup;
-  return isAnother && !isNewerCopy ? lasting("it is another directory than this member had") : null;
+  const isNewerCopy = recorded !== null && found.isBackup;
+  return hasOtherId && !isNewerCopy ? mismatch("it is another directory than this member had") : null;
 }
 
 /**
@@ -174,22 +180,25 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
  * the checkpoint ahead on the same timeline. And `pg_resetwal` refuses to run while the recorded server's
  * `postmaster.pid` is there.
  */
-function isReset(noted: NotedData, found: FoundData): boolean {
+function isReset(recorded: RecordedData, found: FoundData): boolean {
   if (found.lacksSentinel !== true || found.isBackup || found.pages.length > 0) return false;
-  const isSameServer = found.server !== undefined && found.server === noted.server;
-  const isAhead = found.checkpoint.lsn > noted.checkpoint.lsn && found.newestTimeline <= noted.newestTimeline;
+  const isSameServer = found.server !== undefined && found.server === recorded.server;
+  const isAhead =
+    found.checkpoint.lsn > recorded.checkpoint.lsn && found.newestTimeline <= recorded.newestTimeline;
   return isAhead && !isSameServer;
 }
 
 /** Checks whether the history of the data that was found includes the recorded checkpoint. */
-function contains(
+function includesCheckpoint(
   { checkpoint, beganAt, ancestors }: FoundData,
-  { checkpoint: { timeline, lsn }, beganAt: notedAt }: NotedData,
+  { checkpoint: { timeline, lsn }, beganAt: recordedBeganAt }: RecordedData,
 ): boolean {
   if (checkpoint.timeline === timeline)
-    return checkpoint.lsn >= lsn && (beganAt === null || notedAt === null || beganAt === notedAt);
+    return (
+      checkpoint.lsn >= lsn && (beganAt === null || recordedBeganAt === null || beganAt === recordedBeganAt)
+    );
   // Somebody may have deleted the timeline history file. Without that file only the LSNs can be compared.
   if (checkpoint.timeline > timeline && ancestors.length === 0) return checkpoint.lsn >= lsn;
-  const left = ancestors.find((ancestor) => ancestor.timeline === timeline);
-  return left !== undefined && left.endLsn >= lsn;
+  const recordedTimeline = ancestors.find((ancestor) => ancestor.timeline === timeline);
+  return recordedTimeline !== undefined && recordedTimeline.endLsn >= lsn;
 }

@@ -8,8 +8,8 @@ import { type ClusterState, memberById, memberName } from "../state.ts";
 
 /** Checks whether the primary and this member both have a zone, and the zones differ. */
 export function isInOtherZone(state: ClusterState, primaryId: MemberId, { tags }: Member): boolean {
-  const own = memberById(state, primaryId)?.tags.zone;
-  return own !== undefined && tags.zone !== undefined && own !== tags.zone;
+  const primaryZone = memberById(state, primaryId)?.tags.zone;
+  return primaryZone !== undefined && tags.zone !== undefined && primaryZone !== tags.zone;
 }
 
 /**
@@ -30,7 +30,7 @@ export function isNeverSynchronous({ spec }: Pick<ClusterState, "spec">, { name,
  * its name. Null if it becomes one automatically. A standby that streams from another standby, or is in the
  * primary's zone, does become one if too few others keep up.
  */
-export function whyOutside(state: ClusterState, primaryId: MemberId, member: Member): string | null {
+export function whyNotSynchronous(state: ClusterState, primaryId: MemberId, member: Member): string | null {
   if (member.stopped !== undefined) return "was stopped by an operator";
   if (member.tags.isNoSync === true) return "has the tag no-sync, and may lack commits";
   if (delayOf(state.spec, member.name) !== null) return "replays WAL with a delay, and lacks commits";

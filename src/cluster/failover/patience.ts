@@ -12,7 +12,7 @@
 import { type ClusterSpec, failoverOf, type Timing } from "../spec/spec.ts";
 import { REFUSAL_MS_MAX } from "../status/refusal.ts";
 
-export interface Patience {
+export interface FailureTimeouts {
   /** How long a host, or the network to it, may be unresponsive. */
   readonly hostMs: number;
   /**
@@ -20,7 +20,7 @@ export interface Patience {
    * leader, up to two heartbeats late. Exceeding this limit terminates nothing, but that member's port is
    * probed.
    */
-  readonly hearsayMs: number;
+  readonly relayedContactMs: number;
   /** How long the sync of a small file may take. */
   readonly diskMs: number;
   /** How long the kernel may show the postmaster as stopped. */
@@ -47,8 +47,8 @@ export interface Patience {
   readonly leaseMs: number;
 }
 
-/** The base of `hearsayMs`. A leader forwards the other members' statuses at least twice a second. */
-const HEARSAY_MS = 650;
+/** The base of `relayedContactMs`. A leader forwards the other members' statuses at least twice a second. */
+const RELAYED_CONTACT_MS = 650;
 /** The minimum of `frozenMs`. A debugger stops a postmaster for less than this. */
 const FROZEN_MS_MIN = 700;
 /** The minimum of `serverMs`. A shorter timeout would replace servers that are only busy. */
@@ -57,20 +57,20 @@ const SERVER_MS_MIN = 4_000;
 const CUT_OFF_MS_MIN = 2_000;
 const COMMITS_MS_MIN = 3_000;
 /** The time from the end of an outage until a new connection carries data. */
-const DIAL_MS = 1_000;
+const RECONNECT_MS = 1_000;
 /**
  * How much longer than the heartbeat timeout a default lease lasts. This covers the age of the last renewal's
  * timestamp, an election after the outage, and the shutdown that starts before a lease expires.
  */
-const RENEWAL_MS = 3_000;
+const LEASE_MARGIN_MS = 3_000;
 /** Without `isPatient`, a default lease lasts this many heartbeat timeouts. */
-const LOOKS_MISSED = 4;
+const HEARTBEAT_TIMEOUTS_PER_LEASE = 4;
 
 /**
  * The reasons for a failover that are confirmed failures, because they are based on an answer from the
  * primary's host.
  */
-const PROVEN: ReadonlySet<string> = new Set([
+const CONFIRMED_FAILURE_REASONS: ReadonlySet<string> = new Set([
   "postmaster-died",
   "member-gone",
   "disk-full",
@@ -81,20 +81,20 @@ const PROVEN: ReadonlySet<string> = new Set([
  * Returns what an automatic failover was based on: `proof` is a confirmed failure, and `silence` is a
  * timeout. Null for a switchover or a manual failover.
  */
-export function basisOf({
+export function failoverBasisOf({
   kind,
   reason,
 }: Readonly<Record<"kind" | "reason", string>>): "proof" | "silence" | null {
   if (kind !== "automatic") return null;
-  return PROVEN.has(reason) ? "proof" : "silence";
+  return CONFIRMED_FAILURE_REASONS.has(reason) ? "proof" : "silence";
 }
 
 /**
  * The longest interval between Raft heartbeats while the group is idle. Followers learn of each other through
  * the leader, so their information is up to twice this old.
  */
-const REST_BEAT_MS_MAX = 500;
-const BEATS_PER_PATIENCE = 13;
+const IDLE_HEARTBEAT_MS_MAX = 500;
+const IDLE_HEARTBEATS_PER_TIMEOUT = 13;
 
 /**
  * Returns by how much the interval between Raft heartbeats exceeds `heartbeatMs` while the group is idle.
@@ -102,15 +102,23 @@ const BEATS_PER_PATIENCE = 13;
  * the lease was set shorter than the heartbeat timeout, the interval is derived from the lease, which must
  * outlast an election too.
  */
-export function beatSlackMsOf({ heartbeatMs, suspectMs, isPatient, leaseMs = suspectMs }: Timing): number {
-  const borneMs = Math.min(suspectMs, leaseMs);
-  const restBeatMs = Math.min(Math.round(borneMs / BEATS_PER_PATIENCE), REST_BEAT_MS_MAX);
-  return isPatient === true ? Math.max(0, restBeatMs - heartbeatMs) : 0;
+export function idleHeartbeatExtraMsOf({
+  heartbeatMs,
+  suspectMs,
+  isPatient,
+  leaseMs = suspectMs,
+}: Timing): number {
+  const shortestTimeoutMs = Math.min(suspectMs, leaseMs);
+  const idleHeartbeatMs = Math.min(
+    Math.round(shortestTimeoutMs / IDLE_HEARTBEATS_PER_TIMEOUT),
+    IDLE_HEARTBEAT_MS_MAX,
+  );
+  return isPatient === true ? Math.max(0, idleHeartbeatMs - heartbeatMs) : 0;
 }
 
 /** Returns the longest time from the last heartbeat of a failed leader until an election has started. */
 export function electionMsOf(timing: Timing): number {
-  return timing.electionMsMax + beatSlackMsOf(timing);
+  return timing.electionMsMax + idleHeartbeatExtraMsOf(timing);
 }
 
 /**
@@ -120,42 +128,45 @@ export function electionMsOf(timing: Timing): number {
  * the next leader, whose answers are just as late. Still, most of the heartbeat timeout must remain for an
  * election, in case a leader can send messages but receives none.
  */
-export function quorumMsOf(timing: Timing): number {
+export function quorumTimeoutMsOf(timing: Timing): number {
   const { electionMsMin, suspectMs, isPatient } = timing;
-  return Math.max(electionMsMin + beatSlackMsOf(timing), isPatient === true ? Math.round(suspectMs / 3) : 0);
+  return Math.max(
+    electionMsMin + idleHeartbeatExtraMsOf(timing),
+    isPatient === true ? Math.round(suspectMs / 3) : 0,
+  );
 }
 
-const CALM_MS_MIN = 500;
-const CALM_MS_MAX = 2_000;
-const LOOKS_PER_PATIENCE = 5;
+const IDLE_CHECK_INTERVAL_MS_MIN = 500;
+const IDLE_CHECK_INTERVAL_MS_MAX = 2_000;
+const IDLE_CHECKS_PER_TIMEOUT = 5;
 
 /**
  * Returns the interval at which an idle host checks its server and its disks, and reports the result. A
  * confirmed failure arrives as an event, and does not wait for a check.
  */
-export function calmMsOf({ suspectMs, isPatient }: Timing): number {
-  const shareMs = isPatient === true ? Math.round(suspectMs / LOOKS_PER_PATIENCE) : 0;
-  return Math.min(Math.max(CALM_MS_MIN, shareMs), CALM_MS_MAX);
+export function idleCheckIntervalMsOf({ suspectMs, isPatient }: Timing): number {
+  const timeoutFractionMs = isPatient === true ? Math.round(suspectMs / IDLE_CHECKS_PER_TIMEOUT) : 0;
+  return Math.min(Math.max(IDLE_CHECK_INTERVAL_MS_MIN, timeoutFractionMs), IDLE_CHECK_INTERVAL_MS_MAX);
 }
 
 /** Returns the timeouts that follow from the spec's timing and failover settings. */
-export function patienceOf(spec: ClusterSpec): Patience {
+export function failureTimeoutsOf(spec: ClusterSpec): FailureTimeouts {
   const { suspectMs, isPatient, leaseMs } = spec.timing;
   const { diskStallMs } = failoverOf(spec);
-  const pauseMs = isPatient === true ? suspectMs : 0;
+  const toleratedPauseMs = isPatient === true ? suspectMs : 0;
   // The timestamp for a lease renewal comes from the supervisor's disk thread, so no lease is renewed while a
   // disk stalls. The lease must therefore outlast `diskStallMs` too.
-  const renewedMs = isPatient === true ? Math.max(suspectMs, diskStallMs) + RENEWAL_MS : null;
+  const defaultLeaseMs = isPatient === true ? Math.max(suspectMs, diskStallMs) + LEASE_MARGIN_MS : null;
   return {
     hostMs: suspectMs,
-    hearsayMs: HEARSAY_MS + beatSlackMsOf(spec.timing),
+    relayedContactMs: RELAYED_CONTACT_MS + idleHeartbeatExtraMsOf(spec.timing),
     diskMs: diskStallMs,
-    frozenMs: Math.max(FROZEN_MS_MIN, pauseMs),
-    serverMs: Math.max(SERVER_MS_MIN, pauseMs, diskStallMs),
-    refusalMs: Math.max(REFUSAL_MS_MAX, pauseMs),
-    streamMs: suspectMs + DIAL_MS,
-    commitsMs: Math.max(COMMITS_MS_MIN, suspectMs + 2 * DIAL_MS),
+    frozenMs: Math.max(FROZEN_MS_MIN, toleratedPauseMs),
+    serverMs: Math.max(SERVER_MS_MIN, toleratedPauseMs, diskStallMs),
+    refusalMs: Math.max(REFUSAL_MS_MAX, toleratedPauseMs),
+    streamMs: suspectMs + RECONNECT_MS,
+    commitsMs: Math.max(COMMITS_MS_MIN, suspectMs + 2 * RECONNECT_MS),
     cutOffMs: Math.max(CUT_OFF_MS_MIN, suspectMs),
-    leaseMs: leaseMs ?? renewedMs ?? LOOKS_MISSED * suspectMs,
+    leaseMs: leaseMs ?? defaultLeaseMs ?? HEARTBEAT_TIMEOUTS_PER_LEASE * suspectMs,
   };
 }

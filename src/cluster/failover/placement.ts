@@ -13,16 +13,16 @@ export interface PlacementSpec {
 }
 
 /** The last failback that the leader has started, whatever its outcome. */
-export interface ZoneReturn {
+export interface FailbackRecord {
   readonly operationId: string;
   /** When the failback was started, by the leader's wall clock. */
   readonly atMs: number;
-  /** How many failbacks were started in a row, each within `FORGOTTEN_MS` of the previous one. */
+  /** How many failbacks were started in a row, each within `COUNT_RESET_AFTER_MS` of the previous one. */
   readonly count: number;
 }
 
 /** What a failback is waiting for. */
-export interface ReturnWait {
+export interface FailbackWait {
   /** The reason for the wait, as a clause. */
   readonly why: string;
   /** When the wait ends, by the leader's wall clock. Absent if the passing of time does not end it. */
@@ -37,14 +37,18 @@ export interface ReturnWait {
 /** The author that is recorded for the switchovers of an automatic failback. */
 export const BY_PREFERRED_ZONE = "preferred zone";
 
-const PAUSE_MS_MIN = 60_000;
-const PAUSE_MS_MAX = 6 * 3_600_000;
-const FORGOTTEN_MS = 2 * PAUSE_MS_MAX;
+const FAILBACK_DELAY_MS_MIN = 60_000;
+const FAILBACK_DELAY_MS_MAX = 6 * 3_600_000;
+const COUNT_RESET_AFTER_MS = 2 * FAILBACK_DELAY_MS_MAX;
 
 /** Returns the record after another failback has started. */
-export function withReturn(last: ZoneReturn | undefined, operationId: string, atMs: number): ZoneReturn {
-  const isRecent = last !== undefined && Math.abs(atMs - last.atMs) < FORGOTTEN_MS;
-  return { operationId, atMs, count: isRecent ? last.count + 1 : 1 };
+export function withFailback(
+  lastFailback: FailbackRecord | undefined,
+  operationId: string,
+  atMs: number,
+): FailbackRecord {
+  const isRecent = lastFailback !== undefined && Math.abs(atMs - lastFailback.atMs) < COUNT_RESET_AFTER_MS;
+  return { operationId, atMs, count: isRecent ? lastFailback.count + 1 : 1 };
 }
 
 /**
@@ -52,8 +56,15 @@ export function withReturn(last: ZoneReturn | undefined, operationId: string, at
  * successful one, so that a zone that keeps losing its primary gets it back less and less often. Null if
  * there was no failback, the delay is over, or the clock was set back by more than the delay.
  */
-export function pausedUntilMs(last: ZoneReturn | undefined, afterMs: number, nowMs: number): number | null {
-  if (last === undefined) return null;
-  const pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, afterMs) * 2 ** (last.count - 1));
-  return Math.abs(nowMs - last.atMs) < pauseMs ? last.atMs + pauseMs : null;
+export function failbackDelayedUntilMs(
+  lastFailback: FailbackRecord | undefined,
+  afterMs: number,
+  nowMs: number,
+): number | null {
+  if (lastFailback === undefined) return null;
+  const delayMs = Math.min(
+    FAILBACK_DELAY_MS_MAX,
+    Math.max(FAILBACK_DELAY_MS_MIN, afterMs) * 2 ** (lastFailback.count - 1),
+  );
+  return Math.abs(nowMs - lastFailback.atMs) < delayMs ? lastFailback.atMs + delayMs : null;
 }

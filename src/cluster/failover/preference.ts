@@ -1,7 +1,7 @@
 /** Ranks members that could all become the primary. Every choice of a primary uses this order. */
-import { type Member, openDamageOf } from "../member.ts";
-import { sortsOtherwise, whyUnfit } from "../status/fitness.ts";
-import { keepsAllOut } from "../status/refusal.ts";
+import { type Member, unconfirmedDamageOf } from "../member.ts";
+import { hasOtherCollationVersion, whyUnfit } from "../status/fitness.ts";
+import { refusesAllClients } from "../status/refusal.ts";
 import { type RiskView, risksOf } from "./risks.ts";
 
 export interface Preference {
@@ -17,7 +17,7 @@ export interface Preference {
    * Whether the member has another version of a collation than the indexes were built with, while the primary
    * does not.
    */
-  readonly sortsOtherwise: boolean;
+  readonly hasOtherCollation: boolean;
   readonly lacksSocket: boolean;
   /**
    * Whether the member could not archive WAL in the last readiness test of a standby cluster. Absent if it
@@ -30,7 +30,7 @@ export interface Preference {
    * Whether the standby admits no session yet. That is no defect, since a promotion opens it, but its
    * databases have not been tested.
    */
-  readonly isShut: boolean;
+  readonly admitsNoSessions: boolean;
 }
 
 /**
@@ -43,12 +43,12 @@ export function byPreference(one: Preference, other: Preference): number {
     Number(one.isDamaged) - Number(other.isDamaged) ||
     Number(one.isUnresolved) - Number(other.isUnresolved) ||
     Number(one.isUnfit) - Number(other.isUnfit) ||
-    Number(one.sortsOtherwise) - Number(other.sortsOtherwise) ||
+    Number(one.hasOtherCollation) - Number(other.hasOtherCollation) ||
     Number(one.lacksSocket) - Number(other.lacksSocket) ||
     Number(one.cannotArchive === true) - Number(other.cannotArchive === true) ||
     Number(other.isInPreferredZone) - Number(one.isInPreferredZone) ||
     other.priority - one.priority ||
-    Number(one.isShut) - Number(other.isShut)
+    Number(one.admitsNoSessions) - Number(other.admitsNoSessions)
   );
 }
 
@@ -62,8 +62,8 @@ export function preferenceByTags(
     isDamaged: false,
     isUnresolved: false,
     isUnfit: false,
-    isShut: false,
-    sortsOtherwise: false,
+    admitsNoSessions: false,
+    hasOtherCollation: false,
     lacksSocket: false,
     isInPreferredZone: preferredZone !== undefined && zone === preferredZone,
     priority: failoverPriority,
@@ -76,12 +76,12 @@ export function preferenceOf(hosts: RiskView, member: Member): Preference {
   const status = hosts.observations.get(id)?.status;
   return {
     ...preferenceByTags(hosts.state.spec.placement?.preferredZone, tags),
-    refusesAll: keepsAllOut(status?.checks?.refusal),
-    isDamaged: openDamageOf(member) !== null,
+    refusesAll: refusesAllClients(status?.checks?.refusal),
+    isDamaged: unconfirmedDamageOf(member) !== null,
     isUnresolved: risksOf(hosts, member).some(({ kind, isGrave }) => kind === "name" && isGrave),
     isUnfit: whyUnfit(hosts, status) !== null,
-    isShut: status?.postgres.kind === "standby" && status.postgres.whyShut !== undefined,
-    sortsOtherwise: sortsOtherwise(hosts, status),
+    admitsNoSessions: status?.postgres.kind === "standby" && status.postgres.whyShut !== undefined,
+    hasOtherCollation: hasOtherCollationVersion(hosts, status),
     lacksSocket: status?.checks?.refusal?.cause.startsWith("socket") === true,
     cannotArchive: [...hosts.observations.values()].some(
       (each) => each.isConnected && each.status.cannotArchive?.includes(id) === true,

@@ -21,18 +21,18 @@ export interface UnloggedTables {
 }
 
 /** The sessions and replication slots on one server, without guacamole's own. */
-export interface ServerUsers {
+export interface SessionsAndSlots {
   readonly sessions: number;
   readonly slots: readonly { readonly name: string; readonly isLogical: boolean }[];
 }
 
-export interface PriceFacts {
+export interface ImpactFacts {
   /** The unlogged tables, or null if they are unknown. */
   readonly unlogged: UnloggedTables | null;
   /** The sessions and slots on each server, by member id. A member is missing if they are unknown. */
-  readonly users: Readonly<Record<string, ServerUsers>>;
+  readonly users: Readonly<Record<string, SessionsAndSlots>>;
 }
 
-export const NO_FACTS: PriceFacts = { unlogged: null, users: {} };
+export const NO_IMPACT_FACTS: ImpactFacts = { unlogged: null, users: {} };
 
-export const UNLOGGED_NAMED_MAX = 10;
+export const UNLOGGED_TABLES_LISTED_MAX = 10;

@@ -1,9 +1,9 @@
 /**
- * The impact of a planned change, which the API calls `price`, and the sentences that describe it.
+ * The impact of a planned change, which the API calls `impact`, and the sentences that describe it.
  * `decision/failover/price-of.ts` computes the impact.
  */
 import { renderDuration } from "../../base/duration.ts";
-import { type ReplayForecast, wordForecast } from "./replay-forecast.ts";
+import { describeForecast, type ReplayForecast } from "./replay-forecast.ts";
 
 export const CHANGE_KINDS = [
   "standbys",
@@ -25,9 +25,9 @@ export const CHANGE_KINDS = [
  */
 export type ChangeKind = (typeof CHANGE_KINDS)[number];
 
-export const PAUSE_BASES = ["none", "measured", "forecast", "unknown"] as const;
+export const DOWNTIME_BASES = ["none", "measured", "forecast", "unknown"] as const;
 
-export interface Price {
+export interface ChangeImpact {
   readonly kind: ChangeKind;
   /** Whether unlogged rows or replication slots are known to be lost. */
   readonly isLoss: boolean;
@@ -55,7 +55,7 @@ export interface Price {
   readonly slots: { readonly name: string; readonly isLogical: boolean; readonly lostOn: string[] }[];
   /** False if more slots may be lost than `slots` lists. */
   readonly areSlotsKnown: boolean;
-  readonly pause: Pause;
+  readonly pause: WriteDowntime;
   /**
    * The warnings that predict a failure of the change (`risks.ts`), one sentence each. Absent if there are
    * none.
@@ -66,10 +66,10 @@ export interface Price {
 }
 
 /** The downtime for writes that a planned change causes. */
-export interface Pause {
+export interface WriteDowntime {
   /** The estimated downtime. Null if it is unknown. */
   readonly ms: number | null;
-  readonly basis: (typeof PAUSE_BASES)[number];
+  readonly basis: (typeof DOWNTIME_BASES)[number];
   /** The slowest WAL replay that the next commit has to wait for. Its time is included in `ms`. */
   readonly replay: (ReplayForecast & { readonly member: string }) | null;
   /**
@@ -80,38 +80,42 @@ export interface Pause {
 }
 
 /** Returns sentences that describe the whole impact. */
-export function wordPrice(price: Price): string[] {
-  const site =
-    price.siteToCopy === undefined
+export function describeImpact(impact: ChangeImpact): string[] {
+  const siteSentences =
+    impact.siteToCopy === undefined
       ? []
       : [
-          `There is no up-to-date standby cluster until ${price.siteToCopy} has been cloned again, which begins when the rollback window ends.`,
+          `There is no up-to-date standby cluster until ${impact.siteToCopy} has been cloned again, which begins when the rollback window ends.`,
         ];
   return [
-    ...(price.risks ?? []),
-    ...wordLosses(price),
-    ...wordUnknown(price),
-    ...site,
-    ...wordClients(price),
-    wordPause(price),
+    ...(impact.risks ?? []),
+    ...describeKnownLosses(impact),
+    ...describeUnknownLosses(impact),
+    ...siteSentences,
+    ...describeClientImpact(impact),
+    describeDowntime(impact),
   ];
 }
 
 /** Returns sentences about the unlogged rows and slots that are known to be lost. */
-export function wordLosses({ kind, emptied, slots }: Pick<Price, "kind" | "emptied" | "slots">): string[] {
-  const named = (isLogical: boolean) =>
+export function describeKnownLosses({
+  kind,
+  emptied,
+  slots,
+}: Pick<ChangeImpact, "kind" | "emptied" | "slots">): string[] {
+  const slotNames = (isLogical: boolean) =>
     slots
       .filter((slot) => slot.isLogical === isLogical)
       .map(({ name, lostOn }) => (lostOn.length === 0 ? name : `${name} (on ${lostOn.join(", ")})`))
       .join("; ");
-  const [logical, physical] = [named(true), named(false)];
-  const more = emptied === null ? 0 : emptied.count - emptied.first.length;
-  const tables = `${emptied?.first.join(", ")}${more > 0 ? `, and ${more} more` : ""}`;
+  const [logical, physical] = [slotNames(true), slotNames(false)];
+  const unlistedCount = emptied === null ? 0 : emptied.count - emptied.first.length;
+  const tables = `${emptied?.first.join(", ")}${unlistedCount > 0 ? `, and ${unlistedCount} more` : ""}`;
   return [
     ...(emptied === null || emptied.count === 0
       ? []
       : [
-          `${SUBJECTS[kind]} empties these unlogged tables: ${tables}. ALTER TABLE … SET LOGGED keeps a table's rows.`,
+          `${CHANGE_SUBJECTS[kind]} empties these unlogged tables: ${tables}. ALTER TABLE … SET LOGGED keeps a table's rows.`,
         ]),
     ...(logical === ""
       ? []
@@ -125,14 +129,14 @@ export function wordLosses({ kind, emptied, slots }: Pick<Price, "kind" | "empti
 }
 
 /** Returns sentences about the possible losses that could not be queried. */
-export function wordUnknown({
+export function describeUnknownLosses({
   kind,
   emptied,
   areSlotsKnown,
-}: Pick<Price, "kind" | "emptied" | "areSlotsKnown">): string[] {
+}: Pick<ChangeImpact, "kind" | "emptied" | "areSlotsKnown">): string[] {
   return [
     ...(emptied === null
-      ? [`${SUBJECTS[kind]} empties unlogged tables. It is not known whether there are any.`]
+      ? [`${CHANGE_SUBJECTS[kind]} empties unlogged tables. It is not known whether there are any.`]
       : emptied.unreadDatabases > 0
         ? [`Databases that were not searched for unlogged tables: ${emptied.unreadDatabases}.`]
         : []),
@@ -140,7 +144,7 @@ export function wordUnknown({
   ];
 }
 
-const SUBJECTS: Readonly<Record<ChangeKind, string>> = {
+const CHANGE_SUBJECTS: Readonly<Record<ChangeKind, string>> = {
   standbys: "The stop",
   switchover: "A failover or switchover",
   "in-place": "The restart",
@@ -149,33 +153,34 @@ const SUBJECTS: Readonly<Record<ChangeKind, string>> = {
   takeover: "The takeover",
 };
 
-const FATES = {
+const POOLED_CLIENT_OUTCOMES = {
   held: "wait meanwhile, and stay connected",
   cut: "lose their sessions",
   "by-role": "wait if their role uses transaction pooling, and otherwise lose their sessions",
 } as const;
 
-function wordClients({ sessions, pooled }: Price): string[] {
+function describeClientImpact({ sessions, pooled }: ChangeImpact): string[] {
   const servers = sessions
     .filter(({ count }) => count !== 0)
     .map(
       ({ member, isPrimary, count }) =>
         `${count ?? "an unknown number"} on ${isPrimary ? "the primary" : "the standby"} ${member}`,
     );
-  const ended = servers.length === 0 ? [] : [`Sessions that are disconnected: ${servers.join(", ")}.`];
-  if (sessions.length === 0 || pooled === null || pooled.clients === 0) return ended;
+  const sessionSentences =
+    servers.length === 0 ? [] : [`Sessions that are disconnected: ${servers.join(", ")}.`];
+  if (sessions.length === 0 || pooled === null || pooled.clients === 0) return sessionSentences;
   return [
-    ...ended,
-    `Pooler clients (${pooled.clients} connected) that use ${sessions.map(({ member }) => member).join(", ")} ${FATES[pooled.fate]}.`,
+    ...sessionSentences,
+    `Pooler clients (${pooled.clients} connected) that use ${sessions.map(({ member }) => member).join(", ")} ${POOLED_CLIENT_OUTCOMES[pooled.fate]}.`,
   ];
 }
 
-const BASES = {
+const BASIS_PHRASES = {
   measured: "as measured at the last switchover",
   forecast: "plus the primary's shutdown (no switchover has been measured here yet)",
 } as const;
 
-function wordPause({ kind, pause: { ms, basis, replay, endsWait } }: Price): string {
+function describeDowntime({ kind, pause: { ms, basis, replay, endsWait } }: ChangeImpact): string {
   if (endsWait !== undefined)
     return endsWait
       ? "Commits are already blocked for lack of standbys. The removal lets them continue, with fewer copies of each."
@@ -186,6 +191,7 @@ function wordPause({ kind, pause: { ms, basis, replay, endsWait } }: Price): str
   if (ms === null || basis === "unknown")
     return `Writes stop, and the downtime cannot be estimated${kind === "upgrade" ? ": 'guacamole postgres upgrade --rehearse' measures it" : ""}.`;
   const time = renderDuration(ms < 1_000 ? Math.ceil(ms / 10) * 10 : Math.ceil(ms / 1_000) * 1_000);
-  const slow = replay === null ? "" : ` That includes replay: ${replay.member} ${wordForecast(replay)}.`;
-  return `Estimated downtime for writes: ${time}, ${BASES[basis]}.${slow}`;
+  const replaySentence =
+    replay === null ? "" : ` That includes replay: ${replay.member} ${describeForecast(replay)}.`;
+  return `Estimated downtime for writes: ${time}, ${BASIS_PHRASES[basis]}.${replaySentence}`;
 }

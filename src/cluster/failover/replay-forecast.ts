@@ -27,12 +27,12 @@ export function forecastReplay({ receivedLsn, replayedLsn, pace }: StandbyStatus
 }
 
 /** Describes the forecast, as the rest of a sentence that starts with the standby's name. */
-export function wordForecast({ leftBytes, bytesPerSecond, ms }: ReplayForecast): string {
+export function describeForecast({ leftBytes, bytesPerSecond, ms }: ReplayForecast): string {
   const time = renderDuration(ms < 1_000 ? ms : Math.round(ms / 1_000) * 1_000);
-  const left = `has ${renderBytes(leftBytes)} of WAL left to replay`;
+  const backlogText = `has ${renderBytes(leftBytes)} of WAL left to replay`;
   return bytesPerSecond === null
-    ? `${left}; its replay rate is not known, and at ${renderBytes(USUAL_REPLAY_BYTES_PER_SECOND)}/s that takes ${time}`
-    : `${left}, which takes about ${time} at the measured ${renderBytes(bytesPerSecond)}/s`;
+    ? `${backlogText}; its replay rate is not known, and at ${renderBytes(USUAL_REPLAY_BYTES_PER_SECOND)}/s that takes ${time}`
+    : `${backlogText}, which takes about ${time} at the measured ${renderBytes(bytesPerSecond)}/s`;
 }
 
 /** What a member remembers between checks in order to measure its replay rate. */
@@ -45,7 +45,7 @@ export interface ReplayMeter {
    */
   readonly bytes: number;
   readonly busyMs: number;
-  /** Since when the forecast has been long (`LONG_MS`). Null if it is not long. */
+  /** Since when the forecast has been long (`LONG_FORECAST_MS`). Null if it is not long. */
   readonly longSinceMs: number | null;
 }
 
@@ -53,13 +53,13 @@ export interface ReplayMeter {
  * The rate is averaged over roughly this much busy time, because it depends on the kind of WAL and so
  * changes.
  */
-const MEMORY_MS = 20_000;
+const AVERAGING_WINDOW_MS = 20_000;
 const MEASURED_MS_MIN = 1_000;
 /**
  * If the received WAL may end inside a record, only a backlog above this size is taken for work. A smaller
  * one may be just the start of that record.
  */
-const RECORD_BYTES = 2 ** 20;
+const PARTIAL_RECORD_BYTES_MAX = 2 ** 20;
 /**
  * A lower rate is ignored. Replay is then stuck at one record, whose size says nothing about its duration.
  */
@@ -67,35 +67,42 @@ const BYTES_PER_SECOND_MIN = 1_024;
 /**
  * A forecast becomes long when it reaches the first value, and stays long until it falls below the second.
  */
-const LONG_MS = [5_000, 2_000] as const;
+const LONG_FORECAST_MS = [5_000, 2_000] as const;
 /**
  * Replay is reported as slow only once the forecast has been long for this time, so that a burst of writes
  * raises no warning.
  */
-const LASTING_MS = 30_000;
+const SLOW_AFTER_MS = 30_000;
 
 /**
  * Adds the result of a check to the meter. Returns null if the server is not a standby, or is a delayed one.
  * The meter stays unchanged while the standby's exact position is unknown.
  */
-export function meterReplay(
-  before: ReplayMeter | null,
+export function updateReplayMeter(
+  previous: ReplayMeter | null,
   postgres: PostgresStatus,
   nowMs: number,
 ): ReplayMeter | null {
   // A single check that fails under load must not clear a warning.
-  if (postgres.kind === "unresponsive" || postgres.kind === "unknown") return before;
+  if (postgres.kind === "unresponsive" || postgres.kind === "unknown") return previous;
   if (postgres.kind !== "standby" || postgres.late !== undefined) return null;
-  if (postgres.whyShut !== undefined) return before;
-  if (before === null || before.last.startedAtMs !== postgres.startedAtMs)
+  if (postgres.whyShut !== undefined) return previous;
+  if (previous === null || previous.last.startedAtMs !== postgres.startedAtMs)
     return { last: postgres, atMs: nowMs, bytes: 0, busyMs: 0, longSinceMs: null };
-  const isBusy = hadWork(before.last, postgres);
-  const [bytes, ms] = isBusy ? [postgres.replayedLsn - before.last.replayedLsn, nowMs - before.atMs] : [0, 0];
-  const kept = Math.exp(-ms / MEMORY_MS);
-  const sums = { bytes: before.bytes * kept + bytes, busyMs: before.busyMs * kept + ms };
+  const isBusy = wasReplayBusy(previous.last, postgres);
+  const [bytes, ms] = isBusy
+    ? [postgres.replayedLsn - previous.last.replayedLsn, nowMs - previous.atMs]
+    : [0, 0];
+  const decay = Math.exp(-ms / AVERAGING_WINDOW_MS);
+  const sums = { bytes: previous.bytes * decay + bytes, busyMs: previous.busyMs * decay + ms };
   const forecast = forecastReplay({ ...postgres, pace: { bytesPerSecond: rateOf(sums) } });
-  const isLong = forecast.ms >= LONG_MS[before.longSinceMs === null ? 0 : 1];
-  return { last: postgres, atMs: nowMs, ...sums, longSinceMs: isLong ? (before.longSinceMs ?? nowMs) : null };
+  const isLong = forecast.ms >= LONG_FORECAST_MS[previous.longSinceMs === null ? 0 : 1];
+  return {
+    last: postgres,
+    atMs: nowMs,
+    ...sums,
+    longSinceMs: isLong ? (previous.longSinceMs ?? nowMs) : null,
+  };
 }
 
 /**
@@ -103,9 +110,12 @@ export function meterReplay(
  * WAL that was there at the first check, and so never waited for more. Time in which replay was paused or
  * blocked by a query is excluded, because a failover ends both.
  */
-function hadWork(first: StandbyStatus, second: StandbyStatus): boolean {
+function wasReplayBusy(first: StandbyStatus, second: StandbyStatus): boolean {
   if ([first, second].some(({ isPaused, isHeldUp }) => isPaused === true || isHeldUp === true)) return false;
-  return first.receivedLsn - second.replayedLsn > (mayBeInsideRecord(first.receivedLsn) ? RECORD_BYTES : 0);
+  return (
+    first.receivedLsn - second.replayedLsn >
+    (mayBeInsideRecord(first.receivedLsn) ? PARTIAL_RECORD_BYTES_MAX : 0)
+  );
 }
 
 function rateOf({ bytes, busyMs }: Pick<ReplayMeter, "bytes" | "busyMs">): number | null {
@@ -114,10 +124,10 @@ function rateOf({ bytes, busyMs }: Pick<ReplayMeter, "bytes" | "busyMs">): numbe
 }
 
 /** Returns the status with its replay rate (`pace`), if the rate is known or replay is slow. */
-export function withPace<T extends PostgresStatus>(postgres: T, meter: ReplayMeter | null): T {
+export function withReplayRate<T extends PostgresStatus>(postgres: T, meter: ReplayMeter | null): T {
   if (meter === null || postgres.kind !== "standby") return postgres;
   const bytesPerSecond = rateOf(meter);
-  const isSlow = meter.longSinceMs !== null && meter.atMs - meter.longSinceMs >= LASTING_MS;
+  const isSlow = meter.longSinceMs !== null && meter.atMs - meter.longSinceMs >= SLOW_AFTER_MS;
   if (isSlow) return { ...postgres, pace: { bytesPerSecond, isSlow } };
   return bytesPerSecond === null ? postgres : { ...postgres, pace: { bytesPerSecond } };
 }

@@ -3,9 +3,9 @@
  * listed in its impact, and make an unattended change wait.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { type Member, openDamageOf, wordDamage } from "../member.ts";
+import { formatDamagedPage, type Member, unconfirmedDamageOf } from "../member.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import { type Hosts, sortsOtherwise } from "../status/fitness.ts";
+import { type FitnessView, hasOtherCollationVersion } from "../status/fitness.ts";
 
 export interface Risk {
   readonly kind: "damage" | "name" | "collation";
@@ -15,7 +15,7 @@ export interface Risk {
   readonly isGrave: boolean;
 }
 
-export type RiskView = Hosts & { readonly state: ClusterState };
+export type RiskView = FitnessView & { readonly state: ClusterState };
 
 /**
  * Returns what may go wrong if this member is the primary after a change. For the current primary only an
@@ -32,21 +32,21 @@ export function risksOf(
   const { state, observations } = view;
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   const risks: Risk[] = [];
-  const damage = member.id === primary?.id ? null : openDamageOf(member);
+  const damage = member.id === primary?.id ? null : unconfirmedDamageOf(member);
   // Damage is no reason to wait while the current primary is damaged too.
-  const isPrimarySound = primary === undefined || openDamageOf(primary) === null;
+  const isPrimarySound = primary === undefined || unconfirmedDamageOf(primary) === null;
   if (damage !== null)
-    risks.push({ kind: "damage", why: `has ${wordDamage(damage)}`, isGrave: isPrimarySound });
+    risks.push({ kind: "damage", why: `has ${formatDamagedPage(damage)}`, isGrave: isPrimarySound });
   const host = member.postgresAddress.slice(0, member.postgresAddress.lastIndexOf(":"));
   for (const [id, { isConnected, status }] of observations) {
-    const name = status.obstacles?.names?.find((each) => each.host === host);
-    const connects = connectingIds?.includes(id) ?? status.postgres.kind !== "witness";
-    if (name === undefined || !isConnected || !connects || id === member.id) continue;
+    const unresolvedName = status.obstacles?.names?.find((each) => each.host === host);
+    const mustConnect = connectingIds?.includes(id) ?? status.postgres.kind !== "witness";
+    if (unresolvedName === undefined || !isConnected || !mustConnect || id === member.id) continue;
     const why = `has a host name that ${memberName(state, id)} cannot resolve (${host})`;
-    const isGrave = name.isRemembered !== true;
+    const isGrave = unresolvedName.isRemembered !== true;
     risks.push({ kind: "name", why: isGrave ? why : `${why}, so the name's last address is used`, isGrave });
   }
-  if (sortsOtherwise(view, observations.get(member.id)?.status))
+  if (hasOtherCollationVersion(view, observations.get(member.id)?.status))
     risks.push({ kind: "collation", why: "has another version of a collation", isGrave: true });
   return risks;
 }

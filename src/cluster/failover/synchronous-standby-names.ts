@@ -1,4 +1,4 @@
-const NOBODY = "(nobody)";
+const PLACEHOLDER_NAME = "(nobody)";
 
 /**
  * Checks whether `text`, a value of `synchronous_standby_names` that guacamole wrote, names this standby.
@@ -23,6 +23,6 @@ function quoted(name: string): string {
 export function renderSynchronousStandbyNames(k: number, names: readonly string[]): string {
   if (k === 0) return "";
   // PostgreSQL accepts no empty list. No member can have this placeholder's name, so commits wait.
-  if (names.length === 0) return `ANY ${k} ("${NOBODY}")`;
+  if (names.length === 0) return `ANY ${k} ("${PLACEHOLDER_NAME}")`;
   return `ANY ${k} (${[...names].sort().map(quoted).join(",")})`;
 }

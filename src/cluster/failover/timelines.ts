@@ -42,12 +42,12 @@ export function epochOfTimeline(known: KnownTimelines, timeline: TimelineId): Ep
  * listed. Null if it is newer than all listed timelines.
  */
 export function listedEpoch(timelines: readonly TimelineEpoch[], timeline: TimelineId): Epoch | null {
-  const later = timelines.filter((each) => each.timeline >= timeline);
-  const next = later.reduce<TimelineEpoch | null>(
+  const laterEntries = timelines.filter((each) => each.timeline >= timeline);
+  const nearestEntry = laterEntries.reduce<TimelineEpoch | null>(
     (best, each) => (best === null || each.timeline < best.timeline ? each : best),
     null,
   );
-  return next?.epoch ?? null;
+  return nearestEntry?.epoch ?? null;
 }
 
 /**

@@ -16,19 +16,22 @@ export function downForMs(primary: Observation | undefined, nowMs: number): numb
  * Returns the time from when the old primary stopped serving until the new primary could acknowledge its
  * first commit. Null if the new primary has not become writable, or the start of the downtime is unknown.
  */
-export function pauseOf(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
-  const afterMs = writableAfterMs(record);
-  const beforeMs = pausedBefore(records, record);
-  return afterMs === undefined || beforeMs === null ? null : beforeMs + afterMs;
+export function writeDowntimeMsOf(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
+  const afterFenceMs = writableAfterMs(record);
+  const beforeFenceMs = downtimeBeforeFenceMs(records, record);
+  return afterFenceMs === undefined || beforeFenceMs === null ? null : beforeFenceMs + afterFenceMs;
 }
 
 /** Returns the time from when the old primary stopped serving until the fence. Null if it is unknown. */
-export function pausedBefore(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
-  const former = records.find(({ nextEpoch }) => nextEpoch === record.epoch);
+export function downtimeBeforeFenceMs(
+  records: readonly FailoverRecord[],
+  record: FailoverRecord,
+): number | null {
+  const previousRecord = records.find(({ nextEpoch }) => nextEpoch === record.epoch);
   // The old primary never became writable, so the downtime started with the previous change of the primary.
-  if (former !== undefined && writableAfterMs(former) === undefined) {
-    const beforeMs = pausedBefore(records, former);
-    return beforeMs === null ? null : beforeMs + Math.max(0, record.atMs - former.atMs);
+  if (previousRecord !== undefined && writableAfterMs(previousRecord) === undefined) {
+    const beforeFenceMs = downtimeBeforeFenceMs(records, previousRecord);
+    return beforeFenceMs === null ? null : beforeFenceMs + Math.max(0, record.atMs - previousRecord.atMs);
   }
   return record.detectionMs;
 }

@@ -2,7 +2,7 @@
  * The result of letting PostgreSQL parse new `pg_hba.conf` and `pg_ident.conf` lines before they are used.
  * `version` is the version of that PostgreSQL.
  */
-export type AccessTrial =
+export type AccessTestResult =
   | { readonly kind: "good"; readonly version: string }
   | { readonly kind: "bad"; readonly version: string; readonly faults: readonly AccessFault[] }
   /** The test could not run, so it is unknown whether the rules are valid. */

@@ -11,7 +11,7 @@
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { PowerfulRoles } from "../roles/declared.ts";
-import { mayBeUser } from "./hba-match.ts";
+import { mayMatchUser } from "./hba-match.ts";
 import type { AccessSpec, HbaRule, IdentMap } from "./hba-rule.ts";
 import { renderIdentLine, renderRuleLine, tokenOf } from "./hba-text.ts";
 
@@ -23,7 +23,7 @@ const PASSWORD_METHODS: ReadonlySet<string> = new Set(["scram-sha-256", "md5", "
  * count, because the certificate comes from the cluster's CA, and issuing one for a privileged role needs
  * `admin`.
  */
-export function isVouchedFor({ method, options }: HbaRule): boolean {
+export function bypassesStoredPassword({ method, options }: HbaRule): boolean {
   if (method === "cert") return options?.["map"] !== undefined;
   return method !== "reject" && !PASSWORD_METHODS.has(method);
 }
@@ -33,44 +33,44 @@ export function isVouchedFor({ method, options }: HbaRule): boolean {
  * `admin`. An unchanged rule or entry stays trusted or untrusted, whoever sends it again.
  * @param isTrusted whether the caller has the scope `admin`.
  */
-export function withTrust(
+export function withUntrustedIndices(
   present: AccessSpec | undefined,
   wanted: AccessSpec,
   isTrusted: boolean,
 ): AccessSpec {
-  const { untrusted: said, ...rest } = wanted;
-  const hba = untrustedIn(
+  const { untrusted: declaredUntrusted, ...rest } = wanted;
+  const hba = untrustedIndicesOf(
     { items: present?.hba ?? [], untrusted: present?.untrusted?.hba ?? [] },
-    { items: wanted.hba, untrusted: said?.hba ?? [] },
+    { items: wanted.hba, untrusted: declaredUntrusted?.hba ?? [] },
     keyOfRule,
     isTrusted,
   );
-  const identMaps = untrustedIn(
+  const identMaps = untrustedIndicesOf(
     { items: present?.identMaps ?? [], untrusted: present?.untrusted?.identMaps ?? [] },
-    { items: wanted.identMaps ?? [], untrusted: said?.identMaps ?? [] },
+    { items: wanted.identMaps ?? [], untrusted: declaredUntrusted?.identMaps ?? [] },
     renderIdentLine,
     isTrusted,
   );
   return hba.length + identMaps.length === 0 ? rest : { ...rest, untrusted: { hba, identMaps } };
 }
 
-interface Said<Item> {
+interface ListWithTrust<Item> {
   readonly items: readonly Item[];
   readonly untrusted: readonly number[];
 }
 
-function untrustedIn<Item>(
-  present: Said<Item>,
-  wanted: Said<Item>,
+function untrustedIndicesOf<Item>(
+  present: ListWithTrust<Item>,
+  wanted: ListWithTrust<Item>,
   keyOf: (item: Item) => string,
   isTrusted: boolean,
 ): readonly number[] {
-  const [trusted, untrusted] = [new Set<string>(), new Set<string>()];
+  const [trustedKeys, untrusted] = [new Set<string>(), new Set<string>()];
   for (const [index, item] of present.items.entries())
-    (present.untrusted.includes(index) ? untrusted : trusted).add(keyOf(item));
+    (present.untrusted.includes(index) ? untrusted : trustedKeys).add(keyOf(item));
   return wanted.items.flatMap((item, index) => {
     const key = keyOf(item);
-    if (trusted.has(key)) return [];
+    if (trustedKeys.has(key)) return [];
     const isNew = !untrusted.has(key);
     return isNew && isTrusted && !wanted.untrusted.includes(index) ? [] : [index];
   });
@@ -95,41 +95,46 @@ export interface Exposure {
  * happens if an earlier trusted rule that matched these roles is removed or moved behind it, or if the rule's
  * map gets a new entry that can match several roles.
  *
- * @param wanted the new rules, as `withTrust` returns them.
+ * @param wanted the new rules, as `withUntrustedIndices` returns them.
  */
 export function checkExposure(
   present: AccessSpec | undefined,
   wanted: AccessSpec,
-  powerful: PowerfulRoles,
+  privilegedRoles: PowerfulRoles,
 ): Result<null, Exposure> {
-  const kept = wanted.hba.map(keyOfRule);
-  const before = (present?.hba ?? []).map((rule, index) => ({ rule, index, key: keyOfRule(rule) }));
+  const wantedKeys = wanted.hba.map(keyOfRule);
+  const currentRules = (present?.hba ?? []).map((rule, index) => ({ rule, index, key: keyOfRule(rule) }));
   const isTrusted = (untrusted: readonly number[] | undefined, index: number) =>
     untrusted?.includes(index) !== true;
   for (const [index, rule] of wanted.hba.entries()) {
-    if (!isVouchedFor(rule) || !isTrusted(wanted.untrusted?.hba, index)) continue;
-    const concerned = namesOf(rule, powerful);
-    if (concerned?.length === 0) continue;
-    const at = before.findIndex(({ key }) => key === kept[index]);
-    const gone = before
-      .slice(0, Math.max(0, at))
+    if (!bypassesStoredPassword(rule) || !isTrusted(wanted.untrusted?.hba, index)) continue;
+    const matchedRoles = privilegedRolesMatchedBy(rule, privilegedRoles);
+    if (matchedRoles?.length === 0) continue;
+    const currentIndex = currentRules.findIndex(({ key }) => key === wantedKeys[index]);
+    const removedRule = currentRules
+      .slice(0, Math.max(0, currentIndex))
       .find(
         (earlier) =>
           isTrusted(present?.untrusted?.hba, earlier.index) &&
-          !kept.slice(0, index).includes(earlier.key) &&
-          mayMeetSame(earlier.rule, rule) &&
-          (concerned === null || concerned.some((name) => isMeant(earlier.rule, name, powerful))),
+          !wantedKeys.slice(0, index).includes(earlier.key) &&
+          mayMatchSameConnection(earlier.rule, rule) &&
+          (matchedRoles === null ||
+            matchedRoles.some((name) => mayMatchRole(earlier.rule, name, privilegedRoles))),
       );
-    if (gone !== undefined)
-      return err({ rule: index + 1, cause: `the present rule ${gone.index + 1} no longer comes before it` });
-    const entry = (wanted.identMaps ?? []).findIndex(
-      (each, place) =>
-        !isTrusted(wanted.untrusted?.identMaps, place) &&
-        isOfRule(each, rule) &&
-        isPattern(each) &&
+    if (removedRule !== undefined)
+      return err({
+        rule: index + 1,
+        cause: `the present rule ${removedRule.index + 1} no longer comes before it`,
+      });
+    const newEntryIndex = (wanted.identMaps ?? []).findIndex(
+      (each, entryIndex) =>
+        !isTrusted(wanted.untrusted?.identMaps, entryIndex) &&
+        isInMapOfRule(each, rule) &&
+        mayMapToSeveralRoles(each) &&
         !(present?.identMaps ?? []).some((old) => renderIdentLine(old) === renderIdentLine(each)),
     );
-    if (entry !== -1) return err({ rule: index + 1, cause: `entry ${entry + 1} of its map is new` });
+    if (newEntryIndex !== -1)
+      return err({ rule: index + 1, cause: `entry ${newEntryIndex + 1} of its map is new` });
   }
   return ok(null);
 }
@@ -138,37 +143,45 @@ export function checkExposure(
  * Returns the privileged roles that a rule may match. Returns null if the privileged roles are unknown, so
  * that the rule may match any of them.
  */
-function namesOf(rule: HbaRule, powerful: PowerfulRoles): readonly string[] | null {
-  return powerful === null ? null : Object.keys(powerful).filter((name) => isMeant(rule, name, powerful));
+function privilegedRolesMatchedBy(rule: HbaRule, privilegedRoles: PowerfulRoles): readonly string[] | null {
+  return privilegedRoles === null
+    ? null
+    : Object.keys(privilegedRoles).filter((name) => mayMatchRole(rule, name, privilegedRoles));
 }
 
-function isMeant(rule: HbaRule, name: string, powerful: PowerfulRoles): boolean {
-  return mayBeUser(rule, name, powerful?.[name] ?? null);
+function mayMatchRole(rule: HbaRule, name: string, privilegedRoles: PowerfulRoles): boolean {
+  return mayMatchUser(rule, name, privilegedRoles?.[name] ?? null);
 }
 
 /** Checks whether some connection could match both rules. */
-function mayMeetSame(a: HbaRule, b: HbaRule): boolean {
+function mayMatchSameConnection(a: HbaRule, b: HbaRule): boolean {
   if ((a.type === "local") !== (b.type === "local")) return false;
-  const databases = a.databases.some((one) => b.databases.some((other) => mayBeSameDatabase(one, other)));
-  const [from, to] = [parseIpNetwork(a.address ?? ""), parseIpNetwork(b.address ?? "")];
-  const isApart =
-    from.ok && to.ok && !containsNetwork(from.value, to.value) && !containsNetwork(to.value, from.value);
-  return databases && !isApart;
+  const mayShareDatabase = a.databases.some((one) =>
+    b.databases.some((other) => mayBeSameDatabase(one, other)),
+  );
+  const [networkOfA, networkOfB] = [parseIpNetwork(a.address ?? ""), parseIpNetwork(b.address ?? "")];
+  const areNetworksDisjoint =
+    networkOfA.ok &&
+    networkOfB.ok &&
+    !containsNetwork(networkOfA.value, networkOfB.value) &&
+    !containsNetwork(networkOfB.value, networkOfA.value);
+  return mayShareDatabase && !areNetworksDisjoint;
 }
 
 function mayBeSameDatabase(one: string, other: string): boolean {
   if (one === other) return true;
   if (one === "replication" || other === "replication") return false;
-  const isOne = (name: string) => !["all", "sameuser", "samerole"].includes(name) && !name.startsWith("/");
-  return !isOne(one) || !isOne(other);
+  const isSingleDatabase = (name: string) =>
+    !["all", "sameuser", "samerole"].includes(name) && !name.startsWith("/");
+  return !isSingleDatabase(one) || !isSingleDatabase(other);
 }
 
-function isOfRule({ map }: IdentMap, { options }: HbaRule): boolean {
+function isInMapOfRule({ map }: IdentMap, { options }: HbaRule): boolean {
   return options?.["map"] !== undefined && tokenOf(map).text === options["map"];
 }
 
 /** Checks whether the database user of a map entry can stand for several roles. */
-function isPattern({ databaseUser }: IdentMap): boolean {
+function mayMapToSeveralRoles({ databaseUser }: IdentMap): boolean {
   const { text, isQuoted } = tokenOf(databaseUser);
   return (
     text.includes("\\1") || text.startsWith("/") || (!isQuoted && (text === "all" || text.startsWith("+")))
@@ -186,7 +199,7 @@ export interface RuleInForce {
   readonly isApart: boolean;
 }
 
-const WHY_APART =
+const INSERTED_RULE_COMMENT =
   "The next rule was set without the scope 'admin', so it does not apply to superusers and similar roles.";
 
 /**
@@ -194,19 +207,24 @@ const WHY_APART =
  * without their password, it inserts a rule that requires their password. While the privileged roles are
  * unknown, such a rule requires a password from everybody.
  */
-export function rulesInForce(access: AccessSpec, powerful: PowerfulRoles): readonly RuleInForce[] {
-  const isLimited = limitedIn(access);
+export function rulesInForce(access: AccessSpec, privilegedRoles: PowerfulRoles): readonly RuleInForce[] {
+  const isRestricted = restrictedRulePredicate(access);
   return access.hba.flatMap((rule, index): readonly RuleInForce[] => {
-    const said = { rule, index, isApart: false };
-    if (!isVouchedFor(rule) || !isLimited(rule, index)) return [said];
-    if (powerful === null) return [{ ...said, rule: byPassword(rule) }];
-    const names = namesOf(rule, powerful) ?? [];
-    if (names.length === 0) return [said];
-    const isAll = rule.users.includes("all");
+    const configuredRule = { rule, index, isApart: false };
+    if (!bypassesStoredPassword(rule) || !isRestricted(rule, index)) return [configuredRule];
+    if (privilegedRoles === null) return [{ ...configuredRule, rule: withPasswordMethod(rule) }];
+    const names = privilegedRolesMatchedBy(rule, privilegedRoles) ?? [];
+    if (names.length === 0) return [configuredRule];
+    const matchesAllUsers = rule.users.includes("all");
     // The form `+role` also matches roles that are granted membership in the privileged role later.
-    const users = names.map((name) => (isAll || name.startsWith("/") ? `+${quoted(name)}` : quoted(name)));
-    const { name: _, ...nameless } = byPassword(rule);
-    return [{ rule: { ...nameless, users, comment: WHY_APART }, index, isApart: true }, said];
+    const users = names.map((name) =>
+      matchesAllUsers || name.startsWith("/") ? `+${quoteRoleName(name)}` : quoteRoleName(name),
+    );
+    const { name: _, ...passwordRule } = withPasswordMethod(rule);
+    return [
+      { rule: { ...passwordRule, users, comment: INSERTED_RULE_COMMENT }, index, isApart: true },
+      configuredRule,
+    ];
   });
 }
 
@@ -214,38 +232,50 @@ export function rulesInForce(access: AccessSpec, powerful: PowerfulRoles): reado
  * Returns a predicate for the rules that must not admit privileged roles without their password: untrusted
  * rules, and rules whose map has an untrusted entry that can match several roles.
  */
-function limitedIn({ identMaps = [], untrusted }: AccessSpec): (rule: HbaRule, index: number) => boolean {
+function restrictedRulePredicate({
+  identMaps = [],
+  untrusted,
+}: AccessSpec): (rule: HbaRule, index: number) => boolean {
   if (untrusted === undefined) return () => false;
-  const open = identMaps.filter((entry, index) => untrusted.identMaps.includes(index) && isPattern(entry));
-  return (rule, index) => untrusted.hba.includes(index) || open.some((entry) => isOfRule(entry, rule));
+  const untrustedPatternEntries = identMaps.filter(
+    (entry, index) => untrusted.identMaps.includes(index) && mayMapToSeveralRoles(entry),
+  );
+  return (rule, index) =>
+    untrusted.hba.includes(index) || untrustedPatternEntries.some((entry) => isInMapOfRule(entry, rule));
 }
 
 /**
  * Lists the rules that match privileged roles and do not check a PostgreSQL password. `isApart` is true if
  * these roles match an inserted password rule first.
  */
-export function letInOtherwise(
+export function passwordlessPrivilegedRules(
   access: AccessSpec,
-  powerful: NonNullable<PowerfulRoles>,
+  privilegedRoles: NonNullable<PowerfulRoles>,
 ): readonly { readonly index: number; readonly names: readonly string[]; readonly isApart: boolean }[] {
-  const isLimited = limitedIn(access);
+  const isRestricted = restrictedRulePredicate(access);
   return access.hba.flatMap((rule, index) => {
     // PostgreSQL's predefined roles are left out, because they cannot log in.
-    const names = (namesOf(rule, powerful) ?? []).filter((name) => !name.startsWith("pg_"));
-    return isVouchedFor(rule) && names.length > 0 ? [{ index, names, isApart: isLimited(rule, index) }] : [];
+    const names = (privilegedRolesMatchedBy(rule, privilegedRoles) ?? []).filter(
+      (name) => !name.startsWith("pg_"),
+    );
+    return bypassesStoredPassword(rule) && names.length > 0
+      ? [{ index, names, isApart: isRestricted(rule, index) }]
+      : [];
   });
 }
 
-function byPassword({ options = {}, ...rule }: HbaRule): HbaRule {
-  const kept = Object.entries(options).filter(([name]) => name === "clientcert" || name === "clientname");
+function withPasswordMethod({ options = {}, ...rule }: HbaRule): HbaRule {
+  const certificateOptions = Object.entries(options).filter(
+    ([name]) => name === "clientcert" || name === "clientname",
+  );
   return {
     ...rule,
     method: "scram-sha-256",
-    ...(kept.length === 0 ? {} : { options: Object.fromEntries(kept) }),
+    ...(certificateOptions.length === 0 ? {} : { options: Object.fromEntries(certificateOptions) }),
   };
 }
 
-function quoted(name: string): string {
+function quoteRoleName(name: string): string {
   return /^[a-z_][a-z0-9_]*$/.test(name) && name !== "all" ? name : `"${name.replaceAll('"', '""')}"`;
 }
 
@@ -255,10 +285,10 @@ function quoted(name: string): string {
  */
 export function entriesInForce(
   { identMaps = [], untrusted }: AccessSpec,
-  powerful: PowerfulRoles,
+  privilegedRoles: PowerfulRoles,
 ): readonly IdentMap[] {
   return identMaps.filter((entry, index) => {
-    if (untrusted?.identMaps.includes(index) !== true || isPattern(entry)) return true;
-    return powerful !== null && !Object.hasOwn(powerful, tokenOf(entry.databaseUser).text);
+    if (untrusted?.identMaps.includes(index) !== true || mayMapToSeveralRoles(entry)) return true;
+    return privilegedRoles !== null && !Object.hasOwn(privilegedRoles, tokenOf(entry.databaseUser).text);
   });
 }

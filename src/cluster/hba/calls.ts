@@ -1,6 +1,6 @@
 import { hostCall, trusted } from "../host-call.ts";
 import type { AccessLines } from "../managed-settings.ts";
-import type { AccessTrial } from "./access-trial.ts";
+import type { AccessTestResult } from "./access-trial.ts";
 
 /** Lets a member's PostgreSQL validate `pg_hba.conf` and `pg_ident.conf` lines, without applying them. */
 export const TRY_ACCESS = hostCall({
@@ -9,6 +9,6 @@ export const TRY_ACCESS = hostCall({
   // host without data for an `initdb`.
   deadlineMs: 25_000,
   request: trusted<{ readonly lines: AccessLines }>,
-  answer: trusted<AccessTrial>,
+  answer: trusted<AccessTestResult>,
   answerField: "trial",
 });

@@ -2,44 +2,49 @@
  * Splits the text of `pg_hba.conf` or `pg_ident.conf` into lines, and turns comment lines into the comment of
  * a rule.
  */
-import { hiddenCharacter, plainText } from "../../base/plain-text.ts";
-import { COMMENT_MAX } from "./hba-rule.ts";
+import { describeHiddenCharacter, plainText } from "../../base/plain-text.ts";
+import { COMMENT_LENGTH_MAX } from "./hba-rule.ts";
 
 /**
  * Splits a text into numbered lines. As in PostgreSQL, a line that ends with a backslash continues on the
  * next line.
  */
 export function joinLines(text: string): readonly { readonly line: number; readonly text: string }[] {
-  const joined: { line: number; text: string }[] = [];
-  let goesOn = false;
+  const joinedLines: { line: number; text: string }[] = [];
+  let isContinuation = false;
   for (const [index, raw] of plainText(text).split("\n").entries()) {
     const line = raw.replace(/\r+$/, "");
-    const isOpen = line.endsWith("\\");
-    const kept = isOpen ? line.slice(0, -1) : line;
-    const last = joined.at(-1);
-    if (goesOn && last !== undefined) last.text += kept;
-    else joined.push({ line: index + 1, text: kept });
-    goesOn = isOpen;
+    const endsWithBackslash = line.endsWith("\\");
+    const content = endsWithBackslash ? line.slice(0, -1) : line;
+    const last = joinedLines.at(-1);
+    if (isContinuation && last !== undefined) last.text += content;
+    else joinedLines.push({ line: index + 1, text: content });
+    isContinuation = endsWithBackslash;
   }
-  return joined;
+  return joinedLines;
 }
 
 /**
  * Joins the comment lines of a rule into its comment. PostgreSQL ignores comments, so a comment must never
  * make a rule invalid. If the comment is too long, like the header of the file that `initdb` writes, only the
  * end of the paragraph next to the rule is retained.
- * @param apart the number of comment lines above the last empty line.
+ * @param paragraphStart the number of comment lines above the last empty line.
  */
-export function commentOf(comments: readonly string[], apart: number): string {
+export function commentOf(comments: readonly string[], paragraphStart: number): string {
   const lines = comments.map((line) => withoutControls(line));
-  const all = lines.join("\n");
-  if (all.length <= COMMENT_MAX) return all;
-  let [from, length] = [lines.length, -1];
-  while (from > apart && length + 1 + (lines[from - 1] ?? "").length <= COMMENT_MAX) {
-    from -= 1;
-    length += 1 + (lines[from] ?? "").length;
+  const fullComment = lines.join("\n");
+  if (fullComment.length <= COMMENT_LENGTH_MAX) return fullComment;
+  let [firstLineIndex, length] = [lines.length, -1];
+  while (
+    firstLineIndex > paragraphStart &&
+    length + 1 + (lines[firstLineIndex - 1] ?? "").length <= COMMENT_LENGTH_MAX
+  ) {
+    firstLineIndex -= 1;
+    length += 1 + (lines[firstLineIndex] ?? "").length;
   }
-  return from < lines.length ? lines.slice(from).join("\n") : (lines.at(-1) ?? "").slice(0, COMMENT_MAX);
+  return firstLineIndex < lines.length
+    ? lines.slice(firstLineIndex).join("\n")
+    : (lines.at(-1) ?? "").slice(0, COMMENT_LENGTH_MAX);
 }
 
 function withoutControls(text: string): string {
@@ -51,7 +56,7 @@ function withoutControls(text: string): string {
  * Returns a suffix for an error message if the line has a character that only looks like a space, and
  * otherwise an empty string. PostgreSQL treats such a character as part of a word.
  */
-export function hiddenIn(text: string): string {
-  const hidden = hiddenCharacter(text);
+export function hiddenCharacterHint(text: string): string {
+  const hidden = describeHiddenCharacter(text);
   return hidden === null ? "" : `; the line contains ${hidden}: type a space instead`;
 }

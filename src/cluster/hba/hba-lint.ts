@@ -1,7 +1,7 @@
 /**
  * Finds valid `pg_hba.conf` rules that are probably mistakes: rules that never match, and insecure methods.
  */
-import { nothingLeft } from "../../base/assert.ts";
+import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { containsNetwork, formatIpNetwork, isMappedIpv4, parseIpNetwork } from "../../base/ip-network.ts";
 import { OWN_RULES } from "./hba-own.ts";
 import { HBA_ROLES, type HbaRule, type HbaType } from "./hba-rule.ts";
@@ -21,7 +21,7 @@ export interface HbaWarning {
 }
 
 /** Caches the warnings for each list of rules, because the same list is shown many times. */
-const known = new WeakMap<
+const warningsCache = new WeakMap<
   readonly HbaRule[],
   { readonly oldestMajor: number | null; readonly warnings: readonly HbaWarning[] }
 >();
@@ -31,19 +31,19 @@ const known = new WeakMap<
  * @param oldestMajor the oldest PostgreSQL major version that the rules are for, or null if it is unknown.
  */
 export function lintRules(rules: readonly HbaRule[], oldestMajor: number | null): readonly HbaWarning[] {
-  const before = known.get(rules);
-  if (before?.oldestMajor === oldestMajor) return before.warnings;
+  const cached = warningsCache.get(rules);
+  if (cached?.oldestMajor === oldestMajor) return cached.warnings;
   const warnings = lint(rules, oldestMajor);
-  known.set(rules, { oldestMajor, warnings });
+  warningsCache.set(rules, { oldestMajor, warnings });
   return warnings;
 }
 
 function lint(rules: readonly HbaRule[], oldestMajor: number | null): readonly HbaWarning[] {
   const byUser = indexByUser(rules);
   return rules.flatMap((rule, index) => {
-    const never = whyNeverMet(rules, index, byUser);
+    const neverMatchesWarning = whyNeverMatches(rules, index, byUser);
     return [
-      ...(never === null ? [] : [{ rule: index + 1, ...never }]),
+      ...(neverMatchesWarning === null ? [] : [{ rule: index + 1, ...neverMatchesWarning }]),
       ...adviceFor(rule, oldestMajor).map((advice) => ({ rule: index + 1, ...advice })),
     ];
   });
@@ -78,39 +78,43 @@ function firstCovering(
   const rule = rules[index];
   const [user] = rule?.users ?? [];
   if (rule === undefined || user === undefined) return null;
-  const firsts = widerUsers(user).flatMap((each) => {
-    const found = (byUser.get(each) ?? []).find((at) => {
-      const earlier = rules[at];
-      return at >= index || (earlier !== undefined && covers(earlier, rule));
+  const firstIndices = coveringUserEntries(user).flatMap((each) => {
+    const found = (byUser.get(each) ?? []).find((candidateIndex) => {
+      const earlier = rules[candidateIndex];
+      return candidateIndex >= index || (earlier !== undefined && covers(earlier, rule));
     });
     return found === undefined || found >= index ? [] : [found];
   });
-  return firsts.length === 0 ? null : Math.min(...firsts);
+  return firstIndices.length === 0 ? null : Math.min(...firstIndices);
 }
 
-function whyNeverMet(
+function whyNeverMatches(
   rules: readonly HbaRule[],
   index: number,
   byUser: ReadonlyMap<string, readonly number[]>,
 ): Advice | null {
   const rule = rules[index];
   if (rule === undefined) return null;
-  const strange = whyNoClientHas(rule);
-  if (strange !== null) return { code: "unmet-address", message: `it never matches: ${strange}` };
-  const own = OWN_RULES.findIndex((each) => covers(each, rule));
-  if (own !== -1) {
-    const message = `it never matches: guacamole's own rule ${own + 1} comes first, and matches the same connections`;
+  const addressProblem = whyAddressNeverMatches(rule);
+  if (addressProblem !== null)
+    return { code: "unmet-address", message: `it never matches: ${addressProblem}` };
+  const ownRuleIndex = OWN_RULES.findIndex((each) => covers(each, rule));
+  if (ownRuleIndex !== -1) {
+    const message = `it never matches: guacamole's own rule ${ownRuleIndex + 1} comes first, and matches the same connections`;
     return { code: "shadowed", message };
   }
-  const earlier = firstCovering(rules, index, byUser);
-  const before = earlier === null ? undefined : rules[earlier];
-  if (earlier === null || before === undefined) return null;
-  const isSame = covers(rule, before);
-  return isSame
-    ? { code: "duplicate", message: `it never matches: rule ${earlier + 1} is for the same connections` }
+  const coveringIndex = firstCovering(rules, index, byUser);
+  const coveringRule = coveringIndex === null ? undefined : rules[coveringIndex];
+  if (coveringIndex === null || coveringRule === undefined) return null;
+  const isDuplicate = covers(rule, coveringRule);
+  return isDuplicate
+    ? {
+        code: "duplicate",
+        message: `it never matches: rule ${coveringIndex + 1} is for the same connections`,
+      }
     : {
         code: "shadowed",
-        message: `it never matches: rule ${earlier + 1} comes first, and matches the same connections`,
+        message: `it never matches: rule ${coveringIndex + 1} comes first, and matches the same connections`,
       };
 }
 
@@ -118,12 +122,15 @@ function whyNeverMet(
  * Returns why the rule's address can never match, although PostgreSQL accepts it. Returns null if a client
  * may have the address.
  */
-function whyNoClientHas(rule: HbaRule): string | null {
+function whyAddressNeverMatches(rule: HbaRule): string | null {
   const { address = "" } = rule;
   const network = networkOf(rule);
   if (network.ok && isMappedIpv4(network.value)) {
-    const plain = { bytes: network.value.bytes.slice(12), prefixLength: network.value.prefixLength - 96 };
-    return `PostgreSQL sees these clients by their IPv4 addresses: write ${formatIpNetwork(plain)}`;
+    const ipv4Network = {
+      bytes: network.value.bytes.slice(12),
+      prefixLength: network.value.prefixLength - 96,
+    };
+    return `PostgreSQL sees these clients by their IPv4 addresses: write ${formatIpNetwork(ipv4Network)}`;
   }
   return address.endsWith(".")
     ? `PostgreSQL compares names without a final dot: write ${address.slice(0, -1)}`
@@ -131,8 +138,8 @@ function whyNoClientHas(rule: HbaRule): string | null {
 }
 
 function adviceFor(rule: HbaRule, oldestMajor: number | null): readonly Advice[] {
-  const names = [...rule.databases, ...rule.users].filter((name) => tokenOf(name).text.startsWith("/"));
-  const mayBeClear = rule.type !== "hostssl" && rule.type !== "hostgssenc" && rule.type !== "local";
+  const regexNames = [...rule.databases, ...rule.users].filter((name) => tokenOf(name).text.startsWith("/"));
+  const mayBeUnencrypted = rule.type !== "hostssl" && rule.type !== "hostgssenc" && rule.type !== "local";
   return [
     ...(rule.method === "trust" && rule.type !== "local"
       ? [
@@ -143,7 +150,7 @@ function adviceFor(rule: HbaRule, oldestMajor: number | null): readonly Advice[]
           },
         ]
       : []),
-    ...(rule.method === "password" && mayBeClear
+    ...(rule.method === "password" && mayBeUnencrypted
       ? [
           {
             code: "password-in-clear" as const,
@@ -151,11 +158,11 @@ function adviceFor(rule: HbaRule, oldestMajor: number | null): readonly Advice[]
           },
         ]
       : []),
-    ...(names.length > 0 && oldestMajor !== null && oldestMajor < 16
+    ...(regexNames.length > 0 && oldestMajor !== null && oldestMajor < 16
       ? [
           {
             code: "regular-expression" as const,
-            message: `PostgreSQL ${oldestMajor} reads ${names.join(", ")} as a name: regular expressions need PostgreSQL 16 here`,
+            message: `PostgreSQL ${oldestMajor} reads ${regexNames.join(", ")} as a name: regular expressions need PostgreSQL 16 here`,
           },
         ]
       : []),
@@ -170,15 +177,15 @@ function adviceFor(rule: HbaRule, oldestMajor: number | null): readonly Advice[]
 export function defaultPosition(rules: readonly HbaRule[], added: HbaRule): number {
   // A `hostssl` rule counts as shadowing a `host` rule, because it matches most of that rule's clients.
   const overTls: HbaRule = added.type === "host" ? { ...added, type: "hostssl" } : added;
-  const covering = rules.findIndex((rule) => covers(rule, overTls));
-  return covering === -1 || rules[covering]?.method === "reject" ? rules.length : covering;
+  const coveringIndex = rules.findIndex((rule) => covers(rule, overTls));
+  return coveringIndex === -1 || rules[coveringIndex]?.method === "reject" ? rules.length : coveringIndex;
 }
 
 /** Checks whether `outer` matches every connection that `inner` matches. When in doubt, it returns false. */
 export function covers(outer: HbaRule, inner: HbaRule): boolean {
   const { type, databases, users, address: _, roles, members, ...others } = inner;
   const { name: __, comment: ___, method: ____, options: _____, ...rest } = others;
-  nothingLeft(rest);
+  assertAllFieldsHandled(rest);
   return (
     coversType(outer.type, type) &&
     databases.every((name) => outer.databases.some((each) => coversDatabase(each, name))) &&
@@ -190,7 +197,7 @@ export function covers(outer: HbaRule, inner: HbaRule): boolean {
 }
 
 /** For each connection type, the other types that match all of its connections. */
-const WIDER: Readonly<Record<HbaType, readonly HbaType[]>> = {
+const COVERING_TYPES: Readonly<Record<HbaType, readonly HbaType[]>> = {
   local: [],
   host: [],
   hostssl: ["host", "hostnogssenc"],
@@ -200,7 +207,7 @@ const WIDER: Readonly<Record<HbaType, readonly HbaType[]>> = {
 };
 
 function coversType(outer: HbaType, inner: HbaType): boolean {
-  return outer === inner || WIDER[inner].includes(outer);
+  return outer === inner || COVERING_TYPES[inner].includes(outer);
 }
 
 function coversAddress(outerRule: HbaRule, innerRule: HbaRule): boolean {
@@ -213,17 +220,17 @@ function coversAddress(outerRule: HbaRule, innerRule: HbaRule): boolean {
   return outer.startsWith(".") && !innerNetwork.ok && inner.endsWith(outer);
 }
 
-const networks = new WeakMap<HbaRule, ReturnType<typeof parseIpNetwork>>();
+const networkCache = new WeakMap<HbaRule, ReturnType<typeof parseIpNetwork>>();
 
 /**
  * Returns the parsed network of a rule's address. The result is cached, because a rule may be compared with
  * thousands of others.
  */
 function networkOf(rule: HbaRule): ReturnType<typeof parseIpNetwork> {
-  const known = networks.get(rule);
-  if (known !== undefined) return known;
+  const cached = networkCache.get(rule);
+  if (cached !== undefined) return cached;
   const network = parseIpNetwork(rule.address ?? "");
-  networks.set(rule, network);
+  networkCache.set(rule, network);
   return network;
 }
 
@@ -232,11 +239,11 @@ function coversDatabase(outer: string, inner: string): boolean {
 }
 
 function coversUser(outer: string, inner: string): boolean {
-  return widerUsers(inner).includes(outer);
+  return coveringUserEntries(inner).includes(outer);
 }
 
 /** Returns the `users` entries that match whenever `name` does. */
-function widerUsers(name: string): readonly string[] {
+function coveringUserEntries(name: string): readonly string[] {
   return [name, "all", `+${name}`];
 }
 

@@ -9,7 +9,7 @@ import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import type { HbaRule } from "./hba-rule.ts";
 import { tokenOf } from "./hba-text.ts";
 
-export interface Attempt {
+export interface ConnectionAttempt {
   readonly user: string;
   readonly database: string;
   /** True for a physical replication connection, which names no database. */
@@ -18,7 +18,7 @@ export interface Attempt {
   readonly network: { readonly address: string; readonly encryption: "none" | "ssl" | "gss" } | null;
 }
 
-export interface Facts {
+export interface ServerFacts {
   /**
    * The server's major version, or null if it is unknown. Before PostgreSQL 16, `/…` is an ordinary name and
    * not a regular expression.
@@ -42,31 +42,31 @@ export interface Match {
  * Whether a rule or one of its fields matches. A string means that this is uncertain, and names the missing
  * fact.
  */
-type Fit = boolean | string;
+type MatchVerdict = boolean | string;
 
 const FIRST_MAJOR_WITH_REGULAR_EXPRESSIONS = 16;
 
 /** Finds the rule that PostgreSQL would use for a connection. */
-export function matchRule(rules: readonly HbaRule[], attempt: Attempt, facts: Facts): Match {
-  const open: { readonly index: number; readonly unknown: string }[] = [];
+export function matchRule(rules: readonly HbaRule[], attempt: ConnectionAttempt, facts: ServerFacts): Match {
+  const possibleMatches: { readonly index: number; readonly unknown: string }[] = [];
   for (const [index, rule] of rules.entries()) {
-    const fit = fitsRule(rule, attempt, facts);
-    if (fit === true) return { index, open };
-    if (typeof fit === "string") open.push({ index, unknown: fit });
+    const verdict = matchesRule(rule, attempt, facts);
+    if (verdict === true) return { index, open: possibleMatches };
+    if (typeof verdict === "string") possibleMatches.push({ index, unknown: verdict });
   }
-  return { index: null, open };
+  return { index: null, open: possibleMatches };
 }
 
-function fitsRule(rule: HbaRule, attempt: Attempt, facts: Facts): Fit {
+function matchesRule(rule: HbaRule, attempt: ConnectionAttempt, facts: ServerFacts): MatchVerdict {
   return allOf([
-    fitsType(rule, attempt),
-    attempt.network === null ? true : fitsAddress(rule.address ?? "", attempt.network.address),
-    anyOf(rule.databases.map((name) => fitsDatabase(name, attempt, facts))),
-    anyOf(rule.users.map((name) => fitsUser(name, attempt, facts))),
+    matchesType(rule, attempt),
+    attempt.network === null ? true : matchesAddress(rule.address ?? "", attempt.network.address),
+    anyOf(rule.databases.map((name) => matchesDatabase(name, attempt, facts))),
+    anyOf(rule.users.map((name) => matchesUser(name, attempt, facts))),
   ]);
 }
 
-function fitsType({ type }: HbaRule, { network }: Attempt): boolean {
+function matchesType({ type }: HbaRule, { network }: ConnectionAttempt): boolean {
   if (type === "local" || network === null) return type === "local" && network === null;
   const isSsl = network.encryption === "ssl";
   const isGss = network.encryption === "gss";
@@ -80,20 +80,20 @@ function fitsType({ type }: HbaRule, { network }: Attempt): boolean {
   return !excluded[type];
 }
 
-function fitsAddress(wanted: string, given: string): Fit {
-  if (wanted === "all") return true;
-  const client = parseIpNetwork(given);
+function matchesAddress(ruleAddress: string, clientAddress: string): MatchVerdict {
+  if (ruleAddress === "all") return true;
+  const client = parseIpNetwork(clientAddress);
   if (!client.ok) return "the client's address";
-  const isLoopback = given === "::1" || given.startsWith("127.");
-  if (wanted === "samehost")
-    return given === "127.0.0.1" || given === "::1" ? true : "the server's own addresses";
-  if (wanted === "samenet") return isLoopback ? true : "the networks of the server's own addresses";
-  const network = parseIpNetwork(wanted);
+  const isLoopback = clientAddress === "::1" || clientAddress.startsWith("127.");
+  if (ruleAddress === "samehost")
+    return clientAddress === "127.0.0.1" || clientAddress === "::1" ? true : "the server's own addresses";
+  if (ruleAddress === "samenet") return isLoopback ? true : "the networks of the server's own addresses";
+  const network = parseIpNetwork(ruleAddress);
   if (network.ok) return containsNetwork(network.value, client.value);
-  return `whether the name '${wanted}' belongs to ${given}, in both directions`;
+  return `whether the name '${ruleAddress}' belongs to ${clientAddress}, in both directions`;
 }
 
-function fitsDatabase(name: string, attempt: Attempt, facts: Facts): Fit {
+function matchesDatabase(name: string, attempt: ConnectionAttempt, facts: ServerFacts): MatchVerdict {
   const { text, isQuoted } = tokenOf(name);
   if (attempt.isReplication) return text === "replication" && !isQuoted;
   if (!isQuoted) {
@@ -102,49 +102,50 @@ function fitsDatabase(name: string, attempt: Attempt, facts: Facts): Fit {
     if (text === "samerole") return isMember(attempt.database, attempt, facts);
     if (text === "replication") return false;
   }
-  return fitsName(text, attempt.database, facts);
+  return matchesName(text, attempt.database, facts);
 }
 
-function fitsUser(name: string, attempt: Attempt, facts: Facts): Fit {
+function matchesUser(name: string, attempt: ConnectionAttempt, facts: ServerFacts): MatchVerdict {
   const { text, isQuoted } = tokenOf(name);
   if (text.startsWith("+") && !isQuoted) return isMember(text.slice(1), attempt, facts);
   if (text === "all" && !isQuoted) return true;
-  return fitsName(text, attempt.user, facts);
+  return matchesName(text, attempt.user, facts);
 }
 
 /**
  * Checks whether a rule's `users` may match this user, as far as that is known without the server.
  * @param memberOf the roles of which the user is a member, or null if they are unknown.
  */
-export function mayBeUser(rule: HbaRule, user: string, memberOf: readonly string[] | null): boolean {
+export function mayMatchUser(rule: HbaRule, user: string, memberOf: readonly string[] | null): boolean {
   const attempt = { user, database: "", isReplication: false, network: null };
-  return anyOf(rule.users.map((name) => fitsUser(name, attempt, { major: null, memberOf }))) !== false;
+  return anyOf(rule.users.map((name) => matchesUser(name, attempt, { major: null, memberOf }))) !== false;
 }
 
 /**
  * Checks whether the user is a member of `role`. As in PostgreSQL's matching, every role is a member of
  * itself, and being a superuser implies no membership.
  */
-function isMember(role: string, { user }: Attempt, { memberOf }: Facts): Fit {
+function isMember(role: string, { user }: ConnectionAttempt, { memberOf }: ServerFacts): MatchVerdict {
   if (role === user || memberOf?.includes(role) === true) return true;
   return memberOf === null ? `whether ${user} is a member of the role ${role}` : false;
 }
 
-function fitsName(wanted: string, given: string, { major }: Facts): Fit {
-  if (!wanted.startsWith("/") || (major !== null && major < FIRST_MAJOR_WITH_REGULAR_EXPRESSIONS))
-    return wanted === given;
-  const isFit = matches(wanted.slice(1), given);
-  if (isFit === null) return `whether '${given}' matches ${wanted}, which only PostgreSQL can decide`;
-  return major === null && isFit !== (wanted === given) ? "the version of PostgreSQL" : isFit;
+function matchesName(ruleName: string, actualName: string, { major }: ServerFacts): MatchVerdict {
+  if (!ruleName.startsWith("/") || (major !== null && major < FIRST_MAJOR_WITH_REGULAR_EXPRESSIONS))
+    return ruleName === actualName;
+  const isMatch = matchesRegularExpression(ruleName.slice(1), actualName);
+  if (isMatch === null)
+    return `whether '${actualName}' matches ${ruleName}, which only PostgreSQL can decide`;
+  return major === null && isMatch !== (ruleName === actualName) ? "the version of PostgreSQL" : isMatch;
 }
 
 /**
  * Tests a regular expression against a text. Returns null if the expression uses syntax that JavaScript and
  * PostgreSQL do not have in common.
  */
-function matches(expression: string, text: string): boolean | null {
-  const isCommon = !/\\[^.d\-_+*?^$()[\]{}|/\\]|\(\?|\[\[|\*\*|\*:/.test(expression);
-  if (!isCommon) return null;
+function matchesRegularExpression(expression: string, text: string): boolean | null {
+  const hasCommonSyntax = !/\\[^.d\-_+*?^$()[\]{}|/\\]|\(\?|\[\[|\*\*|\*:/.test(expression);
+  if (!hasCommonSyntax) return null;
   try {
     return new RegExp(expression, "u").test(text);
   } catch {
@@ -153,12 +154,12 @@ function matches(expression: string, text: string): boolean | null {
   }
 }
 
-function allOf(fits: readonly Fit[]): Fit {
-  if (fits.includes(false)) return false;
-  return fits.find((fit) => typeof fit === "string") ?? true;
+function allOf(verdicts: readonly MatchVerdict[]): MatchVerdict {
+  if (verdicts.includes(false)) return false;
+  return verdicts.find((verdict) => typeof verdict === "string") ?? true;
 }
 
-function anyOf(fits: readonly Fit[]): Fit {
-  if (fits.includes(true)) return true;
-  return fits.find((fit) => typeof fit === "string") ?? false;
+function anyOf(verdicts: readonly MatchVerdict[]): MatchVerdict {
+  if (verdicts.includes(true)) return true;
+  return verdicts.find((verdict) => typeof verdict === "string") ?? false;
 }

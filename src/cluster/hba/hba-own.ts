@@ -24,11 +24,11 @@ function rule(
   user: string,
   method: string,
   options?: HbaRule["options"],
-  from = "all",
+  clientAddress = "all",
 ): HbaRule {
-  const address = type === "local" ? {} : { address: from };
-  const optional = options === undefined ? {} : { options };
-  return { type, databases: [databases].flat(), users: [user], ...address, method, ...optional };
+  const address = type === "local" ? {} : { address: clientAddress };
+  const optionsField = options === undefined ? {} : { options };
+  return { type, databases: [databases].flat(), users: [user], ...address, method, ...optionsField };
 }
 
 /**
@@ -91,7 +91,7 @@ const LINK_RULES: readonly HbaRule[] = [
  * Adds the link role to a `reject` rule, for a cluster without a link. The role can exist after an unlink: it
  * remains on a delayed or lagging standby, and a restore brings it back.
  */
-function rejectingLink(each: HbaRule): HbaRule {
+function withLinkRoleRejected(each: HbaRule): HbaRule {
   return each.method === "reject" ? { ...each, users: [...each.users, LINK_ROLE] } : each;
 }
 
@@ -104,9 +104,9 @@ export function ownRules(
   admitsPoolers: boolean,
   admitsLink: boolean,
 ): readonly HbaRule[] {
-  const ofMembers = asksPassword ? PASSWORD_RULES : OWN_RULES;
+  const memberRules = asksPassword ? PASSWORD_RULES : OWN_RULES;
   return [
-    ...(admitsLink ? ofMembers : ofMembers.map(rejectingLink)),
+    ...(admitsLink ? memberRules : memberRules.map(withLinkRoleRejected)),
     ...(admitsPoolers ? POOLER_RULES : []),
     ...(admitsLink ? LINK_RULES : []),
   ];
@@ -132,44 +132,44 @@ const TLS_RULES: readonly HbaRule[] = [
 const DEFAULT_ACCESS: AccessSpec = { revision: 0, hba: DEFAULT_RULES };
 const TLS_ACCESS: AccessSpec = { revision: 0, hba: TLS_RULES };
 
-type RulesOf = Pick<ClusterState, "spec" | "requiresTls">;
+type AccessState = Pick<ClusterState, "spec" | "requiresTls">;
 
 /**
  * Returns the rules that members pass to their supervisors. If the result is undefined, they pass none, and
  * `DEFAULT_RULES` apply.
  */
-export function givenAccess({ spec, requiresTls }: RulesOf): AccessSpec | undefined {
+export function accessForMembers({ spec, requiresTls }: AccessState): AccessSpec | undefined {
   return spec.access ?? (requiresTls === true ? TLS_ACCESS : undefined);
 }
 
 /** Returns the cluster's effective rules: the configured ones, or else its default rules. */
-export function accessInForce(state: RulesOf): AccessSpec {
-  return givenAccess(state) ?? DEFAULT_ACCESS;
+export function accessInForce(state: AccessState): AccessSpec {
+  return accessForMembers(state) ?? DEFAULT_ACCESS;
 }
 
 /** Returns the rules for applications that apply on a member with this name and role, in order. */
 export function rulesFor(
   access: AccessSpec,
   member: { readonly role: HbaRole; readonly name: string },
-  powerful: PowerfulRoles,
+  privilegedRoles: PowerfulRoles,
 ): readonly RuleInForce[] {
-  return rulesInForce(access, powerful).filter(
+  return rulesInForce(access, privilegedRoles).filter(
     ({ rule }) =>
       (rule.roles === undefined || rule.roles.includes(member.role)) && isForMember(rule, member.name),
   );
 }
 
-interface KnownLines {
+interface CachedLines {
   readonly role: HbaRole;
   readonly name: string;
-  readonly powerful: PowerfulRoles;
+  readonly privilegedRoles: PowerfulRoles;
   readonly lines: AccessLines;
 }
 
 /**
  * Caches the rendered lines, because a member needs them at each of its checks and there can be thousands.
  */
-const known = new WeakMap<AccessSpec, KnownLines>();
+const linesCache = new WeakMap<AccessSpec, CachedLines>();
 
 /**
  * Returns the rules of `rulesFor` and the map entries as lines, or null if `access` is undefined. For
@@ -178,18 +178,19 @@ const known = new WeakMap<AccessSpec, KnownLines>();
 export function accessLinesFor(
   access: AccessSpec | undefined,
   member: { readonly role: HbaRole; readonly name: string },
-  powerful: PowerfulRoles,
+  privilegedRoles: PowerfulRoles,
 ): AccessLines | null {
   if (access === undefined) return null;
-  const before = known.get(access);
-  const isSame = before?.role === member.role && before.name === member.name && before.powerful === powerful;
-  if (isSame) return before.lines;
+  const cached = linesCache.get(access);
+  const isCacheValid =
+    cached?.role === member.role && cached.name === member.name && cached.privilegedRoles === privilegedRoles;
+  if (isCacheValid) return cached.lines;
   const { role, name } = member;
   const lines = {
     revision: access.revision,
-    hba: rulesFor(access, member, powerful).flatMap((each) => renderRule(each.rule)),
-    identMaps: entriesInForce(access, powerful).map(renderIdentLine),
+    hba: rulesFor(access, member, privilegedRoles).flatMap((each) => renderRule(each.rule)),
+    identMaps: entriesInForce(access, privilegedRoles).map(renderIdentLine),
   };
-  known.set(access, { role, name, powerful, lines });
+  linesCache.set(access, { role, name, privilegedRoles, lines });
   return lines;
 }

@@ -4,9 +4,9 @@
  * Names are written as in PostgreSQL's files: a keyword in double quotes (`"all"`) is an ordinary name, `/…`
  * is a regular expression, and `+…` means the members of a role.
  */
-import { nothingLeft } from "../../base/assert.ts";
+import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { formatIpNetwork, parseIpAddress, parseIpNetwork } from "../../base/ip-network.ts";
-import { hasControls } from "../../base/plain-text.ts";
+import { hasControlCharacters } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { formatToken, readToken, type Token } from "./hba-token.ts";
 
@@ -87,16 +87,16 @@ export interface AccessSpec {
 export const RULES_MAX = 2_000;
 export const IDENT_MAPS_MAX = 500;
 export const NAMES_MAX = 200;
-export const COMMENT_MAX = 2_000;
+export const COMMENT_LENGTH_MAX = 2_000;
 const OPTIONS_MAX = 40;
 /**
  * Matches the name of a rule or map entry. A name starts with a letter, so it cannot be mistaken for a
  * number.
  */
 export const ITEM_NAME = /^[a-z][a-z0-9_.-]{0,39}$/;
-const NAME_MAX = 500;
+const NAME_LENGTH_MAX = 500;
 /** The prefix that is reserved for the names of guacamole's own maps. */
-const OWN_PREFIX = "guacamole";
+const RESERVED_MAP_PREFIX = "guacamole";
 
 const DATABASE_KEYWORDS: ReadonlySet<string> = new Set(["all", "sameuser", "samerole", "replication"]);
 const USER_KEYWORDS: ReadonlySet<string> = new Set(["all"]);
@@ -106,7 +106,7 @@ const ADDRESS_KEYWORDS: ReadonlySet<string> = new Set(["all", "samehost", "samen
 /**
  * The authentication methods, each with its options. A `hostssl` rule may also have `CERTIFICATE_OPTIONS`.
  */
-const METHODS: Readonly<Record<string, readonly string[]>> = {
+const OPTIONS_BY_METHOD: Readonly<Record<string, readonly string[]>> = {
   trust: [],
   reject: [],
   "scram-sha-256": [],
@@ -139,7 +139,7 @@ const CERTIFICATE_OPTIONS = ["clientcert", "clientname"] as const;
  * A comment that starts with this prefix gives the next rule its name, and the roles and members that it
  * applies to.
  */
-export const SCOPE_WORD = "guacamole:";
+export const SCOPE_COMMENT_PREFIX = "guacamole:";
 
 /** Options whose values are secrets. */
 export const SECRET_OPTIONS: ReadonlySet<string> = new Set(["ldapbindpasswd", "radiussecrets"]);
@@ -149,32 +149,39 @@ export const SECRET_OPTIONS: ReadonlySet<string> = new Set(["ldapbindpasswd", "r
  * sentence for the user.
  */
 export function checkRule(rule: HbaRule): Result<HbaRule, string> {
-  const { name, type, databases: inDatabases, users: asUsers, address: from, ...others } = rule;
-  const { method: named, options: given = {}, comment: text, roles, members, ...rest } = others;
-  nothingLeft(rest);
-  const comment = text?.replaceAll("\t", " ");
-  const misnamed = whyNoItemName(name);
-  if (misnamed !== null) return err(misnamed);
+  const { name, type, databases: rawDatabases, users: rawUsers, address: rawAddress, ...others } = rule;
+  const {
+    method: rawMethod,
+    options: rawOptions = {},
+    comment: rawComment,
+    roles,
+    members,
+    ...rest
+  } = others;
+  assertAllFieldsHandled(rest);
+  const comment = rawComment?.replaceAll("\t", " ");
+  const nameError = whyItemNameInvalid(name);
+  if (nameError !== null) return err(nameError);
   // In a `local` rule, `ident` is the old name of `peer`.
-  const method = type === "local" && named.toLowerCase() === "ident" ? "peer" : named.toLowerCase();
-  const databases = checkNames("databases", inDatabases, DATABASE_KEYWORDS);
+  const method = type === "local" && rawMethod.toLowerCase() === "ident" ? "peer" : rawMethod.toLowerCase();
+  const databases = checkNames("databases", rawDatabases, DATABASE_KEYWORDS);
   if (!databases.ok) return databases;
-  const users = checkNames("users", asUsers, USER_KEYWORDS);
+  const users = checkNames("users", rawUsers, USER_KEYWORDS);
   if (!users.ok) return users;
-  const address = checkAddress(type, from);
+  const address = checkAddress(type, rawAddress);
   if (!address.ok) return address;
-  const known = checkMethod(type, method);
-  if (known !== null) return err(known);
-  const options = checkOptions(type, method, given);
+  const methodError = whyMethodInvalid(type, method);
+  if (methodError !== null) return err(methodError);
+  const options = checkOptions(type, method, rawOptions);
   if (!options.ok) return options;
-  if (comment !== undefined && !isComment(comment))
+  if (comment !== undefined && !isValidComment(comment))
     return err(
-      `a comment must have at most ${COMMENT_MAX} characters and no control characters, and no line of it may begin with '${SCOPE_WORD}'`,
+      `a comment must have at most ${COMMENT_LENGTH_MAX} characters and no control characters, and no line of it may begin with '${SCOPE_COMMENT_PREFIX}'`,
     );
   if (roles !== undefined && roles.length === 0) return err("roles is empty: the rule would never apply");
   if (members !== undefined && members.length === 0)
     return err("members is empty: the rule would never apply");
-  const isEverywhere = roles === undefined || HBA_ROLES.every((role) => roles.includes(role));
+  const appliesInBothRoles = roles === undefined || HBA_ROLES.every((role) => roles.includes(role));
   return ok({
     ...(name === undefined ? {} : { name }),
     type,
@@ -184,42 +191,43 @@ export function checkRule(rule: HbaRule): Result<HbaRule, string> {
     method,
     ...(Object.keys(options.value).length === 0 ? {} : { options: options.value }),
     ...(comment === undefined || comment.trim() === "" ? {} : { comment: trimLines(comment) }),
-    ...(isEverywhere ? {} : { roles: HBA_ROLES.filter((role) => roles.includes(role)) }),
+    ...(appliesInBothRoles ? {} : { roles: HBA_ROLES.filter((role) => roles.includes(role)) }),
     ...(members === undefined ? {} : { members: [...new Set(members)].sort() }),
   });
 }
 
 /** Validates a map entry and returns it in canonical form. The error is a sentence for the user. */
 export function checkIdentMap({
-  name: ownName,
+  name: entryName,
   map,
   systemUser,
   databaseUser,
   ...rest
 }: IdentMap): Result<IdentMap, string> {
-  nothingLeft(rest);
-  const misnamed = whyNoItemName(ownName);
-  if (misnamed !== null) return err(misnamed);
-  const checked: string[] = [];
+  assertAllFieldsHandled(rest);
+  const nameError = whyItemNameInvalid(entryName);
+  if (nameError !== null) return err(nameError);
+  const canonicalNames: string[] = [];
   for (const [name, value] of Object.entries({ map, systemUser, databaseUser })) {
     const token = readToken(value);
     if (!token.ok) return err(`${name}: ${token.error}`);
-    const wrong = whyNoName(token.value) ?? (hasControls(value) ? "it contains control characters" : null);
-    if (wrong !== null) return err(`${name}: ${wrong}`);
-    checked.push(canonicalName(token.value, name === "databaseUser" ? USER_KEYWORDS : NO_KEYWORDS));
+    const tokenError =
+      whyNameInvalid(token.value) ?? (hasControlCharacters(value) ? "it contains control characters" : null);
+    if (tokenError !== null) return err(`${name}: ${tokenError}`);
+    canonicalNames.push(canonicalName(token.value, name === "databaseUser" ? USER_KEYWORDS : NO_KEYWORDS));
   }
-  const [mapName = "", system = "", database = ""] = checked;
-  if (mapName.replace(/^"/, "").startsWith(OWN_PREFIX))
-    return err(`names that begin with '${OWN_PREFIX}' are reserved for guacamole's own maps`);
+  const [mapName = "", system = "", database = ""] = canonicalNames;
+  if (mapName.replace(/^"/, "").startsWith(RESERVED_MAP_PREFIX))
+    return err(`names that begin with '${RESERVED_MAP_PREFIX}' are reserved for guacamole's own maps`);
   return ok({
-    ...(ownName === undefined ? {} : { name: ownName }),
+    ...(entryName === undefined ? {} : { name: entryName }),
     map: mapName,
     systemUser: system,
     databaseUser: database,
   });
 }
 
-function whyNoItemName(name: string | undefined): string | null {
+function whyItemNameInvalid(name: string | undefined): string | null {
   return name === undefined || ITEM_NAME.test(name)
     ? null
     : "its name must begin with a letter and have at most 40 lower-case letters, digits, dots, dashes and underscores";
@@ -232,20 +240,20 @@ function checkNames(
 ): Result<readonly string[], string> {
   if (names.length === 0) return err(`${field} is empty`);
   if (names.length > NAMES_MAX) return err(`${field} has more than ${NAMES_MAX} names`);
-  const checked: string[] = [];
+  const canonicalNames: string[] = [];
   for (const name of names) {
     const token = readToken(name);
     if (!token.ok) return err(`${field}: ${token.error}`);
-    const wrong = whyNoName(token.value);
-    if (wrong !== null) return err(`${field}: ${wrong}`);
-    checked.push(canonicalName(token.value, keywords));
+    const tokenError = whyNameInvalid(token.value);
+    if (tokenError !== null) return err(`${field}: ${tokenError}`);
+    canonicalNames.push(canonicalName(token.value, keywords));
   }
-  return ok([...new Set(checked)]);
+  return ok([...new Set(canonicalNames)]);
 }
 
-function whyNoName({ text, isQuoted }: Token): string | null {
-  if (text === "" || hasControls(text)) return "a name is empty, or contains control characters";
-  if (text.length > NAME_MAX) return `a name is longer than ${NAME_MAX} characters`;
+function whyNameInvalid({ text, isQuoted }: Token): string | null {
+  if (text === "" || hasControlCharacters(text)) return "a name is empty, or contains control characters";
+  if (text.length > NAME_LENGTH_MAX) return `a name is longer than ${NAME_LENGTH_MAX} characters`;
   if (text.startsWith("@") && !isQuoted)
     return `'${text}' names another file, which is not replicated: write the names themselves`;
   if (text === "+" && !isQuoted) return "'+' needs the name of a role after it";
@@ -284,15 +292,17 @@ function checkAddress(type: HbaType, address: string | undefined): Result<string
  */
 function isHostName(text: string): boolean {
   const labels = text.replace(/^\.|\.$/g, "").split(".");
-  const isForm = labels.every((label) => /^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/.test(label));
+  const hasValidLabels = labels.every((label) =>
+    /^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/.test(label),
+  );
   const last = labels.at(-1) ?? "";
-  return text.length <= 253 && isForm && !/^(\d+|0x[0-9a-f]*)$/i.test(last);
+  return text.length <= 253 && hasValidLabels && !/^(\d+|0x[0-9a-f]*)$/i.test(last);
 }
 
-function checkMethod(type: HbaType, method: string): string | null {
-  if (METHODS[method] === undefined) {
-    const known = Object.keys(METHODS).join(", ");
-    return `'${method.slice(0, 40)}' is not a known authentication method (${known})`;
+function whyMethodInvalid(type: HbaType, method: string): string | null {
+  if (OPTIONS_BY_METHOD[method] === undefined) {
+    const knownMethods = Object.keys(OPTIONS_BY_METHOD).join(", ");
+    return `'${method.slice(0, 40)}' is not a known authentication method (${knownMethods})`;
   }
   if (method === "peer" && type !== "local") return "'peer' works on the Unix socket only (type local)";
   if (method === "cert" && type !== "hostssl") return "'cert' needs type hostssl";
@@ -307,28 +317,35 @@ function checkOptions(
 ): Result<Readonly<Record<string, string>>, string> {
   const names = Object.keys(options).sort();
   if (names.length > OPTIONS_MAX) return err(`options has more than ${OPTIONS_MAX} entries`);
-  const known = [...(METHODS[method] ?? []), ...(type === "hostssl" ? CERTIFICATE_OPTIONS : [])];
+  const validOptions = [
+    ...(OPTIONS_BY_METHOD[method] ?? []),
+    ...(type === "hostssl" ? CERTIFICATE_OPTIONS : []),
+  ];
   for (const name of names) {
     const value = options[name] ?? "";
-    if (!known.includes(name)) {
-      const what = known.length === 0 ? "none" : known.join(", ");
-      return err(`'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (valid: ${what})`);
-    }
-    if (value.length > COMMENT_MAX || hasControls(value))
+    if (!validOptions.includes(name)) {
+      const validOptionsText = validOptions.length === 0 ? "none" : validOptions.join(", ");
       return err(
-        `the value of ${name} must be at most ${COMMENT_MAX} characters, without control characters`,
+        `'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (valid: ${validOptionsText})`,
+      );
+    }
+    if (value.length > COMMENT_LENGTH_MAX || hasControlCharacters(value))
+      return err(
+        `the value of ${name} must be at most ${COMMENT_LENGTH_MAX} characters, without control characters`,
       );
   }
   return ok(Object.fromEntries(names.map((name) => [name, options[name] ?? ""])));
 }
 
 /**
- * Checks whether a comment is valid. No line may start with `SCOPE_WORD`, because such a line would be read
+ * Checks whether a comment is valid. No line may start with `SCOPE_COMMENT_PREFIX`, because such a line would be read
  * back as the rule's name, roles and members.
  */
-function isComment(text: string): boolean {
-  const isScope = text.split("\n").some((line) => line.trim().startsWith(SCOPE_WORD));
-  return text.length <= COMMENT_MAX && !hasControls(text.replaceAll("\n", "")) && !isScope;
+function isValidComment(text: string): boolean {
+  const hasScopeLine = text.split("\n").some((line) => line.trim().startsWith(SCOPE_COMMENT_PREFIX));
+  return (
+    text.length <= COMMENT_LENGTH_MAX && !hasControlCharacters(text.replaceAll("\n", "")) && !hasScopeLine
+  );
 }
 
 function trimLines(text: string): string {

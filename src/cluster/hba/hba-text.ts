@@ -1,8 +1,8 @@
 /** Parses and renders the text of `pg_hba.conf` and `pg_ident.conf`. */
-import { nothingLeft } from "../../base/assert.ts";
+import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { parseIpAddress, prefixOfMask } from "../../base/ip-network.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { commentOf, hiddenIn, joinLines } from "./hba-lines.ts";
+import { commentOf, hiddenCharacterHint, joinLines } from "./hba-lines.ts";
 import {
   checkIdentMap,
   checkRule,
@@ -12,7 +12,7 @@ import {
   type HbaRule,
   type IdentMap,
   RULES_MAX,
-  SCOPE_WORD,
+  SCOPE_COMMENT_PREFIX,
 } from "./hba-rule.ts";
 import { formatToken, readLine, readToken, type Token } from "./hba-token.ts";
 
@@ -32,19 +32,19 @@ type Fields = readonly (readonly Token[])[];
 export function parseHba(text: string): Result<readonly HbaRule[], readonly LineFault[]> {
   const rules: HbaRule[] = [];
   const faults: LineFault[] = [];
-  let above = nothingAbove();
-  for (const { line, text: joined } of joinLines(text)) {
-    const read = readHbaLine(joined, above);
-    if (!read.ok) faults.push({ line, message: `${read.error}${hiddenIn(joined)}` });
-    else if ("rule" in read.value) rules.push(read.value.rule);
-    above = read.ok && "above" in read.value ? read.value.above : nothingAbove();
+  let preceding = noPrecedingComments();
+  for (const { line, text: lineText } of joinLines(text)) {
+    const parsedLine = readHbaLine(lineText, preceding);
+    if (!parsedLine.ok) faults.push({ line, message: `${parsedLine.error}${hiddenCharacterHint(lineText)}` });
+    else if ("rule" in parsedLine.value) rules.push(parsedLine.value.rule);
+    preceding = parsedLine.ok && "above" in parsedLine.value ? parsedLine.value.above : noPrecedingComments();
   }
   if (rules.length > RULES_MAX) faults.push({ line: 1, message: `there are more than ${RULES_MAX} rules` });
   return faults.length > 0 ? err(faults) : ok(rules);
 }
 
 /** The comments that the parser has read since the previous rule. */
-interface Above {
+interface PrecedingComments {
   /**
    * The comment lines. The array is appended to in place, because the header of a file can have thousands of
    * lines.
@@ -55,32 +55,32 @@ interface Above {
   readonly scope: Scope;
 }
 type Scope = Pick<HbaRule, "name" | "roles" | "members">;
-const nothingAbove = (): Above => ({ comments: [], apart: 0, scope: {} });
+const noPrecedingComments = (): PrecedingComments => ({ comments: [], apart: 0, scope: {} });
 
 function readHbaLine(
   text: string,
-  above: Above,
-): Result<{ readonly rule: HbaRule } | { readonly above: Above }, string> {
-  const read = readLine(text);
-  if (!read.ok) return read;
-  const { fields, comment } = read.value;
-  const said = comment?.trim() ?? "";
-  if (fields.length === 0 && said.startsWith(SCOPE_WORD)) {
-    const scope = readScope(said.slice(SCOPE_WORD.length));
-    return scope.ok ? ok({ above: { ...above, scope: scope.value } }) : scope;
+  preceding: PrecedingComments,
+): Result<{ readonly rule: HbaRule } | { readonly above: PrecedingComments }, string> {
+  const parsedLine = readLine(text);
+  if (!parsedLine.ok) return parsedLine;
+  const { fields, comment } = parsedLine.value;
+  const commentText = comment?.trim() ?? "";
+  if (fields.length === 0 && commentText.startsWith(SCOPE_COMMENT_PREFIX)) {
+    const scope = readScope(commentText.slice(SCOPE_COMMENT_PREFIX.length));
+    return scope.ok ? ok({ above: { ...preceding, scope: scope.value } }) : scope;
   }
   if (fields.length === 0 && comment === null)
-    return ok({ above: { ...above, apart: above.comments.length } });
-  if (said !== "" || fields.length === 0) above.comments.push(said);
-  if (fields.length === 0) return ok({ above });
-  if (said.startsWith(SCOPE_WORD))
-    return err(`'# ${SCOPE_WORD}' must be on a line of its own, above its rule`);
+    return ok({ above: { ...preceding, apart: preceding.comments.length } });
+  if (commentText !== "" || fields.length === 0) preceding.comments.push(commentText);
+  if (fields.length === 0) return ok({ above: preceding });
+  if (commentText.startsWith(SCOPE_COMMENT_PREFIX))
+    return err(`'# ${SCOPE_COMMENT_PREFIX}' must be on a line of its own, above its rule`);
   const rule = readRule(fields);
   if (!rule.ok) return rule;
   const checked = checkRule({
     ...rule.value,
-    ...above.scope,
-    comment: commentOf(above.comments, above.apart),
+    ...preceding.scope,
+    comment: commentOf(preceding.comments, preceding.apart),
   });
   return checked.ok ? ok({ rule: checked.value }) : checked;
 }
@@ -96,7 +96,7 @@ function readScope(text: string): Result<Scope, string> {
     else if (value !== "" && name === "name") scope = { ...scope, name: value };
     else
       return err(
-        `'# ${SCOPE_WORD}' must be followed by name=NAME, roles=primary, roles=standby or members=NAME,NAME`,
+        `'# ${SCOPE_COMMENT_PREFIX}' must be followed by name=NAME, roles=primary, roles=standby or members=NAME,NAME`,
       );
   }
   return ok(scope);
@@ -104,20 +104,20 @@ function readScope(text: string): Result<Scope, string> {
 
 function readRule(fields: Fields): Result<HbaRule, string> {
   const [first, databases, users, ...rest] = fields;
-  const word = only(first);
-  if (word === null) return err("a rule must begin with one connection type");
-  if (/^include(_if_exists|_dir)?$/.test(word))
-    return err(`'${word}' names another file, which is not replicated: write its rules here`);
-  const type = HBA_TYPES.find((each) => each === word);
+  const firstWord = singleTokenText(first);
+  if (firstWord === null) return err("a rule must begin with one connection type");
+  if (/^include(_if_exists|_dir)?$/.test(firstWord))
+    return err(`'${firstWord}' names another file, which is not replicated: write its rules here`);
+  const type = HBA_TYPES.find((each) => each === firstWord);
   if (type === undefined)
-    return err(`'${word.slice(0, 40)}' is not a type of connection (${HBA_TYPES.join(", ")})`);
+    return err(`'${firstWord.slice(0, 40)}' is not a type of connection (${HBA_TYPES.join(", ")})`);
   if (databases === undefined) return err("the line ends before the databases");
   if (users === undefined) return err("the line ends before the users");
-  const at = type === "local" ? ok({ address: null, rest }) : readAddress(rest);
-  if (!at.ok) return at;
-  const { address, rest: afterAddress } = at.value;
+  const addressResult = type === "local" ? ok({ address: null, rest }) : readAddress(rest);
+  if (!addressResult.ok) return addressResult;
+  const { address, rest: afterAddress } = addressResult.value;
   const [methodField, ...optionFields] = afterAddress;
-  const method = only(methodField);
+  const method = singleTokenText(methodField);
   if (method === null)
     return err(methodField === undefined ? "the line ends before the method" : "give only one method");
   const options = readOptions(optionFields.flat());
@@ -135,14 +135,14 @@ function readRule(fields: Fields): Result<HbaRule, string> {
 function readAddress(fields: Fields): Result<{ readonly address: string; readonly rest: Fields }, string> {
   const [field, ...rest] = fields;
   if (field === undefined) return err("the line ends before the address");
-  const address = only(field);
+  const address = singleTokenText(field);
   if (address === null) return err("a rule has one address: write a separate rule for each");
   const isKeyword = address === "all" || address === "samehost" || address === "samenet";
   if (isKeyword && field[0]?.isQuoted === true) return err(`"${address}" in quotes would be a host name`);
   const ip = parseIpAddress(address);
   if (ip === null) return ok({ address, rest });
   const [maskField, ...afterMask] = rest;
-  const mask = prefixOfMask(only(maskField) ?? "");
+  const mask = prefixOfMask(singleTokenText(maskField) ?? "");
   if (mask === null || mask.bits !== ip.length * 8)
     return err(
       `'${address}' needs a prefix ('${address}/${ip.length * 8}' is this address alone) or a netmask`,
@@ -153,17 +153,17 @@ function readAddress(fields: Fields): Result<{ readonly address: string; readonl
 function readOptions(tokens: readonly Token[]): Result<Readonly<Record<string, string>>, string> {
   const options: Record<string, string> = {};
   for (const { text } of tokens) {
-    const at = text.indexOf("=");
-    if (at < 1) return err(`'${text.slice(0, 40)}' is not an option: must be name=value`);
-    const name = text.slice(0, at);
+    const separatorIndex = text.indexOf("=");
+    if (separatorIndex < 1) return err(`'${text.slice(0, 40)}' is not an option: must be name=value`);
+    const name = text.slice(0, separatorIndex);
     if (Object.hasOwn(options, name)) return err(`the option ${name.slice(0, 40)} is given twice`);
-    options[name] = text.slice(at + 1);
+    options[name] = text.slice(separatorIndex + 1);
   }
   return ok(options);
 }
 
 /** Returns the text of a field that has exactly one token, and null for any other field. */
-function only(field: readonly Token[] | undefined): string | null {
+function singleTokenText(field: readonly Token[] | undefined): string | null {
   return field?.length === 1 ? (field[0]?.text ?? null) : null;
 }
 
@@ -184,7 +184,7 @@ export type RuleLine = Pick<HbaRule, "type" | "databases" | "users" | "method"> 
  */
 export function renderRule(rule: HbaRule): readonly string[] {
   const { name, roles, members, comment, type, databases, users, address, method, options, ...rest } = rule;
-  nothingLeft(rest);
+  assertAllFieldsHandled(rest);
   const scope = [
     ...(name === undefined ? [] : [`name=${name}`]),
     ...(roles === undefined ? [] : [`roles=${roles.join(",")}`]),
@@ -192,7 +192,7 @@ export function renderRule(rule: HbaRule): readonly string[] {
   ];
   return [
     ...(comment === undefined ? [] : comment.split("\n").map(renderComment)),
-    ...(scope.length === 0 ? [] : [`# ${SCOPE_WORD} ${scope.join(" ")}`]),
+    ...(scope.length === 0 ? [] : [`# ${SCOPE_COMMENT_PREFIX} ${scope.join(" ")}`]),
     renderRuleLine({ type, databases, users, address, method, options }),
   ];
 }
@@ -234,12 +234,12 @@ export function renderHbaText(rules: readonly HbaRule[]): string {
 export function parseIdent(text: string): Result<readonly IdentMap[], readonly LineFault[]> {
   const maps: IdentMap[] = [];
   const faults: LineFault[] = [];
-  let above: EntryName = {};
-  for (const { line, text: joined } of joinLines(text)) {
-    const read = readIdentLine(joined, above);
-    if (!read.ok) faults.push({ line, message: `${read.error}${hiddenIn(joined)}` });
-    else if ("entry" in read.value) maps.push(read.value.entry);
-    above = read.ok && "above" in read.value ? read.value.above : {};
+  let preceding: EntryName = {};
+  for (const { line, text: lineText } of joinLines(text)) {
+    const parsedLine = readIdentLine(lineText, preceding);
+    if (!parsedLine.ok) faults.push({ line, message: `${parsedLine.error}${hiddenCharacterHint(lineText)}` });
+    else if ("entry" in parsedLine.value) maps.push(parsedLine.value.entry);
+    preceding = parsedLine.ok && "above" in parsedLine.value ? parsedLine.value.above : {};
   }
   return faults.length > 0 ? err(faults) : ok(maps);
 }
@@ -248,32 +248,32 @@ type EntryName = Pick<IdentMap, "name">;
 
 function readIdentLine(
   text: string,
-  above: EntryName,
+  preceding: EntryName,
 ): Result<{ readonly entry: IdentMap } | { readonly above: EntryName }, string> {
-  const read = readLine(text);
-  if (!read.ok) return read;
-  const { fields, comment } = read.value;
+  const parsedLine = readLine(text);
+  if (!parsedLine.ok) return parsedLine;
+  const { fields, comment } = parsedLine.value;
   if (fields.length === 0) {
-    const named = readEntryName(comment?.trim() ?? "");
-    return named.ok ? ok({ above: { ...above, ...named.value } }) : named;
+    const nameResult = readEntryName(comment?.trim() ?? "");
+    return nameResult.ok ? ok({ above: { ...preceding, ...nameResult.value } }) : nameResult;
   }
   const [map, systemUser, databaseUser, ...rest] = fields.map((field) =>
     field.length === 1 && field[0] !== undefined ? asWritten(field[0]) : null,
   );
   if (map == null || systemUser == null || databaseUser == null || rest.length > 0)
     return err("a line must have three fields: a map, a system user and a database user");
-  const entry = checkIdentMap({ ...above, map, systemUser, databaseUser });
+  const entry = checkIdentMap({ ...preceding, map, systemUser, databaseUser });
   return entry.ok ? ok({ entry: entry.value }) : entry;
 }
 
 function readEntryName(comment: string): Result<EntryName, string> {
-  if (!comment.startsWith(SCOPE_WORD)) return ok({});
-  const scope = readScope(comment.slice(SCOPE_WORD.length));
+  if (!comment.startsWith(SCOPE_COMMENT_PREFIX)) return ok({});
+  const scope = readScope(comment.slice(SCOPE_COMMENT_PREFIX.length));
   if (!scope.ok) return scope;
   const { name, ...others } = scope.value;
   return name === undefined || Object.keys(others).length > 0
     ? err(
-        `for an entry of a map, '# ${SCOPE_WORD}' can only be followed by name=NAME: entries apply on every member`,
+        `for an entry of a map, '# ${SCOPE_COMMENT_PREFIX}' can only be followed by name=NAME: entries apply on every member`,
       )
     : ok({ name });
 }

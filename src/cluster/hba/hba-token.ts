@@ -20,34 +20,35 @@ export interface TokenLine {
 /** Splits a line into its fields and its comment. The error says what is wrong with the line. */
 export function readLine(line: string): Result<TokenLine, string> {
   const fields: Token[][] = [];
-  let at = 0;
-  let joins = false;
-  while (at < line.length) {
-    const next = nextToken(line, at);
+  let position = 0;
+  let continuesField = false;
+  while (position < line.length) {
+    const next = nextToken(line, position);
     if (!next.ok) return next;
     const { token, end, hasComma, comment } = next.value;
     if (token !== null) {
-      if (joins) fields.at(-1)?.push(token);
+      if (continuesField) fields.at(-1)?.push(token);
       else fields.push([token]);
-      joins = hasComma;
+      continuesField = hasComma;
     }
     if (comment !== null) return ok({ fields, comment });
-    at = end;
+    position = end;
   }
   return ok({ fields, comment: null });
 }
 
 /** Parses a text that must consist of exactly one token. */
 export function readToken(text: string): Result<Token, string> {
-  const said = text.slice(0, 80);
+  const excerpt = text.slice(0, 80);
   if (/[\0\n\r]/.test(text)) return err("a name must be on one line");
   const line = readLine(text);
   if (!line.ok) return line;
-  const [field, ...more] = line.value.fields;
+  const [field, ...otherFields] = line.value.fields;
   const [token, ...rest] = field ?? [];
-  const isOne = token !== undefined && more.length === 0 && rest.length === 0 && line.value.comment === null;
-  if (!isOne || /^[,\s]|[,\s]$/.test(text))
-    return err(`'${said}' is not one name: put double quotes around a name with spaces, commas or '#'`);
+  const isSingleToken =
+    token !== undefined && otherFields.length === 0 && rest.length === 0 && line.value.comment === null;
+  if (!isSingleToken || /^[,\s]|[,\s]$/.test(text))
+    return err(`'${excerpt}' is not one name: put double quotes around a name with spaces, commas or '#'`);
   return ok(token);
 }
 
@@ -63,7 +64,7 @@ export function formatToken(text: string, isLiteral: boolean): string {
   return needsQuotes ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
-interface Next {
+interface NextToken {
   readonly token: Token | null;
   readonly end: number;
   readonly hasComma: boolean;
@@ -78,20 +79,21 @@ function isBlank(character: string): boolean {
  * Reads the next token, following `next_token` in `hba.c` step by step. Inside quotes, two quotes stand for
  * one.
  */
-function nextToken(line: string, from: number): Result<Next, string> {
-  let at = from;
-  while (at < line.length && (isBlank(line.charAt(at)) || line.charAt(at) === ",")) at += 1;
+function nextToken(line: string, from: number): Result<NextToken, string> {
+  let position = from;
+  while (position < line.length && (isBlank(line.charAt(position)) || line.charAt(position) === ","))
+    position += 1;
   let text = "";
   let [isInQuotes, wasQuote, isQuoted, isEmpty] = [false, false, false, true];
-  for (; at < line.length; at += 1) {
-    const character = line.charAt(at);
+  for (; position < line.length; position += 1) {
+    const character = line.charAt(position);
     if (isBlank(character) && !isInQuotes) break;
     if (character === "#" && !isInQuotes) {
-      const comment = line.slice(at + 1);
+      const comment = line.slice(position + 1);
       return ok({ token: isEmpty ? null : { text, isQuoted }, end: line.length, hasComma: false, comment });
     }
     if (character === "," && !isInQuotes)
-      return ok({ token: { text, isQuoted }, end: at + 1, hasComma: true, comment: null });
+      return ok({ token: { text, isQuoted }, end: position + 1, hasComma: true, comment: null });
     if (character !== '"' || wasQuote) text += character;
     wasQuote = isInQuotes && character === '"' ? !wasQuote : false;
     if (character === '"') {
@@ -101,5 +103,5 @@ function nextToken(line: string, from: number): Result<Next, string> {
     isEmpty = false;
   }
   if (isInQuotes) return err("a double quote is not closed");
-  return ok({ token: isEmpty ? null : { text, isQuoted }, end: at, hasComma: false, comment: null });
+  return ok({ token: isEmpty ? null : { text, isQuoted }, end: position, hasComma: false, comment: null });
 }

@@ -16,7 +16,7 @@ export interface ListItem {
 export type ItemReference = string | number;
 
 /** The new position of an item. */
-export type ItemPlace =
+export type ItemPosition =
   /** The item gets this number, starting at 1. */
   | { readonly kind: "at"; readonly number: number }
   | { readonly kind: "before" | "after"; readonly item: ItemReference };
@@ -39,7 +39,7 @@ export interface ItemProblem {
  */
 export class ItemFinder {
   readonly #noun: string;
-  readonly #meant = new Map<number, string>();
+  readonly #itemHashByNumber = new Map<number, string>();
 
   /** @param noun what error messages call an item. */
   constructor(noun: string) {
@@ -48,35 +48,37 @@ export class ItemFinder {
 
   /** Returns the index of the referenced item, starting at 0. */
   find(items: readonly ListItem[], reference: ItemReference): Result<number, ItemProblem> {
-    return typeof reference === "string" ? this.#named(items, reference) : this.#numbered(items, reference);
+    return typeof reference === "string"
+      ? this.#findByName(items, reference)
+      : this.#findByNumber(items, reference);
   }
 
-  #named(items: readonly ListItem[], name: string): Result<number, ItemProblem> {
+  #findByName(items: readonly ListItem[], name: string): Result<number, ItemProblem> {
     const index = items.findIndex((item) => item.name === name);
     if (index !== -1) return ok(index);
     const names = items.flatMap((item) => item.name ?? []);
-    const meant = nearest(name, names);
-    const similar = meant === null ? "" : `, but one is called '${meant}'`;
+    const nearestName = nearest(name, names);
+    const suggestion = nearestName === null ? "" : `, but one is called '${nearestName}'`;
     return err({
       kind: "unknown",
-      message: `no ${this.#noun} has the name '${name.slice(0, 40)}'${similar}`,
+      message: `no ${this.#noun} has the name '${name.slice(0, 40)}'${suggestion}`,
     });
   }
 
-  #numbered(items: readonly ListItem[], number: number): Result<number, ItemProblem> {
-    const meant = this.#meant.get(number);
-    const present = items[number - 1];
-    if (meant === undefined) {
-      if (present === undefined) {
+  #findByNumber(items: readonly ListItem[], number: number): Result<number, ItemProblem> {
+    const resolvedHash = this.#itemHashByNumber.get(number);
+    const itemAtNumber = items[number - 1];
+    if (resolvedHash === undefined) {
+      if (itemAtNumber === undefined) {
         const message = `there is no ${this.#noun} ${number}, only ${items.length}`;
         return err({ kind: "unknown", message });
       }
-      this.#meant.set(number, hashJson(present));
+      this.#itemHashByNumber.set(number, hashJson(itemAtNumber));
       return ok(number - 1);
     }
-    const same = items.flatMap((item, index) => (hashJson(item) === meant ? [index] : []));
-    const [only] = same;
-    if (only !== undefined && same.length === 1) return ok(only);
+    const matchingIndices = items.flatMap((item, index) => (hashJson(item) === resolvedHash ? [index] : []));
+    const [firstIndex] = matchingIndices;
+    if (firstIndex !== undefined && matchingIndices.length === 1) return ok(firstIndex);
     return err({
       kind: "overtaken",
       message: `${this.#noun} ${number} cannot be identified any more: somebody has changed or removed it meanwhile, or the list has several identical ones`,
@@ -85,51 +87,53 @@ export class ItemFinder {
 }
 
 /** Returns the list with `item` inserted at the given position. */
-export function itemAdded<Item extends ListItem>(
+export function withItemAdded<Item extends ListItem>(
   items: readonly Item[],
   item: Item,
-  { place, finder }: { readonly place: ItemPlace; readonly finder: ItemFinder },
+  { place, finder }: { readonly place: ItemPosition; readonly finder: ItemFinder },
 ): Result<readonly Item[], ItemProblem> {
-  const index = indexOf(items, place, finder);
+  const index = insertionIndexOf(items, place, finder);
   return index.ok ? ok(items.toSpliced(index.value, 0, item)) : index;
 }
 
 /** Returns the list with the item at `index` replaced, and also moved if a position is given. */
-export function itemChanged<Item extends ListItem>(
+export function withItemChanged<Item extends ListItem>(
   items: readonly Item[],
   { index, item }: { readonly index: number; readonly item: Item },
-  moved: { readonly place: ItemPlace; readonly finder: ItemFinder } | null,
+  move: { readonly place: ItemPosition; readonly finder: ItemFinder } | null,
 ): Result<readonly Item[], ItemProblem> {
-  if (moved === null) return ok(items.with(index, item));
-  const { place, finder } = moved;
+  if (move === null) return ok(items.with(index, item));
+  const { place, finder } = move;
   if (place.kind !== "before" && place.kind !== "after")
-    return itemAdded(items.toSpliced(index, 1), item, moved);
+    return withItemAdded(items.toSpliced(index, 1), item, move);
   // The number after `before` or `after` refers to the list before the moved item is taken out.
-  const anchor = anchorOf(items, place.item, finder);
+  const anchor = anchorIndexOf(items, place.item, finder);
   if (!anchor.ok) return anchor;
   if (anchor.value === index) return ok(items.with(index, item));
-  const at = anchor.value + (place.kind === "after" ? 1 : 0);
-  return ok(items.toSpliced(index, 1).toSpliced(at > index ? at - 1 : at, 0, item));
+  const targetIndex = anchor.value + (place.kind === "after" ? 1 : 0);
+  return ok(
+    items.toSpliced(index, 1).toSpliced(targetIndex > index ? targetIndex - 1 : targetIndex, 0, item),
+  );
 }
 
-function indexOf(
+function insertionIndexOf(
   items: readonly ListItem[],
-  place: ItemPlace,
+  position: ItemPosition,
   finder: ItemFinder,
 ): Result<number, ItemProblem> {
-  if (place.kind === "at")
-    return place.number <= items.length + 1
-      ? ok(place.number - 1)
+  if (position.kind === "at")
+    return position.number <= items.length + 1
+      ? ok(position.number - 1)
       : err({
           kind: "no-place",
-          message: `there is no position ${place.number}: the last one is ${items.length + 1}`,
+          message: `there is no position ${position.number}: the last one is ${items.length + 1}`,
         });
-  const anchor = anchorOf(items, place.item, finder);
+  const anchor = anchorIndexOf(items, position.item, finder);
   if (!anchor.ok) return anchor;
-  return ok(anchor.value + (place.kind === "after" ? 1 : 0));
+  return ok(anchor.value + (position.kind === "after" ? 1 : 0));
 }
 
-function anchorOf(
+function anchorIndexOf(
   items: readonly ListItem[],
   reference: ItemReference,
   finder: ItemFinder,
@@ -143,15 +147,15 @@ function anchorOf(
  * Returns the first name that two items share, with the numbers of both items, or null if all names are
  * unique.
  */
-export function sameName(
+export function findDuplicateName(
   items: readonly ListItem[],
 ): { readonly name: string; readonly first: number; readonly second: number } | null {
-  const seen = new Map<string, number>();
+  const indexByName = new Map<string, number>();
   for (const [index, { name }] of items.entries()) {
     if (name === undefined) continue;
-    const first = seen.get(name);
+    const first = indexByName.get(name);
     if (first !== undefined) return { name, first: first + 1, second: index + 1 };
-    seen.set(name, index);
+    indexByName.set(name, index);
   }
   return null;
 }

@@ -9,7 +9,7 @@
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import { type Applied, refuse } from "../applied.ts";
-import type { Command, Holder } from "../command.ts";
+import type { BlockingOperation, Command } from "../command.ts";
 import { endedBy, isExcluded } from "../release-0-4-0/exclusion.ts";
 import { type ClusterState, memberName, type Operation } from "../state.ts";
 import { line } from "./operation-lines.ts";
@@ -23,7 +23,7 @@ import {
 } from "./operations.ts";
 
 /** An operation that asks to start, or the next step of a running operation. */
-export interface Wanted extends Pick<Operation, "kind" | "memberId" | "phase"> {
+export interface RequestedOperation extends Pick<Operation, "kind" | "memberId" | "phase"> {
   /**
    * The id of the running operation that takes this step. That operation's own claims do not block the step.
    */
@@ -38,32 +38,32 @@ export interface Wanted extends Pick<Operation, "kind" | "memberId" | "phase"> {
 export function admit(
   state: ClusterState,
   command: Command,
-  wanted: NewOperation & Wanted,
+  requested: NewOperation & RequestedOperation,
 ): Result<ClusterState, Applied> {
-  const refusal = refusalOf(state, wanted);
+  const refusal = refusalOf(state, requested);
   if (refusal !== null) return err(refusal);
-  const isTakenAway = wanted.kind === "remove" || wanted.kind === "reinitialize";
-  const why = isTakenAway ? wanted.line : line("member.otherwise", { by: command.by });
-  const ending = rivalsOf(state, wanted).filter(
-    ({ kind }) => OPERATIONS[kind].yieldsTo?.[wanted.kind] === "ends",
+  const isRemovalOrReinit = requested.kind === "remove" || requested.kind === "reinitialize";
+  const closingLine = isRemovalOrReinit ? requested.line : line("member.otherwise", { by: command.by });
+  const operationsToEnd = conflictingOperationsOf(state, requested).filter(
+    ({ kind }) => OPERATIONS[kind].yieldsTo?.[requested.kind] === "ends",
   );
-  const freed = closeOperations(
+  const stateWithoutConflicts = closeOperations(
     state,
     command,
-    state.featureLevel < CLAIMS_LEVEL ? endedBy(state, wanted) : ending,
-    why,
+    state.featureLevel < CLAIMS_LEVEL ? endedBy(state, requested) : operationsToEnd,
+    closingLine,
   );
-  return ok(beginOperation(freed, command, wanted));
+  return ok(beginOperation(stateWithoutConflicts, command, requested));
 }
 
 /**
  * Returns the refusal with which `apply` answers if another operation blocks the requested one, or null if
  * none does.
  */
-export function refusalOf(state: ClusterState, wanted: Wanted): Applied | null {
+export function refusalOf(state: ClusterState, requested: RequestedOperation): Applied | null {
   if (state.featureLevel < CLAIMS_LEVEL)
-    return isExcluded(state, wanted) ? refuse(state, "operation-running") : null;
-  const holder = holderOf(state, wanted);
+    return isExcluded(state, requested) ? refuse(state, "operation-running") : null;
+  const holder = holderOf(state, requested);
   return holder === null ? null : refuseFor(state, holder.id);
 }
 
@@ -71,12 +71,12 @@ export function refusalOf(state: ClusterState, wanted: Wanted): Applied | null {
  * Returns the oldest running operation that blocks the requested one, or null if none does. This function
  * uses the claims at every feature level.
  */
-export function holderOf(state: ClusterState, wanted: Wanted): Holder | null {
-  if (OPERATIONS[wanted.kind].neverAsks) return null;
-  const rival = rivalsOf(state, wanted).find(
-    ({ kind }) => OPERATIONS[kind].yieldsTo?.[wanted.kind] === undefined,
+export function holderOf(state: ClusterState, requested: RequestedOperation): BlockingOperation | null {
+  if (OPERATIONS[requested.kind].neverAsks) return null;
+  const blocker = conflictingOperationsOf(state, requested).find(
+    ({ kind }) => OPERATIONS[kind].yieldsTo?.[requested.kind] === undefined,
   );
-  return rival === undefined ? null : asHolder(state, rival);
+  return blocker === undefined ? null : asHolder(state, blocker);
 }
 
 /**
@@ -85,31 +85,31 @@ export function holderOf(state: ClusterState, wanted: Wanted): Holder | null {
  */
 export function refuseFor(state: ClusterState, operationId: string | undefined): Applied {
   const operation = operationById(state, operationId);
-  const isNamed = operation !== undefined && state.featureLevel >= CLAIMS_LEVEL;
-  const named = isNamed ? { holder: asHolder(state, operation) } : {};
-  return { state, outcome: { ok: false, code: "operation-running", ...named }, events: [] };
+  const shouldNameHolder = operation !== undefined && state.featureLevel >= CLAIMS_LEVEL;
+  const holderField = shouldNameHolder ? { holder: asHolder(state, operation) } : {};
+  return { state, outcome: { ok: false, code: "operation-running", ...holderField }, events: [] };
 }
 
 /** Describes the blocking operation, as a clause for use in a sentence. */
-export function holderRuns({ id, kind, member }: Holder): string {
+export function describeBlockingOperation({ id, kind, member }: BlockingOperation): string {
   return `the ${OPERATIONS[kind].name} is running (operation ${id}, on ${member})`;
 }
 
-function asHolder(state: ClusterState, { id, kind, memberId }: Operation): Holder {
+function asHolder(state: ClusterState, { id, kind, memberId }: Operation): BlockingOperation {
   return { id, kind, member: memberName(state, memberId) };
 }
 
 /** Returns the running operations whose claims conflict with those of the requested operation. */
-function rivalsOf(state: ClusterState, wanted: Wanted): readonly Operation[] {
-  const needed = OPERATIONS[wanted.kind].claims(wanted, state);
+function conflictingOperationsOf(state: ClusterState, requested: RequestedOperation): readonly Operation[] {
+  const requestedClaims = OPERATIONS[requested.kind].claims(requested, state);
   return state.operations.filter((operation) => {
-    if (operation.status !== "running" || operation.id === wanted.partOf) return false;
-    const held = OPERATIONS[operation.kind].claims(operation, state);
-    return takesFrom(needed, held) || takesFrom(held, needed);
+    if (operation.status !== "running" || operation.id === requested.partOf) return false;
+    const runningClaims = OPERATIONS[operation.kind].claims(operation, state);
+    return ownsResourceOf(requestedClaims, runningClaims) || ownsResourceOf(runningClaims, requestedClaims);
   });
 }
 
 /** Checks whether the first claims own a resource that the other claims own or share. */
-function takesFrom({ owns = [] }: Claims, other: Claims): boolean {
+function ownsResourceOf({ owns = [] }: Claims, other: Claims): boolean {
   return owns.some((resource) => other.owns?.includes(resource) || other.shares?.includes(resource));
 }

@@ -3,7 +3,7 @@
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { withData } from "../members/apply-members.ts";
+import { withDataState } from "../members/apply-members.ts";
 import { withoutStop } from "../members/apply-stop.ts";
 import { type ClusterState, memberById } from "../state.ts";
 import { closeOperation, isRunning, logOperation } from "./operations.ts";
@@ -36,18 +36,20 @@ export function finishOperation(
   const closed = closeOperation(state, command, change.operationId, change.status, change.message);
   // A failed initialization that created no data can be repeated. One that has created PostgreSQL's data
   // cannot, because a second one would replace that data (invariant F7 in `roadmap/0002-failover.md`).
-  const isUndone =
+  const mayInitializeAgain =
     operation.kind === "initialize" && change.status === "failed" && state.systemIdentifier === null;
-  const isNotStopped = operation.kind === "stop" && change.status === "failed";
-  const running = isNotStopped ? withoutStop(closed, operation.memberId) : closed;
-  const keeper = change.keepsData === true ? memberById(running, operation.memberId) : undefined;
-  const ended = {
-    ...(keeper?.data === "replace" ? withMember(running, withData(keeper, "ready")) : running),
-    ...(running.restart?.operationId === change.operationId ? { restart: null } : {}),
-    ...(running.upgrade?.operationId === change.operationId ? { upgrade: null } : {}),
+  const hasStopFailed = operation.kind === "stop" && change.status === "failed";
+  const afterStop = hasStopFailed ? withoutStop(closed, operation.memberId) : closed;
+  const memberKeepingData = change.keepsData === true ? memberById(afterStop, operation.memberId) : undefined;
+  const finished = {
+    ...(memberKeepingData?.data === "replace"
+      ? withMember(afterStop, withDataState(memberKeepingData, "ready"))
+      : afterStop),
+    ...(afterStop.restart?.operationId === change.operationId ? { restart: null } : {}),
+    ...(afterStop.upgrade?.operationId === change.operationId ? { upgrade: null } : {}),
   };
   return accept(
-    isUndone ? { ...ended, initialization: null } : ended,
+    mayInitializeAgain ? { ...finished, initialization: null } : finished,
     event(command, `operation.${change.status}`, {
       operation: change.operationId,
       kind: operation.kind,

@@ -7,7 +7,7 @@
 import type { Scope } from "../identity/identity.ts";
 import type { MemberAddresses, VotingChoice } from "../member.ts";
 import type { RestartStep } from "../members/restart.ts";
-import type { FreedReplay } from "../replication/freed-replay.ts";
+import type { UnblockedReplay } from "../replication/freed-replay.ts";
 import type { BreakGlassEnd } from "../roles/break-glass.ts";
 import type { DroppedRoles } from "../roles/drop-targets.ts";
 import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
@@ -33,7 +33,7 @@ export interface EventFields {
   };
   readonly "cluster.recovery-confirmed": { members: string };
   readonly "cluster.feature-level": { level: number };
-  readonly "postgres.initialize": OfMember & OfOperation;
+  readonly "postgres.initialize": MemberField & OperationField;
   readonly "postgres.initialized": { systemIdentifier: string; member: string };
   readonly "site.following": { member: string; source: string };
   readonly "site.source-set": { hosts: string; isAnew: boolean };
@@ -62,13 +62,13 @@ export interface EventFields {
     passedOver: string;
     /** The successor's timeline and LSN. Null for the first epoch. */
     position: string | null;
-  } & CohortFields;
+  } & SyncStandbysFields;
   readonly "primary.promoted": { epoch: number; member: string; timeline: number };
   readonly "primary.resumed": { epoch: number; member: string };
-  readonly "cohort.changing": { epoch: number } & CohortFields;
-  readonly "cohort.changed": { epoch: number } & CohortFields;
-  readonly "member.data-ready": OfMember;
-  readonly "member.reinitialize": OfMember & OfOperation;
+  readonly "cohort.changing": { epoch: number } & SyncStandbysFields;
+  readonly "cohort.changed": { epoch: number } & SyncStandbysFields;
+  readonly "member.data-ready": MemberField;
+  readonly "member.reinitialize": MemberField & OperationField;
   readonly "member.joined": {
     member: string;
     memberId: string;
@@ -86,8 +86,8 @@ export interface EventFields {
   readonly "member.removing": { member: string; memberId: string; operation: string };
   readonly "member.removed": { member: string; memberId: string };
   readonly "member.erased": { member: string; memberId: string };
-  readonly "member.stopping": OfMember & OfOperation & { reason: string | null; isHostAway: boolean };
-  readonly "member.starting": OfMember & OfOperation;
+  readonly "member.stopping": MemberField & OperationField & { reason: string | null; isHostAway: boolean };
+  readonly "member.starting": MemberField & OperationField;
   readonly "join-token.created": { token: string };
   readonly "token.created": TokenFields;
   readonly "token.revoked": TokenFields;
@@ -96,27 +96,27 @@ export interface EventFields {
   readonly "switchover.scheduled": ScheduleFields;
   readonly "switchover.unscheduled": ScheduleFields;
   readonly "switchover.not-done": ScheduleFields & { reason: string };
-  readonly "host-operation.begun": OfMember & OfOperation & { kind: HostOperationKind; detail: string };
-  readonly "host-operation.cancelled": OfMember & OfOperation & { kind: string };
+  readonly "host-operation.begun": MemberField & OperationField & { kind: HostOperationKind; detail: string };
+  readonly "host-operation.cancelled": MemberField & OperationField & { kind: string };
   readonly "operation.succeeded": EndedOperation;
   readonly "operation.failed": EndedOperation;
   readonly "restart.planned": { members: string; operation: string };
-  readonly "restart.member": OfMember & OfOperation & { method: RestartStep["method"] };
+  readonly "restart.member": MemberField & OperationField & { method: RestartStep["method"] };
   /** `detail` describes what the leader observed when the member was back. */
-  readonly "restart.member-back": OfMember & OfOperation & { detail: string };
-  readonly "restart.paused": OfOperation;
-  readonly "restart.resumed": OfOperation;
+  readonly "restart.member-back": MemberField & OperationField & { detail: string };
+  readonly "restart.paused": OperationField;
+  readonly "restart.resumed": OperationField;
   /**
    * `waitsFor` is the member that is being restarted, which must come back first. It is null if there is
    * none.
    */
-  readonly "restart.cancelled": OfOperation & { waitsFor: string | null };
+  readonly "restart.cancelled": OperationField & { waitsFor: string | null };
   readonly "authority.replacing": { fingerprint: string; operation: string };
-  readonly "authority.signing": OfOperation & AuthoritySigning;
-  readonly "authority.replaced": OfOperation & AuthorityReplaced;
-  readonly "authority.held": OfOperation;
-  readonly "authority.resumed": OfOperation;
-  readonly "authority.cancelled": OfOperation & AuthorityCancelled;
+  readonly "authority.signing": OperationField & AuthoritySigning;
+  readonly "authority.replaced": OperationField & AuthorityReplaced;
+  readonly "authority.held": OperationField;
+  readonly "authority.resumed": OperationField;
+  readonly "authority.cancelled": OperationField & AuthorityCancelled;
   readonly "spec.changed": {
     generation: number;
     durability: string;
@@ -154,9 +154,9 @@ export interface EventFields {
    * guacamole has unblocked a standby's replay, for which commits were waiting. `count` is the number of
    * terminated sessions, and `sessions` lists the first few.
    */
-  readonly "replay.freed": OfMember & { how: FreedReplay["how"]; sessions: string; count: number };
+  readonly "replay.freed": MemberField & { how: UnblockedReplay["how"]; sessions: string; count: number };
   /** `role` is null if the role is not known. `isMoved` is true if the role was moved to session pooling. */
-  readonly "pooler.deallocate-failed": OfMember & {
+  readonly "pooler.deallocate-failed": MemberField & {
     role: string | null;
     statement: string;
     sinceMs: number;
@@ -173,8 +173,8 @@ export interface EventFields {
   readonly "config.drift-undone": DriftFields;
 }
 
-type OfMember = { member: string };
-type OfOperation = { operation: string };
+type MemberField = { member: string };
+type OperationField = { operation: string };
 type TokenFields = { token: string; scope: Scope; name?: string };
 type WarningFields = { code: string; member: string | null; about: string | null; text: string };
 type HookFields = { member: string; hook: string; attempts: number; detail: string };
@@ -205,7 +205,7 @@ type LocalAccessFields = {
  * The synchronous standbys, and the number `k` of them that must acknowledge a commit. `isLeased` is true
  * with asynchronous replication.
  */
-export type CohortFields = { standbys: string; k: number; isLeased: boolean };
+export type SyncStandbysFields = { standbys: string; k: number; isLeased: boolean };
 
 /**
  * The fields of the step in which another CA starts to sign. `endedJoinTokens` is the number of unused join

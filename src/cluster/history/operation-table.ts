@@ -6,7 +6,7 @@
  * the outcome of `apply`, so a change to them needs a new feature level.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { rehearserOf } from "../major-upgrade/major-upgrade.ts";
+import { trialUpgradeMemberOf } from "../major-upgrade/major-upgrade.ts";
 import type { ClusterState, Operation } from "../state.ts";
 import type { OperationKind } from "./operation-kind.ts";
 
@@ -63,26 +63,26 @@ interface OperationRules {
  * The phase with which a rolling restart asks to be admitted for its next member. It contains a space,
  * because a stored phase may be a member's name, which has no space.
  */
-export const NEXT_STEP = "next step";
+export const NEXT_STEP_PHASE = "next step";
 
 /**
  * The phase of `restore-adopt` from the promotion of the restored data until the first clone of it is
  * complete. In this phase, one member has the only copy of that data.
  */
-export const ONLY_COPY = "cloning";
+export const ONLY_COPY_PHASE = "cloning";
 
-const CANCEL = "'guacamole operation cancel ID' ends it.";
-const CANCEL_EARLY =
+const CANCEL_REMEDY = "'guacamole operation cancel ID' ends it.";
+const EARLY_CANCEL_REMEDY =
   "Until the primary shuts down, 'guacamole operation cancel ID' ends it, unless that primary holds a lease (as with async durability).";
 
 /**
  * The rules for operations that read backups or the WAL archive on one host, and that cannot outlast a change
  * of PostgreSQL's major version.
  */
-const OF_RESTORE: Omit<OperationRules, "name"> = {
+const RESTORE_RULES: Omit<OperationRules, "name"> = {
   claims: ({ memberId }) => ({ shares: ["major", `host:${memberId}`] }),
   yieldsTo: { remove: "ends" },
-  wayOut: CANCEL,
+  wayOut: CANCEL_REMEDY,
   isCancellableWork: true,
   readsBackups: true,
 };
@@ -104,7 +104,7 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
       shares: ["major", `server:${memberId}`],
     }),
     yieldsTo: { rollback: "ends" },
-    wayOut: CANCEL_EARLY,
+    wayOut: EARLY_CANCEL_REMEDY,
     needsPrimary: true,
   },
   handover: {
@@ -115,7 +115,7 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
       phase === "taken"
         ? { shares: ["major"] }
         : { owns: ["primary-role"], shares: ["major", "the restart"] },
-    wayOut: `${CANCEL_EARLY} Later, if the other site is lost, 'guacamole site promote' does.`,
+    wayOut: `${EARLY_CANCEL_REMEDY} Later, if the other site is lost, 'guacamole site promote' does.`,
     needsPrimary: true,
   },
   promotion: {
@@ -149,7 +149,7 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
     // A clone yields to `restore-adopt`, because it may be waiting for a primary that only the restored data
     // can bring back.
     yieldsTo: { remove: "ends", stop: "ends", "restore-adopt": "goes-on" },
-    wayOut: CANCEL,
+    wayOut: CANCEL_REMEDY,
   },
   remove: {
     name: "removal",
@@ -160,9 +160,10 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   restart: {
     name: "restart",
     claims({ memberId, phase }, { restart }) {
-      const restartingId = restart?.step?.memberId ?? (phase === NEXT_STEP ? memberId : null);
-      const ofStep = restartingId === null ? [] : (["primary-role", `server:${restartingId}`] as const);
-      return { owns: ["the restart"], shares: ["major", ...ofStep] };
+      const restartingId = restart?.step?.memberId ?? (phase === NEXT_STEP_PHASE ? memberId : null);
+      const stepResources =
+        restartingId === null ? [] : (["primary-role", `server:${restartingId}`] as const);
+      return { owns: ["the restart"], shares: ["major", ...stepResources] };
     },
     yieldsTo: { rollback: "ends", remove: "goes-on" },
     wayOut: "'guacamole operation cancel ID' ends it, also if it is paused.",
@@ -196,27 +197,27 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
     claims: ({ memberId }) => ({ shares: ["backups", `host:${memberId}`] }),
     // A backup yields to an upgrade. If the servers stop during the backup, it merely fails and is repeated.
     yieldsTo: { remove: "ends", upgrade: "goes-on" },
-    wayOut: CANCEL,
+    wayOut: CANCEL_REMEDY,
     isCancellableWork: true,
   },
   rehearsal: {
     name: "rehearsal",
     claims: ({ memberId }) => ({ owns: ["the rehearsal"], shares: ["backups", `host:${memberId}`] }),
     yieldsTo: { remove: "ends", upgrade: "goes-on" },
-    wayOut: CANCEL,
+    wayOut: CANCEL_REMEDY,
     isCancellableWork: true,
     readsBackups: true,
   },
-  restore: { ...OF_RESTORE, name: "restore" },
-  "restore-find": { ...OF_RESTORE, name: "search of the WAL" },
+  restore: { ...RESTORE_RULES, name: "restore" },
+  "restore-find": { ...RESTORE_RULES, name: "search of the WAL" },
   // This operation runs for as long as the temporary copy exists, so that `guacamole status` shows the copy.
-  "restore-open": { ...OF_RESTORE, name: "temporary copy" },
+  "restore-open": { ...RESTORE_RULES, name: "temporary copy" },
   "restore-adopt": {
     name: "adoption of restored data",
     // After the promotion, the operation does not claim its member's server. If that host is then lost, the
     // restore is repeated on another member, and the lost member must be able to get a new clone.
     claims: ({ memberId, phase }) => ({
-      shares: phase === ONLY_COPY ? ["major"] : ["major", `server:${memberId}`],
+      shares: phase === ONLY_COPY_PHASE ? ["major"] : ["major", `server:${memberId}`],
     }),
     yieldsTo: { remove: "ends" },
     wayOut: "It ends when a second member has the restored data: 'guacamole status' shows the clones.",
@@ -243,8 +244,8 @@ function upgradeClaims(
   // owns `major`. The trial's copy needs the free disk space of one host.
   if (upgrade?.goal === "check" || upgrade?.goal === "rehearse") {
     if (phase !== "rehearsing") return { owns: ["the upgrade"] };
-    const id = rehearserOf(upgrade);
-    return { owns: ["the upgrade", `host:${id}`], shares: [`server:${id}`] };
+    const trialMemberId = trialUpgradeMemberOf(upgrade);
+    return { owns: ["the upgrade", `host:${trialMemberId}`], shares: [`server:${trialMemberId}`] };
   }
   if (!["undoing", "starting", "completing"].includes(phase))
     return { owns: ["the upgrade", "major", "backups"] };

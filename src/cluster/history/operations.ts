@@ -18,7 +18,7 @@ const OPERATIONS_MAX = 50;
  * How many finished backups are retained in the list, and how many finished restore tests. Both run on a
  * schedule, and must not push all other operations out of the list.
  */
-const JOBS_KEPT = 10;
+const FINISHED_JOBS_MAX = 10;
 const OPERATION_LOG_MAX = 100;
 
 export interface NewOperation {
@@ -34,46 +34,54 @@ export interface NewOperation {
  * Adds a running operation, and removes the oldest finished ones if the list is full. This function does not
  * check for conflicts, so command handlers call `admit` instead.
  */
-export function beginOperation(state: ClusterState, command: Command, begun: NewOperation): ClusterState {
+export function beginOperation(
+  state: ClusterState,
+  command: Command,
+  newOperation: NewOperation,
+): ClusterState {
   const operation: Operation = {
-    id: begun.id,
-    kind: begun.kind,
-    memberId: begun.memberId,
-    ...(begun.handsOver === undefined ? {} : { handsOver: begun.handsOver }),
+    id: newOperation.id,
+    kind: newOperation.kind,
+    memberId: newOperation.memberId,
+    ...(newOperation.handsOver === undefined ? {} : { handsOver: newOperation.handsOver }),
     by: command.by,
     startedAtMs: command.atMs,
     finishedAtMs: null,
     status: "running",
-    phase: begun.phase,
-    log: [at(command, begun.line)],
+    phase: newOperation.phase,
+    log: [timestampedLine(command, newOperation.line)],
   };
-  const surplus = JOBS.map((job) =>
-    state.operations.filter(({ kind, status }) => kind === job && status !== "running").at(-JOBS_KEPT - 1),
+  const surplusJobs = JOBS.map((job) =>
+    state.operations
+      .filter(({ kind, status }) => kind === job && status !== "running")
+      .at(-FINISHED_JOBS_MAX - 1),
   );
-  const kept = state.operations.filter((each) => !surplus.includes(each));
-  const removable = kept.filter(({ status }) => status !== "running" || state.featureLevel < CLAIMS_LEVEL);
-  const oldest = removable.slice(0, Math.max(0, kept.length + 1 - OPERATIONS_MAX));
-  return { ...state, operations: [...kept.filter((each) => !oldest.includes(each)), operation] };
+  const retained = state.operations.filter((each) => !surplusJobs.includes(each));
+  const removable = retained.filter(
+    ({ status }) => status !== "running" || state.featureLevel < CLAIMS_LEVEL,
+  );
+  const oldest = removable.slice(0, Math.max(0, retained.length + 1 - OPERATIONS_MAX));
+  return { ...state, operations: [...retained.filter((each) => !oldest.includes(each)), operation] };
 }
 
-function at({ atMs }: Command, said: CodedLine | string): OperationLine {
-  return typeof said === "string" ? { atMs, message: said } : { atMs, ...said };
+function timestampedLine({ atMs }: Command, content: CodedLine | string): OperationLine {
+  return typeof content === "string" ? { atMs, message: content } : { atMs, ...content };
 }
 
 /**
  * Sets the next phase of an operation, and adds a line to its log.
- * @param said may be plain text only if the text came with the command.
+ * @param content may be plain text only if the text came with the command.
  */
 export function logOperation(
   state: ClusterState,
   command: Command,
   operationId: string,
   phase: string,
-  said: CodedLine | string,
+  content: CodedLine | string,
 ): ClusterState {
   const operations = state.operations.map((each) =>
     each.id === operationId
-      ? { ...each, phase, log: [...each.log.slice(1 - OPERATION_LOG_MAX), at(command, said)] }
+      ? { ...each, phase, log: [...each.log.slice(1 - OPERATION_LOG_MAX), timestampedLine(command, content)] }
       : each,
   );
   return { ...state, operations };
@@ -85,9 +93,9 @@ export function closeOperation(
   command: Command,
   operationId: string,
   status: "succeeded" | "failed",
-  said: CodedLine | string,
+  content: CodedLine | string,
 ): ClusterState {
-  const logged = logOperation(state, command, operationId, status, said);
+  const logged = logOperation(state, command, operationId, status, content);
   const operations = logged.operations.map((each) =>
     each.id === operationId ? { ...each, status, finishedAtMs: command.atMs } : each,
   );
@@ -111,7 +119,7 @@ export function isRunning(state: ClusterState, operationId: string): boolean {
 }
 
 /** Returns the running operations of these kinds that concern this member. */
-export function runningOn(
+export function runningOperationsOn(
   state: ClusterState,
   id: MemberId,
   ...kinds: OperationKind[]
@@ -126,7 +134,10 @@ export function closeOperations(
   state: ClusterState,
   command: Command,
   operations: readonly Pick<Operation, "id">[],
-  why: CodedLine,
+  closingLine: CodedLine,
 ): ClusterState {
-  return operations.reduce((closed, { id }) => closeOperation(closed, command, id, "failed", why), state);
+  return operations.reduce(
+    (closed, { id }) => closeOperation(closed, command, id, "failed", closingLine),
+    state,
+  );
 }

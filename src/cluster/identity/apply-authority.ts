@@ -11,7 +11,7 @@ import { closeOperation, isRunning, logOperation } from "../history/operations.t
 import { isPasswordFrozen } from "../site/member-login.ts";
 import type { ClusterState } from "../state.ts";
 import { type AuthorityChange, authorityPhase, nextAuthorityStep } from "./authority-change.ts";
-import { withoutOther } from "./trusted-authorities.ts";
+import { withoutOtherAuthority } from "./trusted-authorities.ts";
 
 /**
  * Starts a CA rotation. The members begin to trust both CAs, but the new CA does not sign their certificates
@@ -23,14 +23,14 @@ export function replaceAuthority(
   change: ChangeOf<"replace-authority">,
 ): Applied {
   const { operationId, memberId, authority: other, isHeld, fingerprint } = change;
-  const begun = admit(state, command, {
+  const admitted = admit(state, command, {
     id: operationId,
     kind: "authority-change",
     memberId,
     phase: "trusting",
     line: line("authority.replacing", { fingerprint, isHeld }),
   });
-  if (!begun.ok) return begun.error;
+  if (!admitted.ok) return admitted.error;
   if (isPasswordFrozen(state)) return refuse(state, "password-unshared");
   // The new CA was created as the successor of a CA that is not the present one.
   if (state.authority.certificatePem !== change.presentPem) return refuse(state, "stale-generation");
@@ -43,7 +43,7 @@ export function replaceAuthority(
     ...(isHeld ? { isHeld } : {}),
   };
   return accept(
-    { ...begun.value, authorityChange },
+    { ...admitted.value, authorityChange },
     event(command, "authority.replacing", { fingerprint, operation: operationId }),
   );
 }
@@ -59,24 +59,24 @@ export function advanceAuthority(
   if (authorityChange.isHeld === true) return refuse(state, "operation-running");
   if (change.step !== nextAuthorityStep(authorityChange)) return refuse(state, "stale-operation");
   return change.step === "sign"
-    ? sign(state, command, authorityChange)
-    : forget(state, command, authorityChange);
+    ? startSigning(state, command, authorityChange)
+    : dropOtherAuthority(state, command, authorityChange);
 }
 
-function sign(state: ClusterState, command: Command, change: AuthorityChange): Applied {
+function startSigning(state: ClusterState, command: Command, change: AuthorityChange): Applied {
   const { operationId } = change;
-  const { swapped, ended } = swap(state, { ...change, step: "sign" });
+  const { swapped, ended } = swapAuthorities(state, { ...change, step: "sign" });
   const fields = { fingerprint: change.otherFingerprint, endedJoinTokens: ended };
-  const told = logOperation(swapped, command, operationId, "signing", line("authority.signing", fields));
-  return accept(told, event(command, "authority.signing", { operation: operationId, ...fields }));
+  const logged = logOperation(swapped, command, operationId, "signing", line("authority.signing", fields));
+  return accept(logged, event(command, "authority.signing", { operation: operationId, ...fields }));
 }
 
-function forget(state: ClusterState, command: Command, change: AuthorityChange): Applied {
+function dropOtherAuthority(state: ClusterState, command: Command, change: AuthorityChange): Applied {
   const { operationId, otherFingerprint: fingerprint, cancelledBy = null } = change;
   const fields = { fingerprint, cancelledBy };
   const status = cancelledBy === null ? "succeeded" : "failed";
-  const last = line("authority.replaced", fields);
-  const closed = closeOperation(withoutOther(state), command, operationId, status, last);
+  const lastLine = line("authority.replaced", fields);
+  const closed = closeOperation(withoutOtherAuthority(state), command, operationId, status, lastLine);
   return accept(closed, event(command, "authority.replaced", { operation: operationId, ...fields }));
 }
 
@@ -84,7 +84,7 @@ function forget(state: ClusterState, command: Command, change: AuthorityChange):
  * Swaps the two CAs, so that the other CA signs from now on. Unused join tokens name the CA that signed
  * before, so they are removed, and `ended` counts them.
  */
-function swap(
+function swapAuthorities(
   state: ClusterState,
   change: AuthorityChange,
 ): { readonly swapped: ClusterState; readonly ended: number } {
@@ -108,7 +108,7 @@ function swap(
  * Holds, resumes or cancels the rotation for an operator. Once the new CA has begun to sign, a cancellation
  * swaps the CAs back and goes through the same steps.
  */
-export function steerAuthority(
+export function controlAuthorityChange(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"steer-authority">,
@@ -117,39 +117,45 @@ export function steerAuthority(
   const { operationId } = change;
   if (authorityChange?.operationId !== operationId)
     return refuse(state, isRunning(state, operationId) ? "not-steerable" : "stale-operation");
-  const { isHeld: _isHeld, ...going } = authorityChange;
+  const { isHeld: _isHeld, ...unheldChange } = authorityChange;
   const { by } = command;
-  const tell = (so: ClusterState, name: "authority.held" | "authority.resumed", phase: string): Applied =>
+  const acceptAndLog = (
+    nextState: ClusterState,
+    name: "authority.held" | "authority.resumed",
+    phase: string,
+  ): Applied =>
     accept(
-      logOperation(so, command, operationId, phase, line(name, { by })),
+      logOperation(nextState, command, operationId, phase, line(name, { by })),
       event(command, name, { operation: operationId }),
     );
   switch (change.wish) {
     case "hold": {
-      const held = { ...state, authorityChange: { ...going, isHeld: true as const } };
-      return tell(held, "authority.held", "held");
+      const held = { ...state, authorityChange: { ...unheldChange, isHeld: true as const } };
+      return acceptAndLog(held, "authority.held", "held");
     }
     case "resume": {
-      const resumed = { ...state, authorityChange: going };
-      return tell(resumed, "authority.resumed", authorityPhase(going));
+      const resumed = { ...state, authorityChange: unheldChange };
+      return acceptAndLog(resumed, "authority.resumed", authorityPhase(unheldChange));
     }
     default:
-      return going.cancelledBy === undefined ? cancel(state, command, going) : refuse(state, "not-steerable");
+      return unheldChange.cancelledBy === undefined
+        ? cancel(state, command, unheldChange)
+        : refuse(state, "not-steerable");
   }
 }
 
-function cancel(state: ClusterState, command: Command, going: AuthorityChange): Applied {
-  const { operationId } = going;
+function cancel(state: ClusterState, command: Command, unheldChange: AuthorityChange): Applied {
+  const { operationId } = unheldChange;
   const { by } = command;
-  if (going.step === "trust") {
+  if (unheldChange.step === "trust") {
     const fields = { wasSigning: false, endedJoinTokens: 0 };
-    const last = line("authority.cancelled", { by, ...fields });
-    const closed = closeOperation(withoutOther(state), command, operationId, "failed", last);
+    const lastLine = line("authority.cancelled", { by, ...fields });
+    const closed = closeOperation(withoutOtherAuthority(state), command, operationId, "failed", lastLine);
     return accept(closed, event(command, "authority.cancelled", { operation: operationId, ...fields }));
   }
-  const { swapped, ended } = swap(state, { ...going, cancelledBy: by });
+  const { swapped, ended } = swapAuthorities(state, { ...unheldChange, cancelledBy: by });
   const fields = { wasSigning: true, endedJoinTokens: ended };
-  const said = line("authority.cancelled", { by, ...fields });
-  const told = logOperation(swapped, command, operationId, "going-back", said);
-  return accept(told, event(command, "authority.cancelled", { operation: operationId, ...fields }));
+  const cancelledLine = line("authority.cancelled", { by, ...fields });
+  const logged = logOperation(swapped, command, operationId, "going-back", cancelledLine);
+  return accept(logged, event(command, "authority.cancelled", { operation: operationId, ...fields }));
 }

@@ -12,10 +12,10 @@ export function createToken(
   change: ChangeOf<"create-token">,
 ): Applied {
   const { tokenId, secretHash, scope, name, expiresAtMs } = change;
-  const others = state.tokens.filter((token) => !isExpired(token, command.atMs));
-  if (name !== undefined && others.some((token) => token.name === name))
+  const validTokens = state.tokens.filter((token) => !isExpired(token, command.atMs));
+  if (name !== undefined && validTokens.some((token) => token.name === name))
     return refuse(state, "token-name-taken");
-  if (others.length >= TOKENS_MAX) return refuse(state, "too-many-tokens");
+  if (validTokens.length >= TOKENS_MAX) return refuse(state, "too-many-tokens");
   const token: ApiToken = {
     id: tokenId,
     secretHash,
@@ -26,7 +26,7 @@ export function createToken(
     by: command.by,
   };
   return accept(
-    { ...state, tokens: [...others, token] },
+    { ...state, tokens: [...validTokens, token] },
     event(command, "token.created", {
       token: tokenId,
       scope,
@@ -57,7 +57,7 @@ export function revokeToken(
 }
 
 /** Records the last use of a token, without an event. Members report a token's use at most once an hour. */
-export function noteTokenUse(
+export function recordTokenUse(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-token-use">,

@@ -48,17 +48,17 @@ export function authorityStep({ step, cancelledBy }: AuthorityChange): Authority
  * What follows once every member has completed a step. Each transition has a distinct name, so that a
  * decision from just before a cancellation cannot drop the CA that has signed everybody's certificates.
  */
-const NEXT = { trust: "sign", sign: "forget", back: "give-up" } as const;
+const NEXT_TRANSITION = { trust: "sign", sign: "forget", back: "give-up" } as const;
 
 /**
  * A transition of a rotation. `sign` swaps the CAs, `forget` drops the old CA, and `give-up` keeps the old CA
  * and drops the new one.
  */
-export type AuthorityAdvance = (typeof NEXT)[AuthorityStep];
+export type AuthorityAdvance = (typeof NEXT_TRANSITION)[AuthorityStep];
 
 /** Returns the transition that follows once every member has completed the present step. */
 export function nextAuthorityStep(change: AuthorityChange): AuthorityAdvance {
-  return NEXT[authorityStep(change)];
+  return NEXT_TRANSITION[authorityStep(change)];
 }
 
 /** Returns the phase that the operation shows while it waits for no unresponsive member. */

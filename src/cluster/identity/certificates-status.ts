@@ -1,6 +1,6 @@
 /** What a member reports about its certificates. */
 import type { AuthorityStep } from "./authority-change.ts";
-import type { OwnTlsInUse } from "./own-tls.ts";
+import type { CustomTlsInUse } from "./own-tls.ts";
 
 /** A member's status of its certificates. All times are milliseconds since 1970. */
 export interface CertificatesStatus {
@@ -37,5 +37,5 @@ export interface CertificatesStatus {
    * The custom certificate and client CAs that this host's PostgreSQL uses. Absent if no host has any, or if
    * they are not known.
    */
-  readonly postgres?: OwnTlsInUse;
+  readonly postgres?: CustomTlsInUse;
 }

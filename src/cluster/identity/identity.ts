@@ -113,13 +113,13 @@ export function validateProviders(
 ): { readonly field: string; readonly flaw: string } | null {
   for (const [index, provider] of providers.entries()) {
     const earlier = providers.slice(0, index);
-    const flaw = validateProvider(provider) ?? flawBeside(provider, earlier);
+    const flaw = validateProvider(provider) ?? validateUniqueness(provider, earlier);
     if (flaw !== null) return { field: `providers.${provider.name}.${flaw.field}`, flaw: flaw.flaw };
   }
   return null;
 }
 
-function flawBeside({ name, issuer }: IdentityProvider, others: readonly IdentityProvider[]) {
+function validateUniqueness({ name, issuer }: IdentityProvider, others: readonly IdentityProvider[]) {
   if (others.some((other) => other.name === name))
     return { field: "name", flaw: "is already used by another provider" };
   if (others.some((other) => other.issuer === issuer))
@@ -128,12 +128,12 @@ function flawBeside({ name, issuer }: IdentityProvider, others: readonly Identit
 }
 
 function validateProvider({ issuer, jwksUri, caCertificate }: IdentityProvider) {
-  const wrongIssuer = validateUrl(issuer);
-  if (wrongIssuer !== null) return { field: "issuer", flaw: wrongIssuer };
+  const issuerFlaw = validateUrl(issuer);
+  if (issuerFlaw !== null) return { field: "issuer", flaw: issuerFlaw };
   // The author of a change is recorded as `issuer#subject`, which must be unambiguous.
   if (/[#?]/.test(issuer)) return { field: "issuer", flaw: "must have no query and no fragment" };
-  const wrongUri = jwksUri === undefined ? null : validateUrl(jwksUri);
-  if (wrongUri !== null) return { field: "jwksUri", flaw: wrongUri };
+  const uriFlaw = jwksUri === undefined ? null : validateUrl(jwksUri);
+  if (uriFlaw !== null) return { field: "jwksUri", flaw: uriFlaw };
   if (caCertificate !== undefined && !PEM_CERTIFICATES.test(caCertificate))
     return { field: "caCertificate", flaw: "must be one or more certificates in PEM, and nothing else" };
   return null;
@@ -176,19 +176,19 @@ export function authorOf(issuer: string, subject: string): string {
   return `${issuer}#${subject}`;
 }
 
-const CERTIFICATE_AUTHOR = "x509:";
+const CERTIFICATE_AUTHOR_PREFIX = "x509:";
 
 /**
  * Returns the author for a client certificate. It consists of the names of the subject and the issuer, which
  * no two certificates of different holders share (RFC 5280 §4.1.2.6).
  */
 export function authorByCertificate(subject: string, issuer: string): string {
-  return `${CERTIFICATE_AUTHOR}${subject}<${issuer}`;
+  return `${CERTIFICATE_AUTHOR_PREFIX}${subject}<${issuer}`;
 }
 
 /** Checks whether the author was identified by a client certificate. */
 export function isCertificateAuthor(by: string): boolean {
-  return by.startsWith(CERTIFICATE_AUTHOR);
+  return by.startsWith(CERTIFICATE_AUTHOR_PREFIX);
 }
 
 /** Checks whether the author was identified by an identity provider or a client certificate. */

@@ -2,10 +2,10 @@
  * The custom TLS files for PostgreSQL's port, which `guacamole.toml` names, in the form in which a member has
  * read them.
  */
-import type { CertificatePath, OwnTls } from "./own-tls.ts";
+import type { CertificatePath, CustomTls } from "./own-tls.ts";
 
 /** The custom certificate chain and key that PostgreSQL is to present. */
-export type Shown = NonNullable<OwnTls["shown"]> & {
+export type CustomServerCertificate = NonNullable<CustomTls["shown"]> & {
   readonly endsAtMs: number;
   readonly path: CertificatePath;
 };
@@ -13,10 +13,12 @@ export type Shown = NonNullable<OwnTls["shown"]> & {
 /**
  * The custom CAs of PostgreSQL's clients, with their revocation lists. `cover` is null without such lists.
  */
-export type Clients = NonNullable<OwnTls["clients"]> & { readonly cover: ListsCover | null };
+export type CustomClientCas = NonNullable<CustomTls["clients"]> & {
+  readonly cover: RevocationListCoverage | null;
+};
 
 /** Which CAs the revocation lists cover, and for which periods. */
-export interface ListsCover {
+export interface RevocationListCoverage {
   /** The names of the CAs that have no revocation list. */
   readonly unlisted: readonly string[];
   /** For each CA that has revocation lists, the validity period of each list. */

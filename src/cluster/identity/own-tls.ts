@@ -9,13 +9,13 @@ import type { ClusterState } from "../state.ts";
  * The feature level that custom TLS needs. Below it, members may run a release that does not know the
  * members' replication password.
  */
-export const FEATURE_LEVEL_OF_OWN_TLS = 6;
+export const CUSTOM_TLS_FEATURE_LEVEL = 6;
 
 /**
  * The contents of a host's custom TLS files, as the member sends them to its supervisor. The supervisor
  * leaves an absent part unchanged, and removes a part that is null.
  */
-export interface OwnTls {
+export interface CustomTls {
   /**
    * The certificate chain that PostgreSQL presents, with its key. The server's certificate comes first,
    * followed by those that lead to its CA.
@@ -39,7 +39,7 @@ export interface OwnTls {
 }
 
 /** The custom certificate and CAs that are in PostgreSQL's TLS files. */
-export interface OwnTlsInUse {
+export interface CustomTlsInUse {
   /** The custom certificate that PostgreSQL presents. Null if it presents the member's certificate. */
   readonly shown: {
     readonly issuer: string;
@@ -54,7 +54,11 @@ export interface OwnTlsInUse {
   readonly listsEndAtMs?: number;
 }
 
-export const NO_OWN_TLS: OwnTlsInUse = { shown: null, clientAuthorities: [], hasClientRevocations: false };
+export const NO_CUSTOM_TLS: CustomTlsInUse = {
+  shown: null,
+  clientAuthorities: [],
+  hasClientRevocations: false,
+};
 
 /** Checks whether any member's PostgreSQL asks the other members for the replication password. */
 export function isPasswordAsked({ members }: Pick<ClusterState, "members">): boolean {

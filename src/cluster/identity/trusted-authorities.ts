@@ -6,7 +6,7 @@ import { type AuthorityChange, authorityStep, type CertificateAuthority } from "
 import type { CertificatesStatus } from "./certificates-status.ts";
 
 /** How many replaced CAs the cluster state remembers in `formerAuthorities`. */
-const FORMER_MAX = 10;
+const FORMER_AUTHORITIES_MAX = 10;
 
 /** Returns all trusted CAs, with the signing CA first. */
 export function trustedAuthorities({
@@ -21,12 +21,12 @@ export function trustedAuthorities({
  * certificates are removed. From feature level 7 on, a role's newest certificate stays on record with
  * `isEnded`, for a warning.
  */
-export function withoutOther(state: ClusterState): ClusterState {
+export function withoutOtherAuthority(state: ClusterState): ClusterState {
   const { authorityChange, formerAuthorities = [], roleCertificates } = state;
   if (authorityChange == null) return state;
   const { otherFingerprint } = authorityChange;
-  const former = [...formerAuthorities, authorityChange.other.certificatePem].slice(-FORMER_MAX);
-  const kept = roleCertificates?.flatMap((each): RoleCertificate[] => {
+  const former = [...formerAuthorities, authorityChange.other.certificatePem].slice(-FORMER_AUTHORITIES_MAX);
+  const remainingCertificates = roleCertificates?.flatMap((each): RoleCertificate[] => {
     if (each.authority !== otherFingerprint) return [each];
     const isNewest =
       roleCertificates.findLast((other) => other.role === each.role && other.revoked === undefined) === each;
@@ -36,7 +36,7 @@ export function withoutOther(state: ClusterState): ClusterState {
     ...state,
     authorityChange: null,
     formerAuthorities: former,
-    ...(kept === undefined ? {} : { roleCertificates: kept }),
+    ...(remainingCertificates === undefined ? {} : { roleCertificates: remainingCertificates }),
   };
 }
 

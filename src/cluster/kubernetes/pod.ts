@@ -7,10 +7,10 @@ export interface PodStatus {
    * The problems that the Raft leader has with Kubernetes objects. Only the leader reports them. Absent if
    * none is known.
    */
-  readonly troubles?: readonly KubernetesTrouble[];
+  readonly troubles?: readonly KubernetesProblem[];
 }
 
-export interface KubernetesTrouble {
+export interface KubernetesProblem {
   /** The name of the affected Service or Secret. */
   readonly about: string;
   /**
@@ -23,7 +23,7 @@ export interface KubernetesTrouble {
 }
 
 /** The pods that the chart asks for: `<prefix>-0` to `<prefix>-<count - 1>`. */
-export interface WantedPods {
+export interface DesiredPods {
   readonly prefix: string;
   readonly count: number;
 }
@@ -32,13 +32,13 @@ export interface WantedPods {
  * Checks whether a member's pod is beyond the desired number of pods. A member that is not named like these
  * pods, such as a witness outside of Kubernetes, is never surplus.
  */
-export function isSurplus({ prefix, count }: WantedPods, name: string): boolean {
+export function isSurplus({ prefix, count }: DesiredPods, name: string): boolean {
   const ordinal = name.startsWith(`${prefix}-`) ? name.slice(prefix.length + 1) : "";
   return /^(?:0|[1-9]\d*)$/.test(ordinal) && Number(ordinal) >= count;
 }
 
 /** Returns the names of the desired pods, which are also the names of their members. */
-export function namesOf({ prefix, count }: WantedPods): readonly string[] {
+export function podNamesOf({ prefix, count }: DesiredPods): readonly string[] {
   return Array.from({ length: count }, (_, ordinal) => `${prefix}-${ordinal}`);
 }
 

@@ -6,12 +6,16 @@
 import { unreachable } from "../../base/assert.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { beginFailover, recordOf } from "../failover/failover-history.ts";
+import { beginFailover, failoverRecordOf } from "../failover/failover-history.ts";
 import { admit, refusalOf, refuseFor } from "../history/admit.ts";
 import { type CodedLine, line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
 import { withoutStop } from "../members/apply-stop.ts";
-import { LINKED_UPGRADE_LEVEL, wayBackThere, withoutWayBack } from "../site/site-major.ts";
+import {
+  LINKED_UPGRADE_LEVEL,
+  upgradedSiteRollbackWindowOf,
+  withoutSiteRollbackWindow,
+} from "../site/site-major.ts";
 import { type ClusterState, memberName } from "../state.ts";
 import { commitRollback, commitUpgrade } from "./commit-upgrade.ts";
 import type { MajorUpgrade, UpgradePhase, UpgradePlan } from "./major-upgrade.ts";
@@ -28,21 +32,22 @@ export function beginUpgrade(
 ): Applied {
   const { reign } = state;
   if (reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
-  if (isLinkInTheWay(state, plan)) return refuse(state, "site-linked");
-  if (state.wayBack != null || wayBackThere(state) !== null) return refuse(state, "way-back-open");
+  if (isBlockedByLink(state, plan)) return refuse(state, "site-linked");
+  if (state.wayBack != null || upgradedSiteRollbackWindowOf(state) !== null)
+    return refuse(state, "way-back-open");
   const { goal, from, to } = plan;
-  const begun = admit(state, command, {
+  const admission = admit(state, command, {
     id: operationId,
     kind: "upgrade",
     memberId: plan.primaryId,
     phase: "checking",
     line: line("upgrade.checking", { from, to }),
   });
-  if (!begun.ok) return begun.error;
+  if (!admission.ok) return admission.error;
   if (reign.epoch !== plan.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
   const upgrade: MajorUpgrade = { ...plan, operationId, phase: "checking" };
   return accept(
-    { ...noted(begun.value, command, upgrade, notes), upgrade },
+    { ...withLogLines(admission.value, command, upgrade, notes), upgrade },
     event(command, "postgres.upgrade-begun", { operation: operationId, goal, from, to }),
   );
 }
@@ -51,22 +56,25 @@ export function beginUpgrade(
  * Checks whether the link to another site forbids the upgrade. Below `LINKED_UPGRADE_LEVEL` any link does.
  * From that level on, a site that has used the link must be part of the plan.
  */
-function isLinkInTheWay({ link, featureLevel }: ClusterState, plan: UpgradePlan): boolean {
+function isBlockedByLink({ link, featureLevel }: ClusterState, plan: UpgradePlan): boolean {
   if (link == null) return false;
   return featureLevel < LINKED_UPGRADE_LEVEL || (link.other !== null && plan.siteKeepsForMs === undefined);
 }
 
-function noted(
+function withLogLines(
   state: ClusterState,
   command: Command,
   { operationId, phase }: MajorUpgrade,
   lines: readonly (string | CodedLine)[],
 ): ClusterState {
-  return lines.reduce((at, said) => logOperation(at, command, operationId, phase, said), state);
+  return lines.reduce(
+    (current, logLine) => logOperation(current, command, operationId, phase, logLine),
+    state,
+  );
 }
 
 /** For each advance, the phases in which the upgrade accepts that advance. */
-const BEFORE: Readonly<Record<UpgradeAdvance["to"], readonly UpgradePhase[]>> = {
+const ALLOWED_FROM_PHASES: Readonly<Record<UpgradeAdvance["to"], readonly UpgradePhase[]>> = {
   rehearsing: ["checking"],
   stopping: ["checking"],
   upgrading: ["stopping"],
@@ -86,33 +94,37 @@ export function advanceUpgrade(
   { operationId, advance, notes }: ChangeOf<"advance-upgrade">,
 ): Applied {
   const { upgrade, reign } = before;
-  if (upgrade?.operationId !== operationId || reign === null || !BEFORE[advance.to].includes(upgrade.phase))
+  if (
+    upgrade?.operationId !== operationId ||
+    reign === null ||
+    !ALLOWED_FROM_PHASES[advance.to].includes(upgrade.phase)
+  )
     return refuse(before, "stale-operation");
-  const state = noted(before, command, upgrade, notes);
+  const state = withLogLines(before, command, upgrade, notes);
   const { from, to, epoch, primaryId } = upgrade;
   const member = memberName(state, primaryId);
-  const enter = (next: MajorUpgrade, said: CodedLine, at = state) => ({
-    ...noted(at, command, next, [said]),
+  const enterPhase = (next: MajorUpgrade, logLine: CodedLine, current = state) => ({
+    ...withLogLines(current, command, next, [logLine]),
     upgrade: next,
   });
   switch (advance.to) {
     case "rehearsing":
-      return accept(enter({ ...upgrade, phase: "rehearsing" }, line("upgrade.rehearsing", {})));
+      return accept(enterPhase({ ...upgrade, phase: "rehearsing" }, line("upgrade.rehearsing", {})));
     case "stopping": {
       if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
         return refuse(before, "stale-epoch");
       const stop = { kind: "upgrade", memberId: primaryId, phase: "stopping", partOf: operationId } as const;
-      if (refusalOf(state, stop) !== null || isLinkInTheWay(state, upgrade))
+      if (refusalOf(state, stop) !== null || isBlockedByLink(state, upgrade))
         return fail(state, command, upgrade, "another operation has begun meanwhile. Nothing was changed");
       const { interrupts } = upgrade;
       const switchover = { operationId, epoch, targetId: primaryId, ...(interrupts ? { interrupts } : {}) };
-      const stopping = enter({ ...upgrade, phase: "stopping" }, line("upgrade.stopping", { member }));
+      const stopping = enterPhase({ ...upgrade, phase: "stopping" }, line("upgrade.stopping", { member }));
       return accept({ ...stopping, switchover });
     }
     case "upgrading":
       if (reign.fence === null) return refuse(before, "stale-epoch");
       return accept(
-        enter(
+        enterPhase(
           { ...upgrade, phase: "upgrading", endLsn: advance.endLsn },
           line("upgrade.upgrading", { member }),
         ),
@@ -120,7 +132,10 @@ export function advanceUpgrade(
     case "relinking": {
       const { made } = advance;
       return accept(
-        enter({ ...upgrade, phase: "relinking", made }, line("upgrade.relinking", { tookMs: made.tookMs })),
+        enterPhase(
+          { ...upgrade, phase: "relinking", made },
+          line("upgrade.relinking", { tookMs: made.tookMs }),
+        ),
       );
     }
     case "commit": {
@@ -131,21 +146,23 @@ export function advanceUpgrade(
       );
       if (committed === null) return refuse(before, "stale-operation");
       return accept(
-        enter({ ...upgrade, phase: "starting" }, line("upgrade.committed", { to }), committed),
+        enterPhase({ ...upgrade, phase: "starting" }, line("upgrade.committed", { to }), committed),
         event(command, "postgres.major-changed", { operation: operationId, from, to }),
       );
     }
     case "completing": {
-      const record = recordOf(state, reign.epoch);
+      const record = failoverRecordOf(state, reign.epoch);
       const pauseMs = record === undefined ? null : (record.detectionMs ?? 0) + command.atMs - record.atMs;
       const fields = { to, member: memberName(state, reign.primaryId), pauseMs };
-      return accept(enter({ ...upgrade, phase: "completing" }, line("upgrade.serving", fields)));
+      return accept(enterPhase({ ...upgrade, phase: "completing" }, line("upgrade.serving", fields)));
     }
     case "undoing": {
       const { why } = advance;
       if (upgrade.phase === "checking" || upgrade.phase === "rehearsing")
         return fail(state, command, upgrade, `${why}. Nothing was changed`);
-      return accept(enter({ ...upgrade, phase: "undoing", why }, line("upgrade.undoing", { from, why })));
+      return accept(
+        enterPhase({ ...upgrade, phase: "undoing", why }, line("upgrade.undoing", { from, why })),
+      );
     }
     default:
       return unreachable(advance);
@@ -181,20 +198,20 @@ export function beginRollback(
     standbyIds: [],
     keeps: null,
   };
-  const begun = admit(state, command, {
+  const admission = admit(state, command, {
     id: operationId,
     kind: "rollback",
     memberId: wayBack.memberId,
     phase: "ending",
     line: line("rollback.begun", { from: wayBack.to, member: memberName(state, wayBack.memberId) }),
   });
-  if (!begun.ok) return begun.error;
-  const freed = { ...begun.value, switchover: null, restart: null };
+  if (!admission.ok) return admission.error;
+  const withoutPlannedWork = { ...admission.value, switchover: null, restart: null };
   const fence = { reason: "major-rollback", preferredId: null, fencedAtWallMs: command.atMs };
   const fenced =
     reign.fence !== null
-      ? freed
-      : { ...beginFailover(freed, command, reign, fence), reign: { ...reign, fence } };
+      ? withoutPlannedWork
+      : { ...beginFailover(withoutPlannedWork, command, reign, fence), reign: { ...reign, fence } };
   const { goal, from, to } = upgrade;
   return accept(
     { ...fenced, upgrade },
@@ -207,23 +224,25 @@ export function beginRollback(
  * switches to the upgraded data. Unless `isOfMember` is set, the linked site is notified too, and clones the
  * data again.
  */
-export function endWayBack(
+export function closeRollbackWindow(
   state: ClusterState,
   command: Command,
   { why, isOfMember }: ChangeOf<"end-way-back">,
 ): Applied {
   const { wayBack, link } = state;
-  const there = isOfMember === true ? null : wayBackThere(state);
-  if (wayBack == null && there === null) return refuse(state, "no-way-back");
+  const linkedSiteWindow = isOfMember === true ? null : upgradedSiteRollbackWindowOf(state);
+  if (wayBack == null && linkedSiteWindow === null) return refuse(state, "no-way-back");
   if (state.upgrade?.phase === "ending") return refuseFor(state, state.upgrade.operationId);
-  const ended = (member: string, from: number) =>
+  const windowClosedEvent = (member: string, from: number) =>
     event(command, "postgres.way-back-ended", { member, from, why });
   return accept(
     {
       ...(wayBack == null ? state : { ...withoutStop(state, wayBack.memberId), wayBack: null }),
-      ...(there === null || link == null ? {} : { link: withoutWayBack(link) }),
+      ...(linkedSiteWindow === null || link == null ? {} : { link: withoutSiteRollbackWindow(link) }),
     },
-    ...(wayBack == null ? [] : [ended(memberName(state, wayBack.memberId), wayBack.from)]),
-    ...(there === null ? [] : [ended(`the site ${link?.other?.name}`, there.from.major)]),
+    ...(wayBack == null ? [] : [windowClosedEvent(memberName(state, wayBack.memberId), wayBack.from)]),
+    ...(linkedSiteWindow === null
+      ? []
+      : [windowClosedEvent(`the site ${link?.other?.name}`, linkedSiteWindow.from.major)]),
   );
 }

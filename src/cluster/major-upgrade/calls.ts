@@ -3,7 +3,7 @@ import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { Parameters } from "../parameters/parameters.ts";
 
 /** A position in the upgrade's bundle, or in a file of the upgraded data. */
-export interface PiecePlace {
+export interface PiecePosition {
   /** The file's path, relative to the data directory. An empty path means the bundle. */
   readonly path: string;
   readonly offset: number;
@@ -16,7 +16,7 @@ export interface PiecePlace {
 export const READ_UPGRADED = hostCall({
   method: "read-upgraded",
   deadlineMs: 10_000,
-  request: trusted<PiecePlace & { readonly operationId: string }>,
+  request: trusted<PiecePosition & { readonly operationId: string }>,
   answer: trusted<string>,
 });
 

@@ -9,10 +9,10 @@
 
 import { FIRST_TIMELINE, type Generation, type MemberId } from "../../base/ids.ts";
 import type { Command } from "../command.ts";
-import { followingEpoch } from "../failover/following-epoch.ts";
+import { nextUnusedEpoch } from "../failover/following-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
-import { type StoppedMember, withoutNote } from "../member.ts";
-import { withData } from "../members/apply-members.ts";
+import { type StoppedMember, withoutRecordedData } from "../member.ts";
+import { withDataState } from "../members/apply-members.ts";
 import { withoutStop } from "../members/apply-stop.ts";
 import { ARCHIVE_COMMANDS } from "../parameters/parameter-rules.ts";
 import {
@@ -21,15 +21,15 @@ import {
   type ParameterChanges,
   type ParameterLayersChange,
 } from "../parameters/parameters.ts";
-import { beginPause } from "../replication/paused-subscriptions.ts";
+import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
 import type { SiteData } from "../site/link.ts";
-import { withOwnData } from "../site/site-major.ts";
+import { withReplacedData } from "../site/site-major.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
-import { type ClusterState, memberById, type Reign } from "../state.ts";
+import { type ClusterState, type EpochState, memberById } from "../state.ts";
 import { formerArchivesAfter } from "./former-archives.ts";
-import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type WayBack } from "./major-upgrade.ts";
+import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type RollbackWindow } from "./major-upgrade.ts";
 
 const FORMER_SYSTEMS_MAX = 8;
 
@@ -46,10 +46,10 @@ export function commitUpgrade(
   const { made, endLsn, keeps, from, to, archive = {} } = upgrade;
   if (reign?.lineage == null || made === undefined || endLsn === undefined || systemIdentifier === null)
     return null;
-  const epoch = followingEpoch(state, reign.epoch);
+  const epoch = nextUnusedEpoch(state, reign.epoch);
   const standbyIds = upgrade.standbyIds.filter((id) => id !== keeps?.memberId).toSorted();
-  const present = state.spec.postgres?.parameters?.cluster ?? {};
-  const wayBack: WayBack | null = keeps && {
+  const clusterParameters = state.spec.postgres?.parameters?.cluster ?? {};
+  const wayBack: RollbackWindow | null = keeps && {
     memberId: keeps.memberId,
     from,
     to,
@@ -60,9 +60,9 @@ export function commitUpgrade(
     lineage: reign.lineage,
     timelines: withTimeline({ timelines: reign.timelines, walEpoch: reign.epoch }, reign.lineage.timeline),
     ...(replacedHistories && { replacedHistories }),
-    archive: Object.fromEntries(ARCHIVE_COMMANDS.map((name) => [name, present[name] ?? null])),
+    archive: Object.fromEntries(ARCHIVE_COMMANDS.map((name) => [name, clusterParameters[name] ?? null])),
   };
-  const next = withSystem(state, command, upgrade, {
+  const next = withIncomingData(state, command, upgrade, {
     systemIdentifier: made.systemIdentifier,
     holderIds: [upgrade.primaryId, ...upgrade.standbyIds],
     archive,
@@ -74,34 +74,39 @@ export function commitUpgrade(
     pauses: from < KEEPS_REPLICATION_FROM,
   });
   const members = next.members.map((member) =>
-    member.id === wayBack?.memberId ? { ...member, stopped: keptStop(state, upgrade, wayBack) } : member,
+    member.id === wayBack?.memberId
+      ? { ...member, stopped: rollbackStandbyStopOf(state, upgrade, wayBack) }
+      : member,
   );
   const { siteKeepsForMs = 0 } = upgrade;
   const { timeline, ancestors } = reign.lineage;
   const mark = state.link?.marks?.find((each) => each.timeline === timeline)?.mark ?? null;
   const history = { timeline, ancestors, mark };
-  const told = toldToSite(state, from, {
+  const linkUpdate = linkUpdateOf(state, from, {
     systemIdentifier: made.systemIdentifier,
     major: to,
     upgradedFrom: { systemIdentifier, major: from, history, endLsn, atMs: command.atMs },
     ...(siteKeepsForMs === 0 ? {} : { wayBackUntilMs: command.atMs + siteKeepsForMs }),
   });
-  return { ...next, ...told, members, wayBack };
+  return { ...next, ...linkUpdate, members, wayBack };
 }
 
 /**
  * Returns the link with the identity of the new data. The linked site learns from this site's report that the
  * data has changed.
  */
-function toldToSite(
+function linkUpdateOf(
   { link, systemIdentifier }: ClusterState,
   from: number,
   data: Omit<SiteData, "step">,
 ): Pick<ClusterState, "link"> {
   if (link == null || systemIdentifier === null) return {};
-  const { marks: _marks, ...unmarked } = link;
+  const { marks: _marks, ...linkWithoutTimelineMarks } = link;
   return {
-    link: link.other === null ? unmarked : withOwnData(link, data, { systemIdentifier, major: from }),
+    link:
+      link.other === null
+        ? linkWithoutTimelineMarks
+        : withReplacedData(link, data, { systemIdentifier, major: from }),
   };
 }
 
@@ -109,10 +114,10 @@ function toldToSite(
  * Returns the stop record of the standby that keeps the old data. All other code then treats that member as
  * one that an operator has stopped.
  */
-function keptStop(
+function rollbackStandbyStopOf(
   { operations }: ClusterState,
   { operationId }: MajorUpgrade,
-  wayBack: WayBack,
+  wayBack: RollbackWindow,
 ): StoppedMember {
   return {
     by: operations.find(({ id }) => id === operationId)?.by ?? "leader",
@@ -133,7 +138,7 @@ export function commitRollback(
   const { wayBack, spec, members } = state;
   if (wayBack == null || memberById(state, wayBack.memberId) === undefined) return null;
   const others = members.filter(({ id, kind }) => kind === "data" && id !== wayBack.memberId);
-  const next = withSystem(withoutStop(state, wayBack.memberId), command, upgrade, {
+  const next = withIncomingData(withoutStop(state, wayBack.memberId), command, upgrade, {
     ...wayBack,
     holderIds: [wayBack.memberId],
     // As after a restore, commits wait until the first standby has been cloned.
@@ -141,15 +146,15 @@ export function commitRollback(
     pauses: true,
   });
   const { replacedHistories } = wayBack;
-  const told = toldToSite(state, wayBack.to, {
+  const linkUpdate = linkUpdateOf(state, wayBack.to, {
     systemIdentifier: wayBack.systemIdentifier,
     major: wayBack.from,
   });
-  return { ...next, ...told, ...(replacedHistories && { replacedHistories }), wayBack: null };
+  return { ...next, ...linkUpdate, ...(replacedHistories && { replacedHistories }), wayBack: null };
 }
 
 /** The data that becomes the cluster's at a commit point, with the values for its first epoch. */
-interface System extends Pick<Reign, "cohort" | "lineage" | "timelines"> {
+interface IncomingData extends Pick<EpochState, "cohort" | "lineage" | "timelines"> {
   readonly systemIdentifier: string;
   /** The members that have this data. All other members with data are cloned again. */
   readonly holderIds: readonly MemberId[];
@@ -160,21 +165,21 @@ interface System extends Pick<Reign, "cohort" | "lineage" | "timelines"> {
   readonly pauses: boolean;
 }
 
-function withSystem(
+function withIncomingData(
   state: ClusterState,
   command: Command,
   upgrade: MajorUpgrade,
-  system: System,
+  incomingData: IncomingData,
 ): ClusterState {
-  const { systemIdentifier, holderIds, cohort, lineage, timelines } = system;
+  const { systemIdentifier, holderIds, cohort, lineage, timelines } = incomingData;
   const { primaryId } = upgrade;
-  const epoch = followingEpoch(state, upgrade.epoch);
+  const epoch = nextUnusedEpoch(state, upgrade.epoch);
   const reason = upgrade.goal === "rollback" ? "major-rollback" : "major-upgrade";
   const {
     restorePause: _pause,
     replacedHistories: _histories,
     ...rest
-  } = withArchive(state, { cluster: system.archive });
+  } = withArchive(state, { cluster: incomingData.archive });
   const { declared } = state.spec;
   return {
     ...rest,
@@ -182,7 +187,9 @@ function withSystem(
     formerSystems: formerSystemsAfter(state, state.systemIdentifier, systemIdentifier),
     members: state.members.map((member) => {
       const isReplaced = member.data !== "none" && !holderIds.includes(member.id);
-      return withoutNote(isReplaced ? withData(member, "replace", member.noted?.dataId) : member);
+      return withoutRecordedData(
+        isReplaced ? withDataState(member, "replace", member.noted?.dataId) : member,
+      );
     }),
     reign: {
       epoch,
@@ -215,8 +222,13 @@ function withSystem(
     // The replication origins that record the creation of each declared slot are not in the new data. Without
     // this list, a missing slot would silently be created again.
     slotsBeforeLoss: declaredLogicalSlots(declared).map(({ name }) => name),
-    ...(system.pauses
-      ? { restorePause: { ...beginPause(declared, followingEpoch(state, epoch), command.atMs), reason } }
+    ...(incomingData.pauses
+      ? {
+          restorePause: {
+            ...createRestorePause(declared, nextUnusedEpoch(state, epoch), command.atMs),
+            reason,
+          },
+        }
       : {}),
   };
 }
@@ -227,11 +239,11 @@ function withSystem(
  */
 export function formerSystemsAfter(
   { formerSystems = [] }: ClusterState,
-  left: string | null,
-  present: string | null,
+  outgoing: string | null,
+  incoming: string | null,
 ): readonly string[] {
-  const all = [...formerSystems.filter((each) => each !== left), left ?? ""];
-  return all.filter((each) => each !== present).slice(-FORMER_SYSTEMS_MAX);
+  const all = [...formerSystems.filter((each) => each !== outgoing), outgoing ?? ""];
+  return all.filter((each) => each !== incoming).slice(-FORMER_SYSTEMS_MAX);
 }
 
 /**
@@ -240,10 +252,10 @@ export function formerSystemsAfter(
  */
 export function withArchive(state: ClusterState, change: ParameterLayersChange): ClusterState {
   const { spec, generation, members } = state;
-  const present = spec.postgres?.parameters ?? {};
+  const currentLayers = spec.postgres?.parameters ?? {};
   const ids = members.map(({ id }) => id);
-  const parameters = changedLayers(present, change, ids);
-  if (isSameParameters(changedLayers(present, {}, ids), parameters)) return state;
+  const parameters = changedLayers(currentLayers, change, ids);
+  if (isSameParameters(changedLayers(currentLayers, {}, ids), parameters)) return state;
   return {
     ...state,
     formerArchives: formerArchivesAfter(state, change.cluster ?? {}),

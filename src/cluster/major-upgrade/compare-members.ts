@@ -6,7 +6,7 @@
 import type { UpgradeFacts } from "./major-upgrade.ts";
 
 /** One member that takes part in the upgrade. */
-export interface Compared {
+export interface ComparedMember {
   readonly name: string;
   /** Whether the member's data has checksums. Null if that is not known. */
   readonly hasChecksums: boolean | null;
@@ -19,8 +19,8 @@ export interface Compared {
  */
 export function compareMembers(
   to: number,
-  primary: Compared,
-  standbys: readonly Compared[],
+  primary: ComparedMember,
+  standbys: readonly ComparedMember[],
 ): { readonly objections: readonly string[]; readonly notes: readonly string[] } {
   const [objections, notes]: [string[], string[]] = [[], []];
   for (const { name, hasChecksums, build = {} } of standbys) {
@@ -35,18 +35,22 @@ export function compareMembers(
         `the data checksums of ${name} and ${primary.name} are not compared, since a member does not report them. If SHOW data_checksums differs, ${name} needs --clone`,
       );
     const differences = Object.entries(build).flatMap(([property, value]) => {
-      const theirs = primary.build?.[property] ?? value;
-      return theirs === value ? [] : [`'${property}' is ${value} there, and ${theirs} on ${primary.name}`];
+      const primaryValue = primary.build?.[property] ?? value;
+      return primaryValue === value
+        ? []
+        : [`'${property}' is ${value} there, and ${primaryValue} on ${primary.name}`];
     });
     if (differences.length > 0)
       objections.push(
         `PostgreSQL ${to} on ${name} could not run the new data: ${differences.join(", ")}. Install the same build on both`,
       );
   }
-  const untried = [primary, ...standbys].filter(({ build }) => build === undefined).map(({ name }) => name);
-  if (untried.length > 0)
+  const untestedNames = [primary, ...standbys]
+    .filter(({ build }) => build === undefined)
+    .map(({ name }) => name);
+  if (untestedNames.length > 0)
     notes.push(
-      `on ${untried.join(", ")} a supervisor of an earlier release of guacamole is running, so relinking the standbys' files was not tested, and the build of PostgreSQL ${to} was not compared`,
+      `on ${untestedNames.join(", ")} a supervisor of an earlier release of guacamole is running, so relinking the standbys' files was not tested, and the build of PostgreSQL ${to} was not compared`,
     );
   if (primary.build === undefined)
     notes.push(`${primary.name} has not tested the schema either, so pg_upgrade may still refuse it`);

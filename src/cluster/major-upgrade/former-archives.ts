@@ -10,16 +10,16 @@ import type { ParameterChanges } from "../parameters/parameters.ts";
 import { leavesOf } from "../spec/spec-history.ts";
 import type { ClusterState } from "../state.ts";
 
-const FORMER_MAX = 64;
-const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
+const FORMER_ARCHIVES_MAX = 64;
+const ARCHIVE_PARAMETERS = [...ARCHIVE_COMMANDS, "archive_library"];
 
 /** A pattern for the options of one program, without a shell operator that would start another command. */
-const OPTIONS = '(?:[^;&|"]|"[^"]*")*';
+const OPTIONS_PATTERN = '(?:[^;&|"]|"[^"]*")*';
 /**
  * A pattern for an `archive_command` that only calls pgBackRest. JavaScript and PostgreSQL interpret the
  * pattern in the same way.
  */
-export const PGBACKREST_ALONE = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS}archive-push${OPTIONS}$`;
+export const PGBACKREST_ONLY_PATTERN = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS_PATTERN}archive-push${OPTIONS_PATTERN}$`;
 
 /**
  * Returns the hashes of the former archives' commands after `next` has replaced the current commands. Every
@@ -27,17 +27,17 @@ export const PGBACKREST_ALONE = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS}archive-pus
  */
 export function formerArchivesAfter(state: ClusterState, next: ParameterChanges): readonly string[] {
   const { spec, specHistory = [], formerArchives = [] } = state;
-  const earlier = specHistory.flatMap(({ changes }) =>
+  const earlierValues = specHistory.flatMap(({ changes }) =>
     changes.flatMap(({ path, before }) => leavesOf(before, path)),
   );
-  const names = state.featureLevel < 7 ? ARCHIVE_COMMANDS : ARCHIVERS;
-  const left = [...earlier, ...leavesOf(spec.postgres?.parameters)]
+  const names = state.featureLevel < 7 ? ARCHIVE_COMMANDS : ARCHIVE_PARAMETERS;
+  const replacedHashes = [...earlierValues, ...leavesOf(spec.postgres?.parameters)]
     .filter(({ path }) => names.includes(path.at(-1) ?? ""))
     .map(({ value }) => hashJson(value));
   const inUse = Object.values(next).map(hashJson);
-  return [...new Set([...formerArchives, ...left])]
+  return [...new Set([...formerArchives, ...replacedHashes])]
     .filter((each) => !inUse.includes(each))
-    .slice(-FORMER_MAX);
+    .slice(-FORMER_ARCHIVES_MAX);
 }
 
 /**
@@ -51,8 +51,11 @@ export function whyFormerArchive(
   isForAll: boolean,
 ): string | null {
   if (formerArchives === undefined) return null;
-  const former = ARCHIVERS.find((name) => layer[name] && formerArchives.includes(hashJson(layer[name])));
-  if (former !== undefined) return `${former}: this names the archive of another major version of PostgreSQL`;
+  const matchingParameter = ARCHIVE_PARAMETERS.find(
+    (name) => layer[name] && formerArchives.includes(hashJson(layer[name])),
+  );
+  if (matchingParameter !== undefined)
+    return `${matchingParameter}: this names the archive of another major version of PostgreSQL`;
   return isForAll && layer["archive_command"] === null && layer["archive_mode"] !== "off"
     ? "archive_command: without it a line in postgresql.conf may name the archive of another major version of PostgreSQL"
     : null;
@@ -62,10 +65,17 @@ export function whyFormerArchive(
  * Returns the first archive directory for this major version's WAL that no earlier data has filled. The
  * directory is inside the configured archive directory.
  */
-export function freeDirectoryOf(state: ClusterState, present: string, major: number): string {
+export function unusedArchiveDirectoryOf(
+  state: ClusterState,
+  currentDirectory: string,
+  major: number,
+): string {
   for (let attempt = 1; ; attempt++) {
-    const directory = directoryOfMajor(present, major, attempt);
-    if (directory !== present && whyFormerArchive(state, directoryCommands(directory), true) === null)
+    const directory = directoryOfMajor(currentDirectory, major, attempt);
+    if (
+      directory !== currentDirectory &&
+      whyFormerArchive(state, directoryCommands(directory), true) === null
+    )
       return directory;
   }
 }

@@ -12,7 +12,7 @@ import { KEEPS_REPLICATION_FROM, type UpgradeFacts, type UpgradePlan } from "./m
 const LAG_BYTES_MAX = 16 * 2 ** 20;
 
 /** The facts that the members which take part in the upgrade have reported. */
-export interface Surveyed {
+export interface ParticipantFacts {
   readonly primary: UpgradeFacts;
   readonly standbys: readonly UpgradeFacts[];
   /** The physical slots that are declared in the spec. guacamole creates them again after the upgrade. */
@@ -20,23 +20,23 @@ export interface Surveyed {
 }
 
 /** Returns the objections to the upgrade. Each objection is a clause that includes its remedy. */
-export function objectionsTo(plan: UpgradePlan, surveyed: Surveyed): readonly string[] {
-  return [...aboutArchive(plan, surveyed.primary), ...aboutReplication(plan, surveyed)];
+export function objectionsTo(plan: UpgradePlan, participants: ParticipantFacts): readonly string[] {
+  return [...archiveObjections(plan, participants.primary), ...replicationObjections(plan, participants)];
 }
 
-function* aboutArchive({ archive, to }: UpgradePlan, facts: UpgradeFacts) {
+function* archiveObjections({ archive, to }: UpgradePlan, facts: UpgradeFacts) {
   if (facts.archive === "fixed")
     yield "WAL is archived by archive_library or by an archive_command set with ALTER SYSTEM, which an upgrade cannot point at a new archive. Archive with 'guacamole backup set --archive-dir' or 'guacamole config set archive_command=…' first";
   if (facts.archive === "command" && archive === undefined)
     yield `the WAL files of PostgreSQL ${to} would collide with those in the current archive. Create an empty archive for them, and give it with --archive-dir, or with --archive-command and --restore-command`;
 }
 
-function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
-  const lost = notKept(plan, surveyed);
+function* replicationObjections(plan: UpgradePlan, participants: ParticipantFacts) {
+  const lost = describeLostReplication(plan, participants);
   if (lost !== null && plan.givesUpReplication !== true)
     yield `${lost}. Remove them first, or accept that with --give-up-replication`;
   if (plan.from < KEEPS_REPLICATION_FROM) return;
-  for (const { name, isActive, lagBytes } of surveyed.primary.slots) {
+  for (const { name, isActive, lagBytes } of participants.primary.slots) {
     if (!isActive)
       yield `no consumer reads the logical slot ${name}, but pg_upgrade needs all its changes to be consumed. Start the consumer, or drop the slot`;
     else if (lagBytes > LAG_BYTES_MAX)
@@ -48,11 +48,11 @@ function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
  * Returns a clause that lists the slots, subscriptions and replication origins that `pg_upgrade` does not
  * preserve. Returns null if everything is preserved.
  */
-export function notKept(
+export function describeLostReplication(
   { from }: UpgradePlan,
-  { primary, standbys, declaredSlots }: Surveyed,
+  { primary, standbys, declaredSlots }: ParticipantFacts,
 ): string | null {
-  const all = (kind: string, names: readonly string[]) =>
+  const phraseOf = (kind: string, names: readonly string[]) =>
     names.length === 0 ? [] : [`${kind} ${names.join(", ")}`];
   const namesOf = ({ slots }: UpgradeFacts) => slots.map(({ name }) => name);
   const physical = new Set([primary, ...standbys].flatMap(({ physicalSlots = [] }) => physicalSlots));
@@ -61,12 +61,12 @@ export function notKept(
     ...(from >= KEEPS_REPLICATION_FROM
       ? []
       : [
-          ...all("the logical slots", namesOf(primary)),
-          ...all("the replication progress of the subscriptions", primary.subscriptions),
+          ...phraseOf("the logical slots", namesOf(primary)),
+          ...phraseOf("the replication progress of the subscriptions", primary.subscriptions),
         ]),
-    ...all("the standbys' own logical slots", standbys.flatMap(namesOf)),
-    ...all("the physical slots", undeclared),
-    ...all("the replication origins", primary.origins ?? []),
+    ...phraseOf("the standbys' own logical slots", standbys.flatMap(namesOf)),
+    ...phraseOf("the physical slots", undeclared),
+    ...phraseOf("the replication origins", primary.origins ?? []),
   ];
   return parts.length === 0
     ? null

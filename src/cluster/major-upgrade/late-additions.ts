@@ -14,7 +14,7 @@ import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type UpgradePhase } from "./
 /**
  * The phases in which the old major version's data is still the cluster's data, and is yet to be upgraded.
  */
-const BEFORE_NEW_DATA: readonly UpgradePhase[] = [
+const PHASES_BEFORE_COMMIT: readonly UpgradePhase[] = [
   "checking",
   "rehearsing",
   "stopping",
@@ -27,9 +27,9 @@ export function unlessLostInUpgrade(before: ClusterState, applied: Applied): App
   const { upgrade, featureLevel } = before;
   const spec = applied.state?.spec ?? before.spec;
   if (featureLevel < 7 || spec === before.spec || upgrade?.goal !== "upgrade") return applied;
-  if (!BEFORE_NEW_DATA.includes(upgrade.phase)) return applied;
-  const known = new Set(lostBy(upgrade, before, before.spec));
-  return lostBy(upgrade, before, spec).every((each) => known.has(each))
+  if (!PHASES_BEFORE_COMMIT.includes(upgrade.phase)) return applied;
+  const alreadyLost = new Set(lossesOf(upgrade, before, before.spec));
+  return lossesOf(upgrade, before, spec).every((each) => alreadyLost.has(each))
     ? applied
     : refuseFor(before, upgrade.operationId);
 }
@@ -37,7 +37,7 @@ export function unlessLostInUpgrade(before: ClusterState, applied: Applied): App
 /**
  * Returns an identifier for each delay, logical slot and subscription in `spec` that the upgrade would lose.
  */
-function lostBy(upgrade: MajorUpgrade, state: ClusterState, spec: ClusterSpec): readonly string[] {
+function lossesOf(upgrade: MajorUpgrade, state: ClusterState, spec: ClusterSpec): readonly string[] {
   const delayed = upgrade.standbyIds.filter((id) => delayOf(spec, memberName(state, id)) !== null);
   if (upgrade.from >= KEEPS_REPLICATION_FROM || upgrade.givesUpReplication === true) return delayed;
   const subscriptions = Object.entries(spec.declared?.databases ?? {}).flatMap(

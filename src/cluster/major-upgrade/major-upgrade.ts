@@ -101,7 +101,7 @@ interface History {
 }
 
 /** The rollback window, in which one standby stays stopped with the data from before the upgrade. */
-export interface WayBack {
+export interface RollbackWindow {
   readonly memberId: MemberId;
   readonly from: number;
   readonly to: number;
@@ -174,7 +174,7 @@ export interface UpgradeFacts {
 export const KEEPS_REPLICATION_FROM = 17;
 
 /** Checks whether the upgrade is in a phase in which no successor may be promoted. */
-export function holdsAppointment(upgrade: MajorUpgrade | null | undefined): boolean {
+export function blocksPromotion(upgrade: MajorUpgrade | null | undefined): boolean {
   return upgrade != null && ["stopping", "upgrading", "relinking", "ending"].includes(upgrade.phase);
 }
 
@@ -182,14 +182,14 @@ export function holdsAppointment(upgrade: MajorUpgrade | null | undefined): bool
  * Checks whether the step locks the host's data. The new data shares files with the old, so no server may
  * start on either until the cluster has chosen one of them.
  */
-export function holdsData(report: UpgradeReport | null | undefined): boolean {
+export function locksData(report: UpgradeReport | null | undefined): boolean {
   return report?.step === "upgrade" || report?.step === "relink";
 }
 
 /**
  * Returns the member that runs the trial upgrade. A standby is preferred, because its host serves no writes.
  */
-export function rehearserOf({ standbyIds, primaryId }: UpgradePlan): MemberId {
+export function trialUpgradeMemberOf({ standbyIds, primaryId }: UpgradePlan): MemberId {
   return standbyIds[0] ?? primaryId;
 }
 
@@ -197,6 +197,6 @@ export function rehearserOf({ standbyIds, primaryId }: UpgradePlan): MemberId {
  * Returns the warning that `pg_upgrade` may run users' code as the superuser.
  * @param authors the roles that are not superusers, and own such code.
  */
-export function codeNote(authors: readonly string[]): string {
+export function userCodeWarningOf(authors: readonly string[]): string {
   return `pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and the roles ${authors.join(", ")} own some. Read their definitions first, unless you trust these roles with this host`;
 }

@@ -17,9 +17,9 @@ export function formerClustersAfter(
   { memberId, newcomer, former }: ChangeOf<"recover-group">,
 ): Pick<ClusterState, "formerClusters"> {
   if (former === undefined) return {};
-  const unconfirmed = newcomer === undefined ? "presumed" : "none";
-  const claim = former.isConfirmed === true ? "confirmed" : unconfirmed;
-  const left: FormerCluster = {
+  const unconfirmedClaim = newcomer === undefined ? "presumed" : "none";
+  const claim = former.isConfirmed === true ? "confirmed" : unconfirmedClaim;
+  const formerCluster: FormerCluster = {
     clusterId: before.clusterId,
     members: before.members.map(({ id, name, peerAddress }) => ({ id, name, peerAddress })),
     claim,
@@ -32,7 +32,7 @@ export function formerClustersAfter(
   const earlier = (before.formerClusters ?? []).map(
     (each): FormerCluster => (claim === "presumed" ? each : { ...each, claim }),
   );
-  return { formerClusters: [...earlier, left].slice(-FORMER_CLUSTERS_MAX) };
+  return { formerClusters: [...earlier, formerCluster].slice(-FORMER_CLUSTERS_MAX) };
 }
 
 /** Applies an operator's confirmation that this cluster replaces all clusters from which it was recovered. */
@@ -41,14 +41,14 @@ export function confirmRecovery(state: ClusterState, command: Command): Applied 
   if (formerClusters.every(({ claim }) => claim === "confirmed")) return accept(state);
   return accept(
     { ...state, formerClusters: formerClusters.map((each) => ({ ...each, claim: "confirmed" })) },
-    event(command, "cluster.recovery-confirmed", { members: formerNames(state).join(", ") }),
+    event(command, "cluster.recovery-confirmed", { members: formerMemberNames(state).join(", ") }),
   );
 }
 
 /** Returns the names of the members that recoveries have left behind. */
-export function formerNames({ formerClusters = [] }: ClusterState): readonly string[] {
-  const left = formerClusters.flatMap(({ members, survivorId }) =>
+export function formerMemberNames({ formerClusters = [] }: ClusterState): readonly string[] {
+  const leftBehind = formerClusters.flatMap(({ members, survivorId }) =>
     members.filter(({ id }) => id !== survivorId),
   );
-  return [...new Set(left.map(({ name }) => name))];
+  return [...new Set(leftBehind.map(({ name }) => name))];
 }

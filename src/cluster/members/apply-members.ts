@@ -8,10 +8,10 @@ import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "
 import type { Command } from "../command.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { closeOperations, runningOn } from "../history/operations.ts";
+import { closeOperations, runningOperationsOn } from "../history/operations.ts";
 import { DEFAULT_TAGS, type Member, type MemberTags, type TagChange, withTags } from "../member.ts";
-import { wantsBackup } from "../replication/backup-clone.ts";
-import { reignFollowedBy } from "../site/followed-reign.ts";
+import { shouldCloneFromBackup } from "../replication/backup-clone.ts";
+import { followedEpochStateOf } from "../site/followed-reign.ts";
 import { votersMaxOf } from "../spec/spec.ts";
 import { type ClusterState, type JoinToken, memberById } from "../state.ts";
 import { startRemoval } from "./apply-removal.ts";
@@ -32,7 +32,7 @@ export function createJoinToken(
     const removal = startRemoval(state, command, replaced, command.id);
     if (!removal.ok) return removal.error;
   }
-  const kept = state.joinTokens
+  const validTokens = state.joinTokens
     .filter((token) => token.expiresAtMs > command.atMs)
     .slice(1 - JOIN_TOKENS_MAX);
   const token: JoinToken = {
@@ -43,7 +43,7 @@ export function createJoinToken(
     ...(replaces === undefined ? {} : { replaces }),
   };
   return accept(
-    { ...state, joinTokens: [...kept, token] },
+    { ...state, joinTokens: [...validTokens, token] },
     event(command, "join-token.created", { token: change.tokenId }),
   );
 }
@@ -62,7 +62,7 @@ export function addMember(state: ClusterState, command: Command, change: ChangeO
   if (state.members.some(({ name }) => name === change.member.name)) return refuse(state, "name-taken");
   const { member } = change;
   return accept(
-    take(state, token, member),
+    withJoinedMember(state, token, member),
     event(command, "member.joined", {
       member: member.name,
       memberId: member.id,
@@ -91,12 +91,12 @@ function replaceMember(
     standbyName: replaced.standbyName ?? replaced.name,
   };
   const tags = state.featureLevel >= 6 ? inheritedTags(replaced, member) : member.tags;
-  const joined = take(withMember(state, renamed), token, { ...member, tags });
+  const joined = withJoinedMember(withMember(state, renamed), token, { ...member, tags });
   const operationId = `replace-${token.id}`;
-  const begun = startRemoval(joined, command, renamed, operationId);
-  if (!begun.ok) return { ...begun.error, state };
+  const started = startRemoval(joined, command, renamed, operationId);
+  if (!started.ok) return { ...started.error, state };
   return accept(
-    begun.value,
+    started.value,
     event(command, "member.joined", {
       member: member.name,
       memberId: member.id,
@@ -112,16 +112,16 @@ function replaceMember(
  * ones. The zone describes a location, so it is inherited only if the API address is the same.
  */
 function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTags {
-  const { zone, ...former } = replaced.tags;
+  const { zone, ...formerTags } = replaced.tags;
   return {
-    ...former,
+    ...formerTags,
     ...(zone === undefined || apiAddress !== replaced.apiAddress ? {} : { zone }),
     ...tags,
     failoverPriority:
       tags.failoverPriority === DEFAULT_TAGS.failoverPriority
-        ? former.failoverPriority
+        ? formerTags.failoverPriority
         : tags.failoverPriority,
-    isNoFailover: tags.isNoFailover || former.isNoFailover,
+    isNoFailover: tags.isNoFailover || formerTags.isNoFailover,
   };
 }
 
@@ -135,7 +135,7 @@ export function withStandbyName(state: ClusterState, member: Member): Member {
 }
 
 /** Adds the member to the state, and marks the join token as used by it. */
-function take(state: ClusterState, token: JoinToken, member: Member): ClusterState {
+function withJoinedMember(state: ClusterState, token: JoinToken, member: Member): ClusterState {
   const members = [...state.members, withStandbyName(state, member)].sort((a, b) =>
     a.name < b.name ? -1 : 1,
   );
@@ -150,8 +150,8 @@ function take(state: ClusterState, token: JoinToken, member: Member): ClusterSta
  * the name, on a host that does not know of the removal.
  */
 function wasNameUsed(state: ClusterState, name: string): boolean {
-  const known = [...state.members, ...(state.removed ?? [])];
-  return known.some((each) => each.name === name || each.standbyName === name);
+  const allMembers = [...state.members, ...(state.removed ?? [])];
+  return allMembers.some((each) => each.name === name || each.standbyName === name);
 }
 
 function shortId(id: MemberId): string {
@@ -177,7 +177,11 @@ export function moveMember(
  * Records whether a member's PostgreSQL asks the other members for their password. Each host reports that for
  * itself, according to its configuration file.
  */
-export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"ask-password">): Applied {
+export function recordAsksPassword(
+  state: ClusterState,
+  _: Command,
+  change: ChangeOf<"ask-password">,
+): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { asksPassword: _before, shows: _shown, ...others } = member;
@@ -189,7 +193,7 @@ export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"a
  * Records whether a member's host has a pooler. Each host reports that for itself, according to its
  * configuration file.
  */
-export function notePooler(state: ClusterState, _: Command, change: ChangeOf<"note-pooler">): Applied {
+export function recordHasPooler(state: ClusterState, _: Command, change: ChangeOf<"note-pooler">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { hasPooler: _before, ...others } = member;
@@ -200,7 +204,11 @@ export function notePooler(state: ClusterState, _: Command, change: ChangeOf<"no
  * Records how far the Raft log on a member's disk and the WAL in its data directory reach. The log index
  * never decreases, and the WAL position does so only for another data directory.
  */
-export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf<"note-log">): Applied {
+export function recordLogPositions(
+  state: ClusterState,
+  { atMs }: Command,
+  change: ChangeOf<"note-log">,
+): Applied {
   let next = state;
   for (const { memberId, index, data } of [change, ...(change.others ?? [])]) {
     const member = memberById(state, memberId);
@@ -223,10 +231,11 @@ export function setMemberVoting(
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving) return refuse(state, "member-leaving");
   const others = state.members.filter(({ id, isLeaving }) => id !== member.id && !isLeaving);
-  const mayVote = others.some(({ voting }) => voting !== "learner");
-  if (change.voting === "learner" && !mayVote) return refuse(state, "last-voter");
-  const wanted = others.filter(({ voting }) => voting === "voter").length;
-  if (change.voting === "voter" && wanted >= votersMaxOf(state.spec)) return refuse(state, "too-many-voters");
+  const canOthersVote = others.some(({ voting }) => voting !== "learner");
+  if (change.voting === "learner" && !canOthersVote) return refuse(state, "last-voter");
+  const requestedVoterCount = others.filter(({ voting }) => voting === "voter").length;
+  if (change.voting === "voter" && requestedVoterCount >= votersMaxOf(state.spec))
+    return refuse(state, "too-many-voters");
   return accept(
     withMember(state, { ...member, voting: change.voting }),
     event(command, "member.voting", { member: member.name, voting: change.voting }),
@@ -285,7 +294,7 @@ export function markDataReady(
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   return accept(
-    withMember(state, withData(member, "ready")),
+    withMember(state, withDataState(member, "ready")),
     event(command, "member.data-ready", { member: member.name }),
   );
 }
@@ -294,7 +303,7 @@ export function markDataReady(
  * Returns the member with a new state of its data, and without the operator's choices for the previous state
  * (`cloneFrom`, `givenUpDataId`).
  */
-export function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
+export function withDataState(member: Member, data: Member["data"], givenUpDataId?: string): Member {
   const { givenUpDataId: _former, cloneFrom: _chosen, ...rest } = member;
   return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }
@@ -307,31 +316,31 @@ export function reinitializeMember(
 ): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  if (reignFollowedBy(state) === null) return refuse(state, "not-initialized");
+  if (followedEpochStateOf(state) === null) return refuse(state, "not-initialized");
   if (member.isLeaving) return refuse(state, "member-leaving");
   const isPrimary = state.reign?.primaryId === member.id;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
   // A request to clone from the primary supersedes a running clone from a backup.
-  const isSuperseding = change.from === "primary" && wantsBackup(state, member.id);
-  const superseded = isSuperseding ? runningOn(state, member.id, "reinitialize") : [];
-  const freed = closeOperations(
+  const isSuperseding = change.from === "primary" && shouldCloneFromBackup(state, member.id);
+  const superseded = isSuperseding ? runningOperationsOn(state, member.id, "reinitialize") : [];
+  const withoutSuperseded = closeOperations(
     state,
     command,
     superseded,
     line("reinitialize.superseded", { by: command.by }),
   );
-  const begun = admit(freed, command, {
+  const started = admit(withoutSuperseded, command, {
     id: change.operationId,
     kind: "reinitialize",
     memberId: member.id,
     phase: "cloning",
     line: line("reinitialize.begun", { member: member.name }),
   });
-  if (!begun.ok) return { ...begun.error, state };
-  const chosen = change.from === undefined ? {} : { cloneFrom: change.from };
+  if (!started.ok) return { ...started.error, state };
+  const cloneSource = change.from === undefined ? {} : { cloneFrom: change.from };
   return accept(
-    withMember(begun.value, { ...withData(member, "replace", change.dataId), ...chosen }),
+    withMember(started.value, { ...withDataState(member, "replace", change.dataId), ...cloneSource }),
     event(command, "member.reinitialize", { member: member.name, operation: change.operationId }),
   );
 }

@@ -7,7 +7,11 @@ import type { Command } from "../command.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
 /** Records the result of a hook. */
-export function noteHook(state: ClusterState, command: Command, change: ChangeOf<"note-hook">): Applied {
+export function recordHookResult(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-hook">,
+): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { hook, isOk, attempts, detail } = change;
@@ -18,7 +22,11 @@ export function noteHook(state: ClusterState, command: Command, change: ChangeOf
 }
 
 /** Records a manual change of PostgreSQL's configuration, and whether it was undone. */
-export function noteDrift(state: ClusterState, command: Command, change: ChangeOf<"note-drift">): Applied {
+export function recordConfigDrift(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-drift">,
+): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { place, isLeft } = change;
@@ -26,13 +34,13 @@ export function noteDrift(state: ClusterState, command: Command, change: ChangeO
   return accept(state, event(command, isLeft ? "config.drift" : "config.drift-undone", fields));
 }
 
-const SESSIONS_NAMED = 5;
+const SESSIONS_LISTED_MAX = 5;
 
 /**
  * Records what a member did to unblock its standby's replay while commits were waiting for it, and which
  * sessions it terminated.
  */
-export function noteReplayFreed(
+export function recordReplayUnblocked(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-replay-freed">,
@@ -40,12 +48,15 @@ export function noteReplayFreed(
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { how, sessions } = change;
-  const named = { sessions: sessions.slice(0, SESSIONS_NAMED).join(", "), count: sessions.length };
-  return accept(state, event(command, "replay.freed", { member: member.name, how, ...named }));
+  const sessionFields = {
+    sessions: sessions.slice(0, SESSIONS_LISTED_MAX).join(", "),
+    count: sessions.length,
+  };
+  return accept(state, event(command, "replay.freed", { member: member.name, how, ...sessionFields }));
 }
 
 /** Records the privileged roles that a break-glass superuser has left behind. */
-export function notePowerfulRoles(
+export function recordLeftoverPrivilegedRoles(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-powerful-roles">,
@@ -58,7 +69,7 @@ export function notePowerfulRoles(
 /**
  * Stores the list of privileged roles. They need a password under `pg_hba.conf` rules that no admin has set.
  */
-export function recordPowerfulRoles(
+export function recordPrivilegedRoles(
   state: ClusterState,
   _command: Command,
   { roles }: ChangeOf<"record-powerful-roles">,

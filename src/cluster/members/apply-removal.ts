@@ -11,11 +11,11 @@ import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "
 import type { Command } from "../command.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { closeOperation, runningOn } from "../history/operations.ts";
+import { closeOperation, runningOperationsOn } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
-import { isOnlyHead } from "../site/heads.ts";
+import { isOnlyPossibleStandbyLeader } from "../site/heads.ts";
 import { isPasswordFrozen } from "../site/member-login.ts";
-import { type ClusterState, isNamedByReign, memberById, type RemovedMember } from "../state.ts";
+import { type ClusterState, isNeededByEpoch, memberById, type RemovedMember } from "../state.ts";
 
 /** How many removed members are remembered. The oldest are dropped first. */
 const REMOVED_MAX = 200;
@@ -28,13 +28,13 @@ export function removeMember(
 ): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  const begun = startRemoval(state, command, member, change.operationId);
-  if (!begun.ok) return begun.error;
+  const started = startRemoval(state, command, member, change.operationId);
+  if (!started.ok) return started.error;
   if (state.members.every(({ id, isLeaving }) => id === member.id || isLeaving))
     return refuse(state, "last-member");
-  if (isOnlyHead(state, member.id)) return refuse(state, "last-head");
+  if (isOnlyPossibleStandbyLeader(state, member.id)) return refuse(state, "last-head");
   return accept(
-    begun.value,
+    started.value,
     event(command, "member.removing", {
       member: member.name,
       memberId: member.id,
@@ -56,14 +56,14 @@ export function startRemoval(
   if (member.isLeaving) return err(refuse(state, "member-leaving"));
   if (state.reign?.primaryId === member.id) return err(refuse(state, "member-is-primary"));
   if (isPasswordFrozen(state)) return err(refuse(state, "password-unshared"));
-  const begun = admit(state, command, {
+  const started = admit(state, command, {
     id: operationId,
     kind: "remove",
     memberId: member.id,
     phase: "leaving",
     line: line("member.removing", { member: member.name }),
   });
-  return begun.ok ? ok(withMember(begun.value, { ...member, isLeaving: true })) : begun;
+  return started.ok ? ok(withMember(started.value, { ...member, isLeaving: true })) : started;
 }
 
 /** Completes a removal. Only a tombstone of the member remains. */
@@ -74,12 +74,12 @@ export function forgetMember(
 ): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  const isNeeded = isNamedByReign(state, member.id) || state.following?.headId === member.id;
+  const isNeeded = isNeededByEpoch(state, member.id) || state.following?.headId === member.id;
   if (!member.isLeaving || isNeeded) return refuse(state, "member-needed");
-  const [operation] = runningOn(state, member.id, "remove");
-  const last = line("member.removed", { member: member.name });
+  const [operation] = runningOperationsOn(state, member.id, "remove");
+  const finalLine = line("member.removed", { member: member.name });
   const closed =
-    operation === undefined ? state : closeOperation(state, command, operation.id, "succeeded", last);
+    operation === undefined ? state : closeOperation(state, command, operation.id, "succeeded", finalLine);
   return accept(
     withoutMembers(closed, command, [member]),
     event(command, "member.removed", { member: member.name, memberId: member.id }),
@@ -90,25 +90,32 @@ export function forgetMember(
  * Records that a removed member has erased the cluster's secrets. Several members propose this command, so a
  * repetition changes nothing.
  */
-export function noteErased(
+export function recordSecretsErased(
   state: ClusterState,
   command: Command,
   { memberId }: ChangeOf<"note-erased">,
 ): Applied {
   const { removed = [] } = state;
-  const gone = removed.find(({ id }) => id === memberId);
-  if (gone === undefined) return refuse(state, "member-unknown");
-  if (gone.isErased === true) return accept(state);
+  const tombstone = removed.find(({ id }) => id === memberId);
+  if (tombstone === undefined) return refuse(state, "member-unknown");
+  if (tombstone.isErased === true) return accept(state);
   return accept(
-    { ...state, removed: removed.map((each) => (each === gone ? { ...gone, isErased: true } : each)) },
-    event(command, "member.erased", { member: gone.name, memberId }),
+    {
+      ...state,
+      removed: removed.map((each) => (each === tombstone ? { ...tombstone, isErased: true } : each)),
+    },
+    event(command, "member.erased", { member: tombstone.name, memberId }),
   );
 }
 
 /** Replaces members with tombstones, and drops the join tokens that were bound to them. */
-export function withoutMembers(state: ClusterState, command: Command, gone: readonly Member[]): ClusterState {
-  const ids = new Set(gone.map(({ id }) => id));
-  const tombstones = gone.map(
+export function withoutMembers(
+  state: ClusterState,
+  command: Command,
+  removedMembers: readonly Member[],
+): ClusterState {
+  const ids = new Set(removedMembers.map(({ id }) => id));
+  const tombstones = removedMembers.map(
     ({ id, name, standbyName }): RemovedMember => ({
       id,
       name,
@@ -128,12 +135,14 @@ export function withoutMembers(state: ClusterState, command: Command, gone: read
  * Cancels the removal or the stop of a member that has been chosen as successor. It was the only member with
  * every commit, which matters more than the operator's request.
  */
-export function stayAfterAll(state: ClusterState, command: Command, id: MemberId): ClusterState {
+export function cancelRemovalOrStop(state: ClusterState, command: Command, id: MemberId): ClusterState {
   const member = memberById(state, id);
   if (member === undefined || shouldRun(member)) return state;
-  const { isLeaving: _isLeaving, stopped: _stopped, ...staying } = member;
-  const [operation] = runningOn(state, id, "remove", "stop");
-  const stays = withMember(state, staying);
+  const { isLeaving: _isLeaving, stopped: _stopped, ...retainedMember } = member;
+  const [operation] = runningOperationsOn(state, id, "remove", "stop");
+  const nextState = withMember(state, retainedMember);
   const why = line("member.needed-as-primary", { member: member.name });
-  return operation === undefined ? stays : closeOperation(stays, command, operation.id, "failed", why);
+  return operation === undefined
+    ? nextState
+    : closeOperation(nextState, command, operation.id, "failed", why);
 }

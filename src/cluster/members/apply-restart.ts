@@ -6,12 +6,12 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command, RefusalCode } from "../command.ts";
-import { admit, refusalOf, type Wanted } from "../history/admit.ts";
+import { admit, type RequestedOperation, refusalOf } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { NEXT_STEP } from "../history/operation-table.ts";
+import { NEXT_STEP_PHASE } from "../history/operation-table.ts";
 import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
-import { reignFollowedBy } from "../site/followed-reign.ts";
-import { type ClusterState, memberById, memberName, type Reign } from "../state.ts";
+import { followedEpochStateOf } from "../site/followed-reign.ts";
+import { type ClusterState, type EpochState, memberById, memberName } from "../state.ts";
 import type { PlannedRestart, RestartTarget } from "./restart.ts";
 
 /** Records the request for a restart. The leader decides in which order and when the members restart. */
@@ -20,31 +20,33 @@ export function planRestart(
   command: Command,
   change: ChangeOf<"plan-restart">,
 ): Applied {
-  const reign = reignFollowedBy(state);
+  const reign = followedEpochStateOf(state);
   if (reign === null) return refuse(state, "not-initialized");
   const [first] = change.targets;
   const { operationId, strategy, isPendingOnly, mayStall, timeoutMs } = change;
   const targets = change.targets.map((target) => ({ ...target, restarts: 0 }));
   const restart = { operationId, strategy, isPendingOnly, mayStall, timeoutMs, targets, step: null };
   const names = targets.map(({ memberId }) => memberName(state, memberId)).join(", ");
-  const begun = admit(state, command, {
+  const started = admit(state, command, {
     id: operationId,
     kind: "restart",
     memberId: first?.memberId ?? reign.primaryId,
     phase: "planned",
     line: line("restart.planned", { members: names }),
   });
-  if (!begun.ok) return begun.error;
+  if (!started.ok) return started.error;
   if (first === undefined) return refuse(state, "member-unknown");
-  const refusal = targets.map(({ memberId }) => whyNot(state, memberId)).find((why) => why !== null);
+  const refusal = targets
+    .map(({ memberId }) => whyNotRestartable(state, memberId))
+    .find((why) => why !== null);
   if (refusal != null) return refuse(state, refusal);
   return accept(
-    { ...begun.value, restart },
+    { ...started.value, restart },
     event(command, "restart.planned", { members: names, operation: operationId }),
   );
 }
 
-function whyNot(state: ClusterState, memberId: MemberId): RefusalCode | null {
+function whyNotRestartable(state: ClusterState, memberId: MemberId): RefusalCode | null {
   const member = memberById(state, memberId);
   if (member === undefined) return "member-unknown";
   if (member.kind !== "data") return "member-unsuitable";
@@ -55,34 +57,34 @@ function whyNot(state: ClusterState, memberId: MemberId): RefusalCode | null {
 /**
  * Describes the restart's step for one member, so that it can be checked for conflicts with other operations.
  */
-export function wantedStep({ operationId }: PlannedRestart, memberId: MemberId): Wanted {
-  return { kind: "restart", memberId, phase: NEXT_STEP, partOf: operationId };
+export function restartStepRequest({ operationId }: PlannedRestart, memberId: MemberId): RequestedOperation {
+  return { kind: "restart", memberId, phase: NEXT_STEP_PHASE, partOf: operationId };
 }
 
 /**
  * Starts the step of one member. Once this is applied, the member stops the named server instance and starts
  * a new one.
  */
-export function beginRestartStep(
+export function startRestartStep(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"begin-restart-step">,
 ): Applied {
-  const [reign, { restart }] = [reignFollowedBy(state), state];
+  const [reign, { restart }] = [followedEpochStateOf(state), state];
   if (restart?.operationId !== change.operationId) return refuse(state, "stale-operation");
-  const isHeld = restart.step !== null || restart.isPaused === true || restart.cancelledBy !== undefined;
-  if (isHeld) return refuse(state, "operation-running");
-  const refusal = refusalOf(state, wantedStep(restart, change.memberId));
+  const isBlocked = restart.step !== null || restart.isPaused === true || restart.cancelledBy !== undefined;
+  if (isBlocked) return refuse(state, "operation-running");
+  const refusal = refusalOf(state, restartStepRequest(restart, change.memberId));
   if (refusal !== null) return refusal;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
   const { memberId, instance, method, epoch } = change;
-  if (!isOf(reign, memberId, method)) return refuse(state, "member-unsuitable");
+  if (!fitsRole(reign, memberId, method)) return refuse(state, "member-unsuitable");
   const name = memberName(state, memberId);
-  const said = line("restart.member", { member: name, method });
-  const told = logOperation(state, command, restart.operationId, name, said);
+  const logLine = line("restart.member", { member: name, method });
+  const loggedState = logOperation(state, command, restart.operationId, name, logLine);
   return accept(
-    { ...told, restart: { ...restart, step: { memberId, instance, method, epoch } } },
+    { ...loggedState, restart: { ...restart, step: { memberId, instance, method, epoch } } },
     event(command, "restart.member", { member: name, operation: restart.operationId, method }),
   );
 }
@@ -91,7 +93,7 @@ export function beginRestartStep(
  * Checks whether the method fits the member's role: `in-place` for the primary, and `standby` for any other
  * member.
  */
-function isOf({ primaryId }: Reign, memberId: MemberId, method: "standby" | "in-place"): boolean {
+function fitsRole({ primaryId }: EpochState, memberId: MemberId, method: "standby" | "in-place"): boolean {
   return (memberId === primaryId) === (method === "in-place");
 }
 
@@ -99,24 +101,25 @@ function isOf({ primaryId }: Reign, memberId: MemberId, method: "standby" | "in-
  * Finishes the current step, because the member is back, or because something else has made the step
  * obsolete.
  */
-export function endRestartStep(
+export function finishRestartStep(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"end-restart-step">,
 ): Applied {
   const { restart } = state;
-  const isThis = restart?.operationId === change.operationId && restart.step?.memberId === change.memberId;
-  if (restart == null || !isThis) return refuse(state, "stale-operation");
+  const isCurrentStep =
+    restart?.operationId === change.operationId && restart.step?.memberId === change.memberId;
+  if (restart == null || !isCurrentStep) return refuse(state, "stale-operation");
   const name = memberName(state, change.memberId);
   const targets = restart.targets.map(
     (target): RestartTarget =>
       target.memberId === change.memberId ? { ...target, restarts: target.restarts + 1 } : target,
   );
   const phase = restart.isPaused ? "paused" : name;
-  const told = logOperation(state, command, restart.operationId, phase, change.message);
-  const ended: PlannedRestart = { ...restart, targets, step: null };
+  const loggedState = logOperation(state, command, restart.operationId, phase, change.message);
+  const betweenSteps: PlannedRestart = { ...restart, targets, step: null };
   return accept(
-    { ...told, restart: ended },
+    { ...loggedState, restart: betweenSteps },
     event(command, "restart.member-back", {
       member: name,
       operation: restart.operationId,
@@ -129,39 +132,42 @@ export function endRestartStep(
  * Applies an operator's request to pause, resume or cancel a planned restart. A member that is already
  * restarting finishes its restart in any case.
  */
-export function steerRestart(
+export function controlRestart(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"steer-restart">,
 ): Applied {
   const { restart } = state;
   if (restart?.operationId !== change.operationId) {
-    const isOther = isRunning(state, change.operationId);
-    return refuse(state, isOther ? "not-steerable" : "stale-operation");
+    const isOtherOperation = isRunning(state, change.operationId);
+    return refuse(state, isOtherOperation ? "not-steerable" : "stale-operation");
   }
   const { by } = command;
   const { operationId: operation } = change;
   switch (change.wish) {
     case "pause": {
-      const told = logOperation(state, command, operation, "paused", line("restart.paused", { by }));
-      const paused = { ...told, restart: { ...restart, isPaused: true } };
+      const loggedState = logOperation(state, command, operation, "paused", line("restart.paused", { by }));
+      const paused = { ...loggedState, restart: { ...restart, isPaused: true } };
       return accept(paused, event(command, "restart.paused", { operation }));
     }
     case "resume": {
-      const { isPaused: _isPaused, ...going } = restart;
-      const told = logOperation(state, command, operation, "planned", line("restart.resumed", { by }));
-      return accept({ ...told, restart: going }, event(command, "restart.resumed", { operation }));
+      const { isPaused: _isPaused, ...resumedRestart } = restart;
+      const loggedState = logOperation(state, command, operation, "planned", line("restart.resumed", { by }));
+      return accept(
+        { ...loggedState, restart: resumedRestart },
+        event(command, "restart.resumed", { operation }),
+      );
     }
     default: {
       const waitsFor = restart.step === null ? null : memberName(state, restart.step.memberId);
-      const said = line("restart.cancelled", { by, waitsFor });
-      const cancelled = event(command, "restart.cancelled", { operation, waitsFor });
+      const logLine = line("restart.cancelled", { by, waitsFor });
+      const cancelEvent = event(command, "restart.cancelled", { operation, waitsFor });
       if (restart.step === null) {
-        const closed = closeOperation(state, command, operation, "failed", said);
-        return accept({ ...closed, restart: null }, cancelled);
+        const closed = closeOperation(state, command, operation, "failed", logLine);
+        return accept({ ...closed, restart: null }, cancelEvent);
       }
-      const told = logOperation(state, command, operation, "ending", said);
-      return accept({ ...told, restart: { ...restart, cancelledBy: by } }, cancelled);
+      const loggedState = logOperation(state, command, operation, "ending", logLine);
+      return accept({ ...loggedState, restart: { ...restart, cancelledBy: by } }, cancelEvent);
     }
   }
 }

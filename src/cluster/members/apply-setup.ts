@@ -13,9 +13,9 @@ import { FEATURE_LEVEL } from "../feature-level.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { CLAIMS_LEVEL } from "../history/operations.ts";
-import { keptReset } from "../pooler/reset-default.ts";
+import { resetDefaultAfterUpgrade } from "../pooler/reset-default.ts";
 import { withoutOrphans } from "../release-0-4-0/orphans.ts";
-import { droppedSlotsWith } from "../replication/apply-slots.ts";
+import { droppedSlotsAtInitialization } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
 
@@ -65,16 +65,16 @@ export function initialize(state: ClusterState, command: Command, change: Change
     options: change.options,
   };
   const isExisting = change.options.isExisting === true;
-  const begun = admit(state, command, {
+  const started = admit(state, command, {
     id: change.operationId,
     kind: "initialize",
     memberId: change.memberId,
     phase: isExisting ? "take-over" : "initdb",
     line: line(isExisting ? "take-over.begun" : "initialize.begun", { member: member.name }),
   });
-  if (!begun.ok) return begun.error;
+  if (!started.ok) return started.error;
   return accept(
-    { ...begun.value, initialization, ...droppedSlotsWith(state, change.options.formerSlots) },
+    { ...started.value, initialization, ...droppedSlotsAtInitialization(state, change.options.formerSlots) },
     event(command, "postgres.initialize", { member: member.name, operation: change.operationId }),
   );
 }
@@ -83,7 +83,7 @@ export function initialize(state: ClusterState, command: Command, change: Change
  * Records the system identifier of the first PostgreSQL. From then on, only data with this identifier belongs
  * to the cluster.
  */
-export function recordSystem(
+export function recordSystemIdentifier(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"record-system">,
@@ -111,8 +111,12 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  const noted = state.featureLevel < 7 && change.level >= 7 ? withInheritedArchive(state) : state;
-  const raised = { ...noted, ...keptReset(state, change.level), featureLevel: change.level };
+  const migrated = state.featureLevel < 7 && change.level >= 7 ? withInheritedArchive(state) : state;
+  const raised = {
+    ...migrated,
+    ...resetDefaultAfterUpgrade(state, change.level),
+    featureLevel: change.level,
+  };
   return accept(
     change.level < CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
     event(command, "cluster.feature-level", { level: change.level }),

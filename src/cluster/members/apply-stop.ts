@@ -9,30 +9,32 @@ import type { Command } from "../command.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { type Member, shouldRun } from "../member.ts";
-import { reignFollowedBy } from "../site/followed-reign.ts";
-import { isOnlyHead } from "../site/heads.ts";
+import { followedEpochStateOf } from "../site/followed-reign.ts";
+import { isOnlyPossibleStandbyLeader } from "../site/heads.ts";
 import { mayDegrade } from "../spec/spec.ts";
-import { type ClusterState, memberById, type Reign } from "../state.ts";
+import { type ClusterState, type EpochState, memberById } from "../state.ts";
 
 /** Records that the member is to be stopped, unless commits would block without it. */
 export function stopMember(state: ClusterState, command: Command, change: ChangeOf<"stop-member">): Applied {
   const { memberId, operationId, reason, isHostAway } = change;
-  const [member, reign] = [memberById(state, memberId), reignFollowedBy(state)];
+  const [member, reign] = [memberById(state, memberId), followedEpochStateOf(state)];
   if (member === undefined) return refuse(state, "member-unknown");
   if (reign === null) return refuse(state, "not-initialized");
   if (member.kind !== "data") return refuse(state, "member-unsuitable");
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
-  const begun = admit(state, command, {
+  const started = admit(state, command, {
     id: operationId,
     kind: "stop",
     memberId,
     phase: "stopping",
     line: line("member.stopping", { member: member.name }),
   });
-  if (!begun.ok) return begun.error;
-  if (state.following != null && isOnlyHead(state, memberId)) return refuse(state, "last-head");
-  if (state.following == null && wouldBlock(state, reign, memberId)) return refuse(state, "stop-would-block");
+  if (!started.ok) return started.error;
+  if (state.following != null && isOnlyPossibleStandbyLeader(state, memberId))
+    return refuse(state, "last-head");
+  if (state.following == null && wouldBlockCommits(state, reign, memberId))
+    return refuse(state, "stop-would-block");
   const stopped = {
     by: command.by,
     atMs: command.atMs,
@@ -40,7 +42,7 @@ export function stopMember(state: ClusterState, command: Command, change: Change
     ...(isHostAway === true ? { isHostAway } : {}),
   };
   return accept(
-    withMember(begun.value, { ...member, stopped }),
+    withMember(started.value, { ...member, stopped }),
     event(command, "member.stopping", {
       member: member.name,
       operation: operationId,
@@ -54,10 +56,10 @@ export function stopMember(state: ClusterState, command: Command, change: Change
  * Checks whether commits would block without this member. One of the remaining members must be the primary,
  * and a commit needs `k` of the others, unless the spec allows `k` to be reduced.
  */
-function wouldBlock({ members, spec }: ClusterState, reign: Reign, id: Member["id"]): boolean {
-  const left = members.filter((each) => each.id !== id && each.kind === "data" && shouldRun(each));
+function wouldBlockCommits({ members, spec }: ClusterState, reign: EpochState, id: Member["id"]): boolean {
+  const remaining = members.filter((each) => each.id !== id && each.kind === "data" && shouldRun(each));
   const { k } = reign.pendingCohort ?? reign.cohort;
-  return left.length === 0 || (left.length - 1 < k && !mayDegrade(spec));
+  return remaining.length === 0 || (remaining.length - 1 < k && !mayDegrade(spec));
 }
 
 /**
@@ -74,16 +76,16 @@ export function startMember(
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (member.stopped === undefined) return refuse(state, "member-not-stopped");
   if (state.wayBack?.memberId === memberId) return refuse(state, "way-back-open");
-  const begun = admit(state, command, {
+  const started = admit(state, command, {
     id: operationId,
     kind: "start",
     memberId,
     phase: "starting",
     line: line("member.starting", { member: member.name }),
   });
-  if (!begun.ok) return begun.error;
+  if (!started.ok) return started.error;
   return accept(
-    withoutStop(begun.value, memberId),
+    withoutStop(started.value, memberId),
     event(command, "member.starting", { member: member.name, operation: operationId }),
   );
 }

@@ -7,13 +7,13 @@ import type { Command } from "../command.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 import { planRestart } from "./apply-restart.ts";
-import { BY_WINDOW, recordUnder } from "./window.ts";
+import { WINDOW_AUTHOR, windowRecordAfterChange } from "./window.ts";
 
 /**
  * Starts the restart of a maintenance window. Each window starts at most one restart, whichever leader
  * proposes it.
  */
-export function beginWindowRestart(
+export function startWindowRestart(
   state: ClusterState,
   command: Command,
   { startMs, ...plan }: ChangeOf<"begin-window-restart">,
@@ -21,7 +21,7 @@ export function beginWindowRestart(
   const { windows } = state;
   if (windows === undefined || startMs <= windows.afterMs) return refuse(state, "time-passed");
   const change = { ...plan, kind: "plan-restart", isPendingOnly: true, mayStall: false } as const;
-  const planned = planRestart(state, { ...command, by: BY_WINDOW }, change);
+  const planned = planRestart(state, { ...command, by: WINDOW_AUTHOR }, change);
   if (!planned.outcome.ok || planned.state?.restart == null) return planned;
   return {
     ...planned,
@@ -37,7 +37,11 @@ export function beginWindowRestart(
  * Replaces the leader's record of a pending restart, unless the command refers to another generation of the
  * spec.
  */
-export function noteWindow(state: ClusterState, _: Command, change: ChangeOf<"note-window">): Applied {
+export function recordPendingRestart(
+  state: ClusterState,
+  _: Command,
+  change: ChangeOf<"note-window">,
+): Applied {
   if (state.windows === undefined || change.generation !== state.generation)
     return refuse(state, "stale-generation");
   const { pending: _pending, ...rest } = state.windows;
@@ -45,8 +49,8 @@ export function noteWindow(state: ClusterState, _: Command, change: ChangeOf<"no
 }
 
 /** Returns the state with its record of maintenance windows adjusted to a new spec. */
-export function withWindowsUnder(state: ClusterState, spec: ClusterSpec, atMs: number): ClusterState {
+export function withWindowRecordFor(state: ClusterState, spec: ClusterSpec, atMs: number): ClusterState {
   const { windows: before, ...rest } = state;
-  const windows = recordUnder(before, state.spec.maintenance, spec.maintenance, atMs);
+  const windows = windowRecordAfterChange(before, state.spec.maintenance, spec.maintenance, atMs);
   return windows === undefined ? rest : { ...state, windows };
 }

@@ -10,14 +10,14 @@
  * - `in-turn`: members that shut down together wait for each other, so that they stop in the right order.
  * - `stopping`: PostgreSQL shuts down.
  */
-export type EndingStep = "handing-over" | "draining" | "in-turn" | "stopping" | "stopped";
+export type HostShutdownStep = "handing-over" | "draining" | "in-turn" | "stopping" | "stopped";
 
 /** The part of a member's status that shows that its host is shutting down. */
-export interface EndingStatus {
-  readonly step: EndingStep;
+export interface HostShutdownStatus {
+  readonly step: HostShutdownStep;
 }
 
-export interface Ending extends EndingStatus {
+export interface HostShutdownProgress extends HostShutdownStatus {
   /**
    * Whether no transaction on this server is worth waiting for, because none has run for long, or because
    * commits are waiting for standbys anyway.
@@ -35,7 +35,7 @@ export interface Ending extends EndingStatus {
 }
 
 /** The deadlines within a shutdown, in milliseconds from its start. */
-export interface EndingTimes {
+export interface ShutdownDeadlines {
   /**
    * Until this time the pooler still accepts clients, while Services and load balancers learn that it is
    * going away.
@@ -50,20 +50,20 @@ export interface EndingTimes {
   readonly stopMs: number;
 }
 
-const WITHDRAW_MS = 5_000;
-const RESERVE_MS_MIN = 15_000;
+const WITHDRAW_MS_MAX = 5_000;
+const CHECKPOINT_RESERVE_MS_MIN = 15_000;
 
 /**
  * Divides the total time of a shutdown among its steps.
  * @param drainMs is the time for running transactions. If absent, they get most of the time that is not
  * reserved for the checkpoint.
  */
-export function endingTimes(withinMs: number, drainMs?: number): EndingTimes {
-  const stopMs = withinMs - Math.max(withinMs / 3, Math.min(withinMs / 2, RESERVE_MS_MIN));
-  const latestMs = (stopMs * 3) / 4;
+export function shutdownDeadlinesOf(withinMs: number, drainMs?: number): ShutdownDeadlines {
+  const stopMs = withinMs - Math.max(withinMs / 3, Math.min(withinMs / 2, CHECKPOINT_RESERVE_MS_MIN));
+  const drainMsMax = (stopMs * 3) / 4;
   return {
-    withdrawMs: Math.min(WITHDRAW_MS, latestMs / 3),
-    drainMs: Math.min(drainMs ?? latestMs, latestMs),
+    withdrawMs: Math.min(WITHDRAW_MS_MAX, drainMsMax / 3),
+    drainMs: Math.min(drainMs ?? drainMsMax, drainMsMax),
     stopMs,
   };
 }
@@ -72,7 +72,7 @@ export function endingTimes(withinMs: number, drainMs?: number): EndingTimes {
  * The actions that are refused during a shutdown, because they would start PostgreSQL or start work on its
  * data.
  */
-export const NOT_WHILE_ENDING = [
+export const REFUSED_DURING_SHUTDOWN = [
   "start",
   "restart-in-place",
   "initdb",
@@ -83,5 +83,5 @@ export const NOT_WHILE_ENDING = [
 ] as const;
 
 /** The message that explains why PostgreSQL does not start after a shutdown, and how to undo that. */
-export const WHY_ENDED =
+export const WHY_HOST_SHUT_DOWN =
   "its host or pod is shutting down, so PostgreSQL starts only after the next boot, or after 'guacamole shutdown --cancel' there";

@@ -15,7 +15,7 @@ import type { Member } from "../member.ts";
  * - `presumed`: the former members stop, unless one of them objects.
  * - `confirmed`: the former members stop in any case.
  */
-export type Claim = "none" | "presumed" | "confirmed";
+export type ReplacementClaim = "none" | "presumed" | "confirmed";
 
 export interface FormerCluster {
   readonly clusterId: ClusterId;
@@ -24,7 +24,7 @@ export interface FormerCluster {
    * original still answers at that address.
    */
   readonly members: readonly Pick<Member, "id" | "name" | "peerAddress">[];
-  readonly claim: Claim;
+  readonly claim: ReplacementClaim;
   readonly recoveredAtMs: number;
   readonly survivorId: MemberId;
   /** The index at which the survivor's Raft log ended. Absent if the state came from a backup. */
@@ -32,10 +32,10 @@ export interface FormerCluster {
 }
 
 /** The notice that a member of a former cluster receives about the recovery. */
-export interface Notice extends Omit<FormerCluster, "members" | "claim"> {
+export interface ReplacementNotice extends Omit<FormerCluster, "members" | "claim"> {
   /**
    * With `question`, the receiver only answers whether it would object, and does not stop. The other values
-   * are as in `Claim`.
+   * are as in `ReplacementClaim`.
    */
   readonly force: "question" | "presumed" | "confirmed";
   /**
@@ -54,7 +54,7 @@ export interface Notice extends Omit<FormerCluster, "members" | "claim"> {
  */
 export const OBJECTIONS = ["survivor-takes-part", "survivor-is-no-member", "lived-on"] as const;
 export type Objection = (typeof OBJECTIONS)[number];
-export type Verdict = Objection | "agrees" | "stops";
+export type NoticeVerdict = Objection | "agrees" | "stops";
 
 /**
  * Checks whether a value is an objection, which is a reason why a member of a former cluster does not stop.
@@ -67,10 +67,10 @@ export function isObjection(value: unknown): value is Objection {
  * A former cluster that has had a leader for this long after the recovery counts as in use. Reachable members
  * that merely boot again get their notice within seconds.
  */
-const IN_USE_MS = 60_000;
+const IN_USE_AFTER_MS = 60_000;
 
 /** A member of a former cluster that is found to be running. */
-export interface HeardFormer {
+export interface RunningFormerMember {
   /** The member's name, or its id if it joined later than the state that was recovered. */
   readonly name: string;
   /**
@@ -84,16 +84,16 @@ export interface HeardFormer {
 }
 
 /** The part of a member's status that concerns former clusters. */
-export interface FormersReport {
+export interface FormerMembersReport {
   /**
    * The running members of the clusters from which this one was recovered. Absent if this member has contact
    * with none.
    */
-  readonly formerMembers?: readonly HeardFormer[];
+  readonly formerMembers?: readonly RunningFormerMember[];
 }
 
 /** What a member knows about its own cluster when it receives a notice. Times are by its wall clock. */
-export interface OwnKnowledge {
+export interface LocalClusterKnowledge {
   readonly selfId: MemberId;
   readonly members: readonly Pick<Member, "id" | "logIndex">[];
   readonly isSurvivorConnected: boolean;
@@ -115,18 +115,23 @@ export interface OwnKnowledge {
  * Decides how a member responds to a notice that its cluster was replaced: it stops, agrees to stop, or
  * objects.
  */
-export function judgeNotice(notice: Notice, own: OwnKnowledge): Verdict {
+export function judgeNotice(notice: ReplacementNotice, knowledge: LocalClusterKnowledge): NoticeVerdict {
   if (notice.force === "confirmed") return "stops";
-  const objection = own.objection ?? objectionTo(notice, own) ?? notice.objection;
+  const objection = knowledge.objection ?? objectionTo(notice, knowledge) ?? notice.objection;
   return objection ?? (notice.force === "question" ? "agrees" : "stops");
 }
 
-function objectionTo({ survivorId, logIndex, recoveredAtMs }: Notice, own: OwnKnowledge): Objection | null {
-  const survivor = own.members.find(({ id }) => id === survivorId);
+function objectionTo(
+  { survivorId, logIndex, recoveredAtMs }: ReplacementNotice,
+  knowledge: LocalClusterKnowledge,
+): Objection | null {
+  const survivor = knowledge.members.find(({ id }) => id === survivorId);
   if (survivor === undefined) return "survivor-is-no-member";
-  const wentOn = logIndex !== undefined && (survivor.logIndex ?? 0) > logIndex;
-  if (survivorId === own.selfId || own.isSurvivorConnected || wentOn) return "survivor-takes-part";
-  const { fromMs, untilMs } = own.led ?? { fromMs: 0, untilMs: 0 };
-  const wasLed = recoveredAtMs < untilMs && (fromMs < recoveredAtMs || untilMs - fromMs > IN_USE_MS);
-  return wasLed || (own.workedAtMs ?? 0) > recoveredAtMs ? "lived-on" : null;
+  const hasSurvivorAdvanced = logIndex !== undefined && (survivor.logIndex ?? 0) > logIndex;
+  if (survivorId === knowledge.selfId || knowledge.isSurvivorConnected || hasSurvivorAdvanced)
+    return "survivor-takes-part";
+  const { fromMs, untilMs } = knowledge.led ?? { fromMs: 0, untilMs: 0 };
+  const hadLeaderAfterRecovery =
+    recoveredAtMs < untilMs && (fromMs < recoveredAtMs || untilMs - fromMs > IN_USE_AFTER_MS);
+  return hadLeaderAfterRecovery || (knowledge.workedAtMs ?? 0) > recoveredAtMs ? "lived-on" : null;
 }

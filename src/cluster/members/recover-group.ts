@@ -23,16 +23,16 @@
 import type { ClusterId, Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { asDrill } from "../backup/drill.ts";
-import { takenWithoutPosition } from "../backup/histories.ts";
+import { takenTimelineWithoutPosition } from "../backup/histories.ts";
 import type { Change, Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, closeOperations, logOperation } from "../history/operations.ts";
-import { withoutOther } from "../identity/trusted-authorities.ts";
-import { type Member, withoutNote } from "../member.ts";
+import { withoutOtherAuthority } from "../identity/trusted-authorities.ts";
+import { type Member, withoutRecordedData } from "../member.ts";
 import { withUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
 import { recoverFollowing } from "../site/apply-following.ts";
 import type { Link } from "../site/link.ts";
-import { type ApiToken, type ClusterState, memberById, type Reign } from "../state.ts";
+import { type ApiToken, type ClusterState, type EpochState, memberById } from "../state.ts";
 import { formerClustersAfter } from "./apply-former.ts";
 import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
@@ -47,7 +47,7 @@ const EPOCHS_SKIPPED = 1_000;
  * cluster.
  */
 const RECOVERY_LEVEL = 7;
-const RECOVERED = "recovered";
+const RECOVERY_FENCE_REASON = "recovered";
 
 export interface RecoveryRequest {
   readonly clusterId: ClusterId;
@@ -72,9 +72,15 @@ export function recoveryChanges(
   state: ClusterState,
   { wallMs, promisedEpoch, former = {}, ...request }: RecoveryRequest,
 ): readonly Change[] {
-  const known = Math.max(state.epochFloor ?? 0, (state.reign ?? state.following)?.epoch ?? 0, promisedEpoch);
+  const highestKnownEpoch = Math.max(
+    state.epochFloor ?? 0,
+    (state.reign ?? state.following)?.epoch ?? 0,
+    promisedEpoch,
+  );
   const nowMs = Math.floor(wallMs);
-  const epoch = (nowMs > known ? nowMs : known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
+  const epoch = (
+    nowMs > highestKnownEpoch ? nowMs : highestKnownEpoch + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)
+  ) as Epoch;
   const recovery: Change = { kind: "recover-group", ...request, epoch, former };
   return state.featureLevel < RECOVERY_LEVEL
     ? [{ kind: "raise-feature-level", level: RECOVERY_LEVEL }, recovery]
@@ -82,8 +88,8 @@ export function recoveryChanges(
 }
 
 /** Checks whether a recovery is ending this epoch in order to make this member the next primary. */
-export function endsFor({ fence, isAbandoned }: Reign, memberId: MemberId): boolean {
-  return fence?.reason === RECOVERED && fence.preferredId === memberId && isAbandoned !== true;
+export function isRecoveryPromoting({ fence, isAbandoned }: EpochState, memberId: MemberId): boolean {
+  return fence?.reason === RECOVERY_FENCE_REASON && fence.preferredId === memberId && isAbandoned !== true;
 }
 
 export function recoverGroup(
@@ -95,43 +101,60 @@ export function recoverGroup(
   const survivor =
     newcomer === undefined ? memberById(state, change.memberId) : withStandbyName(state, newcomer.member);
   if (survivor === undefined) return refuse(state, "member-unknown");
-  const canReign = state.systemIdentifier !== null && survivor.kind === "data";
-  if (change.makePrimary && !canReign) return refuse(state, "member-unsuitable");
+  const canBePrimary = state.systemIdentifier !== null && survivor.kind === "data";
+  if (change.makePrimary && !canBePrimary) return refuse(state, "member-unsuitable");
   // A standby cluster is promoted by a separate command, which states how far its source is ahead.
   if (change.makePrimary && state.following != null) return refuse(state, "following");
   if (change.makePrimary && state.link?.own.offer != null) return refuse(state, "site-ceded");
-  const lost = state.members.filter(({ id }) => id !== survivor.id);
+  const lostMembers = state.members.filter(({ id }) => id !== survivor.id);
   // A replacement of the CA is completed, because the members that still needed the other CA are left behind.
-  const alone = withoutMembers(withoutOther(endOperations(state, command)), command, lost);
-  const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...staying } = survivor;
+  const survivorOnlyState = withoutMembers(
+    withoutOtherAuthority(closeRunningOperations(state, command)),
+    command,
+    lostMembers,
+  );
+  const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...resetSurvivor } = survivor;
   const epochFloor =
     change.epoch ??
     (((state.epochFloor ?? (state.reign ?? state.following)?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch);
   // The operator's choice overrides the tag `isNoFailover` and the recorded position of the survivor's data,
   // because no other member is left to become primary.
-  const isChosen = change.makePrimary && change.epoch !== undefined;
+  const isChosenByOperator = change.makePrimary && change.epoch !== undefined;
   const recovered: ClusterState = {
-    ...alone,
+    ...survivorOnlyState,
     clusterId: change.clusterId,
     members: [
-      isChosen ? { ...withoutNote(staying), tags: { ...staying.tags, isNoFailover: false } } : staying,
+      isChosenByOperator
+        ? { ...withoutRecordedData(resetSurvivor), tags: { ...resetSurvivor.tags, isNoFailover: false } }
+        : resetSurvivor,
     ],
     ...formerClustersAfter(state, command, change),
     joinTokens: [],
     switchover: null,
-    ...(alone.restart == null ? {} : { restart: null }),
-    ...(alone.upgrade == null && alone.wayBack == null ? {} : { upgrade: null, wayBack: null }),
-    initialization: keepInitialization(state, survivor.id),
-    reign: state.reign === null ? null : recoverReign(state, endangered(state, state.reign), command, change),
+    ...(survivorOnlyState.restart == null ? {} : { restart: null }),
+    ...(survivorOnlyState.upgrade == null && survivorOnlyState.wayBack == null
+      ? {}
+      : { upgrade: null, wayBack: null }),
+    initialization: remainingInitialization(state, survivor.id),
+    reign:
+      state.reign === null
+        ? null
+        : recoverEpochState(state, abandonIfSiteSwitchover(state, state.reign), command, change),
     epochFloor,
     ...(state.link == null ? {} : { link: recoverLink(state, state.link, change) }),
   };
-  const begun = newcomer === undefined ? recovered : fromBackup(recovered, command, change);
+  const adjusted = newcomer === undefined ? recovered : adjustStateFromBackup(recovered, command, change);
   return accept(
-    tell(recoverFollowing(begun, command), command, survivor, lost, state.clusterId),
+    logRecoveryOperation(
+      recoverFollowing(adjusted, command),
+      command,
+      survivor,
+      lostMembers,
+      state.clusterId,
+    ),
     event(command, "cluster.recovered", {
       member: survivor.name,
-      lost: lost.map(({ name }) => name).join(", "),
+      lost: lostMembers.map(({ name }) => name).join(", "),
       was: state.clusterId,
       clusterId: change.clusterId,
       makePrimary: change.makePrimary,
@@ -144,15 +167,15 @@ export function recoverGroup(
  * knows which were revoked after the backup. The retention policy is paused until it is confirmed too,
  * because the recovery may be a drill that the operator has not declared.
  */
-function fromBackup(
+function adjustStateFromBackup(
   state: ClusterState,
   command: Command,
   { isDrill }: ChangeOf<"recover-group">,
 ): ClusterState {
-  const begun = isDrill === true ? asDrill(state) : state;
-  return withUnconfirmed(begun, command, [
-    ...(recoveredTokens(begun, command.atMs).length === 0 ? [] : (["recovered-tokens"] as const)),
-    ...(begun.spec.backups?.retention === undefined ? [] : (["recovered-retention"] as const)),
+  const adjusted = isDrill === true ? asDrill(state) : state;
+  return withUnconfirmed(adjusted, command, [
+    ...(recoveredTokens(adjusted, command.atMs).length === 0 ? [] : (["recovered-tokens"] as const)),
+    ...(adjusted.spec.backups?.retention === undefined ? [] : (["recovered-retention"] as const)),
   ]);
 }
 
@@ -183,43 +206,46 @@ function recoverLink(
  * Marks the epoch as abandoned if a site switchover was in progress and the survivor knows of no offer. The
  * lost members may have made the offer, and the other site may have accepted it.
  */
-function endangered({ switchover, link }: ClusterState, reign: Reign): Reign {
+function abandonIfSiteSwitchover({ switchover, link }: ClusterState, reign: EpochState): EpochState {
   return switchover?.toSite === undefined || link?.own.offer != null
     ? reign
     : { ...reign, isAbandoned: true };
 }
 
-function recoverReign(
+function recoverEpochState(
   state: ClusterState,
-  reign: Reign,
+  reign: EpochState,
   command: Command,
   change: ChangeOf<"recover-group">,
-): Reign {
+): EpochState {
   const { memberId: survivorId, makePrimary, epoch } = change;
-  const { isAbandoned, knownEpoch: _knownEpoch, ...known } = reign;
+  const { isAbandoned, knownEpoch: _knownEpoch, ...baseEpochState } = reign;
   const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;
   // `doubtedLsn` is dropped, because making the survivor primary accepts the loss of any WAL that it cannot
   // replay.
-  const { doubtedLsn: _doubtedLsn, ...undoubted } = known;
-  const ending: Reign = {
-    ...undoubted,
+  const { doubtedLsn: _doubtedLsn, ...withoutDoubtedLsn } = baseEpochState;
+  const fenced: EpochState = {
+    ...withoutDoubtedLsn,
     ...(change.newcomer === undefined ? {} : { lineage: change.newcomer.history }),
     cohort: { standbyIds: [survivorId], k: 1 },
     pendingCohort: null,
     inheritedRules: [],
-    fence: { reason: RECOVERED, preferredId: survivorId, fencedAtWallMs: command.atMs },
+    fence: { reason: RECOVERY_FENCE_REASON, preferredId: survivorId, fencedAtWallMs: command.atMs },
   };
   if (epoch === undefined) {
     if (isPrimary) return reign;
-    return makePrimary ? ending : { ...known, isAbandoned: true };
+    return makePrimary ? fenced : { ...baseEpochState, isAbandoned: true };
   }
-  const below = { epoch: (epoch - 1) as Epoch };
+  const renumbered = { epoch: (epoch - 1) as Epoch };
   // `appointedAt` is cleared, because the survivor's data may be of any age, so the position at which the
   // epoch started says nothing about that data.
-  if (makePrimary) return { ...ending, ...below, ...takenWithoutPosition(state, ending), appointedAt: null };
-  if (isPrimary) return { ...ending, ...below, knownEpoch: reign.epoch };
+  if (makePrimary)
+    return { ...fenced, ...renumbered, ...takenTimelineWithoutPosition(state, fenced), appointedAt: null };
+  if (isPrimary) return { ...fenced, ...renumbered, knownEpoch: reign.epoch };
   // A repeated recovery does not undo an earlier one that is making the survivor primary.
-  return endsFor(reign, survivorId) ? { ...reign, ...below } : { ...known, ...below, isAbandoned: true };
+  return isRecoveryPromoting(reign, survivorId)
+    ? { ...reign, ...renumbered }
+    : { ...baseEpochState, ...renumbered, isAbandoned: true };
 }
 
 /**
@@ -227,38 +253,48 @@ function recoverReign(
  * that it can be repeated elsewhere, unless it has already created the cluster's data (invariant F7 in
  * `roadmap/0002-failover.md`).
  */
-function keepInitialization(state: ClusterState, survivorId: MemberId): ClusterState["initialization"] {
+function remainingInitialization(state: ClusterState, survivorId: MemberId): ClusterState["initialization"] {
   const { initialization, systemIdentifier } = state;
   const isLost = initialization?.memberId !== survivorId && systemIdentifier === null;
   return isLost ? null : initialization;
 }
 
-function endOperations(state: ClusterState, command: Command): ClusterState {
+function closeRunningOperations(state: ClusterState, command: Command): ClusterState {
   const running = state.operations.filter(({ status }) => status === "running");
   return closeOperations(state, command, running, line("operation.left-behind", {}));
 }
 
 /** Adds a finished operation to the history, whose log describes the recovery and names the lost members. */
-function tell(
+function logRecoveryOperation(
   state: ClusterState,
   command: Command,
   survivor: Member,
-  lost: readonly Member[],
-  was: string,
+  lostMembers: readonly Member[],
+  formerClusterId: string,
 ): ClusterState {
-  const begun = beginOperation(state, command, {
+  const started = beginOperation(state, command, {
     id: command.id,
     kind: "recover",
     memberId: survivor.id,
     phase: "recovered",
-    line: line("cluster.recovering", { member: survivor.name, clusterId: state.clusterId, was }),
+    line: line("cluster.recovering", {
+      member: survivor.name,
+      clusterId: state.clusterId,
+      was: formerClusterId,
+    }),
   });
-  const told = lost.reduce(
-    (so, { name }) =>
-      logOperation(so, command, command.id, "recovered", line("cluster.member-lost", { member: name })),
-    begun,
+  const loggedState = lostMembers.reduce(
+    (accumulated, { name }) =>
+      logOperation(
+        accumulated,
+        command,
+        command.id,
+        "recovered",
+        line("cluster.member-lost", { member: name }),
+      ),
+    started,
   );
   const isAbandoned = state.reign?.isAbandoned === true;
-  const last = line("cluster.recovered", { member: survivor.name, isAbandoned });
-  return closeOperation(told, command, command.id, "succeeded", last);
+  const finalLine = line("cluster.recovered", { member: survivor.name, isAbandoned });
+  return closeOperation(loggedState, command, command.id, "succeeded", finalLine);
 }

@@ -15,7 +15,7 @@ export const NEWEST_TESTED_MAJOR = 19;
 /** All tested major versions, the newest first. guacamole's packages accept these versions of the server. */
 export const TESTED_MAJORS = Array.from(
   { length: NEWEST_TESTED_MAJOR - OLDEST_MAJOR + 1 },
-  (_, back) => NEWEST_TESTED_MAJOR - back,
+  (_, offset) => NEWEST_TESTED_MAJOR - offset,
 );
 
 /**

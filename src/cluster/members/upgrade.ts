@@ -8,7 +8,7 @@ import { FEATURE_LEVEL } from "../feature-level.ts";
 import type { MemberStatus } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
 
-export const WAY_BACK_MS = 24 * 3_600_000;
+export const DOWNGRADE_WINDOW_MS = 24 * 3_600_000;
 
 export interface PendingUpgrade {
   /** The highest feature level that every member supports. */
@@ -31,5 +31,5 @@ export function pendingUpgrade(
   const level = Math.min(FEATURE_LEVEL, ...statuses.map((status) => status?.featureLevel ?? 0));
   if (level <= featureLevel) return null;
   const upgradedAtMs = Math.max(...statuses.map((status) => status?.upgradedAtMs ?? 0));
-  return { level, finishesAtMs: upgradedAtMs + WAY_BACK_MS };
+  return { level, finishesAtMs: upgradedAtMs + DOWNGRADE_WINDOW_MS };
 }

@@ -36,27 +36,27 @@ export interface WindowRecord {
 export interface PendingRestart {
   readonly sinceMs: number;
   /** The last reason for which the restart had to wait during a window. Absent if it has not had to wait. */
-  readonly waited?: WindowNote & { readonly atMs: number };
+  readonly waited?: WindowObstacle & { readonly atMs: number };
   /** The last window that has passed without the restart. Absent if no window was missed. */
-  readonly missed?: WindowNote;
+  readonly missed?: WindowObstacle;
 }
 
 /** A window, identified by its start, with the reason why the restart did not take place in it. */
-export interface WindowNote {
+export interface WindowObstacle {
   readonly startMs: number;
   /** Why the restart did not take place, as a clause. */
   readonly why: string;
 }
 
 /** The name that is recorded as the author of restarts that a window starts. */
-export const BY_WINDOW = "maintenance window";
+export const WINDOW_AUTHOR = "maintenance window";
 
 function scheduleOf({ schedule, timeZone = DEFAULT_TIME_ZONE }: MaintenanceSpec): Schedule {
   return { text: schedule, timeZone };
 }
 
 /** Returns the start of the first window that opens after `afterMs`. */
-export function nextStart(spec: MaintenanceSpec, afterMs: number): number {
+export function nextWindowStart(spec: MaintenanceSpec, afterMs: number): number {
   return nextDue(scheduleOf(spec), afterMs);
 }
 
@@ -64,8 +64,8 @@ export function nextStart(spec: MaintenanceSpec, afterMs: number): number {
  * Returns the start of the last window that opens after `afterMs` and no later than `untilMs`. Null if there
  * is none.
  */
-export function lastStart(spec: MaintenanceSpec, afterMs: number, untilMs: number): number | null {
-  const firstMs = nextStart(spec, afterMs);
+export function lastWindowStart(spec: MaintenanceSpec, afterMs: number, untilMs: number): number | null {
+  const firstMs = nextWindowStart(spec, afterMs);
   // Usually at most one window opens in the range, so searching on from the first one is cheap.
   return firstMs > untilMs ? null : (lastDue(scheduleOf(spec), firstMs, untilMs) ?? firstMs);
 }
@@ -74,14 +74,14 @@ export function lastStart(spec: MaintenanceSpec, afterMs: number, untilMs: numbe
  * Returns the start of the window that is open now, or of the latest one if several overlap. Null if no
  * window is open.
  */
-export function openStart(spec: MaintenanceSpec, nowMs: number): number | null {
-  return lastStart(spec, nowMs - spec.durationMs, nowMs);
+export function openWindowStart(spec: MaintenanceSpec, nowMs: number): number | null {
+  return lastWindowStart(spec, nowMs - spec.durationMs, nowMs);
 }
 
 /** Returns the start of the first window that may still start a restart. That window may already be open. */
-export function usableStart(spec: MaintenanceSpec, { afterMs }: WindowRecord, nowMs: number): number {
-  const openMs = openStart(spec, nowMs);
-  return openMs !== null && openMs > afterMs ? openMs : nextStart(spec, Math.max(nowMs, afterMs));
+export function usableWindowStart(spec: MaintenanceSpec, { afterMs }: WindowRecord, nowMs: number): number {
+  const openMs = openWindowStart(spec, nowMs);
+  return openMs !== null && openMs > afterMs ? openMs : nextWindowStart(spec, Math.max(nowMs, afterMs));
 }
 
 /**
@@ -89,7 +89,7 @@ export function usableStart(spec: MaintenanceSpec, { afterMs }: WindowRecord, no
  * `maintenance`. A window that is open when that section changes is not used. So an operator who mistypes a
  * schedule or a time zone sees the next windows before anything restarts.
  */
-export function recordUnder(
+export function windowRecordAfterChange(
   record: WindowRecord | undefined,
   before: MaintenanceSpec | undefined,
   after: MaintenanceSpec | undefined,

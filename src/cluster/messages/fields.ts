@@ -8,10 +8,10 @@ import type { Lsn, Position } from "../../base/lsn.ts";
 import { isRecord } from "../../base/records.ts";
 import { WAL_FILE } from "../backup/archive.ts";
 import type { Ancestor } from "../failover/timelines.ts";
-import type { OwnTls } from "../identity/own-tls.ts";
+import type { CustomTls } from "../identity/own-tls.ts";
 import type { AccessLines, Upstream } from "../managed-settings.ts";
 import { type Parameters, parseParameterName } from "../parameters/parameters.ts";
-import { SLOT_NAME } from "../replication/replication-slots.ts";
+import { SLOT_NAME_PATTERN } from "../replication/replication-slots.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -20,7 +20,7 @@ export type Reader<Value> = (value: unknown, name: string) => Value;
 /** A reader for each field of an object. */
 export type Shape = Readonly<Record<string, Reader<unknown>>>;
 
-type OptionalIn<S extends Shape> = {
+type OptionalKeysOf<S extends Shape> = {
   [Name in keyof S]: undefined extends ReturnType<S[Name]> ? Name : never;
 }[keyof S];
 
@@ -28,8 +28,8 @@ type OptionalIn<S extends Shape> = {
  * The type of the object that is read with a shape. A field is optional if its reader can return `undefined`.
  */
 export type ObjectOf<S extends Shape> = {
-  readonly [Name in Exclude<keyof S, OptionalIn<S>>]: ReturnType<S[Name]>;
-} & { readonly [Name in OptionalIn<S>]?: Exclude<ReturnType<S[Name]>, undefined> };
+  readonly [Name in Exclude<keyof S, OptionalKeysOf<S>>]: ReturnType<S[Name]>;
+} & { readonly [Name in OptionalKeysOf<S>]?: Exclude<ReturnType<S[Name]>, undefined> };
 
 /** Creates a reader for an object of the given shape. Fields that the shape does not name are dropped. */
 export function object<S extends Shape>(shape: S): Reader<ObjectOf<S>> {
@@ -63,7 +63,7 @@ export function defaulted<Value>(read: Reader<Value>, fallback: Value): Reader<V
 /**
  * The reader for a field that the member adds to a request for its own use. The supervisor drops the field.
  */
-export function unread<Value>(): Value | undefined {
+export function ignoredBySupervisor<Value>(): Value | undefined {
   return undefined;
 }
 
@@ -113,7 +113,7 @@ export const position: Reader<Position> = object({ timeline: timelineId, lsn });
 
 /** Reads an LSN, which is sent as a number. */
 export function lsn(value: unknown, name: string): Lsn {
-  return whole(value, name) as Lsn;
+  return wholeNumber(value, name) as Lsn;
 }
 
 /** Reads an object without checking its fields. */
@@ -123,7 +123,7 @@ export function record(value: unknown, name: string): Fields {
 }
 
 /** Reads a string that may have several lines, such as PEM or SQL. */
-export function lines(value: unknown, name: string): string {
+export function multilineText(value: unknown, name: string): string {
   if (typeof value !== "string") throw new Error(`${name} must be a string`);
   return value;
 }
@@ -133,7 +133,7 @@ export function lines(value: unknown, name: string): string {
  * configuration file.
  */
 export function text(value: unknown, name: string): string {
-  const line = lines(value, name);
+  const line = multilineText(value, name);
   if (/[\n\r\0]/.test(line)) throw new Error(`${name} must be one line`);
   return line;
 }
@@ -142,7 +142,7 @@ export function text(value: unknown, name: string): string {
 export const texts = listOf(text);
 
 /** Reads a non-negative safe integer. */
-export function whole(value: unknown, name: string): number {
+export function wholeNumber(value: unknown, name: string): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new Error(`${name} must be a whole number from 0`);
   }
@@ -151,12 +151,12 @@ export function whole(value: unknown, name: string): number {
 
 /** Reads an epoch number. The error always calls the field `epoch`, whatever its real name is. */
 export function epoch(value: unknown): Epoch {
-  return whole(value, "epoch") as Epoch;
+  return wholeNumber(value, "epoch") as Epoch;
 }
 
 /** Reads a timeline number. */
 export function timelineId(value: unknown, name: string): TimelineId {
-  return whole(value, name) as TimelineId;
+  return wholeNumber(value, name) as TimelineId;
 }
 
 /** Reads a cluster id. The error does not use the field's real name. */
@@ -178,30 +178,31 @@ export function walFile(value: unknown, name: string): string {
  * statement.
  */
 export function slot(value: unknown, name: string): string {
-  const read = text(value, name);
-  if (!SLOT_NAME.test(read)) throw new Error(`${name}: '${read}' is no name of a replication slot`);
-  return read;
+  const slotName = text(value, name);
+  if (!SLOT_NAME_PATTERN.test(slotName))
+    throw new Error(`${name}: '${slotName}' is no name of a replication slot`);
+  return slotName;
 }
 
 /** Reads a timeline history: each ancestor timeline with the LSN at which it ends. */
 export const ancestors: Reader<readonly Ancestor[]> = listOf(object({ timeline: timelineId, endLsn: lsn }));
 
-const outsideLogin = object({
+const externalServerLogin = object({
   name: text,
   user: text,
   password: nullable(text),
   tls: oneOf(["disable", "require", "verify-ca", "verify-full", "bound"]),
-  caPem: optional(lines),
+  caPem: optional(multilineText),
   slot: optional(slot),
 });
 
 /** Reads the address of an upstream server, and how to log in to that server. */
 export const upstream: Reader<Upstream> = object({
   host: text,
-  port: whole,
+  port: wholeNumber,
   addresses: optional(texts),
   asksPassword: flag,
-  outside: optional(outsideLogin),
+  outside: optional(externalServerLogin),
 });
 
 /**
@@ -217,16 +218,26 @@ export function parameters(value: unknown): Parameters {
 }
 
 /** Reads the lines of `pg_hba.conf` and `pg_ident.conf`, with their revision. */
-export const accessLines: Reader<AccessLines> = object({ revision: whole, hba: texts, identMaps: texts });
+export const accessLines: Reader<AccessLines> = object({
+  revision: wholeNumber,
+  hba: texts,
+  identMaps: texts,
+});
 
 /**
  * Reads the certificates that the operator supplies for PostgreSQL, and the members' password. An absent part
  * is also absent in the result.
  */
-export const ownTls: Reader<OwnTls> = object({
-  shown: optional(nullable(object({ certificatePem: lines, privateKeyPem: lines }))),
+export const ownTls: Reader<CustomTls> = object({
+  shown: optional(nullable(object({ certificatePem: multilineText, privateKeyPem: multilineText }))),
   clients: optional(
-    nullable(object({ caPem: lines, revocationsPem: nullable(lines), listsEndAtMs: moment })),
+    nullable(
+      object({
+        caPem: multilineText,
+        revocationsPem: nullable(multilineText),
+        listsEndAtMs: lenientTimestamp,
+      }),
+    ),
   ),
   memberPassword: optional(text),
 });
@@ -235,6 +246,6 @@ export const ownTls: Reader<OwnTls> = object({
  * Reads a timestamp that comes from a file that guacamole did not write, so any number is accepted. Any other
  * value is treated as absent.
  */
-function moment(value: unknown): number | undefined {
+function lenientTimestamp(value: unknown): number | undefined {
   return typeof value === "number" ? value : undefined;
 }

@@ -23,7 +23,7 @@ import type { ObjectOf, Shape } from "./fields.ts";
  */
 export type Lane = "beside" | "queue" | "interruptible" | "front";
 
-interface Declaration<Request extends Shape, Answer, OwnLane extends Lane> {
+interface Declaration<Request extends Shape, Answer, MessageLane extends Lane> {
   /** A reader for each field of the request. If absent, the request has no fields. */
   readonly request?: Request;
   /**
@@ -38,7 +38,7 @@ interface Declaration<Request extends Shape, Answer, OwnLane extends Lane> {
    */
   readonly deadlineMs: number | ((request: NoInfer<ObjectOf<Request>>) => number);
   /** How the handler is scheduled. The default is `beside`. */
-  readonly lane?: OwnLane;
+  readonly lane?: MessageLane;
   /**
    * Set if the supervisor accepts the message even from a member process that a newer process has replaced.
    * Such a message changes nothing that the newer process relies on.
@@ -46,19 +46,19 @@ interface Declaration<Request extends Shape, Answer, OwnLane extends Lane> {
   readonly isOpenToOldMember?: true;
 }
 
-export interface Message<Request extends Shape, Answer, OwnLane extends Lane>
-  extends Declaration<Request, Answer, OwnLane> {
+export interface Message<Request extends Shape, Answer, MessageLane extends Lane>
+  extends Declaration<Request, Answer, MessageLane> {
   readonly request: Request;
-  readonly lane: OwnLane;
+  readonly lane: MessageLane;
 }
 
 /** Declares a message, with defaults for `request` (no fields) and `lane` (`beside`). */
 export function message<
   Request extends Shape = Record<never, never>,
   Answer = undefined,
-  OwnLane extends Lane = "beside",
->(declared: Declaration<Request, Answer, OwnLane>): NoInfer<Message<Request, Answer, OwnLane>> {
-  return { request: {} as Request, lane: "beside" as OwnLane, ...declared };
+  MessageLane extends Lane = "beside",
+>(declaration: Declaration<Request, Answer, MessageLane>): NoInfer<Message<Request, Answer, MessageLane>> {
+  return { request: {} as Request, lane: "beside" as MessageLane, ...declaration };
 }
 
 /** The union of the request types for the given kinds, in a table that maps each kind to its message. */

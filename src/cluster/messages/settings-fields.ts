@@ -15,7 +15,7 @@ import {
   text,
   texts,
   upstream,
-  whole,
+  wholeNumber,
 } from "./fields.ts";
 
 /**
@@ -26,10 +26,10 @@ export const managedSettings: Reader<ManagedSettings> = object({
   memberName: text,
   clusterId,
   listenAddresses: text,
-  port: whole,
+  port: wholeNumber,
   socketDirectory: text,
   upstream: nullable(upstream),
-  synchronousStandbyNames: nullable(object({ k: whole, names: texts })),
+  synchronousStandbyNames: nullable(object({ k: wholeNumber, names: texts })),
   parameters: optional(parameters),
   toleratesAlterSystem: flag,
   memberIds: optional(listOf(memberId)),
@@ -43,7 +43,7 @@ export const managedSettings: Reader<ManagedSettings> = object({
       ms: duration,
       restoreCommand: optional(text),
       untilMs: optional(duration),
-      ahead: optional(object({ restoreCommand: text, passesXid: optional(whole) })),
+      ahead: optional(object({ restoreCommand: text, passesXid: optional(wholeNumber) })),
     }),
   ),
   logical: optional(object({ slotName: nullable(slot), awaitedSlots: listOf(slot) })),

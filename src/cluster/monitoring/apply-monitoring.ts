@@ -5,23 +5,23 @@
 import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
-import { keyOf, mayBegin } from "./open-warnings.ts";
+import { mayBegin, warningKeyOf } from "./open-warnings.ts";
 import { deliveredUpTo } from "./receivers.ts";
 
 /**
  * Records the warnings that have begun and ended. Two leaders may propose the same change, so only what
  * actually changes `openWarnings` causes an event.
  */
-export function noteWarnings(
+export function recordWarnings(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-warnings">,
 ): Applied {
-  const ended = new Set(change.ended.map(keyOf));
-  const before = state.openWarnings ?? [];
-  const openWarnings = before.filter((warning) => !ended.has(keyOf(warning)));
-  const events = before
-    .filter((warning) => ended.has(keyOf(warning)))
+  const endedKeys = new Set(change.ended.map(warningKeyOf));
+  const openBefore = state.openWarnings ?? [];
+  const openWarnings = openBefore.filter((warning) => !endedKeys.has(warningKeyOf(warning)));
+  const events = openBefore
+    .filter((warning) => endedKeys.has(warningKeyOf(warning)))
     .map(({ code, member, about, text, begunAtMs }) =>
       event(command, "warning.ended", { code, member, about, text, begunAtMs }),
     );
@@ -44,7 +44,7 @@ const DELIVERIES_MAX = 64;
  * Records up to which event a receiver has been served, or removes the receiver if `eventId` is null. The
  * position never moves back. The change causes no event, because that event would have to be delivered too.
  */
-export function noteDelivery(
+export function recordDelivery(
   state: ClusterState,
   _command: Command,
   { receiverId, eventId }: ChangeOf<"note-delivery">,

@@ -1,9 +1,9 @@
 /** Updates the cluster state's list of facts that stay a warning until an administrator confirms them. */
 import type { Command } from "../command.ts";
-import { openDamageOf } from "../member.ts";
+import { unconfirmedDamageOf } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { withDamageConfirmed } from "../status/damage.ts";
-import type { Subject, Unconfirmed } from "./unconfirmed.ts";
+import type { ConfirmableSubject, Unconfirmed } from "./unconfirmed.ts";
 
 /**
  * Records the subjects as unconfirmed, replacing their earlier entries. Below feature level 7 nothing is
@@ -20,21 +20,31 @@ export function withUnconfirmed(
 }
 
 /** Removes the entries of these subjects. Returns the same `state` object if it has none. */
-export function withoutUnconfirmed(state: ClusterState, subjects: readonly Subject[]): ClusterState {
+export function withoutUnconfirmed(
+  state: ClusterState,
+  subjects: readonly ConfirmableSubject[],
+): ClusterState {
   const { unconfirmed = [], ...rest } = state;
-  const left = unconfirmed.filter(({ subject }) => !subjects.includes(subject));
-  if (left.length === unconfirmed.length) return state;
-  return left.length === 0 ? rest : { ...rest, unconfirmed: left };
+  const remaining = unconfirmed.filter(({ subject }) => !subjects.includes(subject));
+  if (remaining.length === unconfirmed.length) return state;
+  return remaining.length === 0 ? rest : { ...rest, unconfirmed: remaining };
 }
 
 /** Returns the state after `guacamole confirm` for these subjects. */
-export function withConfirmed(state: ClusterState, subjects: readonly Subject[], atMs: number): ClusterState {
+export function withConfirmed(
+  state: ClusterState,
+  subjects: readonly ConfirmableSubject[],
+  atMs: number,
+): ClusterState {
   const confirmed = withoutUnconfirmed(state, subjects);
   return subjects.includes("damaged-pages") ? withDamageConfirmed(confirmed, atMs) : confirmed;
 }
 
 /** Checks whether a subject still waits for an administrator's confirmation. */
-export function isUnconfirmed({ unconfirmed = [], members }: ClusterState, subject: Subject): boolean {
-  if (subject === "damaged-pages") return members.some((member) => openDamageOf(member) !== null);
+export function isUnconfirmed(
+  { unconfirmed = [], members }: ClusterState,
+  subject: ConfirmableSubject,
+): boolean {
+  if (subject === "damaged-pages") return members.some((member) => unconfirmedDamageOf(member) !== null);
   return unconfirmed.some((each) => each.subject === subject);
 }

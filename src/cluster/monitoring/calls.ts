@@ -1,6 +1,6 @@
 /** The calls between hosts for test notifications and support bundles. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { ReceiverTrial } from "./receivers.ts";
+import type { ReceiverTestResult } from "./receivers.ts";
 import { SUPPORT_FILES, type SupportFile } from "./support-files.ts";
 
 /**
@@ -11,7 +11,7 @@ export const TEST_RECEIVERS = hostCall({
   method: "test-receivers",
   deadlineMs: 23_000,
   request: nothing,
-  answer: trusted<readonly ReceiverTrial[]>,
+  answer: trusted<readonly ReceiverTestResult[]>,
 });
 
 /** Fetches one file for a support bundle. Secrets are removed before the file leaves its host. */
@@ -21,8 +21,8 @@ export const SUPPORT_FILE = hostCall({
   // one hangs.
   deadlineMs: 8_000,
   request: (sent) => {
-    const asked = trusted<{ readonly name: unknown }>(sent);
-    const name = SUPPORT_FILES.find((each) => each === asked.name);
+    const fields = trusted<{ readonly name: unknown }>(sent);
+    const name = SUPPORT_FILES.find((each) => each === fields.name);
     if (name === undefined) throw new Error("this release has no such file for a support bundle");
     return { name };
   },

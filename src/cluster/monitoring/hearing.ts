@@ -4,7 +4,7 @@ import type { MemberStatus, Observation } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
 
 /** What one member knows about the other members. */
-export interface Hearing {
+export interface ObservationView {
   readonly selfId: MemberId;
   readonly state: ClusterState;
   readonly observations: ReadonlyMap<MemberId, Observation>;
@@ -16,25 +16,27 @@ export interface Hearing {
  * takes precedence. The state of the connection is not enough, because a connection to a frozen host stays
  * open for a while.
  */
-const SILENT_MS = 5_000;
+const NO_CONTACT_LIMIT_MS = 5_000;
 /**
  * The age after which a status is not trusted. Contact is not enough, because a member whose main thread
  * hangs still answers heartbeats.
  */
-const STALE_MS = 30_000;
+const STATUS_AGE_MS_MAX = 30_000;
 
 /**
  * Returns a member's status if it is current. Returns null if there is none, if it is too old, or if contact
  * with the member was lost.
  */
-export function heardStatus(
-  { selfId, state, observations, nowMs }: Hearing,
+export function currentStatusOf(
+  { selfId, state, observations, nowMs }: ObservationView,
   id: MemberId,
 ): MemberStatus | null {
-  const seen = observations.get(id);
-  if (seen === undefined) return null;
-  if (id === selfId) return seen.status;
-  const isSilent = nowMs - seen.heardAtMs > Math.max(SILENT_MS, state.spec.timing.suspectMs);
-  const isGone = !seen.isConnected || seen.isPast === true;
-  return isGone || isSilent || nowMs - seen.statusAtMs > STALE_MS ? null : seen.status;
+  const observation = observations.get(id);
+  if (observation === undefined) return null;
+  if (id === selfId) return observation.status;
+  const isSilent = nowMs - observation.heardAtMs > Math.max(NO_CONTACT_LIMIT_MS, state.spec.timing.suspectMs);
+  const isConnectionLost = !observation.isConnected || observation.isPast === true;
+  return isConnectionLost || isSilent || nowMs - observation.statusAtMs > STATUS_AGE_MS_MAX
+    ? null
+    : observation.status;
 }

@@ -32,12 +32,15 @@ export interface OpenWarning extends Omit<BegunWarning, "hint"> {
 export const OPEN_PER_CODE_MAX = 20;
 
 /** Returns a string that is equal for two occurrences of the same warning. */
-export function keyOf({ code, member, about }: WarningKey): string {
+export function warningKeyOf({ code, member, about }: WarningKey): string {
   return JSON.stringify([code, member, about]);
 }
 
 /** Checks whether `warning` can be added to `open`: it is not open yet, and its code is below the limit. */
 export function mayBegin(open: readonly WarningKey[], warning: WarningKey): boolean {
-  const alike = open.filter(({ code }) => code === warning.code);
-  return alike.length < OPEN_PER_CODE_MAX && !alike.some((each) => keyOf(each) === keyOf(warning));
+  const withSameCode = open.filter(({ code }) => code === warning.code);
+  return (
+    withSameCode.length < OPEN_PER_CODE_MAX &&
+    !withSameCode.some((each) => warningKeyOf(each) === warningKeyOf(warning))
+  );
 }

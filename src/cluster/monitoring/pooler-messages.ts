@@ -8,7 +8,7 @@ import { MASK } from "../spec/secrets.ts";
  * The start of a message: the time, the process id and the level. A line without it continues the previous
  * message.
  */
-const HEAD = /^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] [A-Z]+ /;
+const LINE_PREFIX = /^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] [A-Z]+ /;
 /** The description of a client or server connection: its id, its database and user, and its address. */
 const CONNECTION = /^([CS]-0x[0-9a-f]+: )(.*?)(@(?:unix(?:\(\d+\))?|\[[0-9a-f:.]+\]|[\d.]+):\d+ )/;
 
@@ -23,7 +23,7 @@ const REASONS = [
   "bouncer config error|pooler is shutting down|too many servers in the pool|evicted|(?:successfully )?sent cancel request",
 ].join("|");
 /** Matches the start of a message, as far as it is known to be PgBouncer's own text. */
-const OWN_WORDS = new RegExp(
+const PGBOUNCER_TEXT = new RegExp(
   `^(?:${[
     `(?:closing because|pooler error): (?:${REASONS})?`,
     REASONS,
@@ -34,22 +34,23 @@ const OWN_WORDS = new RegExp(
     "registered new auto-database|config file loading failed|could not parse hba config line|tls_sbufio_(?:recv|send)",
   ].join("|")})`,
 );
-const AGE = / \(age=\d+s\)$/;
+const AGE_SUFFIX = / \(age=\d+s\)$/;
 
 /** Returns the filtered log, with one line for each message. */
 export function poolerMessages(log: string): string {
-  return log.split("\n").map(shownLine).join("");
+  return log.split("\n").map(maskLine).join("");
 }
 
-function shownLine(line: string): string {
-  const head = HEAD.exec(line)?.[0];
-  if (head === undefined) return "";
-  const [connection = "", id = "", names = "", address = ""] = CONNECTION.exec(line.slice(head.length)) ?? [];
-  const age = AGE.exec(line)?.[0] ?? "";
-  const text = line.slice(head.length + connection.length, line.length - age.length);
-  const kept = OWN_WORDS.exec(text)?.[0] ?? "";
+function maskLine(line: string): string {
+  const prefix = LINE_PREFIX.exec(line)?.[0];
+  if (prefix === undefined) return "";
+  const [connection = "", id = "", names = "", address = ""] =
+    CONNECTION.exec(line.slice(prefix.length)) ?? [];
+  const age = AGE_SUFFIX.exec(line)?.[0] ?? "";
+  const text = line.slice(prefix.length + connection.length, line.length - age.length);
+  const knownText = PGBOUNCER_TEXT.exec(text)?.[0] ?? "";
   // A client's database and user are masked, because someone who mixes up two fields sends a password as a
   // name. A server connection's are shown, because it is opened only for a client that has logged in.
-  const who = `${id}${id.startsWith("C") ? MASK : names}${address}`;
-  return `${head}${who}${kept === text ? text : `${kept.trimEnd()} ${MASK}`.trimStart()}${age}\n`;
+  const connectionText = `${id}${id.startsWith("C") ? MASK : names}${address}`;
+  return `${prefix}${connectionText}${knownText === text ? text : `${knownText.trimEnd()} ${MASK}`.trimStart()}${age}\n`;
 }

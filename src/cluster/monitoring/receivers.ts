@@ -23,7 +23,7 @@ export interface ReceiverStatus {
 }
 
 /** The part of a member's status that shows who is notified of problems. */
-export interface ListenersReport {
+export interface MonitoringReport {
   /** The receivers of notifications that this host has configured. Absent if there are none. */
   readonly receivers?: readonly ReceiverStatus[];
   /**
@@ -43,7 +43,7 @@ export interface Delivery {
 }
 
 /** The result of sending a test notification to one receiver. */
-export interface ReceiverTrial {
+export interface ReceiverTestResult {
   readonly receiver: ReceiverKind;
   readonly isOk: boolean;
   readonly detail: string;

@@ -4,15 +4,15 @@
  * as it consists of known words and the names of objects.
  */
 import { MASK } from "../spec/secrets.ts";
-import { ABOUT_SERVER, GRAVE, type LogFormat, severityOf } from "./server-messages.ts";
+import { ABOUT_SERVER, FATAL_SEVERITIES, type LogFormat, severityOf } from "./server-messages.ts";
 
 /**
  * The kinds of objects. After one of these words, the text that PostgreSQL quotes is a name and not a value.
  */
-const KINDS = `column relation table constraint index schema database role type function view sequence parameter extension slot
+const OBJECT_KINDS = `column relation table constraint index schema database role type function view sequence parameter extension slot
   publication subscription policy trigger statement cursor portal`;
 /** The words of common errors and warnings. None of them reveals anything about a row. */
-const WORDS = `${KINDS} a aborted access add aggregate already ambiguous among an and another appear are argument array at attempt be
+const KNOWN_WORDS = `${OBJECT_KINDS} a aborted access add aggregate already ambiguous among an and another appear are argument array at attempt be
   because been before block both but by cached call canceled cannot cast casts change check clause collation commands commit concurrent
   conflict connect connection contains copy could create current cutoff data date deadlock delete denied depend dependencies depends details
   division does drop due duplicate during end entry error exceeds exclusion execute exist exists expected explicit extra failed failing far
@@ -27,7 +27,7 @@ const WORDS = `${KINDS} a aborted access add aggregate already ambiguous among a
  * The phrases in which PostgreSQL names an object without quotes, or gives a number that does not come from a
  * row.
  */
-const PHRASES = [
+const KNOWN_PHRASES = [
   String.raw`(?:denied for|owner of) (?:table|view|sequence|function|schema|database|type|index|extension) [\w$]+`,
   String.raw`(?:syntax for type|value for enum|long for type|range for type) [\w ]+(?:\([\d,]+\))?(?:: )?`,
   String.raw`(?:PL/pgSQL )?function [\w.$]+\([\w ,.[\]]*\)|PL/pgSQL function inline_code_block|at RAISE`,
@@ -40,27 +40,27 @@ const oneOf = (words: string) => `(?:${words.split(/\s+/).join("|")})`;
  * Matches the start of a message that is safe to keep. The match ends at the first unknown word, colon or
  * bracket, where values may follow.
  */
-const KNOWN = new RegExp(
-  String.raw`^(?:(?:${PHRASES.join("|")}|${oneOf(KINDS)} "[\w.$-]+"|${oneOf(WORDS)}(?![\w@'-]|\.\w))[,.;]? ?)*`,
+const KNOWN_START = new RegExp(
+  String.raw`^(?:(?:${KNOWN_PHRASES.join("|")}|${oneOf(OBJECT_KINDS)} "[\w.$-]+"|${oneOf(KNOWN_WORDS)}(?![\w@'-]|\.\w))[,.;]? ?)*`,
   "i",
 );
 
 /**
  * Messages with these severities are not masked, because they contain what the operator has chosen to log.
  */
-const LOG = /^(?:LOG|DEBUG\d?)$/;
+const LOG_SEVERITY = /^(?:LOG|DEBUG\d?)$/;
 /**
  * Matches the prefix of a line in the `stderr` format, up to the severity or a label such as `DETAIL`. In
  * Korean, one label has no spaces after it.
  */
-const LABEL = /^(.*?)(?:([^\P{L}a-z]{1,16}) ?: {2}|쿼리:)(?:[0-9A-Z]{5}: )?/su;
+const PREFIX_AND_LABEL = /^(.*?)(?:([^\P{L}a-z]{1,16}) ?: {2}|쿼리:)(?:[0-9A-Z]{5}: )?/su;
 /**
  * Matches the fields of a `csvlog` record up to the SQLSTATE. They are followed by the message, detail, hint,
  * internal query, its position, and the context, whose labels are in `CSV_LABELS`.
  */
-const CSV_HEAD = /^(?:(?:"(?:[^"]|"")*"|[^,"]*),){11}([^,"]+),[0-9A-Z]{5},/;
+const CSV_LEADING_FIELDS = /^(?:(?:"(?:[^"]|"")*"|[^,"]*),){11}([^,"]+),[0-9A-Z]{5},/;
 const CSV_LABELS = ["", "DETAIL", "HINT", "QUERY", "", "CONTEXT"];
-const JSON_TEXT = /(?<="(message|detail|hint|internal_query|context)":")(?:[^"\\]|\\.)*/g;
+const JSON_TEXT_FIELD = /(?<="(message|detail|hint|internal_query|context)":")(?:[^"\\]|\\.)*/g;
 
 /** Masks the messages of one log. It must get them in their order, and each of them may be truncated. */
 export class RowMask {
@@ -71,49 +71,52 @@ export class RowMask {
   #serverPrefix: string | null = null;
 
   shown(text: string, format: LogFormat): string {
-    if (format === "csvlog") return this.#csv(text);
-    if (format === "jsonlog") return this.#json(text);
+    if (format === "csvlog") return this.#maskCsv(text);
+    if (format === "jsonlog") return this.#maskJson(text);
     // PostgreSQL starts each continuation line of a message with a tab.
-    return text.replace(/[^\n]+(?:\n\t[^\n]*)*/g, (message) => this.#plain(message));
+    return text.replace(/[^\n]+(?:\n\t[^\n]*)*/g, (message) => this.#maskStderr(message));
   }
 
-  #plain(message: string): string {
+  #maskStderr(message: string): string {
     if (message.startsWith("\t")) return MASK;
-    const [head, prefix = "", label = ""] = LABEL.exec(message.split("\n", 1)[0] ?? "") ?? [];
+    const [leadingText, prefix = "", label = ""] =
+      PREFIX_AND_LABEL.exec(message.split("\n", 1)[0] ?? "") ?? [];
     // A line without a label is the output of an external command, such as `archive_command`.
-    return head === undefined ? message : head + this.#part(label, message.slice(head.length), prefix);
+    return leadingText === undefined
+      ? message
+      : leadingText + this.#maskPart(label, message.slice(leadingText.length), prefix);
   }
 
-  #csv(record: string): string {
-    const [head, severity = ""] = CSV_HEAD.exec(record) ?? [];
-    if (head === undefined) return MASK;
+  #maskCsv(record: string): string {
+    const [leadingText, severity = ""] = CSV_LEADING_FIELDS.exec(record) ?? [];
+    if (leadingText === undefined) return MASK;
     let column = 0;
-    const rest = record.slice(head.length).replace(/"((?:[^"]|"")*)"?|,/g, (field, text?: string) => {
+    const rest = record.slice(leadingText.length).replace(/"((?:[^"]|"")*)"?|,/g, (field, text?: string) => {
       if (text === undefined) column += 1;
       const label = CSV_LABELS[column];
       if (text === undefined || label === undefined) return field;
-      return `"${this.#part(label || severity, text.replaceAll('""', '"')).replaceAll('"', '""')}"`;
+      return `"${this.#maskPart(label || severity, text.replaceAll('""', '"')).replaceAll('"', '""')}"`;
     });
-    return head + rest;
+    return leadingText + rest;
   }
 
-  #json(record: string): string {
+  #maskJson(record: string): string {
     const severity = /"error_severity":"(\w+)"/.exec(record)?.[1];
     if (severity === undefined) return MASK;
-    return record.replace(JSON_TEXT, (text, name: string) => {
+    return record.replace(JSON_TEXT_FIELD, (text, name: string) => {
       const label = name === "message" ? severity : name.toUpperCase();
-      return this.#part(label, text.replaceAll('\\"', '"')).replaceAll('"', '\\"');
+      return this.#maskPart(label, text.replaceAll('\\"', '"')).replaceAll('"', '\\"');
     });
   }
 
-  #part(label: string, text: string, prefix = ""): string {
+  #maskPart(label: string, text: string, prefix = ""): string {
     if (/^(?:STATEMENT|LOCATION|BACKTRACE)$/.test(label)) return text;
-    const isAddition = label === "DETAIL" || label === "HINT";
-    const [isGrave, isLog] = [GRAVE.has(severityOf(label)), LOG.test(severityOf(label))];
+    const isDetailOrHint = label === "DETAIL" || label === "HINT";
+    const [isFatal, isLog] = [FATAL_SEVERITIES.has(severityOf(label)), LOG_SEVERITY.test(severityOf(label))];
     const isAboutServer = ABOUT_SERVER.test(text);
-    if (!isAddition) this.#serverPrefix = isGrave || (isLog && isAboutServer) ? prefix : null;
+    if (!isDetailOrHint) this.#serverPrefix = isFatal || (isLog && isAboutServer) ? prefix : null;
     if (isLog || this.#serverPrefix === prefix) return text;
-    const kept = (isAboutServer ? /.*/ : KNOWN).exec(text)?.[0] ?? "";
-    return kept === text ? text : `${kept.replace(/[^\s=]$/, "$& ")}${MASK}`;
+    const safeStart = (isAboutServer ? /.*/ : KNOWN_START).exec(text)?.[0] ?? "";
+    return safeStart === text ? text : `${safeStart.replace(/[^\s=]$/, "$& ")}${MASK}`;
   }
 }

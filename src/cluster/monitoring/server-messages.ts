@@ -48,22 +48,22 @@ export const ABOUT_SERVER = new RegExp(
   ].join("|")})`,
 );
 /** After these words, even a message about the server quotes a command, a value or a connection string. */
-const QUOTING =
+const SENSITIVE_TAIL =
   /((?<!"synchronous_standby_names" )changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
 /**
  * These severities terminate a process, and SQL cannot raise them. So apart from quoted texts, such a message
  * has only PostgreSQL's own words.
  */
-export const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
+export const FATAL_SEVERITIES: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
 /** The labels of lines that belong to the preceding message. */
-const ADDITIONS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/;
+const SUPPLEMENT_LABELS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/;
 
 /**
  * Matches a severity in any language, and the SQLSTATE that follows it with `log_error_verbosity = verbose`.
  */
 const SEVERITY = /(?<!\p{Lu})(\p{Lu}{3,14}|[\p{Lo}\p{sc=Georgian}]{1,16}) ?: {2}(?:[0-9A-Z]{5}: )?/u;
 /** The severities in PostgreSQL's translations. Only `jsonlog` always has the severity in English. */
-const SEVERITIES = Object.entries({
+const SEVERITY_TRANSLATIONS = Object.entries({
   LOG: /^(?:LOGG|СООБЩЕНИЕ|ЗАПИСУВАННЯ|ჟურნალი|로그|日志)$/,
   WARNING: /^(?:WARNUNG|ATTEN[TZ]IONE?|VARNING|ПРЕДУПРЕЖДЕНИЕ|ПОПЕРЕДЖЕННЯ|გაფრთხილება|경고|警告)$/,
   ERROR: /^(?:FEHLER|ERREUR|ERRORE?|ERRO|FEL|ОШИБКА|ПОМИЛКА|შეცდომა|오류|错误)$/,
@@ -75,15 +75,15 @@ const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: (?:[A-Z]{2,5}\b|[+-]\d
  * Matches a log whose lines have a prefix. In such a log, a line that starts with a severity is the output of
  * an external command.
  */
-const PREFIXED = /^[^\t\n].* \p{Lu}{3,14} ?: {2}/mu;
-const CSV_RECORD = /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,)/;
+const PREFIXED_LINE = /^[^\t\n].* \p{Lu}{3,14} ?: {2}/mu;
+const CSV_RECORD_BOUNDARY = /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,)/;
 
 /** The format of PostgreSQL's log, as named in `log_destination`. */
 export type LogFormat = "stderr" | "csvlog" | "jsonlog";
 
 /** Translates a severity into English. Any other label, such as `DETAIL`, is returned unchanged. */
 export function severityOf(label: string): string {
-  return SEVERITIES.find(([, translated]) => translated.test(label))?.[0] ?? label;
+  return SEVERITY_TRANSLATIONS.find(([, translated]) => translated.test(label))?.[0] ?? label;
 }
 
 /**
@@ -100,31 +100,31 @@ export function messagesIn(log: string, format: LogFormat): readonly Message[] {
  */
 export function serverMessages(log: string, format: LogFormat): string {
   const lines: string[] = [];
-  const left = new Map<string, number>();
-  let leftFrom = "";
-  const countLeft = (): void => {
-    const counts = [...left].map(([severity, count]) => `${count} ${severity}`);
-    if (counts.length > 0) lines.push(`${leftFrom}(left out: ${counts.join(", ")})\n`);
-    left.clear();
+  const omittedCounts = new Map<string, number>();
+  let firstOmittedOrigin = "";
+  const flushOmittedCounts = (): void => {
+    const counts = [...omittedCounts].map(([severity, count]) => `${count} ${severity}`);
+    if (counts.length > 0) lines.push(`${firstOmittedOrigin}(left out: ${counts.join(", ")})\n`);
+    omittedCounts.clear();
   };
   let wasKept = false;
   for (const message of READERS[format](log)) {
     const { origin, severity } = message;
-    const text = keptOf(message);
-    if (ADDITIONS.test(severity)) {
+    const text = safeTextOf(message);
+    if (SUPPLEMENT_LABELS.test(severity)) {
       if (wasKept && text !== null) lines.push(`${origin}${severity}:  ${text}\n`);
       continue;
     }
     wasKept = text !== null;
     if (wasKept) {
-      countLeft();
+      flushOmittedCounts();
       lines.push(`${origin}${severity}:  ${text}\n`);
     } else {
-      if (left.size === 0) leftFrom = origin;
-      left.set(severity, (left.get(severity) ?? 0) + 1);
+      if (omittedCounts.size === 0) firstOmittedOrigin = origin;
+      omittedCounts.set(severity, (omittedCounts.get(severity) ?? 0) + 1);
     }
   }
-  countLeft();
+  flushOmittedCounts();
   return lines.join("");
 }
 
@@ -133,21 +133,23 @@ export function serverMessages(log: string, format: LogFormat): string {
  * the output of one of PostgreSQL's programs.
  */
 export function withServerMessages(text: string): string {
-  const at = text.search(SEVERITY);
-  if (at === -1) return text;
+  const severityIndex = text.search(SEVERITY);
+  if (severityIndex === -1) return text;
   // The first message's prefix stays with the preceding text. A space stands in for it, so that the line is
   // not taken for the output of a command.
-  const prefix = at === 0 || text[at - 1] === "\n" ? "" : " ";
-  return text.slice(0, at) + serverMessages(prefix + text.slice(at), "stderr").trimEnd();
+  const prefix = severityIndex === 0 || text[severityIndex - 1] === "\n" ? "" : " ";
+  return (
+    text.slice(0, severityIndex) + serverMessages(prefix + text.slice(severityIndex), "stderr").trimEnd()
+  );
 }
 
 /** Returns the part of a message that is safe to show, or null if the whole message is left out. */
-function keptOf({ severity, text }: Message): string | null {
+function safeTextOf({ severity, text }: Message): string | null {
   const [line = ""] = text.split("\n", 1);
   if (severity === "CONTEXT") return /^WAL redo at [0-9A-F/]+ for [\w/+]+/.exec(line)?.[0] ?? null;
   if (severity === "STATEMENT" || severity === "QUERY") return null;
-  if (ABOUT_SERVER.test(line)) return line.replace(QUOTING, `$1${MASK}`);
-  if (!GRAVE.has(severity)) return null;
+  if (ABOUT_SERVER.test(line)) return line.replace(SENSITIVE_TAIL, `$1${MASK}`);
+  if (!FATAL_SEVERITIES.has(severity)) return null;
   // The quoted text is masked, but the reason that often follows a file name is kept. After a colon the text
   // may be anybody's, so it is kept only if it looks like an error message of the operating system.
   const [, before, after] = /^([^"'«»„“]*)"[^"]*"((?: [a-z ]+)?(?:: [A-Z][a-z/ -]+)?)$/.exec(text) ?? [];
@@ -158,19 +160,25 @@ const JSON_FIELDS = ["timestamp", "pid", "error_severity", "message", "detail", 
 
 const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> = {
   stderr: (log) => {
-    const hasPrefix = PREFIXED.test(log);
+    const hasPrefix = PREFIXED_LINE.test(log);
     return log.split("\n").flatMap((line) => {
       // PostgreSQL starts each continuation line of a message with a tab. Lines without a severity are the
       // output of external commands.
-      const found = line.startsWith("\t") ? null : SEVERITY.exec(line);
-      if (found === null || (found.index === 0 && hasPrefix)) return [];
-      const prefix = line.slice(0, found.index);
+      const severityMatch = line.startsWith("\t") ? null : SEVERITY.exec(line);
+      if (severityMatch === null || (severityMatch.index === 0 && hasPrefix)) return [];
+      const prefix = line.slice(0, severityMatch.index);
       const origin = originOf(prefix, /\[(\d+)[\]-]/.exec(prefix)?.[1]);
-      return [{ origin, severity: found[1] ?? "", text: line.slice(found.index + found[0].length) }];
+      return [
+        {
+          origin,
+          severity: severityMatch[1] ?? "",
+          text: line.slice(severityMatch.index + severityMatch[0].length),
+        },
+      ];
     });
   },
   csvlog: (log) =>
-    log.split(CSV_RECORD).flatMap((record) => {
+    log.split(CSV_RECORD_BOUNDARY).flatMap((record) => {
       const fields = [...record.matchAll(/(?:"([^"]*(?:""[^"]*)*)"|([^,"]*)),/gy)].map(
         ([, quoted, plain]) => quoted?.replaceAll('""', '"') ?? plain,
       );
@@ -191,8 +199,8 @@ const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> 
 function messagesOf([time, pid, severity, ...texts]: readonly unknown[]): readonly Message[] {
   if (typeof severity !== "string" || !/^[^\P{L}a-z]{2,16}$/u.test(severity)) return [];
   const origin = originOf(String(time), /^\d+$/.exec(String(pid))?.[0]);
-  return [severity, "DETAIL", "HINT", "CONTEXT"].flatMap((label, at) =>
-    texts[at] ? [{ origin, severity: label, text: String(texts[at]) }] : [],
+  return [severity, "DETAIL", "HINT", "CONTEXT"].flatMap((label, index) =>
+    texts[index] ? [{ origin, severity: label, text: String(texts[index]) }] : [],
   );
 }
 

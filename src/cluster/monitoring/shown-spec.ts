@@ -13,54 +13,57 @@ interface Fields {
 }
 /**
  * How a field is shown. `text` is a harmless string, such as a name, a time or one of a few words.
- * `parameters` is a map from parameter names to values, which `shownParameter` judges one by one.
+ * `parameters` is a map from parameter names to values, which `parameterForBundle` judges one by one.
  */
 type Shape = "text" | "parameters" | Fields;
 
-const texts = (...fields: readonly string[]): Fields =>
+const textFields = (...fields: readonly string[]): Fields =>
   Object.fromEntries(fields.map((field) => [field, "text"]));
 const byName = (each: Shape): Fields => ({ "*": each });
 
 const GRANTS = byName("text");
 const DEFAULT_GRANTS = byName(byName(GRANTS));
-const ON_OBJECTS = byName(GRANTS);
+const GRANTS_BY_OBJECT = byName(GRANTS);
 
-const ROLE: Fields = {
+const ROLE_SHAPE: Fields = {
   validUntil: "text",
   memberOf: byName("text"),
   settings: "parameters",
   databaseSettings: byName("parameters"),
-  logins: { newest: "text", previous: texts("login", "until") },
+  logins: { newest: "text", previous: textFields("login", "until") },
 };
 
-const DATABASE: Fields = {
-  ...texts("owner", "template", "encoding", "locale"),
+const DATABASE_SHAPE: Fields = {
+  ...textFields("owner", "template", "encoding", "locale"),
   settings: "parameters",
-  extensions: byName(texts("schema", "version")),
+  extensions: byName(textFields("schema", "version")),
   schemas: byName({
     owner: "text",
     privileges: GRANTS,
-    tables: ON_OBJECTS,
-    sequences: ON_OBJECTS,
-    functions: ON_OBJECTS,
-    types: ON_OBJECTS,
-    columns: ON_OBJECTS,
+    tables: GRANTS_BY_OBJECT,
+    sequences: GRANTS_BY_OBJECT,
+    functions: GRANTS_BY_OBJECT,
+    types: GRANTS_BY_OBJECT,
+    columns: GRANTS_BY_OBJECT,
     defaultPrivileges: DEFAULT_GRANTS,
   }),
   privileges: GRANTS,
   defaultPrivileges: DEFAULT_GRANTS,
-  publications: byName({ ...texts("schemas", "operations"), tables: byName(byName(texts("columns"))) }),
+  publications: byName({
+    ...textFields("schemas", "operations"),
+    tables: byName(byName(textFields("columns"))),
+  }),
   subscriptions: byName({
-    source: texts("hosts", "database", "user", "tls", "caFile"),
+    source: textFields("hosts", "database", "user", "tls", "caFile"),
     publications: "text",
   }),
-  logicalSlots: byName(texts("plugin")),
+  logicalSlots: byName(textFields("plugin")),
 };
 
-const SPEC: Fields = {
-  durability: texts("mode", "onQuorumLoss", "staleReads"),
-  failover: texts("onCrash"),
-  placement: texts("preferredZone"),
+const SPEC_SHAPE: Fields = {
+  durability: textFields("mode", "onQuorumLoss", "staleReads"),
+  failover: textFields("onCrash"),
+  placement: textFields("preferredZone"),
   postgres: {
     parameters: {
       cluster: "parameters",
@@ -72,23 +75,26 @@ const SPEC: Fields = {
   },
   replication: { slots: "text", upstreams: byName("text") },
   backups: {
-    ...texts("timeZone", "cloneFrom", "publicKeys"),
-    schedule: texts("full", "differential", "incremental"),
-    rehearsal: { schedule: "text", checks: texts("database") },
+    ...textFields("timeZone", "cloneFrom", "publicKeys"),
+    schedule: textFields("full", "differential", "incremental"),
+    rehearsal: { schedule: "text", checks: textFields("database") },
   },
-  maintenance: texts("schedule", "timeZone"),
-  pooler: { ...texts("mode", "readFallback"), roles: byName(texts("mode")) },
+  maintenance: textFields("schedule", "timeZone"),
+  pooler: { ...textFields("mode", "readFallback"), roles: byName(textFields("mode")) },
   access: {
     hba: {
-      ...texts("name", "type", "databases", "users", "address", "method", "roles", "members"),
-      options: texts("map", "clientcert", "clientname"),
+      ...textFields("name", "type", "databases", "users", "address", "method", "roles", "members"),
+      options: textFields("map", "clientcert", "clientname"),
     },
-    identMaps: texts("name", "map", "systemUser", "databaseUser"),
+    identMaps: textFields("name", "map", "systemUser", "databaseUser"),
   },
-  declared: { drift: "text", roles: byName(ROLE), databases: byName(DATABASE) },
+  declared: { drift: "text", roles: byName(ROLE_SHAPE), databases: byName(DATABASE_SHAPE) },
   identity: {
-    providers: { ...texts("name", "issuer", "algorithms", "nameClaim"), scopes: texts("claim", "scope") },
-    clientCertificates: { scopes: texts("attribute", "scope") },
+    providers: {
+      ...textFields("name", "issuer", "algorithms", "nameClaim"),
+      scopes: textFields("claim", "scope"),
+    },
+    clientCertificates: { scopes: textFields("attribute", "scope") },
   },
 };
 
@@ -116,7 +122,7 @@ const HARMLESS_PARAMETER = new RegExp(
  * Returns a parameter's value if it is harmless, and otherwise the mask. In a parameter of an extension or an
  * application, even a number may be a secret.
  */
-export function shownParameter(name: string, value: string): string {
+export function parameterForBundle(name: string, value: string): string {
   const isPlain = !name.includes(".") && PLAIN_VALUE.test(value);
   return value === "" || isPlain || HARMLESS_PARAMETER.test(name) ? value : MASK;
 }
@@ -125,17 +131,20 @@ export function shownParameter(name: string, value: string): string {
  * Returns the spec with its strings masked unless they are known to be harmless. All keys, numbers and
  * booleans are kept.
  */
-export function shownSpec(spec: ClusterSpec): unknown {
-  return shown(spec, SPEC);
+export function specForBundle(spec: ClusterSpec): unknown {
+  return maskByShape(spec, SPEC_SHAPE);
 }
 
-function shown(value: unknown, shape: Shape | undefined): unknown {
+function maskByShape(value: unknown, shape: Shape | undefined): unknown {
   if (typeof value === "string") return shape === "text" ? value : MASK;
-  if (Array.isArray(value)) return value.map((each) => shown(each, shape));
+  if (Array.isArray(value)) return value.map((each) => maskByShape(each, shape));
   if (typeof value !== "object" || value === null) return value;
-  const part = (key: string, each: unknown): unknown => {
-    if (shape === "parameters" && typeof each === "string") return shownParameter(key, each);
-    return shown(each, typeof shape === "object" ? shape[Object.hasOwn(shape, key) ? key : "*"] : undefined);
+  const maskField = (key: string, each: unknown): unknown => {
+    if (shape === "parameters" && typeof each === "string") return parameterForBundle(key, each);
+    return maskByShape(
+      each,
+      typeof shape === "object" ? shape[Object.hasOwn(shape, key) ? key : "*"] : undefined,
+    );
   };
-  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, part(key, each)]));
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, maskField(key, each)]));
 }

@@ -3,8 +3,8 @@
  * so they survive restarts and failovers.
  */
 import type { FailedDeallocate } from "../pooler/failed-deallocate.ts";
-import type { LeftSlot } from "../replication/subscriptions.ts";
-import type { Unlinked } from "../site/link.ts";
+import type { LeftoverSlot } from "../replication/subscriptions.ts";
+import type { RemovedLink } from "../site/link.ts";
 
 /**
  * The settings that protect the data, and that raise a warning when they are turned off.
@@ -24,7 +24,7 @@ export type Protection = (typeof PROTECTIONS)[number];
  * The names that `guacamole confirm` accepts. A cluster that was recovered from a backup starts with the last
  * two unconfirmed (`members/recover-group.ts`).
  */
-export const SUBJECTS = [
+export const CONFIRMABLE_SUBJECTS = [
   ...PROTECTIONS,
   "lost-commits",
   "left-slots",
@@ -33,21 +33,21 @@ export const SUBJECTS = [
   "recovered-tokens",
   "recovered-retention",
 ] as const;
-export type Subject = (typeof SUBJECTS)[number];
+export type ConfirmableSubject = (typeof CONFIRMABLE_SUBJECTS)[number];
 
 export interface Unconfirmed {
   /** Damaged pages are not in this list, because they are recorded with their member (`status/damage.ts`). */
-  readonly subject: Exclude<Subject, "damaged-pages">;
+  readonly subject: Exclude<ConfirmableSubject, "damaged-pages">;
   /** The time of the command that caused the entry. `by` is that command's author. */
   readonly atMs: number;
   readonly by: string;
   /** Present only for `lost-commits`, which has one entry for each role. */
   readonly deallocate?: FailedDeallocate;
   /** Present only for `left-slots`, which has one entry for each slot. */
-  readonly leftSlot?: LeftSlot;
+  readonly leftSlot?: LeftoverSlot;
   /**
    * Present only for `unlinked-site`, which has one entry for each link. The entry is a warning only while
    * the unlinked site accepts writes.
    */
-  readonly unlinked?: Unlinked;
+  readonly unlinked?: RemovedLink;
 }

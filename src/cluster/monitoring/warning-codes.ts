@@ -10,7 +10,7 @@
 export const SEVERITIES = ["critical", "warning", "info"] as const;
 export type Severity = (typeof SEVERITIES)[number];
 
-export interface Trouble {
+export interface ProblemDefinition {
   readonly severity: Severity;
   readonly meaning: string;
   /**
@@ -20,14 +20,14 @@ export interface Trouble {
   readonly remedy: string;
 }
 
-const entry =
+const withSeverity =
   (severity: Severity) =>
-  (meaning: string, remedy: string): Trouble => ({ severity, meaning, remedy });
-const critical = entry("critical");
-const warning = entry("warning");
-const info = entry("info");
+  (meaning: string, remedy: string): ProblemDefinition => ({ severity, meaning, remedy });
+const critical = withSeverity("critical");
+const warning = withSeverity("warning");
+const info = withSeverity("info");
 
-const LOG = "PostgreSQL's log (`$PGDATA.guacamole/postgresql.log`)";
+const POSTGRES_LOG_TEXT = "PostgreSQL's log (`$PGDATA.guacamole/postgresql.log`)";
 
 /** The warnings of `guacamole status`, the API and the console. Each is also an alert and a notification. */
 export const WARNINGS = {
@@ -137,7 +137,7 @@ export const WARNINGS = {
   ),
   "subscription-stalled": warning(
     "A subscription is making no progress. Its publisher retains WAL in the meantime.",
-    `\`guacamole subscription list\` shows its state, and the error is in ${LOG} on the primary.`,
+    `\`guacamole subscription list\` shows its state, and the error is in ${POSTGRES_LOG_TEXT} on the primary.`,
   ),
   "subscription-unmet": warning(
     "A subscription differs from its desired state in the spec.",
@@ -201,7 +201,7 @@ export const WARNINGS = {
   ),
   "sessions-refused": critical(
     "PostgreSQL is running on a member, but refuses new sessions.",
-    `Fix the cause shown in \`guacamole status\` and ${LOG}, then run \`guacamole member restart NAME\`.`,
+    `Fix the cause shown in \`guacamole status\` and ${POSTGRES_LOG_TEXT}, then run \`guacamole member restart NAME\`.`,
   ),
   "server-full": critical(
     "PostgreSQL on a member has run out of connections, processes or memory. A failover would not help.",
@@ -309,7 +309,7 @@ export const WARNINGS = {
   ),
   "archive-failing": critical(
     "WAL archiving is failing, or has archived none of the waiting files for two minutes. WAL fills the disk, and the latest commits cannot be restored from a backup.",
-    `${LOG} on the primary says why; \`guacamole config show archive_command\` shows the command.`,
+    `${POSTGRES_LOG_TEXT} on the primary says why; \`guacamole config show archive_command\` shows the command.`,
   ),
   "protection-ended": warning(
     "A change has turned off archiving, `restore_command`, a schedule, the retention or the backup keys, and nobody has confirmed it.",
@@ -427,7 +427,7 @@ export const WARNINGS = {
     "A request for emergency access is waiting for approval.",
     "`guacamole break-glass list` says who and why; `guacamole break-glass approve ID` grants it.",
   ),
-} as const satisfies Readonly<Record<string, Trouble>>;
+} as const satisfies Readonly<Record<string, ProblemDefinition>>;
 
 /**
  * The alerts that only Prometheus can raise, because they need its history, its thresholds, or a view from
@@ -458,11 +458,11 @@ const ALERTS = {
     "The newest backup that a host sees is too old, or there is none.",
     "`guacamole backup list` shows the last error, and `guacamole backup create` takes a backup. Check the schedule (`guacamole backup show`), and that the storage is mounted.",
   ),
-} as const satisfies Readonly<Record<string, Trouble>>;
+} as const satisfies Readonly<Record<string, ProblemDefinition>>;
 
-export const TROUBLES = { ...WARNINGS, ...ALERTS } as const;
+export const PROBLEM_DEFINITIONS = { ...WARNINGS, ...ALERTS } as const;
 
-export type TroubleCode = keyof typeof TROUBLES;
+export type WarningOrAlertCode = keyof typeof PROBLEM_DEFINITIONS;
 export type WarningCode = keyof typeof WARNINGS;
 
 export const WARNING_CODES = Object.keys(WARNINGS) as readonly WarningCode[];

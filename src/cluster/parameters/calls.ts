@@ -2,7 +2,7 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { MachineFacts } from "./machine-facts.ts";
 import type { Parameters } from "./parameters.ts";
-import type { ServerSettings, TriedParameters } from "./server-settings.ts";
+import type { ParameterTestResult, ServerSettings } from "./server-settings.ts";
 
 /** Asks a member for the hardware of its host. */
 export const DESCRIBE_MACHINE = hostCall({
@@ -42,5 +42,5 @@ export const TRY_PARAMETERS = hostCall({
     readonly major?: number;
     readonly names?: readonly string[];
   }>,
-  answer: trusted<TriedParameters>,
+  answer: trusted<ParameterTestResult>,
 });

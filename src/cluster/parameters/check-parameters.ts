@@ -3,14 +3,14 @@
  * what the affected servers report about their parameters.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { own } from "../../base/records.ts";
+import { ownProperty } from "../../base/records.ts";
 import {
-  FIXED,
+  FIXED_PARAMETERS,
+  FORMERLY_SETTABLE,
   isStandbyLimit,
-  ONCE_SETTABLE,
-  ownerOf,
-  USED_BY_GUACAMOLE,
+  RESTORE_COMMAND_PARAMETER,
   WAL_SENDERS_MIN,
+  whyManagedByGuacamole,
 } from "./parameter-rules.ts";
 import { normalizeValue, validateText } from "./parameter-value.ts";
 import {
@@ -22,7 +22,7 @@ import {
   type ParameterLayersChange,
   type ParameterRole,
 } from "./parameters.ts";
-import type { LibraryAnswer, ServerSetting, ServerSettings, SettingKind } from "./server-settings.ts";
+import type { LibraryAnswer, ServerSetting, ServerSettings, SettingDefinition } from "./server-settings.ts";
 import { namesInSetting } from "./setting-list.ts";
 import { isSameValue } from "./shown-value.ts";
 
@@ -45,7 +45,7 @@ export interface ServerAnswer {
   readonly libraries?: LibraryAnswer | undefined;
 }
 
-export const PRELOADED = "shared_preload_libraries";
+export const SHARED_PRELOAD_LIBRARIES = "shared_preload_libraries";
 
 /** One value that a change sets, with its layer, and with its member if the layer is `member`. */
 interface ParameterChange {
@@ -58,18 +58,21 @@ interface ParameterChange {
 /** Returns the errors that can be found without asking a server. */
 export function checkNames(change: ParameterLayersChange): readonly ParameterIssue[] {
   return changesOf(change).flatMap(({ name, value, layer }): readonly ParameterIssue[] => {
-    const owner = ownerOf(name);
-    if (owner !== null && !ONCE_SETTABLE.has(name))
-      return [{ name, code: "parameter-owned", message: `${name} is managed by guacamole: ${owner}.` }];
+    const ownerHint = whyManagedByGuacamole(name);
+    if (ownerHint !== null && !FORMERLY_SETTABLE.has(name))
+      return [{ name, code: "parameter-owned", message: `${name} is managed by guacamole: ${ownerHint}.` }];
     const flaw = validateText(value);
-    if (flaw !== null) return [invalid(name, flaw)];
-    if (name === USED_BY_GUACAMOLE && layer !== "cluster")
+    if (flaw !== null) return [invalidIssue(name, flaw)];
+    if (name === RESTORE_COMMAND_PARAMETER && layer !== "cluster")
       return [
-        invalid(name, "must be the same on every member: each may become primary. Set it for the cluster"),
+        invalidIssue(
+          name,
+          "must be the same on every member: each may become primary. Set it for the cluster",
+        ),
       ];
     if (isStandbyLimit(name) && layer !== "cluster") {
       return [
-        invalid(
+        invalidIssue(
           name,
           "must be the same on every member, because any member can become a standby of any other: set it for the cluster",
         ),
@@ -90,22 +93,24 @@ export function isCustom(name: string): boolean {
 /**
  * Returns the errors that the servers' answers reveal.
  *
- * @param isOwn returns whether a name that no library defines is declared as a custom setting, which accepts
+ * @param isDeclaredCustom returns whether a name that no library defines is declared as a custom setting, which accepts
  * every value.
- * @param isMeant returns whether a name is to be checked.
+ * @param isSelected returns whether a name is to be checked.
  */
 export function checkAgainstServers(
   change: ParameterLayersChange,
-  after: ParameterLayers,
+  layersAfter: ParameterLayers,
   servers: readonly ServerAnswer[],
-  isOwn: (name: string) => boolean = () => false,
-  isMeant: (name: string) => boolean = () => true,
+  isDeclaredCustom: (name: string) => boolean = () => false,
+  isSelected: (name: string) => boolean = () => true,
 ): readonly ParameterIssue[] {
   const issues = changesOf(change).flatMap((change) => {
-    const concerned = servers.filter(
-      ({ memberId }) => isMeant(change.name) && (change.memberId === null || change.memberId === memberId),
+    const affectedServers = servers.filter(
+      ({ memberId }) => isSelected(change.name) && (change.memberId === null || change.memberId === memberId),
     );
-    return concerned.flatMap((server) => checkChange(change, after, server, isOwn) ?? []);
+    return affectedServers.flatMap(
+      (server) => checkChange(change, layersAfter, server, isDeclaredCustom) ?? [],
+    );
   });
   // Servers with the same configuration report the same error.
   return issues.filter(
@@ -115,28 +120,32 @@ export function checkAgainstServers(
 
 function checkChange(
   change: ParameterChange,
-  after: ParameterLayers,
+  layersAfter: ParameterLayers,
   server: ServerAnswer,
-  isOwn: (name: string) => boolean,
+  isDeclaredCustom: (name: string) => boolean,
 ): ParameterIssue | null {
   const { name, value, layer } = change;
-  const setting = kindOf(name, server);
-  if (setting === null) return checkUndefined(name, after, server, isOwn(name));
+  const setting = definitionOf(name, server);
+  if (setting === null) return checkUndefined(name, layersAfter, server, isDeclaredCustom(name));
   if (setting.context === "internal")
-    return invalid(name, "cannot be set: it was fixed when PostgreSQL was built or initialized");
+    return invalidIssue(name, "cannot be set: it was fixed when PostgreSQL was built or initialized");
   if (setting.context === "postmaster" && (layer === "primary" || layer === "standby")) {
-    return invalid(
+    return invalidIssue(
       name,
       "cannot differ by role: it takes effect when PostgreSQL starts, and every server starts as a standby. Set it for the cluster or a member",
     );
   }
   const normalized = normalizeValue(value, setting);
-  if (!normalized.ok) return invalid(name, normalized.error);
-  if (server.libraries?.rejected.includes(name)) return invalid(name, "has a value that its library rejects");
+  if (!normalized.ok) return invalidIssue(name, normalized.error);
+  if (server.libraries?.rejected.includes(name))
+    return invalidIssue(name, "has a value that its library rejects");
   if (name === "wal_level" && normalized.value === "minimal")
-    return invalid(name, "must be replica or logical: standbys need the WAL");
+    return invalidIssue(name, "must be replica or logical: standbys need the WAL");
   if (name === "max_wal_senders" && Number(normalized.value) < WAL_SENDERS_MIN)
-    return invalid(name, `must be ${WAL_SENDERS_MIN} or more: standbys and base backups need WAL senders`);
+    return invalidIssue(
+      name,
+      `must be ${WAL_SENDERS_MIN} or more: standbys and base backups need WAL senders`,
+    );
   return null;
 }
 
@@ -144,29 +153,33 @@ function checkChange(
  * Returns the definition of a parameter, from the libraries' answer or else from the running server. Returns
  * null if neither knows the name.
  */
-function kindOf(name: string, { answer, libraries }: ServerAnswer): SettingKind | null {
+function definitionOf(name: string, { answer, libraries }: ServerAnswer): SettingDefinition | null {
   return libraries?.settings.find((each) => each.name.toLowerCase() === name) ?? settingNamed(answer, name);
 }
 
 /** Checks a parameter that neither the server nor its libraries define. */
 function checkUndefined(
   name: string,
-  after: ParameterLayers,
+  layersAfter: ParameterLayers,
   server: ServerAnswer,
-  isOwn: boolean,
+  isDeclaredCustom: boolean,
 ): ParameterIssue | null {
-  const unknown = (why: string) => ({ name, code: "parameter-unknown" as const, message: `${name} ${why}.` });
-  if (!isCustom(name)) return unknown("is not a parameter of this PostgreSQL");
+  const unknownIssue = (why: string) => ({
+    name,
+    code: "parameter-unknown" as const,
+    message: `${name} ${why}.`,
+  });
+  if (!isCustom(name)) return unknownIssue("is not a parameter of this PostgreSQL");
   const { answer, libraries } = server;
   const prefix = name.slice(0, name.indexOf("."));
   if ([...answer.prefixes, ...(libraries?.prefixes ?? [])].includes(prefix))
-    return unknown(`is not a parameter of the extension '${prefix}'`);
-  if (isOwn || (libraries === undefined && awaitsLibrary(after, server))) return null;
-  const library = own(libraries?.unloaded, name);
-  return unknown(
+    return unknownIssue(`is not a parameter of the extension '${prefix}'`);
+  if (isDeclaredCustom || (libraries === undefined && awaitsLibrary(layersAfter, server))) return null;
+  const library = ownProperty(libraries?.unloaded, name);
+  return unknownIssue(
     library === undefined
-      ? `is defined by no library: check its spelling, and that its library is installed and in ${PRELOADED}. For a setting of your own application use --declare`
-      : `needs the library ${library}: add it to ${PRELOADED}`,
+      ? `is defined by no library: check its spelling, and that its library is installed and in ${SHARED_PRELOAD_LIBRARIES}. For a setting of your own application use --declare`
+      : `needs the library ${library}: add it to ${SHARED_PRELOAD_LIBRARIES}`,
   );
 }
 
@@ -176,29 +189,36 @@ function checkUndefined(
  */
 export function namesForLibraries(
   change: ParameterLayersChange,
-  after: ParameterLayers,
+  layersAfter: ParameterLayers,
   server: ServerAnswer,
-  isOwn: (name: string) => boolean,
+  isDeclaredCustom: (name: string) => boolean,
 ): readonly string[] {
-  const isOpen = (name: string) => {
+  const needsLibraryCheck = (name: string) => {
     const setting = settingNamed(server.answer, name);
     // Only the library that defines a string parameter knows which values it accepts.
-    return setting === null ? !isOwn(name) || awaitsLibrary(after, server) : setting.type === "string";
+    return setting === null
+      ? !isDeclaredCustom(name) || awaitsLibrary(layersAfter, server)
+      : setting.type === "string";
   };
-  return changesOf(change).flatMap(({ name }) => (isCustom(name) && isOpen(name) ? [name] : []));
+  return changesOf(change).flatMap(({ name }) => (isCustom(name) && needsLibraryCheck(name) ? [name] : []));
 }
 
 /** Checks whether the changed spec preloads a library that the server has not loaded yet. */
-function awaitsLibrary(after: ParameterLayers, { memberId, answer }: ServerAnswer): boolean {
-  const wanted = desiredParameters(after, memberId, "standby").get(PRELOADED)?.value ?? "";
-  const loaded = namesInSetting(PRELOADED, settingNamed(answer, PRELOADED)?.setting ?? "") ?? [];
-  return (namesInSetting(PRELOADED, wanted) ?? []).some((each) => !loaded.includes(each));
+function awaitsLibrary(layersAfter: ParameterLayers, { memberId, answer }: ServerAnswer): boolean {
+  const desiredLibraries =
+    desiredParameters(layersAfter, memberId, "standby").get(SHARED_PRELOAD_LIBRARIES)?.value ?? "";
+  const loadedLibraries =
+    namesInSetting(SHARED_PRELOAD_LIBRARIES, settingNamed(answer, SHARED_PRELOAD_LIBRARIES)?.setting ?? "") ??
+    [];
+  return (namesInSetting(SHARED_PRELOAD_LIBRARIES, desiredLibraries) ?? []).some(
+    (each) => !loadedLibraries.includes(each),
+  );
 }
 
 /**
  * Returns one sentence for each part of an accepted change that does not take effect at once.
  *
- * @param keepsAltered true if values from `ALTER SYSTEM` are retained, so that a restart does not replace
+ * @param keepsAlterSystemValues true if values from `ALTER SYSTEM` are retained, so that a restart does not replace
  * them with the spec's.
  * @param isBeforeStart true if no server has run yet, so that nothing waits for a restart or a new
  * connection.
@@ -206,78 +226,84 @@ function awaitsLibrary(after: ParameterLayers, { memberId, answer }: ServerAnswe
 export function noticesOf(
   change: ParameterLayersChange,
   servers: readonly ServerAnswer[],
-  keepsAltered = false,
+  keepsAlterSystemValues = false,
   isBeforeStart = false,
 ): readonly string[] {
-  const fixed = namesOf(change).filter((name) => FIXED.some(({ names }) => names.includes(name)));
-  const changed = namesOf(change).filter((name) => !fixed.includes(name));
-  const named = (isBeforeStart ? [] : changed).flatMap((name) => {
+  const fixedNames = namesOf(change).filter((name) =>
+    FIXED_PARAMETERS.some(({ names }) => names.includes(name)),
+  );
+  const changedNames = namesOf(change).filter((name) => !fixedNames.includes(name));
+  const changedSettings = (isBeforeStart ? [] : changedNames).flatMap((name) => {
     for (const { answer } of servers) {
       const setting = settingNamed(answer, name);
       if (setting !== null) return [setting];
     }
     return [];
   });
-  const of = (isMeant: (setting: ServerSetting) => boolean) =>
-    named
-      .filter(isMeant)
+  const listNamesWhere = (isSelected: (setting: ServerSetting) => boolean) =>
+    changedSettings
+      .filter(isSelected)
       .map(({ name }) => name)
       .join(", ");
-  const runsAlready = (name: string) => {
-    const wanted = changesOf(change).filter((each) => each.name === name.toLowerCase());
-    const hasAll = ({ answer }: ServerAnswer) => {
+  const isAlreadyInEffect = (name: string) => {
+    const changesOfName = changesOf(change).filter((each) => each.name === name.toLowerCase());
+    const hasAllValues = ({ answer }: ServerAnswer) => {
       const setting = settingNamed(answer, name.toLowerCase());
       return (
         setting !== null &&
-        wanted.every(({ value }) => isInEffect({ value, from: "cluster" }, setting) === true)
+        changesOfName.every(({ value }) => isInEffect({ value, from: "cluster" }, setting) === true)
       );
     };
-    return wanted.length > 0 && servers.every(hasAll);
+    return changesOfName.length > 0 && servers.every(hasAllValues);
   };
   const isOverridden = (name: string) =>
-    keepsAltered &&
+    keepsAlterSystemValues &&
     servers.every(({ answer }) => answer.altered?.some((each) => each.name === name.toLowerCase()));
-  const waits = (name: string) => !runsAlready(name) && !isOverridden(name);
-  const atRestart = of(({ name, context }) => context === "postmaster" && waits(name));
-  const atConnect = of(({ context }) => context === "backend" || context === "superuser-backend");
-  const limits = of(({ name }) => isStandbyLimit(name) && waits(name));
-  const libraries = Map.groupBy(
-    changed.filter(
+  const awaitsRestart = (name: string) => !isAlreadyInEffect(name) && !isOverridden(name);
+  const restartNames = listNamesWhere(({ name, context }) => context === "postmaster" && awaitsRestart(name));
+  const reconnectNames = listNamesWhere(
+    ({ context }) => context === "backend" || context === "superuser-backend",
+  );
+  const standbyLimitNames = listNamesWhere(({ name }) => isStandbyLimit(name) && awaitsRestart(name));
+  const namesByLoadNotice = Map.groupBy(
+    changedNames.filter(
       (name) =>
         (!isBeforeStart || isCustom(name)) &&
         servers.every(({ answer }) => settingNamed(answer, name) === null),
     ),
-    (name) => whenLoaded(name, servers),
+    (name) => describeWhenLoaded(name, servers),
   );
   return [
-    ...(atRestart === "" ? [] : [`${atRestart}: pending until PostgreSQL restarts.`]),
-    ...(limits === ""
+    ...(restartNames === "" ? [] : [`${restartNames}: pending until PostgreSQL restarts.`]),
+    ...(standbyLimitNames === ""
       ? []
       : [
-          `${limits}: a standby's value must not be lower than its primary's. 'guacamole restart --pending-only' restarts the members in the right order.`,
+          `${standbyLimitNames}: a standby's value must not be lower than its primary's. 'guacamole restart --pending-only' restarts the members in the right order.`,
         ]),
-    ...(atConnect === "" ? [] : [`${atConnect}: open connections keep the old value.`]),
+    ...(reconnectNames === "" ? [] : [`${reconnectNames}: open connections keep the old value.`]),
     ...(makesReadOnly(change)
       ? [
           "default_transaction_read_only: the primary accepts writes only from sessions that run 'SET default_transaction_read_only = off'. Health checks still report it as writable.",
         ]
       : []),
     ...[...new Set(changesOf(change).map(({ name }) => name))]
-      .filter((name) => ONCE_SETTABLE.has(name))
-      .map((name) => `${name} has no effect, because guacamole sets it: ${ownerOf(name)}.`),
-    ...(fixed.length === 0 ? [] : [`${fixed.join(", ")}: always set by guacamole, so nothing is stored.`]),
-    ...[...libraries].map(([when, names]) => `${names.join(", ")}: ${when}.`),
+      .filter((name) => FORMERLY_SETTABLE.has(name))
+      .map((name) => `${name} has no effect, because guacamole sets it: ${whyManagedByGuacamole(name)}.`),
+    ...(fixedNames.length === 0
+      ? []
+      : [`${fixedNames.join(", ")}: always set by guacamole, so nothing is stored.`]),
+    ...[...namesByLoadNotice].map(([when, names]) => `${names.join(", ")}: ${when}.`),
   ];
 }
 
 /** Returns a clause on when a parameter takes effect that no running server knows. */
-function whenLoaded(name: string, servers: readonly ServerAnswer[]): string {
-  const server = servers.find((each) => kindOf(name, each) !== null);
+function describeWhenLoaded(name: string, servers: readonly ServerAnswer[]): string {
+  const server = servers.find((each) => definitionOf(name, each) !== null);
   if (server === undefined) return "could not be checked, because no loaded library defines it";
-  const library = own(server.libraries?.unloaded, name);
+  const library = ownProperty(server.libraries?.unloaded, name);
   return library === undefined
     ? "takes effect when PostgreSQL loads its library"
-    : `takes effect in sessions that have loaded ${library}. A session loads an extension's library when it uses the extension; add any other library to ${PRELOADED}`;
+    : `takes effect in sessions that have loaded ${library}. A session loads an extension's library when it uses the extension; add any other library to ${SHARED_PRELOAD_LIBRARIES}`;
 }
 
 function makesReadOnly(change: ParameterLayersChange): boolean {
@@ -302,7 +328,7 @@ export function isInEffect(desired: DesiredParameter, setting: ServerSetting): b
   if (["database", "user", "database user", "client"].includes(setting.source)) return null;
   // PostgreSQL shows "(disabled)" while archiving is off, whatever the configuration files contain.
   if (setting.name === "archive_command" && setting.setting === "(disabled)") return null;
-  if (setting.name === USED_BY_GUACAMOLE) return null;
+  if (setting.name === RESTORE_COMMAND_PARAMETER) return null;
   // For -1 or 0, PostgreSQL computes a size itself, and shows that size instead of the value.
   if (setting.source === "override" && /^(?:-1|0)$/.test(desired.value.trim())) return true;
   const normalized = normalizeValue(desired.value, setting);
@@ -339,6 +365,6 @@ function changesOf({
   ];
 }
 
-function invalid(name: string, flaw: string): ParameterIssue {
+function invalidIssue(name: string, flaw: string): ParameterIssue {
   return { name, code: "parameter-invalid", message: `${name} ${flaw}.` };
 }

@@ -4,35 +4,37 @@
  */
 
 /** Whether a command has a property. It is `unknown` if the command's text does not show that. */
-export type Quality = "yes" | "no" | "unknown";
+export type CommandVerdict = "yes" | "no" | "unknown";
 
 export interface JudgedCommand {
   /**
    * Whether the archived file is complete on disk before it gets its final name, and before the command
    * exits.
    */
-  readonly isDurable: Quality;
+  readonly isDurable: CommandVerdict;
   /** Whether the command refrains from overwriting an archived file of the same name with other contents. */
-  readonly keepsOthers: Quality;
+  readonly keepsExistingFile: CommandVerdict;
 }
 
 /**
  * Returns a pattern that matches one of these programs as a word of a shell command, with or without its
  * directory.
  */
-const program = (names: string) => new RegExp(String.raw`(?:^|[\s;&|(/'"])(?:${names})['"]?\s`);
+const programPattern = (names: string) => new RegExp(String.raw`(?:^|[\s;&|(/'"])(?:${names})['"]?\s`);
 
 const SAFE_TOOL = /\bguacamole wal archive |pgbackrest\b.*\sarchive-push\s/;
-const COPIES = program("cp|scp|cat|gzip|bzip2|xz|lz4|zstd|install");
+const COPY_PROGRAM = programPattern("cp|scp|cat|gzip|bzip2|xz|lz4|zstd|install");
 /**
  * Matches the clients of remote storage. With these programs, the command's text does not show how the file
  * is stored.
  */
-const STORES = program("aws|gsutil|gcloud|az|azcopy|mc|rclone|s3cmd|s5cmd|curl|wal-g|wal-e");
-const SYNCS = program("sync");
-const RENAMES = program("mv|ln");
+const REMOTE_STORAGE_PROGRAM = programPattern(
+  "aws|gsutil|gcloud|az|azcopy|mc|rclone|s3cmd|s5cmd|curl|wal-g|wal-e",
+);
+const SYNC_PROGRAM = programPattern("sync");
+const RENAME_PROGRAM = programPattern("mv|ln");
 /** Matches the usual methods with which a command avoids overwriting an existing file. */
-const LOOKS_FIRST =
+const OVERWRITE_GUARD =
   /(?:\btest|\[)\s+(?:!\s+)?-[efs]\s|\b(?:cmp|diff|ln)\s|\s(?:-n|--no-clobber|--update=none\S*)\s|noclobber|set -C/;
 /**
  * Matches the `archive_command` that PostgreSQL's manual gives as an example, and that guacamole's manual
@@ -45,11 +47,12 @@ const PLAIN_COPY = /^test ! -f (\/[\w./-]+)\/%f && cp %p \1\/%f$/;
  * because the order of its steps is not checked.
  */
 export function judgeArchiveCommand(command: string): JudgedCommand {
-  if (SAFE_TOOL.test(command)) return { isDurable: "yes", keepsOthers: "yes" };
-  if (!COPIES.test(command) || STORES.test(command)) return { isDurable: "unknown", keepsOthers: "unknown" };
+  if (SAFE_TOOL.test(command)) return { isDurable: "yes", keepsExistingFile: "yes" };
+  if (!COPY_PROGRAM.test(command) || REMOTE_STORAGE_PROGRAM.test(command))
+    return { isDurable: "unknown", keepsExistingFile: "unknown" };
   return {
-    isDurable: SYNCS.test(command) && RENAMES.test(command) ? "unknown" : "no",
-    keepsOthers: LOOKS_FIRST.test(command) ? "unknown" : "no",
+    isDurable: SYNC_PROGRAM.test(command) && RENAME_PROGRAM.test(command) ? "unknown" : "no",
+    keepsExistingFile: OVERWRITE_GUARD.test(command) ? "unknown" : "no",
   };
 }
 
@@ -65,26 +68,28 @@ export function directoryOfPlainCopy(archiveCommand: string): string | null {
  * Matches the start of a literal value. A value that the shell reads from elsewhere, or that names a file, is
  * not a key.
  */
-const VALUE = String.raw`['"]?(?![$\`/~'"\s-]|$)`;
+const LITERAL_VALUE = String.raw`['"]?(?![$\`/~'"\s-]|$)`;
 const SECRET_NAME = "(?:key|secret|token|pass|passwd|password|passphrase)";
-const KEYS = [
-  new RegExp(`${SECRET_NAME}=${VALUE}`, "i"),
-  new RegExp(String.raw`\s--[\w-]*${SECRET_NAME}\s+${VALUE}`, "i"),
-  new RegExp(String.raw`\bsshpass\s+-p\s*${VALUE}`),
-  new RegExp(String.raw`\s(?:-u|--user)[\s=]['"]?[^\s:]+:${VALUE}`),
-  new RegExp(String.raw`(?:[?&]sig=|\bBearer\s+|://[^\s:/@]*:(?=\S+@))${VALUE}`),
+const SECRET_PATTERNS = [
+  new RegExp(`${SECRET_NAME}=${LITERAL_VALUE}`, "i"),
+  new RegExp(String.raw`\s--[\w-]*${SECRET_NAME}\s+${LITERAL_VALUE}`, "i"),
+  new RegExp(String.raw`\bsshpass\s+-p\s*${LITERAL_VALUE}`),
+  new RegExp(String.raw`\s(?:-u|--user)[\s=]['"]?[^\s:]+:${LITERAL_VALUE}`),
+  new RegExp(String.raw`(?:[?&]sig=|\bBearer\s+|://[^\s:/@]*:(?=\S+@))${LITERAL_VALUE}`),
 ];
 
 /** Whether a command or a connection string seems to hold a key or a password. */
 export function seemsToHoldKey(text: string): boolean {
-  return KEYS.some((key) => key.test(text));
+  return SECRET_PATTERNS.some((pattern) => pattern.test(text));
 }
 
 /**
  * Returns a warning for each of `archive_command` and `restore_command` that is among these parameters and
  * seems to hold a key.
  */
-export function keysInCommands(parameters: Iterable<readonly [string, string | null]>): readonly string[] {
+export function describeKeysInCommands(
+  parameters: Iterable<readonly [string, string | null]>,
+): readonly string[] {
   const names = [...parameters].flatMap(([name, value]) =>
     /^(archive|restore)_command$/i.test(name) && seemsToHoldKey(value ?? "") ? name.toLowerCase() : [],
   );

@@ -5,11 +5,11 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { type PostgresSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import { ARCHIVE_PARAMETERS, isGuarded } from "./parameter-rules.ts";
+import { ARCHIVE_PARAMETERS, isAdminOnly } from "./parameter-rules.ts";
 import { type ParameterLayers, type Parameters, parametersOf } from "./parameters.ts";
 
 /** The two parameters that name an archiver. PostgreSQL accepts only one of them at a time. */
-const ARCHIVERS = ["archive_command", "archive_library"];
+const ARCHIVER_PARAMETERS = ["archive_command", "archive_library"];
 
 type Layers = Readonly<Record<string, Parameters>>;
 
@@ -17,23 +17,23 @@ type Layers = Readonly<Record<string, Parameters>>;
  * Returns the `wanted` section, completed with each current parameter of archiving that it does not set in
  * the same layer. A layer that names an archiver gets neither of the current ones.
  */
-export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec = {}): PostgresSpec | null {
-  const { members: presentMembers = {}, ...presentShared } = present.parameters ?? {};
+export function withArchiveKept(current: PostgresSpec = {}, wanted: PostgresSpec = {}): PostgresSpec | null {
+  const { members: currentMembers = {}, ...currentShared } = current.parameters ?? {};
   const { members: wantedMembers = {}, ...wantedShared } = wanted.parameters ?? {};
-  const isKept = (name: string, layer: Parameters = {}) =>
-    ARCHIVERS.includes(name)
-      ? !ARCHIVERS.some((each) => (layer[each] ?? "") !== "")
-      : isOfArchive(present.parameters ?? {}, name);
+  const shouldRetain = (name: string, layer: Parameters = {}) =>
+    ARCHIVER_PARAMETERS.includes(name)
+      ? !ARCHIVER_PARAMETERS.some((each) => (layer[each] ?? "") !== "")
+      : isArchiveParameter(current.parameters ?? {}, name);
   const merge = (from: Layers, into: Layers): Layers => {
     const layers = Object.entries(from).flatMap(([key, layer]) => {
-      const values = Object.entries(layer).filter(([name]) => isKept(name, into[key]));
+      const values = Object.entries(layer).filter(([name]) => shouldRetain(name, into[key]));
       return values.length === 0 ? [] : [[key, { ...Object.fromEntries(values), ...into[key] }] as const];
     });
     return { ...into, ...Object.fromEntries(layers) };
   };
-  const members = merge(presentMembers, wantedMembers);
+  const members = merge(currentMembers, wantedMembers);
   return postgresWithoutDefaults(
-    { ...merge(presentShared, wantedShared), ...(Object.keys(members).length === 0 ? {} : { members }) },
+    { ...merge(currentShared, wantedShared), ...(Object.keys(members).length === 0 ? {} : { members }) },
     wanted.drift,
   );
 }
@@ -43,10 +43,10 @@ export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec
  * layers.
  */
 export function needsAdmin(layers: ParameterLayers, name: string, value: string | null = null): boolean {
-  return isGuarded(name, value) || isOfArchive(layers, name);
+  return isAdminOnly(name, value) || isArchiveParameter(layers, name);
 }
 
-function isOfArchive({ members = {}, ...shared }: ParameterLayers, name: string): boolean {
+function isArchiveParameter({ members = {}, ...shared }: ParameterLayers, name: string): boolean {
   const prefixes = [shared, members].flatMap<Parameters>(Object.values).flatMap(prefixOfLibrary);
   return ARCHIVE_PARAMETERS.includes(name) || prefixes.some((prefix) => name.startsWith(prefix));
 }
@@ -67,5 +67,5 @@ function prefixOfLibrary({ archive_library: path = "" }: Parameters): readonly s
 export function hasBothArchivers({ parameters }: PostgresSpec = {}, memberIds: readonly MemberId[]): boolean {
   return memberIds
     .flatMap((id) => [parametersOf(parameters, id, "primary"), parametersOf(parameters, id, "standby")])
-    .some((values) => ARCHIVERS.every((name) => (values?.[name] ?? "") !== ""));
+    .some((values) => ARCHIVER_PARAMETERS.every((name) => (values?.[name] ?? "") !== ""));
 }

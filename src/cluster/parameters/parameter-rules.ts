@@ -2,7 +2,7 @@
  * The rules for who may set a PostgreSQL parameter and in which layer. They depend on the parameter's name,
  * and in a few cases on its value.
  */
-import { own } from "../../base/records.ts";
+import { ownProperty } from "../../base/records.ts";
 import { normalizeValue } from "./parameter-value.ts";
 import type { ServerSetting } from "./server-settings.ts";
 import { namesInSetting } from "./setting-list.ts";
@@ -11,7 +11,7 @@ import { namesInSetting } from "./setting-list.ts";
  * The parameters that guacamole manages itself, each with a hint that says why, or where to configure the
  * same thing instead. A test checks this list against what `postgres/parameters/render-config.ts` writes.
  */
-const OWNED: Readonly<Record<string, string>> = {
+const MANAGED_PARAMETER_HINTS: Readonly<Record<string, string>> = {
   synchronous_standby_names:
     "'guacamole topology set --synchronous-standbys N' sets how many standbys a commit waits for",
   synchronous_commit:
@@ -57,7 +57,10 @@ const OWNED: Readonly<Record<string, string>> = {
  * with that value as `pg_settings` shows it. A test checks this list against what
  * `postgres/parameters/render-config.ts` writes.
  */
-export const FIXED: readonly (Pick<ServerSetting, "type" | "unit"> & { value: string; names: string[] })[] = [
+export const FIXED_PARAMETERS: readonly (Pick<ServerSetting, "type" | "unit"> & {
+  value: string;
+  names: string[];
+})[] = [
   { type: "bool", unit: null, value: "on", names: ["fsync", "full_page_writes", "synchronous_commit"] },
   { type: "bool", unit: null, value: "on", names: ["hot_standby", "ssl", "wal_log_hints"] },
   { type: "bool", unit: null, value: "off", names: ["restart_after_crash", "wal_receiver_create_temp_slot"] },
@@ -67,17 +70,17 @@ export const FIXED: readonly (Pick<ServerSetting, "type" | "unit"> & { value: st
 ];
 
 /** Checks whether guacamole always gives the parameter this value, however the value is spelled. */
-export function isSetAnyway(name: string, text: string): boolean {
-  const fixed = FIXED.find(({ names }) => names.includes(name));
-  const read = fixed && normalizeValue(text, { ...fixed, min: null, max: null, choices: null });
-  return read?.ok === true && read.value === fixed?.value;
+export function isFixedValue(name: string, text: string): boolean {
+  const fixed = FIXED_PARAMETERS.find(({ names }) => names.includes(name));
+  const normalized = fixed && normalizeValue(text, { ...fixed, min: null, max: null, choices: null });
+  return normalized?.ok === true && normalized.value === fixed?.value;
 }
 
 /**
  * Managed parameters that earlier releases let users set, so scripts and spec files may still set them. Their
  * values are accepted and stored, but have no effect.
  */
-export const ONCE_SETTABLE: ReadonlySet<string> = new Set([
+export const FORMERLY_SETTABLE: ReadonlySet<string> = new Set([
   "sync_replication_slots",
   "synchronized_standby_slots",
   "wal_sender_shutdown_timeout",
@@ -92,8 +95,11 @@ const RECOVERY_TARGET = /^recovery_target(_|$)/;
  * Returns the hint for a parameter that guacamole manages, which says why, or where to configure the same
  * thing instead. Returns null if users may set the parameter.
  */
-export function ownerOf(name: string): string | null {
-  return own(OWNED, name) ?? (RECOVERY_TARGET.test(name) ? "standbys always replay all WAL" : null);
+export function whyManagedByGuacamole(name: string): string | null {
+  return (
+    ownProperty(MANAGED_PARAMETER_HINTS, name) ??
+    (RECOVERY_TARGET.test(name) ? "standbys always replay all WAL" : null)
+  );
 }
 
 /**
@@ -101,10 +107,10 @@ export function ownerOf(name: string): string | null {
  * `restore_command`, except on delayed standbys. A standby that fetches WAL from an archive could otherwise
  * continue to do so after its pledge to accept no more WAL (`roadmap/0002-failover.md`).
  */
-export const USED_BY_GUACAMOLE = "restore_command";
+export const RESTORE_COMMAND_PARAMETER = "restore_command";
 
 /** The two commands that contain the location of the archive. */
-export const ARCHIVE_COMMANDS: readonly string[] = ["archive_command", USED_BY_GUACAMOLE];
+export const ARCHIVE_COMMANDS: readonly string[] = ["archive_command", RESTORE_COMMAND_PARAMETER];
 
 /** The parameters of WAL archiving. Only `admin` may change them, and `--keep-archive` retains them. */
 export const ARCHIVE_PARAMETERS: readonly string[] = [
@@ -118,7 +124,7 @@ export const ARCHIVE_PARAMETERS: readonly string[] = [
  * The parameters that only `admin` may change, because they can stop archiving, run programs, load code, open
  * arbitrary files, hide corruption, or lock the member out.
  */
-const GUARDED: ReadonlySet<string> = new Set([
+const ADMIN_ONLY_PARAMETERS: ReadonlySet<string> = new Set([
   ...ARCHIVE_PARAMETERS,
   "allow_system_table_mods",
   "archive_cleanup_command",
@@ -152,13 +158,13 @@ const GUARDED: ReadonlySet<string> = new Set([
  * Matches every parameter that names a library or a list of libraries, also in future major versions of
  * PostgreSQL.
  */
-const LIBRARIES = /_librar(?:y|ies)$/;
+const LIBRARY_PARAMETER = /_librar(?:y|ies)$/;
 
 /**
  * The parameters that change how PostgreSQL interprets the SQL that a superuser sends. With another value, a
  * quoted string may end early, or a condition may become true.
  */
-const READING: ReadonlySet<string> = new Set([
+const SQL_PARSING_PARAMETERS: ReadonlySet<string> = new Set([
   "array_nulls",
   "backslash_quote",
   "standard_conforming_strings",
@@ -169,25 +175,32 @@ const READING: ReadonlySet<string> = new Set([
  * Matches the encodings in which a backslash can be the second byte of a character, by all of their names,
  * written without punctuation.
  */
-const SWALLOWING_ENCODING =
+const BACKSLASH_HIDING_ENCODING =
   /^(?:sjis|shiftjis(?:2004)?|mskanji|big5|gbk|gb18030|uhc|johab|win(?:dows)?9(?:32|36|49|50))$/;
 
 /**
  * Matches the parameters of extensions whose names suggest that they run programs, load code or open files,
- * like those in `GUARDED`.
+ * like those in `ADMIN_ONLY_PARAMETERS`.
  */
-const GUARDED_WORD =
+const ADMIN_ONLY_EXTENSION_PARAMETER =
   /\..*(?:command|program|script|librar(?:y|ies)|lib\w*_location|vmoptions|allowlist|on_init|on_\w+_init|start_proc|init_proc|(?:archive|log)_directory|log_filename|datapath)$/;
 
 /** Checks whether only `admin` may change the parameter, or set it to this value. */
-export function isGuarded(name: string, value: string | null = null): boolean {
-  if (GUARDED.has(name) || READING.has(name) || LIBRARIES.test(name) || GUARDED_WORD.test(name)) return true;
+export function isAdminOnly(name: string, value: string | null = null): boolean {
+  if (
+    ADMIN_ONLY_PARAMETERS.has(name) ||
+    SQL_PARSING_PARAMETERS.has(name) ||
+    LIBRARY_PARAMETER.test(name) ||
+    ADMIN_ONLY_EXTENSION_PARAMETER.test(name)
+  )
+    return true;
   return value !== null && (hidesCatalog(name, value) || hidesBackslashes(name, value));
 }
 
 function hidesBackslashes(name: string, value: string): boolean {
   return (
-    name === "client_encoding" && SWALLOWING_ENCODING.test(value.toLowerCase().replace(/[^a-z0-9]/g, ""))
+    name === "client_encoding" &&
+    BACKSLASH_HIDING_ENCODING.test(value.toLowerCase().replace(/[^a-z0-9]/g, ""))
   );
 }
 

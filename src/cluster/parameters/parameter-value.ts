@@ -2,10 +2,10 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ServerSetting } from "./server-settings.ts";
 
-type Kind = Pick<ServerSetting, "type" | "unit" | "min" | "max" | "choices">;
+type ValueDefinition = Pick<ServerSetting, "type" | "unit" | "min" | "max" | "choices">;
 
-const MEMORY = { B: 1, kB: 2 ** 10, MB: 2 ** 20, GB: 2 ** 30, TB: 2 ** 40 } as const;
-const TIME = { us: 1, ms: 1e3, s: 1e6, min: 60e6, h: 3_600e6, d: 86_400e6 } as const;
+const MEMORY_UNITS = { B: 1, kB: 2 ** 10, MB: 2 ** 20, GB: 2 ** 30, TB: 2 ** 40 } as const;
+const TIME_UNITS = { us: 1, ms: 1e3, s: 1e6, min: 60e6, h: 3_600e6, d: 86_400e6 } as const;
 /** The longest value of a parameter, which has to fit on one line of a configuration file. */
 const VALUE_LENGTH_MAX = 4_000;
 
@@ -14,17 +14,17 @@ const VALUE_LENGTH_MAX = 4_000;
  * equal. An error is the rest of a sentence that starts with the parameter's name, and never repeats the
  * value.
  */
-export function normalizeValue(text: string, kind: Kind): Result<string, string> {
+export function normalizeValue(text: string, definition: ValueDefinition): Result<string, string> {
   const flaw = validateText(text);
   if (flaw !== null) return err(flaw);
-  switch (kind.type) {
+  switch (definition.type) {
     case "bool":
       return parseBool(text);
     case "enum":
-      return parseEnum(text, kind.choices ?? []);
+      return parseEnum(text, definition.choices ?? []);
     case "integer":
     case "real":
-      return parseNumber(text, kind);
+      return parseNumber(text, definition);
     case "string":
       return ok(text);
     default:
@@ -46,14 +46,14 @@ export function validateText(text: string): string | null {
   return /[\u0000-\u001f\u007f]/.test(text) ? "must be one line without control characters" : null;
 }
 
-const TRUE = ["true", "yes", "on", "1"];
-const FALSE = ["false", "no", "off", "0"];
+const TRUE_WORDS = ["true", "yes", "on", "1"];
+const FALSE_WORDS = ["false", "no", "off", "0"];
 
 function parseBool(text: string): Result<string, string> {
   const word = text.trim().toLowerCase();
   if (word !== "" && word !== "o") {
-    if (TRUE.some((each) => each.startsWith(word))) return ok("on");
-    if (FALSE.some((each) => each.startsWith(word))) return ok("off");
+    if (TRUE_WORDS.some((each) => each.startsWith(word))) return ok("on");
+    if (FALSE_WORDS.some((each) => each.startsWith(word))) return ok("off");
   }
   return err("must be on or off");
 }
@@ -61,9 +61,9 @@ function parseBool(text: string): Result<string, string> {
 function parseEnum(text: string, choices: readonly string[]): Result<string, string> {
   const word = text.trim().toLowerCase();
   const isChoice = (each: string) => choices.some((choice) => choice.toLowerCase() === each);
-  const meant = isChoice(word) ? word : unlistedWord(word, isChoice("on") && isChoice("off"));
+  const canonicalWord = isChoice(word) ? word : translateHiddenWord(word, isChoice("on") && isChoice("off"));
   const found = [...choices, ...(isChoice("notice") ? ["info"] : [])].find(
-    (choice) => choice.toLowerCase() === meant,
+    (choice) => choice.toLowerCase() === canonicalWord,
   );
   return found === undefined ? err(`must be one of ${choices.join(", ")}`) : ok(found);
 }
@@ -73,13 +73,13 @@ function parseEnum(text: string, choices: readonly string[]): Result<string, str
  * `off` also accepts the other words for a boolean, and a few values have an old name. These are the entries
  * marked as hidden in PostgreSQL's `guc_tables.c`.
  */
-function unlistedWord(word: string, isSwitch: boolean): string {
-  if (isSwitch && TRUE.includes(word)) return "on";
-  if (isSwitch && FALSE.includes(word)) return "off";
-  return OLD_WORDS.get(word) ?? word;
+function translateHiddenWord(word: string, hasOnAndOff: boolean): string {
+  if (hasOnAndOff && TRUE_WORDS.includes(word)) return "on";
+  if (hasOnAndOff && FALSE_WORDS.includes(word)) return "off";
+  return OLD_ENUM_NAMES.get(word) ?? word;
 }
 
-const OLD_WORDS: ReadonlyMap<string, string> = new Map([
+const OLD_ENUM_NAMES: ReadonlyMap<string, string> = new Map([
   ["archive", "replica"],
   ["hot_standby", "replica"],
   ["debug", "debug2"],
@@ -87,15 +87,15 @@ const OLD_WORDS: ReadonlyMap<string, string> = new Map([
 
 const NUMBER = /^\s*([+-]?(?:0[xX][0-9a-fA-F]+|(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?))\s*([A-Za-z]*)\s*$/;
 
-function parseNumber(text: string, kind: Kind): Result<string, string> {
+function parseNumber(text: string, definition: ValueDefinition): Result<string, string> {
   const [, digits = "", unit = ""] = NUMBER.exec(text) ?? [];
-  if (digits === "") return err(`must be a number${unitsAllowed(kind.unit)}`);
-  const scaled = scale(readNumber(digits), unit, kind.unit);
-  if (scaled === null) return err(wrongUnit(kind.unit));
-  const value = kind.type === "integer" ? roundEven(scaled) : scaled;
-  const min = kind.min === null ? Number.NEGATIVE_INFINITY : Number(kind.min);
-  const max = kind.max === null ? Number.POSITIVE_INFINITY : Number(kind.max);
-  if (!(value >= min && value <= max)) return err(`must be ${rangeOf(kind)}`);
+  if (digits === "") return err(`must be a number${describeAllowedUnits(definition.unit)}`);
+  const scaled = convertUnit(readNumber(digits), unit, definition.unit);
+  if (scaled === null) return err(describeWrongUnit(definition.unit));
+  const value = definition.type === "integer" ? roundEven(scaled) : scaled;
+  const min = definition.min === null ? Number.NEGATIVE_INFINITY : Number(definition.min);
+  const max = definition.max === null ? Number.POSITIVE_INFINITY : Number(definition.max);
+  if (!(value >= min && value <= max)) return err(`must be ${rangeOf(definition)}`);
   return ok(formatNumber(value));
 }
 
@@ -111,13 +111,13 @@ export function readNumber(digits: string): number {
  * Converts a value from `unit` to the parameter's own unit `base`. Returns null if the two units do not
  * measure the same thing.
  */
-function scale(value: number, unit: string, base: string | null): number | null {
+function convertUnit(value: number, unit: string, base: string | null): number | null {
   if (unit === "") return value;
-  const [, count = "", word = ""] = /^(\d*)([A-Za-z]+)$/.exec(base ?? "") ?? [];
-  for (const units of [MEMORY, TIME] as const) {
+  const [, count = "", baseUnit = ""] = /^(\d*)([A-Za-z]+)$/.exec(base ?? "") ?? [];
+  for (const units of [MEMORY_UNITS, TIME_UNITS] as const) {
     const table: Readonly<Record<string, number>> = units;
     const from = Object.hasOwn(table, unit) ? table[unit] : undefined;
-    const to = Object.hasOwn(table, word) ? table[word] : undefined;
+    const to = Object.hasOwn(table, baseUnit) ? table[baseUnit] : undefined;
     if (from !== undefined && to !== undefined) return (value * from) / ((Number(count) || 1) * to);
   }
   return null;
@@ -136,41 +136,42 @@ function formatNumber(value: number): string {
 }
 
 function unitsOf(base: string | null): readonly string[] {
-  const word = /[A-Za-z]+$/.exec(base ?? "")?.[0] ?? "";
-  if (Object.hasOwn(MEMORY, word)) return Object.keys(MEMORY);
-  return Object.hasOwn(TIME, word) ? Object.keys(TIME) : [];
+  const baseUnit = /[A-Za-z]+$/.exec(base ?? "")?.[0] ?? "";
+  if (Object.hasOwn(MEMORY_UNITS, baseUnit)) return Object.keys(MEMORY_UNITS);
+  return Object.hasOwn(TIME_UNITS, baseUnit) ? Object.keys(TIME_UNITS) : [];
 }
 
-function unitsAllowed(base: string | null): string {
+function describeAllowedUnits(base: string | null): string {
   const units = unitsOf(base);
   return units.length === 0 ? "" : `, in ${base} or with one of the units ${units.join(", ")}`;
 }
 
-function wrongUnit(base: string | null): string {
+function describeWrongUnit(base: string | null): string {
   return unitsOf(base).length === 0
     ? "must be a number without a unit"
     : `must have one of the units ${unitsOf(base).join(", ")} (or none, for ${base})`;
 }
 
 /** Describes the allowed values of a parameter, for a message to the user. */
-export function rangeOf({ type, unit, min, max, choices }: Kind): string {
+export function rangeOf({ type, unit, min, max, choices }: ValueDefinition): string {
   if (type === "bool") return "on or off";
   if (type === "enum") return `one of ${(choices ?? []).join(", ")}`;
   if (type === "string" || min === null || max === null) return "text";
-  const of = unit === null ? "" : ` (in ${unit})`;
-  return `from ${min} to ${max}${of}`;
+  const unitSuffix = unit === null ? "" : ` (in ${unit})`;
+  return `from ${min} to ${max}${unitSuffix}`;
 }
 
-const SHOWN_MEMORY = ["TB", "GB", "MB", "kB"] as const;
-const SHOWN_TIME = ["d", "h", "min", "s", "ms"] as const;
+const SHOWN_MEMORY_UNITS = ["TB", "GB", "MB", "kB"] as const;
+const SHOWN_TIME_UNITS = ["d", "h", "min", "s", "ms"] as const;
 
 /** Formats a server's value as `SHOW` prints it, in the largest unit that gives a whole number. */
 export function showValue({ setting, unit, type }: Pick<ServerSetting, "setting" | "unit" | "type">): string {
   const value = Number(setting);
   if (unit === null || type !== "integer" || !(value > 0)) return setting;
-  for (const shown of [...SHOWN_MEMORY, ...SHOWN_TIME]) {
-    const inBase = scale(1, shown, unit);
-    if (inBase !== null && inBase > 0 && Number.isInteger(value / inBase)) return `${value / inBase}${shown}`;
+  for (const shownUnit of [...SHOWN_MEMORY_UNITS, ...SHOWN_TIME_UNITS]) {
+    const baseUnitsPerShown = convertUnit(1, shownUnit, unit);
+    if (baseUnitsPerShown !== null && baseUnitsPerShown > 0 && Number.isInteger(value / baseUnitsPerShown))
+      return `${value / baseUnitsPerShown}${shownUnit}`;
   }
   return `${setting}${/^\d/.test(unit) ? ` x ${unit}` : unit}`;
 }

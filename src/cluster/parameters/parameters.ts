@@ -8,7 +8,7 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import { byName } from "../../base/records.ts";
-import { ownerOf, USED_BY_GUACAMOLE } from "./parameter-rules.ts";
+import { RESTORE_COMMAND_PARAMETER, whyManagedByGuacamole } from "./parameter-rules.ts";
 
 /** PostgreSQL parameters by lower-case name, with values written as in `postgresql.conf`. */
 export type Parameters = Readonly<Record<string, string>>;
@@ -53,13 +53,13 @@ export interface ParameterLayersChange {
  * Matches a parameter name as `postgresql.conf` accepts it. A name with a dot belongs to an extension or an
  * application.
  */
-const NAME = /^[a-z_][a-z0-9_$]*(\.[a-z_][a-z0-9_$]*)*$/;
+const NAME_PATTERN = /^[a-z_][a-z0-9_$]*(\.[a-z_][a-z0-9_$]*)*$/;
 const NAME_LENGTH_MAX = 63;
 
 /** Returns a parameter name in its stored, lower-case form, or null if the name is invalid. */
 export function parseParameterName(text: string): string | null {
   const name = text.trim().toLowerCase();
-  return name.length <= NAME_LENGTH_MAX && NAME.test(name) ? name : null;
+  return name.length <= NAME_LENGTH_MAX && NAME_PATTERN.test(name) ? name : null;
 }
 
 /** Resolves the layers into the parameters that a member's server should have in the given role. */
@@ -69,14 +69,14 @@ export function desiredParameters(
   role: ParameterRole,
 ): ReadonlyMap<string, DesiredParameter> {
   const desired = new Map<string, DesiredParameter>();
-  const put = (parameters: Parameters | undefined, from: ParameterScope) => {
+  const applyLayer = (parameters: Parameters | undefined, from: ParameterScope) => {
     // A spec from an earlier release may contain parameters that guacamole manages itself. They are skipped.
     for (const [name, value] of Object.entries(parameters ?? {}))
-      if (ownerOf(name) === null) desired.set(name, { value, from });
+      if (whyManagedByGuacamole(name) === null) desired.set(name, { value, from });
   };
-  put(layers.cluster, "cluster");
-  put(layers[role], "role");
-  put(layers.members?.[memberId], "member");
+  applyLayer(layers.cluster, "cluster");
+  applyLayer(layers[role], "role");
+  applyLayer(layers.members?.[memberId], "member");
   return desired;
 }
 
@@ -103,7 +103,7 @@ export function restoreCommandOf({
 }: {
   readonly postgres?: { readonly parameters?: ParameterLayers };
 }): string {
-  return postgres?.parameters?.cluster?.[USED_BY_GUACAMOLE] ?? "";
+  return postgres?.parameters?.cluster?.[RESTORE_COMMAND_PARAMETER] ?? "";
 }
 
 /**
@@ -116,16 +116,16 @@ export function changedLayers(
   memberIds: readonly MemberId[],
 ): ParameterLayers {
   const members = memberIds.flatMap((id) => {
-    const parameters = changed(layers.members?.[id], change.members?.[id]);
+    const parameters = changedParameters(layers.members?.[id], change.members?.[id]);
     return Object.keys(parameters).length === 0 ? [] : [[id, parameters] as const];
   });
-  const whole = {
-    cluster: changed(layers.cluster, change.cluster),
-    primary: changed(layers.primary, change.primary),
-    standby: changed(layers.standby, change.standby),
+  const allLayers = {
+    cluster: changedParameters(layers.cluster, change.cluster),
+    primary: changedParameters(layers.primary, change.primary),
+    standby: changedParameters(layers.standby, change.standby),
     members: Object.fromEntries(members),
   };
-  return Object.fromEntries(Object.entries(whole).filter(([, layer]) => Object.keys(layer).length > 0));
+  return Object.fromEntries(Object.entries(allLayers).filter(([, layer]) => Object.keys(layer).length > 0));
 }
 
 /** Returns the change that turns the layers `from` into the layers `to`. */
@@ -137,13 +137,13 @@ export function layersChange(from: ParameterLayers, to: ParameterLayers): Parame
     const changes = parametersChange(from.members?.[id], to.members?.[id]);
     return Object.keys(changes).length === 0 ? [] : [[id, changes] as const];
   });
-  const whole = {
+  const allLayers = {
     cluster: parametersChange(from.cluster, to.cluster),
     primary: parametersChange(from.primary, to.primary),
     standby: parametersChange(from.standby, to.standby),
     members: Object.fromEntries(members),
   };
-  return Object.fromEntries(Object.entries(whole).filter(([, layer]) => Object.keys(layer).length > 0));
+  return Object.fromEntries(Object.entries(allLayers).filter(([, layer]) => Object.keys(layer).length > 0));
 }
 
 /** Checks whether two sets of layers have the same values in every layer. */
@@ -158,12 +158,15 @@ function parametersChange(from: Parameters = {}, to: Parameters = {}): Parameter
   );
 }
 
-function changed(present: Parameters | undefined, change: ParameterChanges | undefined): Parameters {
-  const merged: ParameterChanges = { ...present, ...change };
-  const kept = Object.entries(merged).flatMap(([name, value]) =>
+function changedParameters(
+  current: Parameters | undefined,
+  change: ParameterChanges | undefined,
+): Parameters {
+  const merged: ParameterChanges = { ...current, ...change };
+  const remaining = Object.entries(merged).flatMap(([name, value]) =>
     value === null ? [] : [[name, value] as const],
   );
-  return Object.fromEntries(kept.sort(byName));
+  return Object.fromEntries(remaining.sort(byName));
 }
 
 /** Returns the sorted names of the parameters in all layers, without duplicates. */

@@ -87,7 +87,7 @@ export interface ServerSettings {
 }
 
 /** The definition of a parameter: which values it accepts, and when a change takes effect. */
-export type SettingKind = Pick<
+export type SettingDefinition = Pick<
   ServerSetting,
   "name" | "unit" | "type" | "context" | "min" | "max" | "choices"
 >;
@@ -97,7 +97,7 @@ export type SettingKind = Pick<
  * configuration.
  */
 export interface LibraryAnswer {
-  readonly settings: readonly SettingKind[];
+  readonly settings: readonly SettingDefinition[];
   /** The prefixes (the part before the dot) of the parameters that the preloaded libraries define. */
   readonly prefixes: readonly string[];
   /** The parameters whose value in the tested configuration is rejected by their library. */
@@ -113,7 +113,7 @@ export interface LibraryAnswer {
  * The result of testing whether a server would start with new parameters. `fits` means that it would,
  * `refused` carries PostgreSQL's message, and `unknown` means that the test could not run.
  */
-export type TriedParameters =
+export type ParameterTestResult =
   /**
    * `libraries` is absent if the request named no parameters for the libraries, if querying the libraries
    * failed, or if the release is older than 0.5.0.
@@ -123,6 +123,6 @@ export type TriedParameters =
   | { readonly kind: "unknown"; readonly why: string };
 
 /** Converts a member's answer into a test result. If the member did not answer, the result is `unknown`. */
-export function trialOf(answer: Result<TriedParameters, string>): TriedParameters {
+export function testResultOf(answer: Result<ParameterTestResult, string>): ParameterTestResult {
   return answer.ok ? answer.value : { kind: "unknown", why: answer.error };
 }

@@ -2,7 +2,7 @@
  * The parameters whose values are lists of names. PostgreSQL stores these values with its own quoting, so
  * equal lists can have different texts.
  */
-const LISTS: ReadonlySet<string> = new Set([
+const LIST_PARAMETERS: ReadonlySet<string> = new Set([
   "local_preload_libraries",
   "search_path",
   "session_preload_libraries",
@@ -18,9 +18,9 @@ const LISTS: ReadonlySet<string> = new Set([
  * @see PostgreSQL's `variable_is_guc_list_quote` and `SplitGUCList`.
  */
 export function namesInSetting(name: string, value: string): readonly string[] | null {
-  if (!LISTS.has(name)) return null;
-  const found = value.matchAll(/"((?:[^"]|"")*)"|[^\s,][^,]*/g);
-  const names = [...found].map(([word, quoted]) =>
+  if (!LIST_PARAMETERS.has(name)) return null;
+  const matches = value.matchAll(/"((?:[^"]|"")*)"|[^\s,][^,]*/g);
+  const names = [...matches].map(([word, quoted]) =>
     quoted === undefined ? word.trim().toLowerCase() : quoted.replaceAll('""', '"'),
   );
   // PostgreSQL stores an empty list as one empty name.
@@ -29,6 +29,8 @@ export function namesInSetting(name: string, value: string): readonly string[] |
 
 /** Checks whether two values of a parameter, as PostgreSQL's catalogs store them, mean the same. */
 export function isSameSetting(name: string, a: string, b: string): boolean {
-  const [these, those] = [namesInSetting(name, a), namesInSetting(name, b)];
-  return these === null || those === null ? a === b : JSON.stringify(these) === JSON.stringify(those);
+  const [namesOfA, namesOfB] = [namesInSetting(name, a), namesInSetting(name, b)];
+  return namesOfA === null || namesOfB === null
+    ? a === b
+    : JSON.stringify(namesOfA) === JSON.stringify(namesOfB);
 }

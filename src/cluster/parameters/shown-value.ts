@@ -5,13 +5,13 @@
 import { readNumber } from "./parameter-value.ts";
 import type { ServerSetting } from "./server-settings.ts";
 
-type Shown = Pick<ServerSetting, "name" | "type" | "setting">;
+type ShownSetting = Pick<ServerSetting, "name" | "type" | "setting">;
 
 /**
  * Checks whether a server runs with the configured value.
  * @param wanted the configured value, as `normalizeValue` returns it.
  */
-export function isSameValue(wanted: string, { name, type, setting }: Shown): boolean {
+export function isSameValue(wanted: string, { name, type, setting }: ShownSetting): boolean {
   // Numbers are compared by value, because PostgreSQL shows file modes in octal.
   if (type === "integer" || type === "real") return readNumber(wanted) === readNumber(setting);
   if (wanted === setting) return true;
@@ -27,7 +27,7 @@ export function isSameValue(wanted: string, { name, type, setting }: Shown): boo
     case "log_timezone":
       return wanted.toLowerCase() === setting.toLowerCase();
     case "client_encoding":
-      return encodingName(wanted) === encodingName(setting);
+      return normalizeEncoding(wanted) === normalizeEncoding(setting);
     default:
       return false;
   }
@@ -37,7 +37,7 @@ export function isSameValue(wanted: string, { name, type, setting }: Shown): boo
  * The spellings of each date order in `DateStyle`. As in PostgreSQL's `check_datestyle`, any word that starts
  * with `euro` or `noneuro` is accepted.
  */
-const ORDERS: readonly (readonly [RegExp, string])[] = [
+const DATE_ORDERS: readonly (readonly [RegExp, string])[] = [
   [/^(dmy|euro.*)$/, "dmy"],
   [/^(mdy|us|noneuro.*)$/, "mdy"],
   [/^ymd$/, "ymd"],
@@ -48,22 +48,24 @@ const ORDERS: readonly (readonly [RegExp, string])[] = [
  * order, and a part that is not configured keeps its previous value.
  */
 function isSameDateStyle(wanted: string, setting: string): boolean {
-  const shown = wordsOf(setting);
+  const shownWords = wordsOf(setting);
   const words = wordsOf(wanted);
   // The style `German` implies the order DMY if no order is given.
   const isGerman = words.length === 1 && words[0] === "german";
-  return words.length > 0 && [...words, ...(isGerman ? ["dmy"] : [])].every((word) => shown.includes(word));
+  return (
+    words.length > 0 && [...words, ...(isGerman ? ["dmy"] : [])].every((word) => shownWords.includes(word))
+  );
 }
 
 function wordsOf(list: string): readonly string[] {
   const words = list.split(",").map((each) => each.trim().replaceAll('"', "").toLowerCase());
   return words
     .filter((word) => word !== "")
-    .map((word) => ORDERS.find(([form]) => form.test(word))?.[1] ?? word);
+    .map((word) => DATE_ORDERS.find(([form]) => form.test(word))?.[1] ?? word);
 }
 
 /** Normalizes the name of an encoding, so that `utf8`, `UTF-8` and `unicode` are equal. */
-function encodingName(text: string): string {
+function normalizeEncoding(text: string): string {
   const plain = text.toLowerCase().replace(/[^a-z0-9]/g, "");
   return plain === "unicode" ? "utf8" : plain;
 }

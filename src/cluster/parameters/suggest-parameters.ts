@@ -28,10 +28,10 @@ const KB = 1024;
 const MB = 1024 * KB;
 const GB = 1024 * MB;
 
-const SLOT_LIMIT = "max_slot_wal_keep_size";
+const SLOT_WAL_LIMIT_PARAMETER = "max_slot_wal_keep_size";
 
 /** The number of connections that is assumed for each workload if the user gives none. */
-export const CONNECTIONS: Readonly<Record<Workload, number>> = {
+export const DEFAULT_CONNECTIONS: Readonly<Record<Workload, number>> = {
   web: 200,
   oltp: 300,
   analytics: 40,
@@ -39,7 +39,7 @@ export const CONNECTIONS: Readonly<Record<Workload, number>> = {
 };
 
 /** The `max_wal_size` for each workload, if the disk is large enough. */
-const WAL_BYTES: Readonly<Record<Workload, number>> = {
+const MAX_WAL_SIZE_BYTES: Readonly<Record<Workload, number>> = {
   web: 4 * GB,
   oltp: 8 * GB,
   analytics: 16 * GB,
@@ -51,9 +51,10 @@ const WAL_BYTES: Readonly<Record<Workload, number>> = {
  * of the disk.
  * @param all the hardware of all members, including `facts`.
  */
-export function shareOf(facts: MachineFacts, all: readonly MachineFacts[]): MachineFacts {
+export function hostShareOf(facts: MachineFacts, allMachines: readonly MachineFacts[]): MachineFacts {
   const { memoryId, memoryBytes, diskBytes } = facts;
-  const sharedBy = memoryId === undefined ? 1 : all.filter((each) => each.memoryId === memoryId).length;
+  const sharedBy =
+    memoryId === undefined ? 1 : allMachines.filter((each) => each.memoryId === memoryId).length;
   return { ...facts, memoryBytes: memoryBytes / sharedBy, diskBytes: diskBytes / sharedBy };
 }
 
@@ -62,12 +63,12 @@ export function shareOf(facts: MachineFacts, all: readonly MachineFacts[]): Mach
  * member may become primary.
  */
 export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
-  const ranks = ["rotating", "unknown", "ssd"] as const;
+  const slowestDisksFirst = ["rotating", "unknown", "ssd"] as const;
   return {
     memoryBytes: Math.min(a.memoryBytes, b.memoryBytes),
     isMemoryLimited: a.memoryBytes <= b.memoryBytes ? a.isMemoryLimited : b.isMemoryLimited,
     cores: Math.min(a.cores, b.cores),
-    disk: ranks.indexOf(a.disk) <= ranks.indexOf(b.disk) ? a.disk : b.disk,
+    disk: slowestDisksFirst.indexOf(a.disk) <= slowestDisksFirst.indexOf(b.disk) ? a.disk : b.disk,
     diskBytes: Math.min(a.diskBytes, b.diskBytes),
   };
 }
@@ -76,59 +77,60 @@ export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
 export function suggestParameters(
   facts: MachineFacts,
   workload: Workload,
-  connections: number = CONNECTIONS[workload],
+  connections: number = DEFAULT_CONNECTIONS[workload],
 ): readonly Suggestion[] {
   return [
-    ...ofMemory(facts, workload, connections),
-    ...ofCores(facts, workload),
-    ...ofWal(facts, workload),
-    ...ofDisk(facts),
+    ...memorySuggestions(facts, workload, connections),
+    ...parallelismSuggestions(facts, workload),
+    ...walSuggestions(facts, workload),
+    ...diskSuggestions(facts),
   ];
 }
 
 /**
  * Returns the suggested parameters for a cluster that has no data yet.
- * @param own the cluster-wide parameters of the spec, which take precedence over the suggestions. Their
+ * @param configured the cluster-wide parameters of the spec, which take precedence over the suggestions. Their
  * `max_connections` is used for the calculation.
  */
-export function firstParameters(
+export function initialParameters(
   facts: MachineFacts,
   workload: Workload,
   segmentMb: number,
-  own: Parameters = {},
+  configured: Parameters = {},
 ): Parameters {
-  const suggested = suggestParameters(facts, workload, Number(own["max_connections"]) || undefined);
+  const suggested = suggestParameters(facts, workload, Number(configured["max_connections"]) || undefined);
   // PostgreSQL does not start if `min_wal_size` or `max_wal_size` is below two WAL segments. A smaller
   // suggestion is dropped, so that the value from `initdb` stays.
-  const fitting = suggested.filter(
+  const usableSuggestions = suggested.filter(
     ({ name, value }) => !name.endsWith("_wal_size") || (megabytesOf(value) ?? 0) >= 2 * segmentMb,
   );
-  return Object.fromEntries(fitting.map(({ name, value }) => [name, value]));
+  return Object.fromEntries(usableSuggestions.map(({ name, value }) => [name, value]));
 }
 
 /**
  * Suggests the current `max_slot_wal_keep_size` instead of a lower one, because a running server invalidates
  * the slots that exceed a lowered limit.
- * @param present the current value, where -1 means no limit.
+ * @param currentValue the current value, where -1 means no limit.
  */
-export function keepingSlots(suggestion: Suggestion, present: string | null): Suggestion {
-  if (suggestion.name !== SLOT_LIMIT || present === null) return suggestion;
-  const isLower = present === "-1" || (megabytesOf(suggestion.value) ?? 0) < (megabytesOf(present) ?? 0);
+export function withoutLoweringSlotLimit(suggestion: Suggestion, currentValue: string | null): Suggestion {
+  if (suggestion.name !== SLOT_WAL_LIMIT_PARAMETER || currentValue === null) return suggestion;
+  const isLower =
+    currentValue === "-1" || (megabytesOf(suggestion.value) ?? 0) < (megabytesOf(currentValue) ?? 0);
   const reason = `the disk has room for ${suggestion.value}, but a lower limit can invalidate a slot: see 'guacamole slot list' first`;
-  return isLower ? { name: SLOT_LIMIT, value: present, reason } : suggestion;
+  return isLower ? { name: SLOT_WAL_LIMIT_PARAMETER, value: currentValue, reason } : suggestion;
 }
 
-function ofMemory(
+function memorySuggestions(
   { memoryBytes, isMemoryLimited }: MachineFacts,
   workload: Workload,
   connections: number,
 ): readonly Suggestion[] {
-  const whose = isMemoryLimited ? "the memory limit per member" : "the memory per member";
+  const memoryLabel = isMemoryLimited ? "the memory limit per member" : "the memory per member";
   const sharedBytes = Math.max(32 * MB, memoryBytes / 4);
   const maintenanceBytes = Math.min(2 * GB, memoryBytes / (workload === "analytics" ? 8 : 16));
   // A query can run several sorts and hashes at once, in several processes, and each may use `work_mem`.
-  const shares = workload === "analytics" ? 4 : 3;
-  const workBytes = Math.max(4 * MB, (memoryBytes - sharedBytes) / (connections * shares));
+  const sortsPerConnection = workload === "analytics" ? 4 : 3;
+  const workBytes = Math.max(4 * MB, (memoryBytes - sharedBytes) / (connections * sortsPerConnection));
   return [
     {
       name: "max_connections",
@@ -138,42 +140,42 @@ function ofMemory(
     },
     {
       name: "shared_buffers",
-      value: size(sharedBytes),
-      reason: `a quarter of ${whose} (${size(memoryBytes)}): the kernel caches files as well`,
+      value: formatSize(sharedBytes),
+      reason: `a quarter of ${memoryLabel} (${formatSize(memoryBytes)}): the kernel caches files as well`,
     },
     {
       name: "effective_cache_size",
-      value: size((memoryBytes * 3) / 4),
-      reason: `three quarters of ${whose}: the size of shared_buffers and the kernel's cache together; it allocates nothing`,
+      value: formatSize((memoryBytes * 3) / 4),
+      reason: `three quarters of ${memoryLabel}: the size of shared_buffers and the kernel's cache together; it allocates nothing`,
     },
     {
       name: "work_mem",
-      value: size(workBytes),
-      reason: `the memory besides shared_buffers, divided by ${connections} connections with ${shares} sorts or hashes each`,
+      value: formatSize(workBytes),
+      reason: `the memory besides shared_buffers, divided by ${connections} connections with ${sortsPerConnection} sorts or hashes each`,
     },
     {
       name: "maintenance_work_mem",
-      value: size(Math.max(32 * MB, maintenanceBytes)),
+      value: formatSize(Math.max(32 * MB, maintenanceBytes)),
       reason: "for VACUUM and indexes, of which few run at a time; more than 2 GB hardly helps",
     },
-    ...hugePages(sharedBytes),
+    ...hugePageSuggestions(sharedBytes),
   ];
 }
 
-function hugePages(sharedBytes: number): readonly Suggestion[] {
+function hugePageSuggestions(sharedBytes: number): readonly Suggestion[] {
   if (sharedBytes < 8 * GB) return [];
   return [
     {
       name: "huge_pages",
       value: "try",
-      reason: `huge pages save memory for page tables with ${size(sharedBytes)} of shared_buffers: reserve them with vm.nr_hugepages`,
+      reason: `huge pages save memory for page tables with ${formatSize(sharedBytes)} of shared_buffers: reserve them with vm.nr_hugepages`,
     },
   ];
 }
 
-function ofCores({ cores }: MachineFacts, workload: Workload): readonly Suggestion[] {
-  const half = Math.max(1, Math.ceil(cores / 2));
-  const perGather = workload === "analytics" ? half : Math.min(4, half);
+function parallelismSuggestions({ cores }: MachineFacts, workload: Workload): readonly Suggestion[] {
+  const halfOfCores = Math.max(1, Math.ceil(cores / 2));
+  const perGather = workload === "analytics" ? halfOfCores : Math.min(4, halfOfCores);
   return [
     {
       name: "max_worker_processes",
@@ -195,31 +197,31 @@ function ofCores({ cores }: MachineFacts, workload: Workload): readonly Suggesti
     },
     {
       name: "max_parallel_maintenance_workers",
-      value: `${Math.min(4, half)}`,
+      value: `${Math.min(4, halfOfCores)}`,
       reason: "up to four build an index together; more hardly helps",
     },
   ];
 }
 
-function ofWal({ diskBytes }: MachineFacts, workload: Workload): readonly Suggestion[] {
-  const maxBytes = Math.max(256 * MB, Math.min(WAL_BYTES[workload], diskBytes / 10));
-  const isLimited = maxBytes < WAL_BYTES[workload];
+function walSuggestions({ diskBytes }: MachineFacts, workload: Workload): readonly Suggestion[] {
+  const maxBytes = Math.max(256 * MB, Math.min(MAX_WAL_SIZE_BYTES[workload], diskBytes / 10));
+  const isLimited = maxBytes < MAX_WAL_SIZE_BYTES[workload];
   return [
     {
       name: "max_wal_size",
-      value: size(maxBytes),
+      value: formatSize(maxBytes),
       reason: isLimited
         ? "a tenth of the disk: WAL must not fill it"
         : "large enough that checkpoints are started by time and not by size",
     },
     {
       name: "min_wal_size",
-      value: size(Math.max(80 * MB, maxBytes / 4)),
+      value: formatSize(Math.max(80 * MB, maxBytes / 4)),
       reason: "a quarter of max_wal_size: reusing WAL files is cheaper than creating new ones",
     },
     {
-      name: SLOT_LIMIT,
-      value: size(Math.max(256 * MB, diskBytes / 5)),
+      name: SLOT_WAL_LIMIT_PARAMETER,
+      value: formatSize(Math.max(256 * MB, diskBytes / 5)),
       reason:
         "a fifth of the disk: a slot outlasts a long outage of its consumer, and does not fill the disk",
     },
@@ -237,7 +239,7 @@ function ofWal({ diskBytes }: MachineFacts, workload: Workload): readonly Sugges
   ];
 }
 
-function ofDisk({ disk }: MachineFacts): readonly Suggestion[] {
+function diskSuggestions({ disk }: MachineFacts): readonly Suggestion[] {
   if (disk === "unknown") return [];
   const isSsd = disk === "ssd";
   return [
@@ -257,7 +259,7 @@ function ofDisk({ disk }: MachineFacts): readonly Suggestion[] {
 }
 
 /** Formats a size in whole megabytes, or in gigabytes if it is a multiple of 1024 MB. */
-function size(bytes: number): string {
-  const whole = Math.max(1, Math.floor(bytes / MB));
-  return whole % 1024 === 0 ? `${whole / 1024}GB` : `${whole}MB`;
+function formatSize(bytes: number): string {
+  const megabytes = Math.max(1, Math.floor(bytes / MB));
+  return megabytes % 1024 === 0 ? `${megabytes / 1024}GB` : `${megabytes}MB`;
 }

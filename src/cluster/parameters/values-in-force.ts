@@ -7,7 +7,7 @@
  */
 import type { MemberStatus } from "../observation.ts";
 
-export const PREPARED_LIMIT = "max_prepared_transactions";
+export const PREPARED_LIMIT_PARAMETER = "max_prepared_transactions";
 
 /**
  * Returns why `wanted` is too low for the prepared transactions that exist, as a sentence without its full
@@ -15,16 +15,16 @@ export const PREPARED_LIMIT = "max_prepared_transactions";
  */
 export function whyTooFewPrepared(wanted: number, inUse: number | null | undefined): string | null {
   if (inUse == null || !(wanted < inUse)) return null;
-  const kept = inUse === 1 ? "a transaction is prepared" : `${inUse} transactions are prepared`;
-  return `${PREPARED_LIMIT} cannot be ${wanted} while ${kept}: pg_prepared_xacts lists them, and COMMIT PREPARED or ROLLBACK PREPARED ends one`;
+  const preparedText = inUse === 1 ? "a transaction is prepared" : `${inUse} transactions are prepared`;
+  return `${PREPARED_LIMIT_PARAMETER} cannot be ${wanted} while ${preparedText}: pg_prepared_xacts lists them, and COMMIT PREPARED or ROLLBACK PREPARED ends one`;
 }
 
 /**
  * Returns why the `max_prepared_transactions` in the primary's configuration files cannot take effect at the
  * next start, or null if no reason is known.
  */
-export function whyNotAtNextStart(primary: MemberStatus | null | undefined): string | null {
-  const limit = primary?.limits?.[PREPARED_LIMIT];
+export function whyPreparedLimitCannotApply(primary: MemberStatus | null | undefined): string | null {
+  const limit = primary?.limits?.[PREPARED_LIMIT_PARAMETER];
   return limit === undefined ? null : whyTooFewPrepared(limit.wanted, limit.inUse);
 }
 
@@ -32,12 +32,12 @@ export function whyNotAtNextStart(primary: MemberStatus | null | undefined): str
  * Returns why restarting these servers would change nothing: only `max_prepared_transactions` is pending, and
  * its new value is too low. Returns null if a restart may change something.
  */
-export function whyInVain(
+export function whyRestartIsUseless(
   primary: MemberStatus | null | undefined,
   servers: readonly (MemberStatus | null | undefined)[],
 ): string | null {
-  const isAll = servers.every((each) =>
-    (each?.pendingRestart ?? []).every((name) => name === PREPARED_LIMIT),
+  const isNothingElsePending = servers.every((each) =>
+    (each?.pendingRestart ?? []).every((name) => name === PREPARED_LIMIT_PARAMETER),
   );
-  return isAll ? whyNotAtNextStart(primary) : null;
+  return isNothingElsePending ? whyPreparedLimitCannotApply(primary) : null;
 }

@@ -1,11 +1,11 @@
 import type { ClusterSpec } from "../spec/spec.ts";
 import { normalizeValue } from "./parameter-value.ts";
 
-const MEGABYTES = { type: "integer", unit: "MB", min: null, max: null, choices: null } as const;
+const SIZE_IN_MEGABYTES = { type: "integer", unit: "MB", min: null, max: null, choices: null } as const;
 
 /** Converts a parameter value to megabytes. Returns null if the value is not a size. */
 export function megabytesOf(value: string): number | null {
-  const size = normalizeValue(value, MEGABYTES);
+  const size = normalizeValue(value, SIZE_IN_MEGABYTES);
   return size.ok ? Number(size.value) : null;
 }
 
@@ -19,8 +19,8 @@ export function whyWalTooSmall(
   spec: ClusterSpec,
   segmentMb: number,
 ): { readonly cause: string; readonly wayOut: string } | null {
-  const { members = {}, ...others } = spec.postgres?.parameters ?? {};
-  for (const layer of [...Object.values(others), ...Object.values(members)])
+  const { members = {}, ...sharedLayers } = spec.postgres?.parameters ?? {};
+  for (const layer of [...Object.values(sharedLayers), ...Object.values(members)])
     for (const name of ["min_wal_size", "max_wal_size"]) {
       const size = megabytesOf(layer?.[name] ?? "");
       if (size !== null && size < 2 * segmentMb)

@@ -4,13 +4,13 @@
  */
 
 /** The connection limits that are in effect on a server. */
-export interface Slots {
+export interface ConnectionLimits {
   readonly maxConnections: number;
   /** The sum of `superuser_reserved_connections` and `reserved_connections`. */
   readonly privileged: number;
 }
 
-export interface Budget extends Slots {
+export interface Budget extends ConnectionLimits {
   /** The connections that are set aside for direct clients and for members. */
   readonly reserve: number;
   /** The connections that the poolers use themselves, to check the server and to look up passwords. */
@@ -36,18 +36,23 @@ export interface BudgetUse extends Budget {
  * Each pooler has one connection that watches for a crash, one that checks the server, and one that looks up
  * the passwords of readers.
  */
-const OWN_OF_POOLER = 3;
+const INTERNAL_CONNECTIONS_PER_POOLER = 3;
 
 /**
  * Divides a server's connections.
  * @param reserve defaults to a tenth of `max_connections`, and to at least 10 unless that is more than a
  * quarter.
  */
-export function budgetOf({ maxConnections, privileged }: Slots, poolers: number, reserve?: number): Budget {
-  const kept = reserve ?? Math.ceil(Math.max(maxConnections / 10, Math.min(10, maxConnections / 4)));
-  const own = OWN_OF_POOLER * poolers;
-  const connections = Math.max(0, maxConnections - privileged - kept - own);
-  return { maxConnections, privileged, reserve: kept, own, connections };
+export function budgetOf(
+  { maxConnections, privileged }: ConnectionLimits,
+  poolerCount: number,
+  reserve?: number,
+): Budget {
+  const effectiveReserve =
+    reserve ?? Math.ceil(Math.max(maxConnections / 10, Math.min(10, maxConnections / 4)));
+  const own = INTERNAL_CONNECTIONS_PER_POOLER * poolerCount;
+  const connections = Math.max(0, maxConnections - privileged - effectiveReserve - own);
+  return { maxConnections, privileged, reserve: effectiveReserve, own, connections };
 }
 
 /**

@@ -4,7 +4,7 @@ import { hostCall, trusted } from "../host-call.ts";
 import type { PooledTransaction, PoolerReport } from "./pooler.ts";
 import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
 import type { JudgedChange, RolesQuestion } from "./refusals.ts";
-import { ENDING_MS_MAX, type Ended } from "./renewal.ts";
+import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "./renewal.ts";
 
 /** A primary's request that the poolers pause before it stops. */
 export interface PauseRequest {
@@ -77,15 +77,15 @@ export const JUDGE_ROLES = hostCall({
  */
 export const RECONNECT_POOLER = hostCall({
   method: "reconnect-pooler",
-  deadlineMs: ENDING_MS_MAX + 3_000,
+  deadlineMs: DISCONNECT_WAIT_MS_MAX + 3_000,
   request: trusted<{ readonly database: string | null }>,
-  answer: trusted<Ended>,
+  answer: trusted<DisconnectResult>,
 });
 
 /** Disconnects the clients of the given roles from a host's pooler. */
 export const END_POOLED_CLIENTS = hostCall({
   method: "end-pooled-clients",
-  deadlineMs: ENDING_MS_MAX + 3_000,
+  deadlineMs: DISCONNECT_WAIT_MS_MAX + 3_000,
   request: trusted<{ readonly roles: readonly string[] }>,
-  answer: trusted<Ended>,
+  answer: trusted<DisconnectResult>,
 });

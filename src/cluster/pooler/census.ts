@@ -2,7 +2,7 @@
  * A census is PostgreSQL's count of its connections. From it, each pooler learns how many connections all
  * other poolers hold.
  */
-import { type BudgetUse, budgetOf, type Slots } from "./budget.ts";
+import { type BudgetUse, budgetOf, type ConnectionLimits } from "./budget.ts";
 import { modeOf, type PoolerSpec } from "./pooler-spec.ts";
 import type { OtherPool } from "./share-budget.ts";
 
@@ -19,7 +19,7 @@ export interface CountedPool {
   readonly hasSpare: boolean;
 }
 
-export interface Census extends Slots {
+export interface Census extends ConnectionLimits {
   /** The connections of all clients, including direct clients and guacamole itself. */
   readonly connections: number;
   /** The connections that serve the poolers' clients. */
@@ -30,17 +30,21 @@ export interface Census extends Slots {
  * The connections that poolers leave free even when direct clients have used up the reserve. They are for a
  * member's `pg_rewind`, and for logins.
  */
-const LEFT_FREE = 3;
+const FREE_CONNECTIONS_MIN = 3;
 
 /**
  * Returns the budget, how much of it the poolers use, and how much of it direct clients have left available.
  */
-export function useOf(census: Census, poolers: number, reserve?: number): Omit<BudgetUse, "waiting"> {
-  const budget = budgetOf(census, poolers, reserve);
+export function budgetUseFromCensus(
+  census: Census,
+  poolerCount: number,
+  reserve?: number,
+): Omit<BudgetUse, "waiting"> {
+  const budget = budgetOf(census, poolerCount, reserve);
   const used = census.pools.reduce((total, { held }) => total + held, 0);
   const free = census.maxConnections - census.privileged - census.connections;
-  const left = used + free - Math.min(LEFT_FREE, budget.reserve);
-  return { ...budget, used, available: Math.max(0, Math.min(budget.connections, left)) };
+  const usableByPoolers = used + free - Math.min(FREE_CONNECTIONS_MIN, budget.reserve);
+  return { ...budget, used, available: Math.max(0, Math.min(budget.connections, usableByPoolers)) };
 }
 
 /**
@@ -49,21 +53,21 @@ export function useOf(census: Census, poolers: number, reserve?: number): Omit<B
  * opened. It is assumed to want at least one, so that it gets the capacity to show its demand. A transaction
  * pool with a spare connection wants none.
  *
- * @param own the number of connections that this host's pools had for each role at the time of the census.
+ * @param ownConnectionsByRole the number of connections that this host's pools had for each role at the time of the census.
  */
-export function othersOf(
+export function otherPoolsOf(
   { pools }: Census,
-  own: ReadonlyMap<string, number>,
+  ownConnectionsByRole: ReadonlyMap<string, number>,
   spec: PoolerSpec,
 ): readonly OtherPool[] {
-  const unmatched = new Map(own);
+  const unmatchedByRole = new Map(ownConnectionsByRole);
   // Connections with this host's certificate are matched first. The others can be this host's too, because
   // after a renewal its older connections present another certificate.
   return pools
     .toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn))
     .flatMap(({ role, isOwn, held: counted, young, hasSpare }) => {
-      const matched = Math.min(counted, unmatched.get(role) ?? 0);
-      unmatched.set(role, (unmatched.get(role) ?? 0) - matched);
+      const matched = Math.min(counted, unmatchedByRole.get(role) ?? 0);
+      unmatchedByRole.set(role, (unmatchedByRole.get(role) ?? 0) - matched);
       const held = counted - matched;
       if (held === 0) return [];
       // These are this host's backends that belong to no pool. A backend outlives its connection until its

@@ -59,6 +59,6 @@ export interface Backend {
  */
 export function roleOfLogin({ declared }: ClusterSpec, login: string): string {
   const role = login.slice(0, -2);
-  const isOfPair = [loginName(role, "a"), loginName(role, "b")].includes(login);
-  return isOfPair && declared?.roles?.[role]?.logins !== undefined ? role : login;
+  const hasLoginSuffix = [loginName(role, "a"), loginName(role, "b")].includes(login);
+  return hasLoginSuffix && declared?.roles?.[role]?.logins !== undefined ? role : login;
 }

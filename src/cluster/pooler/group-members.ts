@@ -43,13 +43,13 @@ export function groupsOfAccess({ byGroups }: PoolerAccess): GroupsQuestion | nul
 }
 
 /** Returns the access settings with each group in the rules replaced by the names of its members. */
-export function accessWithMembers(access: PoolerAccess, known: GroupMembers | null): PoolerAccess {
+export function accessWithMembers(access: PoolerAccess, knownGroups: GroupMembers | null): PoolerAccess {
   if (access.byGroups === undefined) return access;
   const { primaryRules, standbyRules } = access.byGroups;
   return {
     ...access,
-    primaryRules: withMembers(primaryRules, known),
-    standbyRules: withMembers(standbyRules, known),
+    primaryRules: withMembers(primaryRules, knownGroups),
+    standbyRules: withMembers(standbyRules, knownGroups),
   };
 }
 
@@ -57,34 +57,40 @@ export function accessWithMembers(access: PoolerAccess, known: GroupMembers | nu
  * Replaces the groups in rules by their members. Where not all members are known, a rule that admits lists
  * only the known members, and a rule that rejects applies to everybody.
  */
-export function withMembers(rules: readonly PooledRule[], known: GroupMembers | null): readonly PooledRule[] {
-  const byName = new Map(known?.found.map((group) => [group.name, group]));
+export function withMembers(
+  rules: readonly PooledRule[],
+  knownGroups: GroupMembers | null,
+): readonly PooledRule[] {
+  const byName = new Map(knownGroups?.found.map((group) => [group.name, group]));
   const groupOf = (name: string): Pick<Group, "members" | "isWhole"> =>
-    byName.get(name) ?? { members: [], isWhole: known?.asked.names.includes(name) === true };
-  const ofDatabases =
-    known?.asked.ofDatabases === true ? known.found.filter((each) => each.isDatabase) : null;
+    byName.get(name) ?? { members: [], isWhole: knownGroups?.asked.names.includes(name) === true };
+  const databaseGroups =
+    knownGroups?.asked.ofDatabases === true ? knownGroups.found.filter((each) => each.isDatabase) : null;
   // As in `pooledRules`, a user who was left out of a SCRAM rule must not get in with an MD5 hash through a
   // later rule.
-  let isScramOwed = false;
-  return rules.flatMap(({ groups = [], isSameRole, ...given }) => {
+  let shouldRequireScram = false;
+  return rules.flatMap(({ groups = [], isSameRole, ...originalRule }) => {
     const rule =
-      isScramOwed && given.method === "md5" ? { ...given, method: "scram-sha-256" as const } : given;
-    const isRefusal = rule.method === "reject";
-    const named = groups.map(groupOf);
-    const hasUsers = named.every(({ isWhole }) => isWhole);
-    const hasDatabases = isSameRole !== true || ofDatabases?.every(({ isWhole }) => isWhole) === true;
-    isScramOwed ||= given.method === "scram-sha-256" && !(hasUsers && hasDatabases);
+      shouldRequireScram && originalRule.method === "md5"
+        ? { ...originalRule, method: "scram-sha-256" as const }
+        : originalRule;
+    const isRejectRule = rule.method === "reject";
+    const namedGroups = groups.map(groupOf);
+    const areUsersKnown = namedGroups.every(({ isWhole }) => isWhole);
+    const areDatabasesKnown = isSameRole !== true || databaseGroups?.every(({ isWhole }) => isWhole) === true;
+    shouldRequireScram ||= originalRule.method === "scram-sha-256" && !(areUsersKnown && areDatabasesKnown);
     const users =
-      rule.users === null || (isRefusal && !hasUsers)
+      rule.users === null || (isRejectRule && !areUsersKnown)
         ? null
-        : new Set([...rule.users, ...named.flatMap(({ members }) => members)]);
-    const main = { ...rule, users: users && [...users] };
+        : new Set([...rule.users, ...namedGroups.flatMap(({ members }) => members)]);
+    const mainRule = { ...rule, users: users && [...users] };
     const { type, address, method } = rule;
-    if (isRefusal && !hasDatabases) return [{ type, address, method, databases: null, users: main.users }];
-    const own = (isSameRole === true ? (ofDatabases ?? []) : []).map(({ name, members }) => ({
+    if (isRejectRule && !areDatabasesKnown)
+      return [{ type, address, method, databases: null, users: mainRule.users }];
+    const sameRoleRules = (isSameRole === true ? (databaseGroups ?? []) : []).map(({ name, members }) => ({
       ...{ type, address, method, databases: [name] },
       users: members.filter((member) => users?.has(member) ?? true),
     }));
-    return [main, ...own.filter((each) => each.users.length > 0)];
+    return [mainRule, ...sameRoleRules.filter((each) => each.users.length > 0)];
   });
 }

@@ -92,26 +92,29 @@ export type Listening =
  * The shortest time for which outdated rules are tolerated. A member that is restarted or upgraded is back
  * within this time.
  */
-const STALE_MS_MIN = 5_000;
+const STALE_RULES_GRACE_MS_MIN = 5_000;
 
 /**
  * Decides whether the port is open, and why. Closing the port disconnects the connected clients, so each
  * cause is tolerated for at least the heartbeat timeout.
  */
 export function decideListening(view: ListeningView): Listening {
-  const { closedFor, check, others, staleSinceMs, patienceMs, nowMs } = view;
+  const { closedFor, check, others, staleSinceMs, patienceMs: heartbeatTimeoutMs, nowMs } = view;
   const isClosed = closedFor !== null;
-  const asBefore = isClosed ? closed(closedFor) : open(view.holdsWriters ? "readers" : "borne");
-  const isOver = (sinceMs: number, borneMs: number) => nowMs - sinceMs >= Math.max(borneMs, patienceMs);
+  const unchanged = isClosed ? closed(closedFor) : open(view.holdsWriters ? "readers" : "borne");
+  const hasGraceExpired = (sinceMs: number, toleratedMs: number) =>
+    nowMs - sinceMs >= Math.max(toleratedMs, heartbeatTimeoutMs);
   if (view.isPaused) return isClosed ? closed(closedFor) : open("holds-clients");
-  if (staleSinceMs !== null && (isClosed || isOver(staleSinceMs, STALE_MS_MIN))) return closed("stale-rules");
+  if (staleSinceMs !== null && (isClosed || hasGraceExpired(staleSinceMs, STALE_RULES_GRACE_MS_MIN)))
+    return closed("stale-rules");
   if (check === "passed") return open("serves");
   // No other pooler can serve, so this pooler's readers, and writers that wait for a primary, have nowhere
   // else to go.
   if (others === "fail") return open("none-better");
-  if (check === "none-yet") return asBefore;
+  if (check === "none-yet") return unchanged;
   if (others === "wait") return isClosed ? closed(closedFor) : open("none-better");
-  if (!isClosed && !isOver(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs)) return asBefore;
+  if (!isClosed && !hasGraceExpired(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs))
+    return unchanged;
   // Another pooler would hit the same connection limit, and this pooler still serves with the connections
   // that it has.
   if (!isClosed && check.kind === "crowded") return open("none-better");
@@ -123,7 +126,9 @@ export function decideListening(view: ListeningView): Listening {
   // A network partition looks like the failure of all other hosts, after which readers have only this pooler.
   // So it stays open for readers while it can serve them.
   const { servedReadersAtMs: servedAtMs } = view;
-  return servedAtMs === null || isOver(servedAtMs, check.borneMs) ? closed("cut-off") : open("readers");
+  return servedAtMs === null || hasGraceExpired(servedAtMs, check.borneMs)
+    ? closed("cut-off")
+    : open("readers");
 }
 
 const closed = (reason: ClosedFor): Listening => ({ listens: false, reason });

@@ -12,20 +12,20 @@ import {
   type PoolMode,
 } from "./pooler-spec.ts";
 
-export const DRIVERS_CURES =
+export const DRIVER_WORKAROUNDS =
   "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.";
 
 /**
  * These drivers prepare an unnamed statement in a separate round trip, and the reset after each transaction
  * drops that statement.
  */
-export const UNNAMED_STATEMENTS =
+export const UNNAMED_STATEMENT_WORKAROUNDS =
   "Go's lib/pq needs binary_parameters=yes, and pgx needs QueryExecModeExec (version 4: PreferSimpleProtocol).";
 
-export const TRANSACTION_POOLING_BREAKS = [
+export const TRANSACTION_POOLING_CAVEATS = [
   "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
-  DRIVERS_CURES,
-  UNNAMED_STATEMENTS,
+  DRIVER_WORKAROUNDS,
+  UNNAMED_STATEMENT_WORKAROUNDS,
   "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
   "After a migration that changes a type, a driver that keeps prepared statements can read wrong values: asyncpg needs statement_cache_size=0, and postgres.js needs prepare=false.",
@@ -39,7 +39,7 @@ const CONSEQUENCES: Readonly<Record<PoolMode, string>> = {
   transaction: "Connected clients are disconnected, because they would lose the state of their sessions.",
 };
 
-const NAMED_MAX = 10;
+const ITEMS_LISTED_MAX = 10;
 
 /**
  * Describes which roles a change of the spec's section `pooler` moves to another mode. If the change chooses
@@ -48,41 +48,49 @@ const NAMED_MAX = 10;
  * @param pools the pools of all hosts that have answered.
  */
 export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools: readonly Pool[]): string[] {
-  const named = [...new Set([...ownModesOf(before), ...ownModesOf(after)].map(([role]) => role))];
-  const moves = POOL_MODES.flatMap((mode) => {
+  const rolesWithOwnMode = [...new Set([...ownModesOf(before), ...ownModesOf(after)].map(([role]) => role))];
+  const moveNotices = POOL_MODES.flatMap((mode) => {
     const isMoved = (role: string) => modeOf(before, role) !== mode && modeOf(after, role) === mode;
-    const others = named.length === 0 ? "all roles" : "all roles without a mode of their own";
+    const remainingRolesText =
+      rolesWithOwnMode.length === 0 ? "all roles" : "all roles without a mode of their own";
     const isClusterMoved = before.mode !== mode && after.mode === mode;
-    const who = [...(isClusterMoved ? [others] : []), ...named.filter(isMoved)];
-    if (who.length === 0) return [];
+    const movedRoles = [...(isClusterMoved ? [remainingRolesText] : []), ...rolesWithOwnMode.filter(isMoved)];
+    if (movedRoles.length === 0) return [];
     const clients = describeClients(pools.filter(({ role }) => isMoved(role)));
-    return [`This moves ${listed(who)} to ${mode} pooling. ${CONSEQUENCES[mode]} ${clients}`];
+    return [`This moves ${formatList(movedRoles)} to ${mode} pooling. ${CONSEQUENCES[mode]} ${clients}`];
   });
-  const isTaken = (role?: string) => {
-    const [was, is] = [before, after].map((spec) => (role === undefined ? spec.mode : modeOf(spec, role)));
-    return is === "transaction" && (was !== is || (isModeChosen(after, role) && !isModeChosen(before, role)));
+  const choosesTransactionPooling = (role?: string) => {
+    const [modeBefore, modeAfter] = [before, after].map((spec) =>
+      role === undefined ? spec.mode : modeOf(spec, role),
+    );
+    return (
+      modeAfter === "transaction" &&
+      (modeBefore !== modeAfter || (isModeChosen(after, role) && !isModeChosen(before, role)))
+    );
   };
-  return isTaken() || named.some(isTaken) ? [...moves, TRANSACTION_POOLING_BREAKS] : moves;
+  return choosesTransactionPooling() || rolesWithOwnMode.some(choosesTransactionPooling)
+    ? [...moveNotices, TRANSACTION_POOLING_CAVEATS]
+    : moveNotices;
 }
 
 /** Checks whether a notice comes from `describeModeChange`. */
 export function isModeNotice(notice: string): boolean {
   return (
-    notice === TRANSACTION_POOLING_BREAKS || POOL_MODES.some((mode) => notice.includes(CONSEQUENCES[mode]))
+    notice === TRANSACTION_POOLING_CAVEATS || POOL_MODES.some((mode) => notice.includes(CONSEQUENCES[mode]))
   );
 }
 
 function describeClients(pools: readonly Pool[]): string {
-  const counts = [...Map.groupBy(pools, ({ role }) => role)].flatMap(([role, own]) => {
-    const count = own.reduce((sum, pool) => sum + pool.activeClients + pool.waitingClients, 0);
+  const counts = [...Map.groupBy(pools, ({ role }) => role)].flatMap(([role, rolePools]) => {
+    const count = rolePools.reduce((sum, pool) => sum + pool.activeClients + pool.waitingClients, 0);
     return count === 0 ? [] : [`${count} of ${role}`];
   });
   return counts.length === 0
     ? "No pooler reports an affected client now."
-    : `Affected clients now: ${listed(counts)}.`;
+    : `Affected clients now: ${formatList(counts)}.`;
 }
 
-function listed(items: readonly string[]): string {
-  const more = items.length > NAMED_MAX ? ` and ${items.length - NAMED_MAX} more` : "";
-  return `${items.slice(0, NAMED_MAX).join(", ")}${more}`;
+function formatList(items: readonly string[]): string {
+  const more = items.length > ITEMS_LISTED_MAX ? ` and ${items.length - ITEMS_LISTED_MAX} more` : "";
+  return `${items.slice(0, ITEMS_LISTED_MAX).join(", ")}${more}`;
 }

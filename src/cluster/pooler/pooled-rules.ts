@@ -19,7 +19,7 @@ export type HostRanges = Readonly<Record<"samehost" | "samenet", readonly string
  * PgBouncer's connection type for each type of rule. A rule of another type matches no client of a pooler,
  * because the pooler has no Unix socket for clients, and no GSSAPI.
  */
-const TYPES: Partial<Record<HbaRule["type"], PooledRule["type"]>> = {
+const POOLED_TYPE_BY_HBA_TYPE: Partial<Record<HbaRule["type"], PooledRule["type"]>> = {
   host: "host",
   hostssl: "hostssl",
   hostnossl: "hostnossl",
@@ -30,14 +30,14 @@ const TYPES: Partial<Record<HbaRule["type"], PooledRule["type"]>> = {
  * PgBouncer's method for each authentication method. PgBouncer logs in to the server with what it learns from
  * the client's password, so even `trust` asks for the password.
  */
-const METHODS: Readonly<Record<string, PooledRule["method"]>> = {
+const POOLED_METHOD_BY_HBA_METHOD: Readonly<Record<string, PooledRule["method"]>> = {
   "scram-sha-256": "scram-sha-256",
   md5: "md5",
   password: "md5",
   trust: "md5",
 };
 
-export interface Translation {
+export interface RuleTranslation {
   readonly rules: readonly PooledRule[];
   /** The names and the address that PgBouncer cannot match, as they are written in the rule. */
   readonly unmatched: readonly string[];
@@ -63,7 +63,7 @@ export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole):
  * Placeholder ranges for evaluating rules for all hosts at once, where it matters only that the ranges are
  * known.
  */
-export const SOME_RANGES: HostRanges = { samehost: ["all"], samenet: ["all"] };
+export const PLACEHOLDER_RANGES: HostRanges = { samehost: ["all"], samenet: ["all"] };
 
 /**
  * Checks whether poolers match groups in rules. Below `ACCESS_FEATURE_LEVEL` some poolers cannot, and all
@@ -77,10 +77,10 @@ export function matchesGroups({ featureLevel }: Pick<ClusterState, "featureLevel
 export function rulesOfPoolers(state: ClusterState): PoolerRules {
   const id = state.reign?.primaryId;
   const rulesOf = (role: HbaRole) => {
-    const inForce = id === undefined ? [] : rulesOfServer(state, id, role);
+    const serverRules = id === undefined ? [] : rulesOfServer(state, id, role);
     return pooledRules(
-      inForce.map(({ rule }) => rule),
-      SOME_RANGES,
+      serverRules.map(({ rule }) => rule),
+      PLACEHOLDER_RANGES,
       matchesGroups(state),
     );
   };
@@ -101,48 +101,54 @@ export function pooledRules(
   hasGroups = false,
 ): readonly PooledRule[] {
   // A user who was left out of a SCRAM rule must not get in with an MD5 hash through a later rule.
-  let isScramOwed = false;
+  let shouldRequireScram = false;
   return rules.flatMap((rule) => {
     const { rules: pooled, unmatched } = translateRule(rule, ranges, hasGroups);
-    const strict = pooled.map((each) =>
-      isScramOwed && each.method === "md5" ? { ...each, method: "scram-sha-256" as const } : each,
+    const tightenedRules = pooled.map((each) =>
+      shouldRequireScram && each.method === "md5" ? { ...each, method: "scram-sha-256" as const } : each,
     );
-    isScramOwed ||= unmatched.length > 0 && rule.method === "scram-sha-256";
-    return strict;
+    shouldRequireScram ||= unmatched.length > 0 && rule.method === "scram-sha-256";
+    return tightenedRules;
   });
 }
 
 /** Translates one rule, without regard to the rules before it. */
-export function translateRule(rule: HbaRule, ranges: HostRanges | null, hasGroups = false): Translation {
-  const type = TYPES[rule.type];
-  const inDatabases = rule.databases.filter((name) => name !== "replication");
-  if (type === undefined || inDatabases.length === 0) return { rules: [], unmatched: [], unchecked: null };
-  const unchecked = uncheckedProof(rule);
-  const method = (unchecked === null ? METHODS[rule.method] : undefined) ?? "reject";
-  const isRefusal = method === "reject";
+export function translateRule(rule: HbaRule, ranges: HostRanges | null, hasGroups = false): RuleTranslation {
+  const type = POOLED_TYPE_BY_HBA_TYPE[rule.type];
+  const databaseNames = rule.databases.filter((name) => name !== "replication");
+  if (type === undefined || databaseNames.length === 0) return { rules: [], unmatched: [], unchecked: null };
+  const unchecked = uncheckableAuthentication(rule);
+  const method = (unchecked === null ? POOLED_METHOD_BY_HBA_METHOD[rule.method] : undefined) ?? "reject";
+  const isRejectRule = method === "reject";
   const isGroup = (name: string) => name.startsWith("+");
-  const isOwnGroup = (name: string) => name === "samerole";
-  const unless = (isLeft: (name: string) => boolean) => (name: string) => !(hasGroups && isLeft(name));
-  const databases = namesOf(inDatabases.filter(unless(isOwnGroup)), isOwnGroup, isRefusal, "sameuser");
-  const users = namesOf(rule.users.filter(unless(isGroup)), isGroup, isRefusal);
-  const isSameUser = databases.names !== null && inDatabases.includes("sameuser");
-  const isSameRole = hasGroups && databases.names !== null && inDatabases.some(isOwnGroup);
+  const isSameRoleKeyword = (name: string) => name === "samerole";
+  const unlessExpandedLater = (isGroupName: (name: string) => boolean) => (name: string) =>
+    !(hasGroups && isGroupName(name));
+  const databases = splitMatchableNames(
+    databaseNames.filter(unlessExpandedLater(isSameRoleKeyword)),
+    isSameRoleKeyword,
+    isRejectRule,
+    "sameuser",
+  );
+  const users = splitMatchableNames(rule.users.filter(unlessExpandedLater(isGroup)), isGroup, isRejectRule);
+  const isSameUser = databases.names !== null && databaseNames.includes("sameuser");
+  const isSameRole = hasGroups && databases.names !== null && databaseNames.some(isSameRoleKeyword);
   const groups = hasGroups && users.names !== null ? rule.users.filter(isGroup) : [];
   const { address: from = "all" } = rule;
   const addresses = rangesOf(from, ranges);
   const isForNobody =
     (users.names?.length === 0 && groups.length === 0) ||
     (databases.names?.length === 0 && !isSameUser && !isSameRole);
-  const matched = {
+  const matchFields = {
     databases: databases.names,
     ...(isSameUser ? { isSameUser } : {}),
     ...(isSameRole ? { isSameRole } : {}),
     users: users.names,
     ...(groups.length === 0 ? {} : { groups: groups.map((name) => tokenOf(name).text.slice(1)) }),
   };
-  const kept = isForNobody ? [] : (addresses ?? (isRefusal ? ["all"] : []));
+  const effectiveAddresses = isForNobody ? [] : (addresses ?? (isRejectRule ? ["all"] : []));
   return {
-    rules: kept.map((address) => ({ type, ...matched, address, method })),
+    rules: effectiveAddresses.map((address) => ({ type, ...matchFields, address, method })),
     unmatched: [...databases.unmatched, ...users.unmatched, ...(addresses === null ? [from] : [])],
     unchecked,
   };
@@ -152,9 +158,9 @@ export function translateRule(rule: HbaRule, ranges: HostRanges | null, hasGroup
  * Returns the rule's method or option that PgBouncer cannot check, or null. PgBouncer can ask for either a
  * certificate or a password, and only the password lets it log in to the server.
  */
-function uncheckedProof({ method, options }: HbaRule): string | null {
+function uncheckableAuthentication({ method, options }: HbaRule): string | null {
   if (method === "reject") return null;
-  if (METHODS[method] === undefined) return method;
+  if (POOLED_METHOD_BY_HBA_METHOD[method] === undefined) return method;
   return options?.["clientcert"] === undefined ? null : "clientcert";
 }
 
@@ -162,17 +168,17 @@ function uncheckedProof({ method, options }: HbaRule): string | null {
  * Splits the user or database names of a rule into those that PgBouncer can match and those that it cannot.
  * In the result, `names` is null for "all".
  */
-function namesOf(
-  written: readonly string[],
+function splitMatchableNames(
+  ruleNames: readonly string[],
   needsCatalog: (name: string) => boolean,
-  isRefusal: boolean,
+  isRejectRule: boolean,
   keyword?: string,
 ): { readonly names: readonly string[] | null; readonly unmatched: readonly string[] } {
-  if (written.includes("all")) return { names: null, unmatched: [] };
-  const unmatched = written.filter((name) => needsCatalog(name) || tokenOf(name).text.startsWith("/"));
-  if (isRefusal && unmatched.length > 0) return { names: null, unmatched };
-  const plain = written.filter((name) => name !== keyword && !unmatched.includes(name));
-  return { names: plain.map((name) => tokenOf(name).text), unmatched };
+  if (ruleNames.includes("all")) return { names: null, unmatched: [] };
+  const unmatched = ruleNames.filter((name) => needsCatalog(name) || tokenOf(name).text.startsWith("/"));
+  if (isRejectRule && unmatched.length > 0) return { names: null, unmatched };
+  const literalNames = ruleNames.filter((name) => name !== keyword && !unmatched.includes(name));
+  return { names: literalNames.map((name) => tokenOf(name).text), unmatched };
 }
 
 /**

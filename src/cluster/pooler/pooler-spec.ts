@@ -12,7 +12,7 @@ export type PoolMode = (typeof POOL_MODES)[number];
 /** The pooler settings of one role. At least one field is set. */
 export interface PooledRole {
   /**
-   * If absent, the role has the cluster's mode. Only a role whose name matches `WRITABLE_NAME` can have a
+   * If absent, the role has the cluster's mode. Only a role whose name matches `PGBOUNCER_NAME_PATTERN` can have a
    * mode.
    */
   readonly mode?: PoolMode;
@@ -114,9 +114,9 @@ type PooledSpec = { readonly pooler?: PoolerSpec; readonly declared?: DeclaredSp
  * Returns the section keyed by the names under which clients log in. The two logins of a role with password
  * rotation inherit that role's mode.
  */
-export function byLoginOf(spec: PooledSpec): PoolerSpec {
+export function poolerSpecByLogin(spec: PooledSpec): PoolerSpec {
   const pooler = poolerOf(spec);
-  const inherited = ownModesOf(pooler)
+  const loginEntries = ownModesOf(pooler)
     .filter(([role]) => spec.declared?.roles?.[role]?.logins !== undefined)
     .flatMap(([role, mode]) =>
       [loginName(role, "a"), loginName(role, "b")].map((name) => [
@@ -124,16 +124,16 @@ export function byLoginOf(spec: PooledSpec): PoolerSpec {
         { mode, ...pooledRoleOf(pooler, name) },
       ]),
     );
-  return inherited.length === 0
+  return loginEntries.length === 0
     ? pooler
-    : { ...pooler, roles: { ...pooler.roles, ...Object.fromEntries(inherited) } };
+    : { ...pooler, roles: { ...pooler.roles, ...Object.fromEntries(loginEntries) } };
 }
 
 /**
  * Returns the section as it is sent to supervisors, and as they report it back. `isChosen` is left out,
  * because it changes no pooler, and older supervisors would drop it.
  */
-export function poolingOf(spec: PooledSpec): PoolerSpec {
-  const { isChosen, ...pooling } = byLoginOf(spec);
+export function poolerSpecForSupervisor(spec: PooledSpec): PoolerSpec {
+  const { isChosen, ...pooling } = poolerSpecByLogin(spec);
   return pooling;
 }

@@ -8,7 +8,7 @@ import type { BudgetUse } from "./budget.ts";
 import type { ClosedFor } from "./listening.ts";
 import type { PoolerAccess } from "./pooler-access.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
-import type { TurnedAway } from "./refusals.ts";
+import type { RefusedRole } from "./refusals.ts";
 
 /** A database name with this suffix is routed to a standby. */
 export const READ_SUFFIX = "_ro";
@@ -17,7 +17,7 @@ export const READ_SUFFIX = "_ro";
  * The pattern of the names for which PgBouncer's configuration file can have a line. It means the same in
  * JavaScript and in PostgreSQL.
  */
-export const WRITABLE_NAME = "^[A-Za-z0-9_.-]{1,63}$";
+export const PGBOUNCER_NAME_PATTERN = "^[A-Za-z0-9_.-]{1,63}$";
 
 /** The section `[pooler]` of the host's configuration file. */
 export interface PoolerHost {
@@ -61,7 +61,7 @@ export interface PoolerSettings {
   /** Set in a standby cluster, where `primary` is a standby too. */
   readonly isReadOnly?: true;
   /**
-   * Set if every member sets the parameter `FENCE_MARK` when it is cut off as primary. If absent, any
+   * Set if every member sets the parameter `CUT_OFF_PARAMETER` when it is cut off as primary. If absent, any
    * read-only default may mean that the primary is fenced.
    */
   readonly marksFence?: true;
@@ -174,7 +174,7 @@ export interface PoolerStatus {
    * The roles whose clients the pooler has refused recently. Absent if there are no such roles, or the host
    * runs an older release.
    */
-  readonly turnedAway?: readonly TurnedAway[];
+  readonly turnedAway?: readonly RefusedRole[];
   /** The number of connected clients. `waiting` is the number of those that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;
@@ -223,7 +223,7 @@ export const PAUSE_MS_MAX = 30_000;
  * How long a pooler may take to pause, or to send its readers to another server, however short the timeout
  * for transactions is.
  */
-export const LEAVE_MS_MIN = 2_000;
+export const DRAIN_MS_MIN = 2_000;
 
 /** A transaction that runs through a pooler. */
 export interface PooledTransaction {

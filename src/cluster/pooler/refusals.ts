@@ -6,8 +6,8 @@ import type { ObservedRole } from "../roles/catalog.ts";
 import {
   type DeclaredChanges,
   type DeclaredSpec,
+  POWERFUL_FLAGS,
   POWERFUL_ROLES,
-  POWERS,
   roleSpecOf,
 } from "../roles/declared.ts";
 import { loginName } from "../roles/login-pair.ts";
@@ -25,7 +25,7 @@ export interface JudgedRole
   readonly admission: "none" | "own" | "former";
 }
 
-interface Ground {
+interface RefusalRule {
   /**
    * The condition in SQL. In it, `asked` is the role's row of `pg_authid`, and `admitted` is the OID of the
    * role for which this name was admitted.
@@ -44,22 +44,22 @@ interface Ground {
   readonly keepsClients?: true;
 }
 
-const OWN_PREFIX = "guacamole_";
-const DIRECTLY = "connect directly to PostgreSQL's port";
+const RESERVED_ROLE_PREFIX = "guacamole_";
+const CONNECT_DIRECTLY = "connect directly to PostgreSQL's port";
 
 /** The SQL condition that the role `asked` is privileged, by itself or through a group. */
-const IS_POWERFUL = `EXISTS (
+const IS_PRIVILEGED_SQL = `EXISTS (
       WITH RECURSIVE held(id) AS (
         SELECT asked.oid UNION SELECT roleid FROM pg_catalog.pg_auth_members JOIN held ON member = id)
       SELECT FROM held JOIN pg_catalog.pg_authid ON oid = id
-      WHERE ${POWERS.map((power) => `rol${power === "superuser" ? "super" : power}`).join(" OR ")}
+      WHERE ${POWERFUL_FLAGS.map((power) => `rol${power === "superuser" ? "super" : power}`).join(" OR ")}
         OR rolname IN (${[...POWERFUL_ROLES].map((name) => `'${name}'`).join(", ")}))`;
 
 /**
  * The reasons for refusing a role. The first one that applies is reported, so the reasons that leave clients
  * connected come last.
  */
-export const GROUNDS = {
+export const REFUSAL_RULES = {
   missing: {
     sql: "asked.oid IS NULL",
     holds: () => false,
@@ -67,10 +67,10 @@ export const GROUNDS = {
     wayOut: () => "give its clients another role",
   },
   own: {
-    sql: `starts_with(asked.rolname, '${OWN_PREFIX}')`,
-    holds: ({ name }) => name.startsWith(OWN_PREFIX),
+    sql: `starts_with(asked.rolname, '${RESERVED_ROLE_PREFIX}')`,
+    holds: ({ name }) => name.startsWith(RESERVED_ROLE_PREFIX),
     because: "it is a break-glass role, or one of guacamole's own roles",
-    wayOut: () => DIRECTLY,
+    wayOut: () => CONNECT_DIRECTLY,
   },
   "no-login": {
     sql: "NOT asked.rolcanlogin",
@@ -98,22 +98,22 @@ export const GROUNDS = {
     keepsClients: true,
   },
   powerful: {
-    sql: `admitted IS NULL AND ${IS_POWERFUL}`,
+    sql: `admitted IS NULL AND ${IS_PRIVILEGED_SQL}`,
     holds: ({ isPowerful, admission }) => isPowerful && admission === "none",
     because: "it is privileged, through an attribute such as CREATEROLE or a group such as pg_read_all_data",
-    wayOut: (role) => `run 'guacamole pooler admit ${role}' as an admin, or ${DIRECTLY}`,
+    wayOut: (role) => `run 'guacamole pooler admit ${role}' as an admin, or ${CONNECT_DIRECTLY}`,
     keepsClients: true,
   },
   "admitted-former": {
-    sql: `admitted <> asked.oid::text AND ${IS_POWERFUL}`,
+    sql: `admitted <> asked.oid::text AND ${IS_PRIVILEGED_SQL}`,
     holds: ({ isPowerful, admission }) => isPowerful && admission === "former",
     because: "it is privileged, and only an earlier role of that name was admitted",
     wayOut: (role) => `run 'guacamole pooler admit ${role} --revoke' and 'guacamole pooler admit ${role}'`,
     keepsClients: true,
   },
-} as const satisfies Readonly<Record<string, Ground>>;
+} as const satisfies Readonly<Record<string, RefusalRule>>;
 
-export type Refusal = keyof typeof GROUNDS;
+export type Refusal = keyof typeof REFUSAL_RULES;
 
 /**
  * Returns why a pooler refuses the role, or null if the role may log in.
@@ -121,16 +121,18 @@ export type Refusal = keyof typeof GROUNDS;
  */
 export function refusalOf(role: JudgedRole | null, now: string): Refusal | null {
   if (role === null) return "missing";
-  return (Object.keys(GROUNDS) as Refusal[]).find((each) => GROUNDS[each].holds(role, now)) ?? null;
+  return (
+    (Object.keys(REFUSAL_RULES) as Refusal[]).find((each) => REFUSAL_RULES[each].holds(role, now)) ?? null
+  );
 }
 
 /**
  * Returns the texts for a reason of refusal. The login function of another release may give an unknown reason
  * or no reason, which gets a general text.
  */
-export function groundOf(refusal: string): Omit<Ground, "sql" | "holds"> {
-  if (Object.hasOwn(GROUNDS, refusal)) return GROUNDS[refusal as Refusal];
-  return { because: "it is locked or privileged", wayOut: () => DIRECTLY };
+export function refusalRuleOf(refusal: string): Omit<RefusalRule, "sql" | "holds"> {
+  if (Object.hasOwn(REFUSAL_RULES, refusal)) return REFUSAL_RULES[refusal as Refusal];
+  return { because: "it is locked or privileged", wayOut: () => CONNECT_DIRECTLY };
 }
 
 /**
@@ -151,7 +153,7 @@ export function admittedNames(spec: {
 }
 
 /** Whether the poolers admit a role, and what the role's access depends on. */
-export interface Standing {
+export interface RoleAccess {
   readonly refusal: Refusal | null;
   readonly isPowerful: boolean;
   /** The password hash, as in `pg_authid`. It never leaves the members. */
@@ -163,7 +165,7 @@ export interface Standing {
 }
 
 /** A role whose clients a pooler has refused recently. */
-export interface TurnedAway {
+export interface RefusedRole {
   readonly role: string;
   /** Either a `Refusal` or `PASSWORD_CHANGED`. */
   readonly why: string;
@@ -175,7 +177,7 @@ export const PASSWORD_CHANGED = "password-changed";
  * How long a refused role is reported after its last client or login attempt, unless it is admitted again
  * earlier.
  */
-export const TURNED_AWAY_MS = 600_000;
+export const REFUSAL_REPORTED_MS = 600_000;
 
 /** The roles to evaluate, and a planned change to evaluate them against. */
 export interface RolesQuestion {
@@ -195,6 +197,6 @@ export interface RolesQuestion {
 /** A role's access to the poolers before (`now`) and after a planned change. */
 export interface JudgedChange {
   readonly name: string;
-  readonly now: Standing;
-  readonly after: Standing;
+  readonly now: RoleAccess;
+  readonly after: RoleAccess;
 }

@@ -29,10 +29,10 @@ export function changedLogins(
   after: readonly SessionFact[],
 ): readonly Login[] {
   const textOf = ({ kind, role, database, value }: SessionFact) => [kind, role, database, value].join("\0");
-  const [had, has] = [new Set(before.map(textOf)), new Set(after.map(textOf))];
+  const [textsBefore, textsAfter] = [new Set(before.map(textOf)), new Set(after.map(textOf))];
   return [
-    ...before.filter((fact) => !has.has(textOf(fact))),
-    ...after.filter((fact) => !had.has(textOf(fact))),
+    ...before.filter((fact) => !textsAfter.has(textOf(fact))),
+    ...after.filter((fact) => !textsBefore.has(textOf(fact))),
   ];
 }
 
@@ -58,15 +58,15 @@ export function hasServers({ activeServers, idleServers }: Pool): boolean {
  *
  * @param served the names that have had server connections since their last renewal.
  */
-export function desertedNames(pools: readonly Pool[], served: ReadonlySet<string>): readonly string[] {
-  const used = new Set(pools.filter(hasClients).map(({ database }) => database));
-  const isOpen = (pool: Pool) => hasServers(pool) || served.has(pool.database);
-  const open = new Set(pools.filter(isOpen).map(({ database }) => database));
-  return [...open].filter((name) => !used.has(name));
+export function namesWithoutClients(pools: readonly Pool[], served: ReadonlySet<string>): readonly string[] {
+  const namesWithClients = new Set(pools.filter(hasClients).map(({ database }) => database));
+  const hasHadServers = (pool: Pool) => hasServers(pool) || served.has(pool.database);
+  const namesWithServers = new Set(pools.filter(hasHadServers).map(({ database }) => database));
+  return [...namesWithServers].filter((name) => !namesWithClients.has(name));
 }
 
 /** For each database name, PgBouncer's usage count, and since when that count has not changed. */
-export type Rests = ReadonlyMap<string, { readonly uses: string; readonly sinceMs: number }>;
+export type IdleCounters = ReadonlyMap<string, { readonly uses: string; readonly sinceMs: number }>;
 
 /**
  * How long a database name must be unused before its server connections are closed. With one check each
@@ -76,24 +76,24 @@ const UNUSED_MS = 1_500;
 
 /**
  * Finds the database names that have been unused for `UNUSED_MS`.
- * @param uses PgBouncer's usage counts of the `desertedNames`. They reveal clients that came and left between
+ * @param uses PgBouncer's usage counts of the `namesWithoutClients`. They reveal clients that came and left between
  * two checks.
  */
 export function findUnused(
-  before: Rests,
+  before: IdleCounters,
   uses: ReadonlyMap<string, string>,
   nowMs: number,
-): { readonly rests: Rests; readonly unused: readonly string[] } {
+): { readonly rests: IdleCounters; readonly unused: readonly string[] } {
   const rests = [...uses].map(([name, count]) => {
-    const rest = before.get(name);
-    return [name, rest?.uses === count ? rest : { uses: count, sinceMs: nowMs }] as const;
+    const earlier = before.get(name);
+    return [name, earlier?.uses === count ? earlier : { uses: count, sinceMs: nowMs }] as const;
   });
   const unused = rests.filter(([, { sinceMs }]) => nowMs - sinceMs >= UNUSED_MS).map(([name]) => name);
   return { rests: new Map(rests), unused };
 }
 
 /** The result of closing some connections. */
-export interface Ended {
+export interface DisconnectResult {
   /** The number of connections that are gone. */
   readonly ended: number;
   /** The number of connections that still exist. */
@@ -101,7 +101,7 @@ export interface Ended {
 }
 
 /** The result for a pooler that does not run. */
-export const NONE_ENDED: Ended = { ended: 0, left: 0 };
+export const NOTHING_DISCONNECTED: DisconnectResult = { ended: 0, left: 0 };
 
 /** How long a host waits for connections to close before it counts them. */
-export const ENDING_MS_MAX = 4_000;
+export const DISCONNECT_WAIT_MS_MAX = 4_000;

@@ -9,7 +9,7 @@ import { CHOICE_FEATURE_LEVEL, poolerOf } from "./pooler-spec.ts";
 
 export type PooledCluster = Pick<ClusterState, "spec" | "featureLevel" | "pooledWithoutReset">;
 
-export const RESET_IS_OFF =
+export const RESET_OFF_NOTICE =
   "The reset between transactions is off, so a client's SET, role and temporary tables can reach the next client. If no application relies on a SET that outlasts its transaction, run 'guacamole pooler set --reset yes'.";
 
 /** Checks whether the reset is on if the spec does not set `reset`. */
@@ -18,7 +18,7 @@ export function resetsByDefault({ featureLevel, pooledWithoutReset }: PooledClus
 }
 
 /** Checks whether server connections are reset after each transaction. */
-export function resets(state: PooledCluster): boolean {
+export function resetsConnections(state: PooledCluster): boolean {
   return poolerOf(state.spec).reset ?? resetsByDefault(state);
 }
 
@@ -27,7 +27,10 @@ export function resets(state: PooledCluster): boolean {
  * The current pool mode is ignored, because session pooling may be a measure for some hours, which `guacamole
  * spec rollback` or an old spec file undoes.
  */
-export function keptReset(state: ClusterState, level: number): Pick<ClusterState, "pooledWithoutReset"> {
-  const isCrossed = state.featureLevel < CHOICE_FEATURE_LEVEL && level >= CHOICE_FEATURE_LEVEL;
-  return isCrossed && hasPoolers(state) ? { pooledWithoutReset: true } : {};
+export function resetDefaultAfterUpgrade(
+  state: ClusterState,
+  level: number,
+): Pick<ClusterState, "pooledWithoutReset"> {
+  const crossesChoiceLevel = state.featureLevel < CHOICE_FEATURE_LEVEL && level >= CHOICE_FEATURE_LEVEL;
+  return crossesChoiceLevel && hasPoolers(state) ? { pooledWithoutReset: true } : {};
 }

@@ -3,12 +3,18 @@
  * enforce a rule, or the rules do not admit the pooler's own host.
  */
 import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
-import { type Attempt, matchRule } from "../hba/hba-match.ts";
+import { type ConnectionAttempt, matchRule } from "../hba/hba-match.ts";
 import { accessInForce } from "../hba/hba-own.ts";
 import { HBA_ROLES, type HbaRule } from "../hba/hba-rule.ts";
 import type { Member } from "../member.ts";
 import type { ClusterState } from "../state.ts";
-import { matchesGroups, pooledRules, rulesOfServer, SOME_RANGES, translateRule } from "./pooled-rules.ts";
+import {
+  matchesGroups,
+  PLACEHOLDER_RANGES,
+  pooledRules,
+  rulesOfServer,
+  translateRule,
+} from "./pooled-rules.ts";
 import type { PooledRule } from "./pooler-access.ts";
 
 export interface RuleNotice {
@@ -35,14 +41,14 @@ export interface RuleNotices {
 
 /** A name that stands for any name that no rule mentions. */
 const ANY_NAME = "\0";
-const FACTS = { major: null, memberOf: null };
+const UNKNOWN_FACTS = { major: null, memberOf: null };
 /**
  * The limit on rules times logins, for each pair of pooler and server. The work is bounded so that it does
  * not delay the renewal of the lease.
  */
 const COMPARISONS_MAX = 5_000;
 
-const known = new WeakMap<object, { readonly key: string; readonly notices: RuleNotices }>();
+const noticeCache = new WeakMap<object, { readonly key: string; readonly notices: RuleNotices }>();
 
 /** Returns the notices about the cluster's rules. A cluster without a pooler has no notices. */
 export function ruleNotices(state: ClusterState): RuleNotices {
@@ -55,31 +61,31 @@ export function ruleNotices(state: ClusterState): RuleNotices {
     hasPooler,
   ]);
   const key = JSON.stringify([members, state.powerfulRoles == null, matchesGroups(state)]);
-  const before = known.get(access);
-  if (before?.key === key) return before.notices;
+  const cached = noticeCache.get(access);
+  if (cached?.key === key) return cached.notices;
   const addresses = poolers.map(addressOf);
   // A `verify-ca` rule for a pooler's address is meant for the pooler itself, so it gets no notice.
-  const isAdvised = ({ address = "", options }: HbaRule) =>
+  const isForPoolerItself = ({ address = "", options }: HbaRule) =>
     options?.["clientcert"] === "verify-ca" && addresses.includes(address);
   const notices = {
     unenforced: access.hba.flatMap((rule, index) => {
-      const message = isAdvised(rule) ? null : whatInstead(rule, matchesGroups(state));
+      const message = isForPoolerItself(rule) ? null : describeDeviation(rule, matchesGroups(state));
       return message === null ? [] : [{ rule: index + 1, message }];
     }),
-    refusedHosts: poolers.flatMap((pooler) => refusalOf(state, pooler) ?? []),
+    refusedHosts: poolers.flatMap((pooler) => refusedHostOf(state, pooler) ?? []),
   };
-  known.set(access, { key, notices });
+  noticeCache.set(access, { key, notices });
   return notices;
 }
 
 /** Describes how a pooler deviates from a rule. Returns null if a pooler does what the rule says. */
-function whatInstead(rule: HbaRule, hasGroups: boolean): string | null {
-  const { rules, unmatched, unchecked } = translateRule(rule, SOME_RANGES, hasGroups);
+function describeDeviation(rule: HbaRule, hasGroups: boolean): string | null {
+  const { rules, unmatched, unchecked } = translateRule(rule, PLACEHOLDER_RANGES, hasGroups);
   const names = `${unmatched.slice(0, 3).join(", ")}${unmatched.length > 3 ? ", …" : ""}`;
-  const widened = `cannot match ${names}, and treats that as 'all'`;
+  const treatedAsAll = `cannot match ${names}, and treats that as 'all'`;
   if (unchecked !== null)
-    return `a pooler cannot check '${unchecked}', so it refuses these clients${names === "" ? "" : `; it ${widened}`}`;
-  if (names !== "" && rule.method === "reject") return `a pooler ${widened}, so it refuses more clients`;
+    return `a pooler cannot check '${unchecked}', so it refuses these clients${names === "" ? "" : `; it ${treatedAsAll}`}`;
+  if (names !== "" && rule.method === "reject") return `a pooler ${treatedAsAll}, so it refuses more clients`;
   if (names !== "") return `a pooler cannot match ${names}, so it admits no client through that entry`;
   return rule.method === "trust" && rules.length > 0
     ? "a pooler asks these clients for their password"
@@ -99,30 +105,38 @@ function addressOf({ postgresAddress }: Member): string | null {
  * For each rule that admits clients, simulates one login from the pooler's address. Returns the first login
  * that PostgreSQL would certainly refuse, or null if there is no such login.
  */
-function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
+function refusedHostOf(state: ClusterState, pooler: Member): RefusedHost | null {
   const address = addressOf(pooler);
   if (address === null) return null;
-  const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
-  const servers = isAlike ? [pooler] : state.members.filter(({ kind }) => kind === "data");
+  const areRulesSameOnAllMembers = accessInForce(state).hba.every(({ members }) => members === undefined);
+  const servers = areRulesSameOnAllMembers ? [pooler] : state.members.filter(({ kind }) => kind === "data");
   for (const { id } of servers)
     for (const role of HBA_ROLES) {
-      const inForce = rulesOfServer(state, id, role);
+      const serverRules = rulesOfServer(state, id, role);
       const network = { address: address.split("/")[0] ?? "", encryption: "ssl" } as const;
-      const met = inForce.filter(({ rule }) => mayBeMetFrom(rule, network));
-      const rules = met.map(({ rule }) => rule);
-      let left = COMPARISONS_MAX;
-      for (const { rule, index } of inForce) {
-        const [pooled] = pooledRules([rule], SOME_RANGES, matchesGroups(state));
-        if (pooled === undefined || pooled.method === "reject" || left < 0) continue;
-        const { index: at, open } = matchRule(rules, loginOf(pooled, network), FACTS);
-        left -= at ?? rules.length;
-        const decides = at === null ? undefined : met[at];
+      const matchableRules = serverRules.filter(({ rule }) => mayMatchFrom(rule, network));
+      const rules = matchableRules.map(({ rule }) => rule);
+      let comparisonsRemaining = COMPARISONS_MAX;
+      for (const { rule, index } of serverRules) {
+        const [pooled] = pooledRules([rule], PLACEHOLDER_RANGES, matchesGroups(state));
+        if (pooled === undefined || pooled.method === "reject" || comparisonsRemaining < 0) continue;
+        const { index: matchedIndex, open: undecidedRules } = matchRule(
+          rules,
+          sampleLoginOf(pooled, network),
+          UNKNOWN_FACTS,
+        );
+        comparisonsRemaining -= matchedIndex ?? rules.length;
+        const decidingRule = matchedIndex === null ? undefined : matchableRules[matchedIndex];
         // An earlier rule for all addresses refuses the client too, so the pooler makes no difference.
-        const isForClientToo =
-          decides?.rule.address === "all" && decides.index < index && rule.type !== "hostnossl";
-        if (open.length > 0 || isForClientToo || (decides !== undefined && admitsPooler(decides.rule)))
+        const refusesClientToo =
+          decidingRule?.rule.address === "all" && decidingRule.index < index && rule.type !== "hostnossl";
+        if (
+          undecidedRules.length > 0 ||
+          refusesClientToo ||
+          (decidingRule !== undefined && admitsPooler(decidingRule.rule))
+        )
           continue;
-        const refusing = decides === undefined ? null : decides.index + 1;
+        const refusing = decidingRule === undefined ? null : decidingRule.index + 1;
         return { member: pooler.name, address, admitting: index + 1, refusing };
       }
     }
@@ -133,17 +147,20 @@ function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
  * Checks whether a rule can match a connection from the pooler's address. `samehost` is left out, because a
  * pooler has to reach the other hosts too.
  */
-function mayBeMetFrom(rule: HbaRule, network: Attempt["network"]): boolean {
-  const forAll = { ...rule, databases: ["all"], users: ["all"] };
-  const { index, open } = matchRule(
-    [forAll],
+function mayMatchFrom(rule: HbaRule, network: ConnectionAttempt["network"]): boolean {
+  const ruleForAllNames = { ...rule, databases: ["all"], users: ["all"] };
+  const { index, open: undecidedRules } = matchRule(
+    [ruleForAllNames],
     { user: "", database: "", isReplication: false, network },
-    FACTS,
+    UNKNOWN_FACTS,
   );
-  return rule.address !== "samehost" && (index !== null || open.length > 0);
+  return rule.address !== "samehost" && (index !== null || undecidedRules.length > 0);
 }
 
-function loginOf({ databases, users, groups }: PooledRule, network: Attempt["network"]): Attempt {
+function sampleLoginOf(
+  { databases, users, groups }: PooledRule,
+  network: ConnectionAttempt["network"],
+): ConnectionAttempt {
   const user = users?.[0] ?? groups?.[0] ?? ANY_NAME;
   const database = databases === null ? `${ANY_NAME}database` : (databases[0] ?? user);
   return { user, database, isReplication: false, network };

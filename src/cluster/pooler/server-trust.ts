@@ -4,19 +4,19 @@
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { trustedAuthorities } from "../identity/trusted-authorities.ts";
-import type { ShownTrust } from "../member.ts";
+import type { ServerCertificateTrust } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { ACCESS_FEATURE_LEVEL, type PoolerAccess } from "./pooler-access.ts";
 
 /** What verifies a server that presents its member's certificate, which the cluster's CA has signed. */
-export const MEMBERS_OWN: ShownTrust = { roots: [], isNamed: true, untilMs: null };
+export const MEMBER_CERTIFICATE_TRUST: ServerCertificateTrust = { roots: [], isNamed: true, untilMs: null };
 
 /**
  * Why a server cannot be fully verified. `not-said` means that its member has not recorded what verifies its
  * certificate, which needs `ACCESS_FEATURE_LEVEL`. `not-named` means that the certificate lacks the server's
  * host name.
  */
-export type Unverified = "not-said" | "no-root" | "expires" | "not-named";
+export type UnverifiedReason = "not-said" | "no-root" | "expires" | "not-named";
 
 export interface ServersTrust {
   /**
@@ -25,29 +25,29 @@ export interface ServersTrust {
    */
   readonly verifies: "name" | "ca" | "nothing";
   readonly roots: readonly string[];
-  readonly obstacles: readonly { readonly member: string; readonly why: Unverified }[];
+  readonly obstacles: readonly { readonly member: string; readonly why: UnverifiedReason }[];
 }
 
 /**
  * Poolers stop verifying this long before a certificate expires, so that differences between the hosts'
  * clocks do not matter. Clients that do not verify keep working after the expiry, too.
  */
-const MARGIN_MS = 3_600_000;
+const EXPIRY_MARGIN_MS = 3_600_000;
 
 /** Returns the strictest verification that all servers pass. */
 export function serversTrustOf(
   { members, featureLevel }: Pick<ClusterState, "members" | "featureLevel">,
   wallMs: number,
 ): ServersTrust {
-  const own = members.filter(({ asksPassword }) => asksPassword === true);
-  const obstacles = own.flatMap(({ name, shows }) => {
+  const membersWithCustomCertificates = members.filter(({ asksPassword }) => asksPassword === true);
+  const obstacles = membersWithCustomCertificates.flatMap(({ name, shows }) => {
     const why = featureLevel < ACCESS_FEATURE_LEVEL ? "not-said" : whyUnverified(shows, wallMs);
     return why === null ? [] : [{ member: name, why }];
   });
   const isCaKnown = obstacles.every(({ why }) => why === "not-named");
   return {
     verifies: obstacles.length === 0 ? "name" : isCaKnown ? "ca" : "nothing",
-    roots: [...new Set(own.flatMap(({ shows }) => shows?.roots ?? []))],
+    roots: [...new Set(membersWithCustomCertificates.flatMap(({ shows }) => shows?.roots ?? []))],
     obstacles,
   };
 }
@@ -82,20 +82,23 @@ export function trustIdOf({ caPem, namelessCaPem }: ServerCas): string {
   return hashJson({ caPem, namelessCaPem }).slice(0, 16);
 }
 
-function whyUnverified(shows: ShownTrust | undefined, wallMs: number): Unverified | null {
+function whyUnverified(shows: ServerCertificateTrust | undefined, wallMs: number): UnverifiedReason | null {
   if (shows === undefined) return "not-said";
-  if (shows.untilMs !== null && wallMs >= shows.untilMs - MARGIN_MS) return "expires";
+  if (shows.untilMs !== null && wallMs >= shows.untilMs - EXPIRY_MARGIN_MS) return "expires";
   if (shows.roots === null) return "no-root";
   return shows.isNamed ? null : "not-named";
 }
 
 /** Combines two trust records into one that verifies the certificates of both. */
-export function trustOfBoth(one: ShownTrust, other: ShownTrust): ShownTrust {
-  const ends = [one.untilMs, other.untilMs].filter((each) => each !== null);
+export function trustOfBoth(
+  one: ServerCertificateTrust,
+  other: ServerCertificateTrust,
+): ServerCertificateTrust {
+  const expiryTimesMs = [one.untilMs, other.untilMs].filter((each) => each !== null);
   return {
     roots: one.roots === null || other.roots === null ? null : [...new Set([...one.roots, ...other.roots])],
     isNamed: one.isNamed && other.isNamed,
-    untilMs: ends.length === 0 ? null : Math.min(...ends),
+    untilMs: expiryTimesMs.length === 0 ? null : Math.min(...expiryTimesMs),
   };
 }
 
@@ -103,7 +106,7 @@ export function trustOfBoth(one: ShownTrust, other: ShownTrust): ShownTrust {
  * Checks whether poolers that are configured by the record `known` accept a certificate that requires
  * `needed`.
  */
-export function takes(known: ShownTrust, needed: ShownTrust): boolean {
+export function acceptsCertificate(known: ServerCertificateTrust, needed: ServerCertificateTrust): boolean {
   const { roots } = known;
   if (roots === null) return true;
   return needed.roots?.every((root) => roots.includes(root)) === true && (needed.isNamed || !known.isNamed);

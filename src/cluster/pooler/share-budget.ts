@@ -42,7 +42,7 @@ export interface ServerDemand {
 }
 
 /** This host's share of the budget, as the limits for its PgBouncer. */
-export interface Share {
+export interface BudgetShare {
   /** The size to which each pool grows by itself. A transaction pool grows no further. */
   readonly size: number;
   /** True if each session pool that has reached `size` and has waiting clients gets one more connection. */
@@ -79,31 +79,39 @@ export interface Share {
 /**
  * The number of pools to allow for that have no client yet, but may get many clients before the next check.
  */
-const NEWCOMERS = 2;
+const NEW_POOLS_EXPECTED = 2;
 /**
  * The fraction of the budget that sessions leave to transaction pools, as far as those pools want it. A
  * session's connection cannot be taken back.
  */
-const TRANSACTIONS_PART = 1 / 4;
+const TRANSACTIONS_FRACTION = 1 / 4;
 /** A server is crowded when no more than this fraction of the budget is free. */
-const CROWDED_PART = 1 / 10;
+const CROWDED_FREE_FRACTION = 1 / 10;
 
-export function shareBudget(server: ServerDemand, poolSize: number): Share {
+export function shareBudget(server: ServerDemand, poolSize: number): BudgetShare {
   const { own, available } = server;
-  const { free, fair, grown, safe, takesSession } = roomOf(server, poolSize);
-  const transactions = own.filter(isTransactions);
-  const needed = Math.max(0, ...transactions.map((pool) => demandOf(pool, poolSize)));
-  const size = Math.min(needed > fair ? fair : poolSize, grown, Math.max(safe, needed));
-  const stuck = own.filter(({ held, waiting }) => waiting > 0 && held >= size);
-  const admitsSessions = takesSession && stuck.some(isSessions);
-  const takesBack = transactions.some(({ held, busy, waiting }) => Math.min(held, busy + waiting) > fair);
-  const short = stuck.filter(({ isSession, held }) => (isSession ? !admitsSessions : held < poolSize));
-  const waiting = sum(short, (pool) => pool.waiting);
-  const isCrowded = waiting > 0 || free <= available * CROWDED_PART;
+  const { free, fairSize, sizeForCurrentClients, safeSize, canAdmitSession } = capacityOf(server, poolSize);
+  const transactionPools = own.filter(isTransactionPool);
+  const neededSize = Math.max(0, ...transactionPools.map((pool) => demandOf(pool, poolSize)));
+  const size = Math.min(
+    neededSize > fairSize ? fairSize : poolSize,
+    sizeForCurrentClients,
+    Math.max(safeSize, neededSize),
+  );
+  const poolsAtLimit = own.filter(({ held, waiting }) => waiting > 0 && held >= size);
+  const admitsSessions = canAdmitSession && poolsAtLimit.some(isSessionPool);
+  const takesBack = transactionPools.some(
+    ({ held, busy, waiting }) => Math.min(held, busy + waiting) > fairSize,
+  );
+  const poolsShortOfBudget = poolsAtLimit.filter(({ isSession, held }) =>
+    isSession ? !admitsSessions : held < poolSize,
+  );
+  const waiting = sum(poolsShortOfBudget, (pool) => pool.waiting);
+  const isCrowded = waiting > 0 || free <= available * CROWDED_FREE_FRACTION;
   const hasLeftovers = isCrowded && own.some(({ hasClients, held }) => !hasClients && held > 0);
   // A pool with a waiting client and no connection gets one connection, even beyond the budget.
   const held = sum(own, (pool) => Math.max(pool.held, Math.min(1, pool.waiting)));
-  const reason = waiting > 0 ? "short" : size > safe || admitsSessions || takesBack ? "growing" : "roomy";
+  const reason = waiting > 0 ? "short" : size > safeSize || admitsSessions || takesBack ? "growing" : "roomy";
   return {
     size,
     admitsSessions,
@@ -116,52 +124,61 @@ export function shareBudget(server: ServerDemand, poolSize: number): Share {
   };
 }
 
-interface Room {
+interface Capacity {
   readonly free: number;
   /** The largest pool size at which the transaction pools of all hosts fit beside the sessions. */
-  readonly fair: number;
+  readonly fairSize: number;
   /**
    * The largest pool size that this host's part of the free connections allows for the clients that it has at
    * present.
    */
-  readonly grown: number;
+  readonly sizeForCurrentClients: number;
   /**
    * The largest pool size that this host's part of the free connections allows even if any number of clients
    * arrive.
    */
-  readonly safe: number;
+  readonly safeSize: number;
   /** True if the budget has a free connection for one more session. */
-  readonly takesSession: boolean;
+  readonly canAdmitSession: boolean;
 }
 
-function roomOf({ available, poolers, own, others }: ServerDemand, poolSize: number): Room {
-  const all = [
+function capacityOf({ available, poolers, own, others }: ServerDemand, poolSize: number): Capacity {
+  const allPools = [
     ...own.map((pool) => ({ ...pool, demand: demandOf(pool, poolSize) })),
     ...others.map((pool) => ({ ...pool, demand: pool.held + pool.growth })),
   ];
-  const ofTransactions = (size: number) =>
-    sum(all.filter(isTransactions), ({ demand }) => Math.min(demand, size));
+  const transactionDemandAt = (size: number) =>
+    sum(allPools.filter(isTransactionPool), ({ demand }) => Math.min(demand, size));
   const sessionsMax =
-    available - Math.min(ofTransactions(poolSize), Math.floor(available * TRANSACTIONS_PART));
-  const sessionsHeld = sum(all.filter(isSessions), ({ held }) => held);
-  const sessionsWanted = sum(all.filter(isSessions), ({ demand }) => demand);
-  const ofSessions = Math.max(sessionsHeld, Math.min(sessionsWanted, sessionsMax));
-  const free = Math.max(0, available - sum(all, ({ held }) => held));
-  const growth = (size: number, reach: (pool: OwnPool) => number) =>
-    sum(own, (pool) => Math.max(0, Math.min(size, reach(pool)) - pool.held));
+    available - Math.min(transactionDemandAt(poolSize), Math.floor(available * TRANSACTIONS_FRACTION));
+  const sessionsHeld = sum(allPools.filter(isSessionPool), ({ held }) => held);
+  const sessionsWanted = sum(allPools.filter(isSessionPool), ({ demand }) => demand);
+  const sessionConnections = Math.max(sessionsHeld, Math.min(sessionsWanted, sessionsMax));
+  const free = Math.max(0, available - sum(allPools, ({ held }) => held));
+  const growthAt = (size: number, demandOfPool: (pool: OwnPool) => number) =>
+    sum(own, (pool) => Math.max(0, Math.min(size, demandOfPool(pool)) - pool.held));
   // This host's part is at least one connection for each waiting pool, as far as connections are free,
   // because pools of the same size grow together or not at all.
-  const ownPart = Math.max(
+  const freeForThisHost = Math.max(
     Math.ceil(free / poolers),
     Math.min(free, own.filter(({ waiting }) => waiting > 0).length),
   );
-  const mayReach = ({ hasClients }: OwnPool) => (hasClients ? poolSize : 0);
+  const potentialDemandOf = ({ hasClients }: OwnPool) => (hasClients ? poolSize : 0);
   return {
     free,
-    fair: largest(poolSize, (size) => ofTransactions(size) <= available - ofSessions),
-    grown: largest(poolSize, (size) => growth(size, ({ busy, waiting }) => busy + waiting) <= ownPart),
-    safe: largest(poolSize, (size) => growth(size, mayReach) + NEWCOMERS * size <= free / poolers),
-    takesSession: free > 0 && sessionsHeld < sessionsMax,
+    fairSize: largestFittingSize(
+      poolSize,
+      (size) => transactionDemandAt(size) <= available - sessionConnections,
+    ),
+    sizeForCurrentClients: largestFittingSize(
+      poolSize,
+      (size) => growthAt(size, ({ busy, waiting }) => busy + waiting) <= freeForThisHost,
+    ),
+    safeSize: largestFittingSize(
+      poolSize,
+      (size) => growthAt(size, potentialDemandOf) + NEW_POOLS_EXPECTED * size <= free / poolers,
+    ),
+    canAdmitSession: free > 0 && sessionsHeld < sessionsMax,
   };
 }
 
@@ -170,8 +187,8 @@ function demandOf({ isSession, held, busy, waiting }: OwnPool, poolSize: number)
   return isSession ? demand : Math.min(poolSize, demand);
 }
 
-const isSessions = (pool: Pick<OwnPool, "isSession">) => pool.isSession;
-const isTransactions = (pool: Pick<OwnPool, "isSession">) => !pool.isSession;
+const isSessionPool = (pool: Pick<OwnPool, "isSession">) => pool.isSession;
+const isTransactionPool = (pool: Pick<OwnPool, "isSession">) => !pool.isSession;
 
 function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
   return items.reduce((total, item) => total + of(item), 0);
@@ -181,7 +198,7 @@ function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
  * Returns the largest size up to `max` that fits. The result is at least 1, because PgBouncer has no smaller
  * pool size.
  */
-function largest(max: number, fits: (size: number) => boolean): number {
+function largestFittingSize(max: number, fits: (size: number) => boolean): number {
   let [low, high] = [1, max];
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);

@@ -24,37 +24,37 @@ import { REFUSALS } from "./refusals.ts";
 export function asRelease020(before: ClusterState | null, applied: Applied): Applied {
   const { state, outcome, events } = applied;
   return {
-    state: withSentences(before, state),
-    outcome: tellOutcome(outcome),
-    events: events.map(tellEvent),
+    state: withLogSentences(before, state),
+    outcome: convertOutcome(outcome),
+    events: events.map(convertEvent),
   };
 }
 
-function tellOutcome(outcome: Outcome): Outcome {
+function convertOutcome(outcome: Outcome): Outcome {
   if (outcome.ok) return outcome;
   const { code } = outcome;
   const { message, hint } = defined(REFUSALS[code], `release 0.2.0 knows the refusal ${code}`);
   return { ok: false, code, message, hint };
 }
 
-function tellEvent({ name, atMs, fields, audit }: ClusterEvent): ClusterEvent {
+function convertEvent({ name, atMs, fields, audit }: ClusterEvent): ClusterEvent {
   if (audit !== undefined)
     return { name, atMs, message: `${audit.request} by ${audit.byName ?? fields["by"]}`, fields, audit };
-  const { message, tells } = defined(EVENTS.get(name), `release 0.2.0 knows the event ${name}`);
+  const { message, storedFields: tells } = defined(EVENTS.get(name), `release 0.2.0 knows the event ${name}`);
   return { name, atMs, message: message(fields), fields: { ...tells(fields), by: fields["by"] ?? null } };
 }
 
-function withSentences(before: ClusterState | null, state: ClusterState | null): ClusterState | null {
+function withLogSentences(before: ClusterState | null, state: ClusterState | null): ClusterState | null {
   if (state === null || state.operations === before?.operations) return state;
-  return { ...state, operations: state.operations.map(tellOperation) };
+  return { ...state, operations: state.operations.map(convertOperation) };
 }
 
-function tellOperation(operation: Operation): Operation {
-  const isTold = operation.log.every(({ message }) => message !== undefined);
-  return isTold ? operation : { ...operation, log: operation.log.map(tellLine) };
+function convertOperation(operation: Operation): Operation {
+  const isConverted = operation.log.every(({ message }) => message !== undefined);
+  return isConverted ? operation : { ...operation, log: operation.log.map(convertLogLine) };
 }
 
-function tellLine(line: OperationLine): OperationLine {
+function convertLogLine(line: OperationLine): OperationLine {
   if (line.message !== undefined) return line;
   const message = defined(LINES.get(line.code), `release 0.2.0 knows the line ${line.code}`);
   return { atMs: line.atMs, message: message(line.fields) };

@@ -32,8 +32,8 @@ const SENTENCES: { readonly [Code in LineCode]?: (fields: LineFields[Code]) => s
   "authority.signing": ({ fingerprint, endedJoinTokens }) =>
     `every member trusts both: certificates are signed by ${authorityText(fingerprint)} from now on${endedTokensText(endedJoinTokens)}`,
   "authority.replaced": ({ fingerprint, cancelledBy }) => {
-    const gone = `no member shows a certificate of ${authorityText(fingerprint)} any more: it counts for nobody from now on`;
-    return cancelledBy === null ? gone : `it was ended by ${cancelledBy}; ${gone}`;
+    const retiredText = `no member shows a certificate of ${authorityText(fingerprint)} any more: it counts for nobody from now on`;
+    return cancelledBy === null ? retiredText : `it was ended by ${cancelledBy}; ${retiredText}`;
   },
   "authority.held": ({ by }) => `${by} holds it: no further step is begun`,
   "authority.resumed": ({ by }) => `${by} lets it go on`,

@@ -1,8 +1,8 @@
 /** Phrases that several sentences of release 0.2.0 share. They must never change (see `answers.ts`). */
-import type { CohortFields } from "../history/event-fields.ts";
+import type { SyncStandbysFields } from "../history/event-fields.ts";
 
 /** Formats the synchronous standbys, for example as `any 1 of m2, m3` or `none`. */
-export function cohortText({ standbys, k, isLeased }: CohortFields): string {
+export function cohortText({ standbys, k, isLeased }: SyncStandbysFields): string {
   if (isLeased) return "none, under a lease";
   if (standbys === "") return k === 0 ? "none" : `any ${k} of nobody yet`;
   return k === 0 ? `none of ${standbys}` : `any ${k} of ${standbys}`;

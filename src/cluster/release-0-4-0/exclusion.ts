@@ -7,9 +7,9 @@ import type { MemberId } from "../../base/ids.ts";
 import type { OperationKind } from "../history/operation-kind.ts";
 import type { ClusterState, Operation } from "../state.ts";
 
-type Wanted = Pick<Operation, "kind" | "memberId"> & { readonly partOf?: string | undefined };
+type RequestedOperation = Pick<Operation, "kind" | "memberId"> & { readonly partOf?: string | undefined };
 
-const ON_HOST: readonly OperationKind[] = [
+const HOST_JOB_KINDS: readonly OperationKind[] = [
   "backup",
   "restore",
   "restore-adopt",
@@ -18,9 +18,9 @@ const ON_HOST: readonly OperationKind[] = [
 ];
 
 /** Checks whether the requested operation must be refused with `operation-running`. */
-export function isExcluded(state: ClusterState, wanted: Wanted): boolean {
+export function isExcluded(state: ClusterState, requested: RequestedOperation): boolean {
   const { switchover, restart, upgrade, authorityChange } = state;
-  const { kind, partOf = null } = wanted;
+  const { kind, partOf = null } = requested;
   switch (kind) {
     case "switchover":
       return switchover !== null || restart?.step != null;
@@ -29,12 +29,12 @@ export function isExcluded(state: ClusterState, wanted: Wanted): boolean {
     case "restart":
       return partOf === null ? restart != null : switchover !== null;
     case "stop":
-      return isBusy(state, wanted) || restart != null || switchover !== null;
+      return isMemberBusy(state, requested) || restart != null || switchover !== null;
     case "reinitialize":
     case "remove":
-      return isBusy(state, wanted);
+      return isMemberBusy(state, requested);
     case "upgrade":
-      return isOccupied(state, partOf);
+      return isClusterBusy(state, partOf);
     case "rollback":
       return upgrade?.goal === "rollback";
     case "authority-change":
@@ -45,16 +45,20 @@ export function isExcluded(state: ClusterState, wanted: Wanted): boolean {
 }
 
 /** Returns the running operations that fail when the requested operation starts. */
-export function endedBy(state: ClusterState, { kind, memberId }: Wanted): readonly Operation[] {
-  const own = runningOn(state, memberId);
+export function endedBy(state: ClusterState, { kind, memberId }: RequestedOperation): readonly Operation[] {
+  const memberOperations = runningOn(state, memberId);
   switch (kind) {
     case "stop":
     case "start":
-      return own.filter((each) => each.kind === (kind === "stop" ? "start" : "stop")).slice(0, 1);
+      return memberOperations
+        .filter((each) => each.kind === (kind === "stop" ? "start" : "stop"))
+        .slice(0, 1);
     case "remove":
       return state.featureLevel < 5
         ? []
-        : own.filter((each) => each.kind === "reinitialize" || ON_HOST.includes(each.kind));
+        : memberOperations.filter(
+            (each) => each.kind === "reinitialize" || HOST_JOB_KINDS.includes(each.kind),
+          );
     case "rollback": {
       const ids = [state.upgrade?.operationId, state.switchover?.operationId, state.restart?.operationId];
       return state.operations.filter(({ id, status }) => status === "running" && ids.includes(id));
@@ -73,22 +77,25 @@ function runningOn({ operations }: ClusterState, id: MemberId): readonly Operati
  * occupies no member. From feature level 5 on, a rolling restart occupies only the member that is currently
  * restarting.
  */
-function isBusy(state: ClusterState, wanted: Wanted): boolean {
+function isMemberBusy(state: ClusterState, requested: RequestedOperation): boolean {
   const { featureLevel, restart } = state;
-  const ended = endedBy(state, wanted);
-  const isAboutAll = (kind: OperationKind) =>
+  const supersededOperations = endedBy(state, requested);
+  const isClusterWide = (kind: OperationKind) =>
     kind === "authority-change" || (kind === "restart" && featureLevel >= 5);
-  const isOfItsOwn = runningOn(state, wanted.memberId).some(
-    (each) => !ended.includes(each) && !isAboutAll(each.kind) && !ON_HOST.includes(each.kind),
+  const hasMemberOperation = runningOn(state, requested.memberId).some(
+    (each) =>
+      !supersededOperations.includes(each) &&
+      !isClusterWide(each.kind) &&
+      !HOST_JOB_KINDS.includes(each.kind),
   );
-  return isOfItsOwn || (featureLevel >= 5 && restart?.step?.memberId === wanted.memberId);
+  return hasMemberOperation || (featureLevel >= 5 && restart?.step?.memberId === requested.memberId);
 }
 
 /**
  * Checks whether another operation is running that would break if all servers were stopped for a major
  * upgrade.
  */
-function isOccupied({ operations, upgrade, switchover }: ClusterState, ownId: string | null): boolean {
+function isClusterBusy({ operations, upgrade, switchover }: ClusterState, ownId: string | null): boolean {
   const isOther = ({ id, kind, status }: Operation) =>
     status === "running" && id !== ownId && kind !== "backup" && kind !== "rehearsal";
   return (upgrade?.operationId ?? ownId) !== ownId || switchover !== null || operations.some(isOther);

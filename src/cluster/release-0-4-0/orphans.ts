@@ -16,10 +16,11 @@ import type { ClusterState } from "../state.ts";
  */
 export function withoutOrphans(state: ClusterState, command: Command): ClusterState {
   const { restart, upgrade, switchover, authorityChange, members } = state;
-  let mended = restart == null || isRunning(state, restart.operationId) ? state : { ...state, restart: null };
-  const list = (id: string, kind: OperationKind, memberId: MemberId, phase: string) => {
-    if (mended.operations.some((each) => each.id === id)) return;
-    mended = beginOperation(mended, command, {
+  let repaired =
+    restart == null || isRunning(state, restart.operationId) ? state : { ...state, restart: null };
+  const listAgain = (id: string, kind: OperationKind, memberId: MemberId, phase: string) => {
+    if (repaired.operations.some((each) => each.id === id)) return;
+    repaired = beginOperation(repaired, command, {
       id,
       kind,
       memberId,
@@ -28,20 +29,25 @@ export function withoutOrphans(state: ClusterState, command: Command): ClusterSt
     });
   };
   if (upgrade != null)
-    list(
+    listAgain(
       upgrade.operationId,
       upgrade.goal === "rollback" ? "rollback" : "upgrade",
       upgrade.primaryId,
       upgrade.phase,
     );
   if (switchover !== null)
-    list(
+    listAgain(
       switchover.operationId,
       switchover.toSite ? "handover" : "switchover",
       switchover.targetId,
       "stopping",
     );
   if (authorityChange != null && members[0] !== undefined)
-    list(authorityChange.operationId, "authority-change", members[0].id, authorityPhase(authorityChange));
-  return mended;
+    listAgain(
+      authorityChange.operationId,
+      "authority-change",
+      members[0].id,
+      authorityPhase(authorityChange),
+    );
+  return repaired;
 }

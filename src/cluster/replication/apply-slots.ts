@@ -13,18 +13,18 @@ import { declaredSlots, type FormerSlot } from "./replication-slots.ts";
  * Returns `droppedSlots` after a change of the spec. The result has no such field if the state had none and
  * no slot is to be dropped.
  */
-export function droppedSlotsAfter(
+export function droppedSlotsAfterSpecChange(
   state: ClusterState,
   spec: ClusterSpec,
   generation: Generation,
 ): Pick<ClusterState, "droppedSlots"> {
   const declared = declaredSlots(spec);
-  const isGone = (name: string) => !declared.includes(name);
-  const before = (state.droppedSlots ?? []).filter(({ name }) => isGone(name));
+  const isUndeclared = (name: string) => !declared.includes(name);
+  const earlierEntries = (state.droppedSlots ?? []).filter(({ name }) => isUndeclared(name));
   const removed = declaredSlots(state.spec)
-    .filter(isGone)
+    .filter(isUndeclared)
     .map((name) => ({ name, generation }));
-  const droppedSlots = [...before, ...removed];
+  const droppedSlots = [...earlierEntries, ...removed];
   return droppedSlots.length === 0 && state.droppedSlots === undefined ? {} : { droppedSlots };
 }
 
@@ -32,18 +32,18 @@ export function droppedSlotsAfter(
  * Returns `droppedSlots` at the start of an initialization, with the physical slots that the adopted servers
  * no longer need. The entries of an earlier initialization that was undone are discarded.
  */
-export function droppedSlotsWith(
-  { droppedSlots: before, generation, spec }: ClusterState,
+export function droppedSlotsAtInitialization(
+  { droppedSlots: earlierEntries, generation, spec }: ClusterState,
   formerSlots: readonly FormerSlot[] = [],
 ): Pick<ClusterState, "droppedSlots"> {
   const added = formerSlots
     .filter(({ name, isCopy }) => isCopy !== true && !declaredSlots(spec).includes(name))
     .map(({ name, memberIds }) => ({ name, generation, after: memberIds }));
-  if (before === undefined && added.length === 0) return {};
-  const kept = (before ?? []).filter(
+  if (earlierEntries === undefined && added.length === 0) return {};
+  const retainedEntries = (earlierEntries ?? []).filter(
     ({ name, after }) => after === undefined && !added.some((slot) => slot.name === name),
   );
-  return { droppedSlots: [...kept, ...added] };
+  return { droppedSlots: [...retainedEntries, ...added] };
 }
 
 /**
@@ -56,10 +56,10 @@ export function forgetSlots(
   { slots }: ChangeOf<"forget-slots">,
 ): Applied {
   const dropped = state.droppedSlots ?? [];
-  const left = dropped.filter(
+  const remainingEntries = dropped.filter(
     ({ name, generation }) => !slots.some((slot) => slot.name === name && slot.generation === generation),
   );
-  return left.length === dropped.length
+  return remainingEntries.length === dropped.length
     ? refuse(state, "stale-generation")
-    : accept({ ...state, droppedSlots: left });
+    : accept({ ...state, droppedSlots: remainingEntries });
 }

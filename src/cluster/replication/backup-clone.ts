@@ -6,13 +6,13 @@ import type { Parameters } from "../parameters/parameters.ts";
 import { type ClusterState, type Lineage, memberById } from "../state.ts";
 
 /** The prefix of each phase of a clone from a backup. The backup's name follows the prefix. */
-export const FROM_BACKUP = "from backup ";
+export const BACKUP_PHASE_PREFIX = "from backup ";
 
 /**
  * Checks whether a member should be cloned from a backup. The choice that was made with `member reinit` takes
  * precedence over the spec.
  */
-export function wantsBackup(state: ClusterState, id: MemberId): boolean {
+export function shouldCloneFromBackup(state: ClusterState, id: MemberId): boolean {
   return (memberById(state, id)?.cloneFrom ?? state.spec.backups?.cloneFrom) === "backup";
 }
 
@@ -47,4 +47,4 @@ export interface BackupToClone extends Pick<Lineage, "timeline" | "ancestors"> {
 }
 
 /** The backups that a member's host can list, or the reason why the host can use none. */
-export type SeenBackups = { readonly report: BackupReport } | { readonly problem: string };
+export type BackupListing = { readonly report: BackupReport } | { readonly problem: string };

@@ -2,14 +2,14 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { HotPart } from "./hot-blocks.ts";
 import type { ReplicationReport } from "./logical-replication.ts";
-import type { SeenLogicalSlots } from "./logical-slots.ts";
+import type { ObservedLogicalSlots } from "./logical-slots.ts";
 import type { PublicationChanges, PublicationEffects } from "./replica-identity.ts";
 
 /**
  * Asks the primary's member what effects the given changes of publications would have. The request is keyed
  * by database.
  */
-export const FORESEE_PUBLICATIONS = hostCall({
+export const PREDICT_PUBLICATION_EFFECTS = hostCall({
   method: "foresee-publications",
   deadlineMs: 8_000,
   request: trusted<Readonly<Record<string, PublicationChanges>>>,
@@ -21,7 +21,7 @@ export const LOGICAL_SLOTS = hostCall({
   method: "logical-slots",
   deadlineMs: 3_000,
   request: nothing,
-  answer: trusted<SeenLogicalSlots>,
+  answer: trusted<ObservedLogicalSlots>,
 });
 
 /** Asks the primary's member for its databases and the state of their subscriptions. */

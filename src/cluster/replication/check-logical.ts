@@ -3,7 +3,7 @@
  * PostgreSQL server.
  */
 
-import { hasControls } from "../../base/plain-text.ts";
+import { hasControlCharacters } from "../../base/plain-text.ts";
 import { validateText } from "../parameters/parameter-value.ts";
 import { validateName } from "../roles/check-role.ts";
 import type { DatabaseSpec } from "../roles/declared.ts";
@@ -16,14 +16,14 @@ import {
 } from "./logical-replication.ts";
 import { isMemberSlot } from "./logical-slots.ts";
 import { namedTables } from "./publications.ts";
-import { SLOT_NAME } from "./replication-slots.ts";
+import { SLOT_NAME_PATTERN } from "./replication-slots.ts";
 
 type LogicalFields = Pick<DatabaseSpec, "publications" | "subscriptions" | "logicalSlots">;
 
 const ENTRIES_MAX = 200;
-const PASSWORD_MAX = 500;
-const HOST = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(?::\d{1,5})?$/;
-const PLUGIN = /^[A-Za-z0-9_]{1,63}$/;
+const PASSWORD_LENGTH_MAX = 500;
+const HOST_PATTERN = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(?::\d{1,5})?$/;
+const PLUGIN_PATTERN = /^[A-Za-z0-9_]{1,63}$/;
 
 /** Returns a sentence that describes the first invalid declaration, or null if all declarations are valid. */
 export function validateLogical({
@@ -37,11 +37,11 @@ export function validateLogical({
     ["logical slot", logicalSlots, validateSlot],
   ] as const;
   for (const [noun, entries, validate] of checks) {
-    const named = Object.entries(entries);
-    if (named.length > ENTRIES_MAX) return `more than ${ENTRIES_MAX} entries of the kind '${noun}'`;
-    for (const [name, spec] of named) {
-      const flaw = validateName(name) ?? (spec === null ? null : validate(spec as never, name));
-      if (flaw !== null) return `${noun} '${name.slice(0, 80)}': ${flaw}`;
+    const namedEntries = Object.entries(entries);
+    if (namedEntries.length > ENTRIES_MAX) return `more than ${ENTRIES_MAX} entries of the kind '${noun}'`;
+    for (const [name, spec] of namedEntries) {
+      const problem = validateName(name) ?? (spec === null ? null : validate(spec as never, name));
+      if (problem !== null) return `${noun} '${name.slice(0, 80)}': ${problem}`;
     }
   }
   return null;
@@ -49,26 +49,28 @@ export function validateLogical({
 
 function validatePublication(spec: PublicationSpec): string | null {
   const { allTables, schemas = [], operations = PUBLISHED_OPERATIONS } = spec;
-  const named = namedTables(spec);
-  if (allTables === true && schemas.length + named.length > 0)
+  const listedTables = namedTables(spec);
+  if (allTables === true && schemas.length + listedTables.length > 0)
     return "allTables includes every schema and table: name none beside it";
-  if (named.length > ENTRIES_MAX) return `it names more than ${ENTRIES_MAX} tables`;
+  if (listedTables.length > ENTRIES_MAX) return `it names more than ${ENTRIES_MAX} tables`;
   if (operations.length === 0) return "operations is empty; leave it out to publish all of them";
   const names = [
     ...schemas,
-    ...named.flatMap(({ schema, table, columns = [] }) => [schema, table, ...columns]),
+    ...listedTables.flatMap(({ schema, table, columns = [] }) => [schema, table, ...columns]),
   ];
-  const flaw = names.map(validateName).find((each) => each !== null) ?? null;
-  if (flaw !== null) return flaw;
-  for (const { schema, table, columns, where } of named) {
+  const problem = names.map(validateName).find((each) => each !== null) ?? null;
+  if (problem !== null) return problem;
+  for (const { schema, table, columns, where } of listedTables) {
     const name = `${schema}.${table}`.slice(0, 80);
     if (columns?.length === 0) return `${name}: columns is empty; leave it out to publish all of them`;
     if (columns !== undefined && schemas.length > 0)
       return `${name}: PostgreSQL takes no columns beside whole schemas`;
-    const line = where?.replace(/[\t\n\r]/g, " ");
-    if (line !== undefined && hasControls(line)) return `${name}: the condition contains control characters`;
-    const badText = line === undefined ? null : validateText(line);
-    if (badText !== null || where?.trim() === "") return `${name}: the condition ${badText ?? "is empty"}`;
+    const flattenedFilter = where?.replace(/[\t\n\r]/g, " ");
+    if (flattenedFilter !== undefined && hasControlCharacters(flattenedFilter))
+      return `${name}: the condition contains control characters`;
+    const filterProblem = flattenedFilter === undefined ? null : validateText(flattenedFilter);
+    if (filterProblem !== null || where?.trim() === "")
+      return `${name}: the condition ${filterProblem ?? "is empty"}`;
   }
   return null;
 }
@@ -78,11 +80,11 @@ function validateSubscription(
   name: string,
 ): string | null {
   const { hosts, database, user } = source;
-  if (!SLOT_NAME.test(name))
+  if (!SLOT_NAME_PATTERN.test(name))
     return "its name is also that of a replication slot: small letters, digits and underscores";
   if (publications.length === 0) return "it names no publication";
-  const flaw = [database, ...publications].map(validateName).find((each) => each !== null) ?? null;
-  if (flaw !== null) return flaw;
+  const problem = [database, ...publications].map(validateName).find((each) => each !== null) ?? null;
+  if (problem !== null) return problem;
   if (source.caFile !== undefined && source.tls !== "verify-full") return "caFile is for tls = verify-full";
   if (source.caFile !== undefined && (!source.caFile.startsWith("/") || validateText(source.caFile) !== null))
     return "caFile is the whole path of a file on each host";
@@ -91,16 +93,22 @@ function validateSubscription(
       ? null
       : "user, tls and password are for a publisher with hosts; without hosts it is another database of this cluster";
   if (hosts.length === 0) return "hosts is empty";
-  const bad = hosts.find((each) => !HOST.test(each) || splitHost(each).port > 65_535);
-  if (bad !== undefined) return `'${bad.slice(0, 80)}' is not host:port`;
+  const invalidHost = hosts.find((each) => !HOST_PATTERN.test(each) || splitHost(each).port > 65_535);
+  if (invalidHost !== undefined) return `'${invalidHost.slice(0, 80)}' is not host:port`;
   if (user === undefined) return "source.user is missing";
-  const badPassword =
-    password === undefined ? null : password.length > PASSWORD_MAX ? "is too long" : validateText(password);
-  return validateName(user) ?? (badPassword === null ? null : `the password ${badPassword}`);
+  const passwordProblem =
+    password === undefined
+      ? null
+      : password.length > PASSWORD_LENGTH_MAX
+        ? "is too long"
+        : validateText(password);
+  return validateName(user) ?? (passwordProblem === null ? null : `the password ${passwordProblem}`);
 }
 
 function validateSlot({ plugin = "" }: LogicalSlotSpec, name: string): string | null {
-  if (!SLOT_NAME.test(name)) return "PostgreSQL allows small letters, digits and underscores";
+  if (!SLOT_NAME_PATTERN.test(name)) return "PostgreSQL allows small letters, digits and underscores";
   if (isMemberSlot(name)) return "names that begin with 'guacamole_' are those of members";
-  return plugin === "" || PLUGIN.test(plugin) ? null : "plugin is a name such as pgoutput or wal2json";
+  return plugin === "" || PLUGIN_PATTERN.test(plugin)
+    ? null
+    : "plugin is a name such as pgoutput or wal2json";
 }

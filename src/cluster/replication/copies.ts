@@ -4,14 +4,14 @@
  */
 
 /** The two phases of a copy in which the source server is working but PostgreSQL reports no progress. */
-export const AWAITS_CHECKPOINT = "waiting for a checkpoint";
-export const AWAITS_FILE_LIST = "listing the source's files";
+export const PHASE_AWAITING_CHECKPOINT = "waiting for a checkpoint";
+export const PHASE_LISTING_FILES = "listing the source's files";
 
 /**
  * The supervisor refuses a rewind for lack of disk space with this text, and the member recognizes the
  * refusal by the text.
  */
-export const NO_ROOM_FOR_REWIND = "there is not enough space for the rewind";
+export const NO_SPACE_FOR_REWIND = "there is not enough space for the rewind";
 
 /** The latest failure of a clone or of a rewind from one source server. */
 export interface FailedCopy {
@@ -30,7 +30,7 @@ export interface FailedCopy {
 }
 
 /** Why a member's clones or rewinds fail, or do not get the member to stream again. */
-export interface CopyTrouble {
+export interface CopyProblem {
   /** The cause, as a clause. */
   readonly why: string;
   /**
@@ -45,13 +45,13 @@ export interface CopyTrouble {
  * @param why the cause of the failure.
  * @param name the member's name.
  */
-export function copyWayOut(why: string, name: string): string {
-  const again = `'guacamole member reinit ${name}'`;
+export function copyRemedyOf(why: string, name: string): string {
+  const reinitCommand = `'guacamole member reinit ${name}'`;
   if (/checksum/.test(why))
-    return `The source has damaged pages. If it is the primary, promote a healthy standby with 'guacamole switchover'. Then run ${again} for this member, and reinitialize the damaged one too.`;
-  if (why.includes(NO_ROOM_FOR_REWIND))
-    return `Enlarge that disk of ${name}, or free space on it: pg_rewind then starts automatically. Otherwise ${name} is cloned again within about ten minutes; ${again} does that now.`;
+    return `The source has damaged pages. If it is the primary, promote a healthy standby with 'guacamole switchover'. Then run ${reinitCommand} for this member, and reinitialize the damaged one too.`;
+  if (why.includes(NO_SPACE_FOR_REWIND))
+    return `Enlarge that disk of ${name}, or free space on it: pg_rewind then starts automatically. Otherwise ${name} is cloned again within about ten minutes; ${reinitCommand} does that now.`;
   if (/needs WAL from/.test(why))
     return "The primary removes WAL before the new clone has fetched it. Give its pg_wal more disk space, or set up WAL archiving.";
-  return `Fix the cause of this error, on the source server or on ${name}. Then run ${again} to retry immediately.`;
+  return `Fix the cause of this error, on the source server or on ${name}. Then run ${reinitCommand} to retry immediately.`;
 }

@@ -7,7 +7,7 @@ import type { Member } from "../member.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterSpec, Delay } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
-import type { LateStatus } from "./late-status.ts";
+import type { DelayedStatus } from "./late-status.ts";
 
 /** Returns the configured replay delay of a member, or null if the member has no delay. */
 export function delayOf({ replication }: Pick<ClusterSpec, "replication">, name: string): Delay | null {
@@ -31,7 +31,7 @@ export function whyNeverPrimary(
  * Checks whether a delayed standby is known to have replayed a commit that was made at `momentMs` or later.
  * The result is false for the standby's own recovery target, because replay does not pass that target.
  */
-export function hasPassed({ untilMs, replayedAtMs }: LateStatus, momentMs: number): boolean {
+export function hasReplayedPast({ untilMs, replayedAtMs }: DelayedStatus, momentMs: number): boolean {
   return untilMs !== momentMs && replayedAtMs !== null && replayedAtMs >= momentMs;
 }
 
@@ -39,8 +39,8 @@ export function hasPassed({ untilMs, replayedAtMs }: LateStatus, momentMs: numbe
 export const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** Returns a sentence that says why the delays in a new spec cannot be applied now, or null if they can. */
-export function whyNotDelays({ members, reign, spec }: ClusterState, wanted: ClusterSpec): string | null {
-  const { delays = {} } = wanted.replication ?? {};
+export function whyNotDelays({ members, reign, spec }: ClusterState, newSpec: ClusterSpec): string | null {
+  const { delays = {} } = newSpec.replication ?? {};
   const names = Object.keys(delays);
   for (const name of names) {
     const member = members.find((each) => each.name === name);
@@ -50,14 +50,16 @@ export function whyNotDelays({ members, reign, spec }: ClusterState, wanted: Clu
     if (member.id === reign?.primaryId)
       return `${name} is the primary ('guacamole switchover' makes another member primary)`;
   }
-  const isNew = names.some((name) => delayOf(spec, name) === null);
-  if (isNew && reign !== null && reign.fence !== null)
+  const hasNewDelay = names.some((name) => delayOf(spec, name) === null);
+  if (hasNewDelay && reign !== null && reign.fence !== null)
     return "a failover is running, and may need this standby: try again when there is a primary";
-  if (names.length > 0 && restoreCommandOf(wanted) === "")
+  if (names.length > 0 && restoreCommandOf(newSpec) === "")
     return "a delayed standby reads WAL from the archive: first set archive_command and restore_command, for example with 'guacamole backup set --archive-dir DIRECTORY'";
-  const others = members.filter(
+  const standbys = members.filter(
     (each) => each.kind === "data" && each.isLeaving !== true && each.id !== reign?.primaryId,
   );
-  const isAnyLeft = others.some((each) => whyNeverPrimary(wanted, each) === null);
-  return names.length === 0 || isAnyLeft ? null : "no standby would be left that can become primary";
+  const hasPromotableStandby = standbys.some((each) => whyNeverPrimary(newSpec, each) === null);
+  return names.length === 0 || hasPromotableStandby
+    ? null
+    : "no standby would be left that can become primary";
 }

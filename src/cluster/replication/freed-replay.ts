@@ -1,7 +1,7 @@
 /**
  * What a member has done to unblock its standby's WAL replay, because commits were waiting for that standby.
  */
-export interface FreedReplay {
+export interface UnblockedReplay {
   /**
    * `resume`: the member resumed paused replay. `terminate`: the member terminated sessions. `restart`: the
    * member restarted PostgreSQL, because nothing milder helped.

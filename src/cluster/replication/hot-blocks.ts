@@ -7,7 +7,7 @@
  * Relation files are listed in parts of this number of blocks. A part never crosses the end of a relation's
  * segment file.
  */
-export const PART_BLOCKS = 1_024;
+export const BLOCKS_PER_PART = 1_024;
 
 /** One range of blocks in a relation's file. */
 export interface FilePart {
@@ -21,27 +21,27 @@ export interface FilePart {
  * A set of blocks of one file part, as a hexadecimal bitmap whose lowest bit is the first block. The empty
  * string is the empty set.
  */
-export type Blocks = string;
+export type BlockBitmap = string;
 
 export interface HotPart extends FilePart {
   /**
    * The part's blocks in three tiers, the hottest first: blocks that were used repeatedly in shared buffers,
    * other blocks in shared buffers, and blocks that are only in the kernel's cache.
    */
-  readonly tiers: readonly Blocks[];
+  readonly tiers: readonly BlockBitmap[];
 }
 
 /**
  * How many blocks of a file part exist on a host, and which of them are in the kernel's cache. A missing file
  * has no blocks.
  */
-export interface SeenPart {
+export interface ObservedFilePart {
   readonly blockCount: number;
-  readonly cached: Blocks;
+  readonly cached: BlockBitmap;
 }
 
 /** A range of adjacent blocks that a single read fetches. */
-export interface Run {
+export interface BlockRun {
   readonly offset: number;
   readonly bytes: number;
 }
@@ -56,13 +56,16 @@ export interface CacheStatus {
 }
 
 /** Converts a set of blocks to a bit mask. An absent tier is treated as empty. */
-export const bitsOf = (blocks: Blocks = ""): bigint => BigInt(`0x0${blocks}`);
+export const bitsOf = (blocks: BlockBitmap = ""): bigint => BigInt(`0x0${blocks}`);
 
 /** Appends the last tier to a part: the blocks that are in the kernel's cache and in no earlier tier. */
-export function withCached(part: HotPart, found: SeenPart | undefined): HotPart {
-  const others = part.tiers.reduce((bits, tier) => bits & ~bitsOf(tier), bitsOf(found?.cached));
-  return { ...part, tiers: [...part.tiers, others === 0n ? "" : others.toString(16)] };
+export function withKernelCacheTier(part: HotPart, observedPart: ObservedFilePart | undefined): HotPart {
+  const kernelOnlyBits = part.tiers.reduce(
+    (bits, tier) => bits & ~bitsOf(tier),
+    bitsOf(observedPart?.cached),
+  );
+  return { ...part, tiers: [...part.tiers, kernelOnlyBits === 0n ? "" : kernelOnlyBits.toString(16)] };
 }
 
 /** The maximum number of file parts in one message between members or to the supervisor. */
-export const BATCH_PARTS = 64;
+export const PARTS_PER_BATCH_MAX = 64;

@@ -4,10 +4,10 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { ClusterState } from "../state.ts";
-import type { Room } from "../status/disk-room.ts";
+import type { DiskSpace } from "../status/disk-room.ts";
 
 /** The settings of a running server that determine how much WAL it retains. */
-export interface KeepSettings {
+export interface WalKeepSettings {
   /**
    * The configured `wal_keep_size` without guacamole's increase. It comes from the spec, the base file, ALTER
    * SYSTEM, or the default.
@@ -25,7 +25,7 @@ export interface KeepSettings {
 }
 
 /** The disk space of the file system that contains `pg_wal`. */
-export interface WalRoom extends Pick<Room, "freeBytes" | "usedBytes"> {
+export interface WalDiskSpace extends Pick<DiskSpace, "freeBytes" | "usedBytes"> {
   /** The total size of the files in `pg_wal`. */
   readonly walBytes: number;
   /** True if the data directory is on the same file system as `pg_wal`. */
@@ -38,7 +38,7 @@ export interface WalRoom extends Pick<Room, "freeBytes" | "usedBytes"> {
 }
 
 /** A member whose WAL position is far behind that of the reporting server. */
-export interface FarMember {
+export interface LaggingMember {
   readonly id: MemberId;
   readonly behindBytes: number;
   /**
@@ -49,7 +49,7 @@ export interface FarMember {
 }
 
 /** What a member reports while another member is far behind it, or while its `wal_keep_size` is raised. */
-export interface KeptWal {
+export interface RetainedWal {
   /** The largest amount of WAL that the server can retain at present. */
   readonly limitBytes: number;
   /**
@@ -57,7 +57,7 @@ export interface KeptWal {
    * supervisor of an older release.
    */
   readonly limitedBy: "disk" | "configuration" | "supervisor";
-  readonly members: readonly FarMember[];
+  readonly members: readonly LaggingMember[];
   /**
    * The raised `wal_keep_size`. Absent if the setting has its configured value, or if the member is of
    * release 0.5.0.
@@ -66,18 +66,18 @@ export interface KeptWal {
 }
 
 /** The part of `MemberStatus` that describes the WAL retained for other members. */
-export interface KeptWalReport {
+export interface RetainedWalReport {
   /**
    * Absent if the configured `wal_keep_size` is enough for all members, or if the member is of an older
    * release.
    */
-  readonly keptWal?: KeptWal;
+  readonly keptWal?: RetainedWal;
 }
 
 /**
  * Checks whether servers raise `wal_keep_size` for other members. They do not below feature level 7, where
  * the spec does not distinguish `memberSlots: false` from an absent value, so an operator could not opt out.
  */
-export function keepsWalForMembers({ spec, featureLevel }: ClusterState): boolean {
+export function retainsWalForMembers({ spec, featureLevel }: ClusterState): boolean {
   return featureLevel >= 7 && spec.replication?.memberSlots !== false;
 }

@@ -4,11 +4,11 @@ import type { TimelineId } from "../../base/ids.ts";
  * A special value of `untilMs`: the server was started with a recovery target at the WAL position that its
  * data already had.
  */
-export const IN_PLACE_MS = 0;
+export const STAY_IN_PLACE_MS = 0;
 
 /** The state of a delayed standby (`delays.ts`), as its PostgreSQL shows it through SQL. */
-export interface LateStatus {
-  /** The target time at which replay pauses, or `IN_PLACE_MS`. Null if replay has no target. */
+export interface DelayedStatus {
+  /** The target time at which replay pauses, or `STAY_IN_PLACE_MS`. Null if replay has no target. */
   readonly untilMs: number | null;
   /**
    * The commit time of the last transaction that the standby has replayed. Null if it has replayed none since

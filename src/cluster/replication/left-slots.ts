@@ -7,12 +7,12 @@ import { type Applied, accept, type ChangeOf } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { parseConninfoPairs } from "../conninfo-value.ts";
 import type { ClusterState } from "../state.ts";
-import type { LeftSlot, PublisherAccess } from "./subscriptions.ts";
+import type { LeftoverSlot, PublisherAccess } from "./subscriptions.ts";
 
-const KEPT_MAX = 50;
+const LEFTOVER_SLOTS_MAX = 50;
 
 /** Returns the recorded leftover slots, the oldest first. */
-export function leftSlots({ unconfirmed = [] }: ClusterState): readonly LeftSlot[] {
+export function leftoverSlotsOf({ unconfirmed = [] }: ClusterState): readonly LeftoverSlot[] {
   return unconfirmed.flatMap(({ leftSlot }) => leftSlot ?? []);
 }
 
@@ -20,7 +20,7 @@ export function leftSlots({ unconfirmed = [] }: ClusterState): readonly LeftSlot
  * Returns a label of the form "slot on hosts". It identifies one slot on one publisher, and is also shown to
  * users.
  */
-export function placeOfSlot({ slot, source }: Pick<LeftSlot, "slot" | "source">): string {
+export function slotLabelOf({ slot, source }: Pick<LeftoverSlot, "slot" | "source">): string {
   return `${slot} on ${source.hosts?.join(",") ?? "the primary"}`;
 }
 
@@ -28,17 +28,22 @@ export function placeOfSlot({ slot, source }: Pick<LeftSlot, "slot" | "source">)
  * Records a leftover slot, replacing any earlier entry for it, or removes the entry if `isGone` is set. If
  * the list is full, its oldest leftover slot is discarded.
  */
-export function noteLeftSlot(
+export function recordLeftoverSlot(
   state: ClusterState,
   { atMs, by }: Command,
   { leftSlot, isGone }: ChangeOf<"note-left-slot">,
 ): Applied {
-  const { unconfirmed: before = [], ...rest } = state;
-  const isOther = (each: LeftSlot | undefined) =>
-    each === undefined || placeOfSlot(each) !== placeOfSlot(leftSlot);
-  const oldest = isGone ? undefined : leftSlots(state).filter(isOther).at(-KEPT_MAX);
+  const { unconfirmed: earlierEntries = [], ...rest } = state;
+  const isOtherSlot = (each: LeftoverSlot | undefined) =>
+    each === undefined || slotLabelOf(each) !== slotLabelOf(leftSlot);
+  const slotToDiscard = isGone
+    ? undefined
+    : leftoverSlotsOf(state).filter(isOtherSlot).at(-LEFTOVER_SLOTS_MAX);
   const unconfirmed = [
-    ...before.filter((each) => isOther(each.leftSlot) && (oldest === undefined || each.leftSlot !== oldest)),
+    ...earlierEntries.filter(
+      (each) =>
+        isOtherSlot(each.leftSlot) && (slotToDiscard === undefined || each.leftSlot !== slotToDiscard),
+    ),
     ...(isGone ? [] : [{ subject: "left-slots", atMs, by, leftSlot } as const]),
   ];
   return accept(unconfirmed.length === 0 ? rest : { ...rest, unconfirmed });
@@ -48,17 +53,17 @@ export function noteLeftSlot(
  * Parses a subscription's connection string, as the inverse of `sourceText`. When a subscription is dropped
  * its declaration is already gone, so only PostgreSQL still knows how to reach the publisher.
  */
-export function accessIn(conninfo: string): PublisherAccess {
+export function parsePublisherAccess(conninfo: string): PublisherAccess {
   const fields = parseConninfoPairs(conninfo) ?? new Map<string, string>();
-  const [host = "/", port = "", database = "", user, password, mode, caFile = "system"] = [
+  const [host = "/", port = "", database = "", user, password, sslMode, caFile = "system"] = [
     ...["host", "port", "dbname", "user", "password", "sslmode", "sslrootcert"],
   ].map((key) => fields.get(key));
   if (host.startsWith("/")) return { source: { database } };
   const ports = port.split(",");
   const hosts = host
     .split(",")
-    .map((name, at) => `${name.includes(":") ? `[${name}]` : name}:${(ports[at] ?? ports[0]) || 5432}`);
-  const tls = mode === "disable" || mode === "verify-full" ? mode : "require";
+    .map((name, index) => `${name.includes(":") ? `[${name}]` : name}:${(ports[index] ?? ports[0]) || 5432}`);
+  const tls = sslMode === "disable" || sslMode === "verify-full" ? sslMode : "require";
   return {
     source: {
       hosts,

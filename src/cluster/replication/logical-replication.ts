@@ -85,7 +85,7 @@ export const DEFAULT_PLUGIN = "pgoutput";
 export const PUBLISHER_LOCKED = "a published table is locked";
 
 /** The Unix socket on which the local PostgreSQL listens. */
-export interface OwnPlace {
+export interface LocalSocket {
   readonly socketDirectory: string;
   readonly port: number;
 }
@@ -94,7 +94,7 @@ export interface OwnPlace {
  * Returns the name of the replication origin which records in the data that a declared slot was once created.
  * The origin prevents a lost slot from being recreated without its consumer noticing the gap.
  */
-export function slotMark(slot: string): string {
+export function slotOriginOf(slot: string): string {
   return `guacamole_slot_${slot}`;
 }
 
@@ -105,13 +105,16 @@ export function splitHost(text: string): { readonly host: string; readonly port:
 }
 
 /** Builds the connection string that PostgreSQL stores with the subscription. */
-export function sourceText({ source, password }: SubscriptionSpec, own: OwnPlace): string {
+export function subscriptionConninfoOf(
+  { source, password }: SubscriptionSpec,
+  localSocket: LocalSocket,
+): string {
   const { hosts, database, user, tls = "require", caFile = "system" } = source;
   const fields: readonly (readonly [string, string])[] =
     hosts === undefined
       ? [
-          ["host", own.socketDirectory],
-          ["port", String(own.port)],
+          ["host", localSocket.socketDirectory],
+          ["port", String(localSocket.port)],
           ["user", "postgres"],
           ["dbname", database],
         ]
@@ -165,17 +168,17 @@ export interface SubscriptionState {
 }
 
 /** A table's definition, as far as it determines whether the table can store replicated rows. */
-export interface TableForm {
+export interface TableDefinition {
   readonly schema: string;
   readonly table: string;
-  readonly columns: Readonly<Record<string, ColumnForm>>;
+  readonly columns: Readonly<Record<string, ColumnDefinition>>;
   /** True if the table or one of its partitions is unlogged. */
   readonly isUnlogged?: boolean;
   /** The columns of each unique index that covers every row of the table. */
   readonly keys?: readonly (readonly string[])[];
 }
 
-export interface ColumnForm {
+export interface ColumnDefinition {
   readonly type: string;
   /** True if a row without a value for the column is rejected. */
   readonly isRequired: boolean;
@@ -185,18 +188,21 @@ export interface ColumnForm {
  * Lists the reasons why the subscriber's tables cannot store the rows of the published tables, in one phrase
  * each.
  */
-export function whyNotStored(published: readonly TableForm[], here: readonly TableForm[]): readonly string[] {
-  const byName = new Map(here.map((each) => [JSON.stringify([each.schema, each.table]), each]));
+export function whyNotStorable(
+  published: readonly TableDefinition[],
+  localTables: readonly TableDefinition[],
+): readonly string[] {
+  const byName = new Map(localTables.map((each) => [JSON.stringify([each.schema, each.table]), each]));
   return published.flatMap(({ schema, table, columns }): readonly string[] => {
     const name = `${schema}.${table}`;
-    const own = byName.get(JSON.stringify([schema, table]));
-    if (own === undefined) return [`the table ${name} is missing here`];
-    const missing = Object.keys(columns).filter((column) => !Object.hasOwn(own.columns, column));
-    const required = Object.entries(own.columns).flatMap(([column, { isRequired }]) =>
+    const localTable = byName.get(JSON.stringify([schema, table]));
+    if (localTable === undefined) return [`the table ${name} is missing here`];
+    const missing = Object.keys(columns).filter((column) => !Object.hasOwn(localTable.columns, column));
+    const required = Object.entries(localTable.columns).flatMap(([column, { isRequired }]) =>
       isRequired && !Object.hasOwn(columns, column) ? [column] : [],
     );
     return [
-      ...(own.isUnlogged === true
+      ...(localTable.isUnlogged === true
         ? [`the table ${name} is unlogged here, so every failover or switchover empties it`]
         : []),
       ...missing.map((column) => `the column ${column} of ${name} is missing here`),

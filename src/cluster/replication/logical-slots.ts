@@ -21,7 +21,7 @@ export function memberSlotOf(id: MemberId): string {
  * The name of a slot that no server has. Listing it in `synchronized_standby_slots` makes logical consumers
  * wait, as commits do when too few standbys are left.
  */
-export const NOBODYS_SLOT = `${MEMBER_SLOT_PREFIX}nobody`;
+export const NONEXISTENT_SLOT = `${MEMBER_SLOT_PREFIX}nobody`;
 
 /** Checks whether a slot's name is reserved for members, including members that were removed. */
 export function isMemberSlot(name: string): boolean {
@@ -36,14 +36,14 @@ export function wantsLogicalSlots({
   spec,
   featureLevel,
 }: Pick<ClusterState, "spec" | "featureLevel">): boolean {
-  return featureLevel >= 5 && isLogical(spec);
+  return featureLevel >= 5 && hasLogicalWalLevel(spec);
 }
 
 /**
  * Checks whether the spec sets `wal_level = logical`. That value can only be set for the whole cluster,
  * because PostgreSQL reads it at startup, and every server starts as a standby.
  */
-export function isLogical({ postgres }: ClusterSpec): boolean {
+export function hasLogicalWalLevel({ postgres }: ClusterSpec): boolean {
   return postgres?.parameters?.cluster?.["wal_level"] === "logical";
 }
 
@@ -51,7 +51,7 @@ export function isLogical({ postgres }: ClusterSpec): boolean {
  * Checks whether a major version of PostgreSQL can create and retain logical slots even with `wal_level =
  * replica`.
  */
-export function decodesOnDemand(major: number): boolean {
+export function canDecodeOnDemand(major: number): boolean {
   return major >= 19;
 }
 
@@ -59,20 +59,20 @@ export function decodesOnDemand(major: number): boolean {
  * For each major version, the first minor release in which slot synchronization cannot delay a promotion.
  * Later major versions have no such limit.
  */
-const LEAST_MINOR: Readonly<Record<number, number>> = { 17: 10, 18: 4 };
-const FIRST_MAJOR = 17;
+const SLOT_SYNC_MINOR_MIN: Readonly<Record<number, number>> = { 17: 10, 18: 4 };
+const SLOT_SYNC_MAJOR_MIN = 17;
 
 /**
  * Returns a clause that says why this PostgreSQL version cannot preserve logical slots across a failover, or
  * null if it can.
  */
-export function whyNoCopies(version: string): string | null {
+export function whyNoSlotSync(version: string): string | null {
   const [major = 0, minor = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
-  if (major < FIRST_MAJOR)
-    return `PostgreSQL ${major} cannot synchronize logical slots to standbys; ${FIRST_MAJOR} and newer can`;
-  const least = LEAST_MINOR[major] ?? 0;
-  return minor < least
-    ? `in PostgreSQL ${version} synchronizing logical slots can delay a failover; install ${major}.${least} or newer`
+  if (major < SLOT_SYNC_MAJOR_MIN)
+    return `PostgreSQL ${major} cannot synchronize logical slots to standbys; ${SLOT_SYNC_MAJOR_MIN} and newer can`;
+  const minorMin = SLOT_SYNC_MINOR_MIN[major] ?? 0;
+  return minor < minorMin
+    ? `in PostgreSQL ${version} synchronizing logical slots can delay a failover; install ${major}.${minorMin} or newer`
     : null;
 }
 
@@ -109,38 +109,38 @@ export interface LogicalSlot {
    * The slot's positions. They change constantly, so members report them only for synchronized slots in a
    * standby cluster. Also absent if the slot has no positions yet.
    */
-  readonly reach?: SlotReach;
+  readonly reach?: SlotPositions;
 }
 
 /**
  * How far a logical slot's consumer has confirmed, and the oldest WAL and catalog rows that the slot still
  * needs.
  */
-export interface SlotReach {
+export interface SlotPositions {
   readonly confirmedLsn: number;
   readonly restartLsn: number;
   readonly catalogXmin: number;
 }
 
 /** A logical slot as `pg_replication_slots` shows it. */
-export interface SeenLogicalSlot extends LogicalSlot {
+export interface ObservedLogicalSlot extends LogicalSlot {
   /** True if the slot was synchronized from the primary (`synced`). */
   readonly isCopy: boolean;
 }
 
-export interface SeenMemberSlot {
+export interface ObservedMemberSlot {
   readonly name: string;
   readonly isActive: boolean;
   readonly isLost: boolean;
   readonly keptBytes: number;
 }
 
-export interface SeenLogicalSlots {
+export interface ObservedLogicalSlots {
   /** PostgreSQL's `server_version`, such as `18.6` or `15.18 (Debian …)`. */
   readonly version: string;
-  readonly logical: readonly SeenLogicalSlot[];
+  readonly logical: readonly ObservedLogicalSlot[];
   /** The physical slots through which members stream. */
-  readonly members: readonly SeenMemberSlot[];
+  readonly members: readonly ObservedMemberSlot[];
   /**
    * On a standby, the age of the oldest transaction that has a snapshot. Null if there is no such
    * transaction.

@@ -9,7 +9,7 @@ import type { Epoch } from "../../base/ids.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
 
 /** Identifies a subscription by its database and name. */
-export interface SubscriptionPlace {
+export interface SubscriptionRef {
   readonly database: string;
   readonly name: string;
 }
@@ -32,7 +32,7 @@ export interface RestorePause {
    * The subscriptions that were declared when the pause started, and that nobody has resumed or dropped
    * since. Undeclared paused subscriptions are recognized by a replication origin in the data.
    */
-  readonly declared: readonly SubscriptionPlace[];
+  readonly declared: readonly SubscriptionRef[];
   /**
    * The logical slots that are dropped when the pause is applied, because their consumers may be ahead of
    * this data. If absent, no slots are dropped.
@@ -47,10 +47,10 @@ export interface RestorePause {
 }
 
 /** The name prefix of the replication origin which records in the data that a pause was applied. */
-export const DONE_PREFIX = "guacamole_restored_";
+export const APPLIED_PAUSE_ORIGIN_PREFIX = "guacamole_restored_";
 
 /** Which pause of subscriptions has been applied to a server's data. */
-export interface PauseSeen {
+export interface ObservedRestorePause {
   /**
    * The name of the replication origin that records the applied pause. Absent if there is no such origin, or
    * if that is unknown.
@@ -59,53 +59,68 @@ export interface PauseSeen {
 }
 
 /** Returns the name of the replication origin which records that the given pause was applied. */
-export function doneMarkOf({ epoch, atMs }: RestorePause): string {
-  return `${DONE_PREFIX}${epoch}_${atMs}`;
+export function appliedPauseOriginOf({ epoch, atMs }: RestorePause): string {
+  return `${APPLIED_PAUSE_ORIGIN_PREFIX}${epoch}_${atMs}`;
 }
 
 /**
  * Creates a pause of all declared subscriptions, for data that may lack changes which its publishers regard
  * as delivered.
  */
-export function beginPause(declared: DeclaredSpec | undefined, epoch: Epoch, atMs: number): RestorePause {
+export function createRestorePause(
+  declared: DeclaredSpec | undefined,
+  epoch: Epoch,
+  atMs: number,
+): RestorePause {
   return { epoch, atMs, declared: declaredSubscriptions(declared) };
 }
 
 /** Returns the declared subscriptions, without those that are declared to be dropped. */
-export function declaredSubscriptions(declared: DeclaredSpec | undefined): readonly SubscriptionPlace[] {
+export function declaredSubscriptions(declared: DeclaredSpec | undefined): readonly SubscriptionRef[] {
   return Object.entries(declared?.databases ?? {}).flatMap(([database, { subscriptions = {} }]) =>
     Object.entries(subscriptions).flatMap(([name, spec]) => (spec === null ? [] : [{ database, name }])),
   );
 }
 
 /** Checks whether a list contains the given subscription. */
-export function isAmong(places: readonly SubscriptionPlace[], place: SubscriptionPlace): boolean {
-  return places.some(({ database, name }) => database === place.database && name === place.name);
+export function includesSubscription(
+  subscriptions: readonly SubscriptionRef[],
+  subscription: SubscriptionRef,
+): boolean {
+  return subscriptions.some(
+    ({ database, name }) => database === subscription.database && name === subscription.name,
+  );
 }
 
 /**
  * Returns the cluster state's `restorePause` after the declarations have changed or a subscription was
  * resumed. A subscription that is dropped and declared again is a new one, and is not paused.
  */
-export function pauseAfter(
+export function restorePauseAfter(
   pause: RestorePause | undefined,
   declared: DeclaredSpec | undefined,
-  resumed?: SubscriptionPlace,
+  resumed?: SubscriptionRef,
 ): { readonly restorePause?: RestorePause } {
   if (pause === undefined) return {};
-  const [wanted, ended] = [declaredSubscriptions(declared), resumed === undefined ? [] : [resumed]];
-  const left = pause.declared.filter((place) => isAmong(wanted, place) && !isAmong(ended, place));
-  return { restorePause: { ...pause, declared: left } };
+  const [stillDeclared, justResumed] = [
+    declaredSubscriptions(declared),
+    resumed === undefined ? [] : [resumed],
+  ];
+  const stillPaused = pause.declared.filter(
+    (subscription) =>
+      includesSubscription(stillDeclared, subscription) && !includesSubscription(justResumed, subscription),
+  );
+  return { restorePause: { ...pause, declared: stillPaused } };
 }
 
 /**
  * Returns the declared subscriptions that must be neither enabled nor created. Below feature level 6 the
  * cluster state does not record restores, so the subscriptions that have a pause origin in the data
- * (`marked`) are used instead.
+ * (`withPauseOrigin`) are used instead.
  */
-export function heldSubscriptions(
+export function subscriptionsToKeepPaused(
   pause: RestorePause | undefined,
-  marked: readonly SubscriptionPlace[],
-): readonly SubscriptionPlace[] {
-  return pause?.declared ?? marked;
+  withPauseOrigin: readonly SubscriptionRef[],
+): readonly SubscriptionRef[] {
+  return pause?.declared ?? withPauseOrigin;
 }

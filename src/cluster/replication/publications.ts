@@ -10,7 +10,7 @@ export interface ObservedPublications {
   /** The publications that could not be read because one of their tables is locked. */
   readonly locked: readonly string[];
   /** For each publication, the tables that its declaration names, as PostgreSQL interprets them. */
-  readonly declared: ReadonlyMap<string, readonly JudgedTable[]>;
+  readonly declared: ReadonlyMap<string, readonly CheckedPublicationTable[]>;
 }
 
 export interface TableName {
@@ -57,7 +57,7 @@ export interface RowFilter {
 }
 
 /** A table that a publication's declaration names, with PostgreSQL's verdict on its row filter. */
-export interface JudgedTable extends TableName {
+export interface CheckedPublicationTable extends TableName {
   readonly columns: readonly string[] | null;
   /** The row filter, or the reason why PostgreSQL rejects it. Null if no filter is declared. */
   readonly filter: Result<RowFilter, string> | null;
@@ -91,7 +91,7 @@ export type PublicationStatement = { readonly inside: string; readonly publicati
 /** Returns the tables that a publication's declaration names, as a flat list. */
 export function namedTables({ tables = {} }: PublicationSpec) {
   return Object.entries(tables).flatMap(([schema, each]) =>
-    Object.entries(each).map(([table, form]) => ({ schema, table, ...form })),
+    Object.entries(each).map(([table, tableSpec]) => ({ schema, table, ...tableSpec })),
   );
 }
 

@@ -26,7 +26,7 @@ export interface PublicationShape extends PublicationOptions {
 }
 
 /** A table that stores rows and can be published, with the facts about its replica identity. */
-export interface IdentifiedTable extends TableName {
+export interface TableWithIdentity extends TableName {
   /** The value of `relreplident`: default, full, index or nothing. */
   readonly identity: "d" | "f" | "i" | "n";
   /** If the table is a partition, the partitioned tables above it, with the root last. */
@@ -55,14 +55,14 @@ export interface ObservedIdentities {
    * The published tables, except those that use a plain primary key as their identity and are published
    * without a row filter or column list.
    */
-  readonly tables: readonly IdentifiedTable[];
+  readonly tables: readonly TableWithIdentity[];
 }
 
 /**
  * A table on which PostgreSQL rejects UPDATE or DELETE, because its replica identity does not suit a
  * publication.
  */
-export interface RefusingTable extends TableName {
+export interface IdentityMismatch extends TableName {
   readonly publication: string;
   readonly operations: readonly PublishedOperation[];
   /**
@@ -84,10 +84,10 @@ export interface RefusingTable extends TableName {
 }
 
 /** The tables of one database on which PostgreSQL rejects UPDATE or DELETE because of a publication. */
-export interface Refusals {
+export interface IdentityMismatches {
   readonly database: string;
   /** The first few of the affected tables. `count` is their total number. */
-  readonly tables: readonly RefusingTable[];
+  readonly tables: readonly IdentityMismatch[];
   readonly count: number;
 }
 
@@ -108,7 +108,7 @@ export interface PublicationFacts extends ObservedIdentities {
  * What a changed publication newly publishes. Subscribers do not get the earlier changes that the publication
  * left out.
  */
-export interface Widening {
+export interface PublicationWidening {
   readonly publication: string;
   /** The tables, as `schema.table`, whose row filter is changed or removed. */
   readonly rows: readonly string[];
@@ -116,6 +116,6 @@ export interface Widening {
   readonly operations: readonly PublishedOperation[];
 }
 
-export interface PublicationEffects extends Refusals {
-  readonly widenings: readonly Widening[];
+export interface PublicationEffects extends IdentityMismatches {
+  readonly widenings: readonly PublicationWidening[];
 }

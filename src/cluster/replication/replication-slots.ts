@@ -9,9 +9,9 @@ import type { Member } from "../member.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
 /** PostgreSQL's rule for the name of a replication slot. */
-export const SLOT_NAME = /^[a-z0-9_]{1,63}$/;
+export const SLOT_NAME_PATTERN = /^[a-z0-9_]{1,63}$/;
 /** The maximum number of declared slots. It is higher than PostgreSQL's default `max_replication_slots`. */
-export const SLOTS_MAX = 50;
+export const DECLARED_SLOTS_MAX = 50;
 
 /** A slot that is no longer declared, and that some member may still have. */
 export interface DroppedSlot {
@@ -41,7 +41,7 @@ export interface FormerSlot {
  * Checks whether a dropped slot must still retain WAL for an adopted standby that has not yet streamed from
  * the cluster.
  */
-export function isAwaited(
+export function isNeededForAdoption(
   { members }: { readonly members: readonly Member[] },
   { after = [] }: DroppedSlot,
 ): boolean {
@@ -72,7 +72,7 @@ export interface SlotStatus {
 }
 
 /** A replication slot as `pg_replication_slots` shows it. */
-export interface SeenSlot extends Omit<SlotStatus, "problem" | "wasLost"> {
+export interface ObservedSlot extends Omit<SlotStatus, "problem" | "wasLost"> {
   readonly isPhysical: boolean;
   /**
    * True if PostgreSQL has removed WAL that the slot needs, because the slot exceeded
@@ -81,8 +81,8 @@ export interface SeenSlot extends Omit<SlotStatus, "problem" | "wasLost"> {
   readonly isLost: boolean;
 }
 
-export interface SeenSlots {
-  readonly slots: readonly SeenSlot[];
+export interface ObservedSlots {
+  readonly slots: readonly ObservedSlot[];
   /** The position from which a slot that is created now would retain WAL. */
   readonly redoLsn: Lsn;
 }

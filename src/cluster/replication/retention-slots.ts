@@ -38,7 +38,7 @@ export function retainingMembers({ spec, members }: ClusterState): readonly Memb
  * Returns the position from which a member needs WAL, or null if that is unknown. A position from another
  * epoch is not used, because it may lie beyond the point from which the member needs WAL.
  */
-export function neededFrom({ reign }: ClusterState, status: MemberStatus | undefined): Lsn | null {
+export function neededWalStartOf({ reign }: ClusterState, status: MemberStatus | undefined): Lsn | null {
   if (status === undefined || status.promises.walEpoch !== reign?.epoch) return null;
   const { postgres } = status;
   if (postgres.kind === "primary") return postgres.writtenLsn;

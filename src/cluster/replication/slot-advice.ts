@@ -17,8 +17,8 @@ export interface NamedSlot {
 /** Returns the guacamole command that declares a slot with the same name, database and plugin. */
 export function slotAddCommand({ name, database, plugin }: NamedSlot): string {
   const options = [
-    ...(database == null ? [] : [`--database ${shellWord(database)}`]),
-    ...(plugin == null || plugin === "pgoutput" ? [] : [`--plugin ${shellWord(plugin)}`]),
+    ...(database == null ? [] : [`--database ${quoteShellArgument(database)}`]),
+    ...(plugin == null || plugin === "pgoutput" ? [] : [`--plugin ${quoteShellArgument(plugin)}`]),
   ];
   return ["guacamole slot add", name, ...options].join(" ");
 }
@@ -35,7 +35,7 @@ export function dropSlotsSql(names: readonly string[]): string {
  * Quotes a text as one shell argument. It uses double quotes, because messages show the whole command inside
  * single quotes.
  */
-export function shellWord(text: string): string {
+export function quoteShellArgument(text: string): string {
   if (/^\w[\w.-]*$/.test(text)) return text;
   // Inside double quotes an interactive shell expands '!', and does not remove a backslash before it. So each
   // '!' is escaped outside the quotes.
@@ -47,6 +47,6 @@ export function shellWord(text: string): string {
  * command waits while a consumer uses the slot.
  */
 export function failoverSlotCommand({ name, database }: NamedSlot): string {
-  const place = `dbname=${quoteConninfoValue(database ?? "")} replication=database`;
-  return `psql ${shellWord(place)} -c 'ALTER_REPLICATION_SLOT "${name}" (FAILOVER true)'`;
+  const conninfo = `dbname=${quoteConninfoValue(database ?? "")} replication=database`;
+  return `psql ${quoteShellArgument(conninfo)} -c 'ALTER_REPLICATION_SLOT "${name}" (FAILOVER true)'`;
 }

@@ -10,35 +10,35 @@ import type { MemberId } from "../../base/ids.ts";
 import { type DeclaredSpec, declaredLogicalSlots } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
 
-type Part = Pick<ClusterState, "slotsBeforeLoss">;
+type SlotsBeforeLossField = Pick<ClusterState, "slotsBeforeLoss">;
 
-const namesIn = (declared: DeclaredSpec | undefined): readonly string[] =>
+const logicalSlotNamesIn = (declared: DeclaredSpec | undefined): readonly string[] =>
   declaredLogicalSlots(declared).map(({ name }) => name);
 
 /**
  * Returns `slotsBeforeLoss` for the choice of a successor that may lack commits, and otherwise no field.
  * @param wasPlanned true for a switchover, which loses nothing.
  */
-export function slotsAtAppointment(
+export function slotsBeforeLossAtPromotion(
   { reign, acceptedLoss, featureLevel, spec }: ClusterState,
   memberId: MemberId,
   wasPlanned: boolean,
-): Part {
+): SlotsBeforeLossField {
   const wasLeased = reign?.cohort.isLeased === true || reign?.pendingCohort?.isLeased === true;
-  const mayLose =
+  const mayLoseCommits =
     acceptedLoss?.memberId === memberId || (wasLeased && !wasPlanned && reign?.primaryId !== memberId);
-  const slotsBeforeLoss = namesIn(spec.declared);
-  return mayLose && featureLevel >= 6 && slotsBeforeLoss.length > 0 ? { slotsBeforeLoss } : {};
+  const slotsBeforeLoss = logicalSlotNamesIn(spec.declared);
+  return mayLoseCommits && featureLevel >= 6 && slotsBeforeLoss.length > 0 ? { slotsBeforeLoss } : {};
 }
 
 /**
  * Returns `slotsBeforeLoss` after the declarations have changed. A slot that is removed and added again is a
  * new slot, and is not listed.
  */
-export function slotsAfterDeclaration(
+export function slotsBeforeLossAfterSpecChange(
   { slotsBeforeLoss }: ClusterState,
   declared: DeclaredSpec | undefined,
-): Part {
+): SlotsBeforeLossField {
   if (slotsBeforeLoss === undefined) return {};
-  return { slotsBeforeLoss: namesIn(declared).filter((name) => slotsBeforeLoss.includes(name)) };
+  return { slotsBeforeLoss: logicalSlotNamesIn(declared).filter((name) => slotsBeforeLoss.includes(name)) };
 }

@@ -4,10 +4,10 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { type Observation, type StandbyStatus, servedAs } from "../observation.ts";
+import { asSeenByClients, type Observation, type StandbyStatus } from "../observation.ts";
 import { type ClusterState, standbyNameOf } from "../state.ts";
 
-interface Seen {
+interface ObservedCluster {
   readonly state: ClusterState;
   readonly observations: ReadonlyMap<MemberId, Observation>;
 }
@@ -17,19 +17,19 @@ interface Seen {
  * If the primary was probed later than the standby, the standby has reached at least the positions that it
  * had reported to the primary by then. No safety guarantee depends on the result.
  */
-export function asFarAsKnown(
-  { state, observations }: Seen,
+export function withLatestKnownPositions(
+  { state, observations }: ObservedCluster,
   memberId: MemberId,
   postgres: StandbyStatus,
 ): StandbyStatus {
   const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId);
-  const lookedAtMs = observations.get(memberId)?.statusAtMs ?? Number.POSITIVE_INFINITY;
-  if (primary === undefined || primary.statusAtMs <= lookedAtMs) return postgres;
-  const theirs = servedAs(primary.status.postgres);
-  if (theirs.kind !== "primary" || postgres.walReceiver?.status !== "streaming") return postgres;
-  const told = theirs.standbys.find(({ name }) => name === standbyNameOf(state, memberId));
-  if (told === undefined || told.rivals !== undefined) return postgres;
-  const replayedLsn = Math.max(postgres.replayedLsn, told.replayedLsn ?? 0) as Lsn;
-  const receivedLsn = Math.max(postgres.receivedLsn, told.flushedLsn ?? 0, replayedLsn) as Lsn;
+  const standbyProbedAtMs = observations.get(memberId)?.statusAtMs ?? Number.POSITIVE_INFINITY;
+  if (primary === undefined || primary.statusAtMs <= standbyProbedAtMs) return postgres;
+  const primaryPostgres = asSeenByClients(primary.status.postgres);
+  if (primaryPostgres.kind !== "primary" || postgres.walReceiver?.status !== "streaming") return postgres;
+  const walSender = primaryPostgres.standbys.find(({ name }) => name === standbyNameOf(state, memberId));
+  if (walSender === undefined || walSender.rivals !== undefined) return postgres;
+  const replayedLsn = Math.max(postgres.replayedLsn, walSender.replayedLsn ?? 0) as Lsn;
+  const receivedLsn = Math.max(postgres.receivedLsn, walSender.flushedLsn ?? 0, replayedLsn) as Lsn;
   return { ...postgres, receivedLsn, replayedLsn };
 }

@@ -141,7 +141,7 @@ export type PublisherAccess = Pick<SubscriptionSpec, "source" | "password">;
  * A slot that stayed on a publisher, because the publisher did not answer when the slot's subscription was
  * dropped.
  */
-export interface LeftSlot extends PublisherAccess {
+export interface LeftoverSlot extends PublisherAccess {
   readonly database: string;
   readonly subscription: string;
   readonly slot: string;
@@ -157,15 +157,15 @@ export interface LeftSlot extends PublisherAccess {
  * A callback that records a leftover slot before the subscription with the OID `id` is dropped without its
  * slot. If the callback rejects, the subscription is not dropped.
  */
-export type NoteLeftSlot = (left: LeftSlot, id: number) => Promise<void>;
+export type RecordLeftoverSlot = (leftover: LeftoverSlot, id: number) => Promise<void>;
 
-interface OfSubscription {
+interface SubscriptionStatementTarget {
   /** The name of the subscription's database. */
   readonly inside: string;
   readonly subscription: string;
 }
 
-export type SubscriptionStatement = OfSubscription &
+export type SubscriptionStatement = SubscriptionStatementTarget &
   (
     | {
         readonly kind: "create-subscription";
@@ -236,7 +236,7 @@ export interface SubscriptionSample {
   /** The publisher's position that the worker last received. Null if no worker is connected. */
   readonly receivedLsn?: number | null;
   /** Present only after a thorough probe, which also queries each database and its publishers. */
-  readonly marks?: ProgressMarks;
+  readonly marks?: ProgressFingerprints;
   readonly exposed?: ExposedTables;
 }
 
@@ -244,7 +244,7 @@ export interface SubscriptionSample {
  * Fingerprints of a subscription's two kinds of work. Each stays the same while its work makes no progress,
  * and is null if there is no such work or its state is unknown.
  */
-export interface ProgressMarks {
+export interface ProgressFingerprints {
   /** The position that the subscription has confirmed, while the publisher has more WAL. */
   readonly changes: string | null;
   /**
@@ -255,7 +255,7 @@ export interface ProgressMarks {
 }
 
 /** A problem with a subscription, which `status` shows as a warning. */
-export interface SubscriptionTrouble {
+export interface SubscriptionProblem {
   readonly database: string;
   readonly name: string;
   /**
@@ -264,7 +264,7 @@ export interface SubscriptionTrouble {
    * - `unsafe`: it confirms changes before the standbys have them.
    * - `unmet`: it is not as declared, or rows are missing.
    * - `exposed`, `exposed-source`: it has `ExposedTables`. Reported from feature level 7 on.
-   * - `left-slot`: `detail` says why a `LeftSlot` is not dropped, and `name` is the slot with its publisher.
+   * - `left-slot`: `detail` says why a `LeftoverSlot` is not dropped, and `name` is the slot with its publisher.
    *   Also reported from feature level 7 on.
    */
   readonly kind: "stalled" | "unsafe" | "unmet" | "exposed" | "exposed-source" | "left-slot";

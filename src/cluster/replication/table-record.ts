@@ -42,16 +42,16 @@ export interface TableRecord {
   readonly gained?: { readonly tables: readonly string[]; readonly lsn: number };
 }
 
-const PREFIX = "guacamole: ";
+const RECORD_PREFIX = "guacamole: ";
 /**
  * The maximum number of replaced entries that are remembered, and thus of row filter changes that may happen
  * between two checks by a subscriber.
  */
-const REPLACED_MAX = 20;
+const REPLACED_ENTRIES_MAX = 20;
 
 /** Returns the full comment of an object: the text that users wrote, followed by a line with the record. */
-export function commentWith(own: string, record: TableRecord): string {
-  return `${own === "" ? "" : `${own}\n`}${PREFIX}${JSON.stringify(record)}`;
+export function commentWithRecord(userComment: string, record: TableRecord): string {
+  return `${userComment === "" ? "" : `${userComment}\n`}${RECORD_PREFIX}${JSON.stringify(record)}`;
 }
 
 /**
@@ -59,18 +59,22 @@ export function commentWith(own: string, record: TableRecord): string {
  * belongs to the users' text.
  */
 export function readComment(text: string): { readonly comment: string; readonly record: TableRecord | null } {
-  const at = text.lastIndexOf("\n") + 1;
-  const record = text.startsWith(PREFIX, at) ? recordIn(text.slice(at + PREFIX.length)) : null;
-  return { comment: record === null ? text : text.slice(0, Math.max(0, at - 1)), record };
+  const lastLineStart = text.lastIndexOf("\n") + 1;
+  const record = text.startsWith(RECORD_PREFIX, lastLineStart)
+    ? parseRecord(text.slice(lastLineStart + RECORD_PREFIX.length))
+    : null;
+  return { comment: record === null ? text : text.slice(0, Math.max(0, lastLineStart - 1)), record };
 }
 
-function recordIn(text: string): TableRecord | null {
+function parseRecord(text: string): TableRecord | null {
   try {
     const record = (parseJson(text) ?? {}) as Record<string, unknown>;
     const { system, tables } = record;
     const isList = (each: unknown) => Array.isArray(each) && each.every((one) => typeof one === "string");
-    const isWhole = typeof system === "string" && typeof tables === "object" && tables !== null;
-    return isWhole && Object.values(tables).every(isList) ? (record as unknown as TableRecord) : null;
+    const hasRequiredFields = typeof system === "string" && typeof tables === "object" && tables !== null;
+    return hasRequiredFields && Object.values(tables).every(isList)
+      ? (record as unknown as TableRecord)
+      : null;
   } catch (error) {
     if (error instanceof Error) return null;
     throw error;
@@ -87,21 +91,27 @@ export function entriesAfter(
   { system, tables: published }: Pick<TableRecord, "system" | "tables">,
 ): TableEntries {
   const entries = subscribed.toSorted().flatMap((name) => {
-    const [was, is] = [record?.tables[name], published[name]];
+    const [recordedEntries, publishedEntries] = [record?.tables[name], published[name]];
     // A table that is neither recorded nor published is skipped, because it may have been renamed on the
     // subscriber before the publisher.
-    if (was === undefined) return is === undefined ? [] : [[name, is] as const];
-    const isKept = was.length > 0 && (record?.system !== system || was.some((each) => is?.includes(each)));
-    return [[name, isKept ? (is ?? []) : []] as const];
+    if (recordedEntries === undefined)
+      return publishedEntries === undefined ? [] : [[name, publishedEntries] as const];
+    const hasNoGap =
+      recordedEntries.length > 0 &&
+      (record?.system !== system || recordedEntries.some((each) => publishedEntries?.includes(each)));
+    return [[name, hasNoGap ? (publishedEntries ?? []) : []] as const];
   });
   return Object.fromEntries(entries);
 }
 
 /** Returns the entries of a publication's tables, extended by the earlier entries that they have replaced. */
-export function withReplaced(tables: TableEntries, replaced: readonly TableEntries[]): TableEntries {
+export function withReplacedEntries(tables: TableEntries, replaced: readonly TableEntries[]): TableEntries {
   const olderOf = (entry: string) => replaced.flatMap((each) => each[entry] ?? []);
   return Object.fromEntries(
-    Object.entries(tables).map(([name, own]) => [name, [...new Set([...own, ...own.flatMap(olderOf)])]]),
+    Object.entries(tables).map(([name, presentEntries]) => [
+      name,
+      [...new Set([...presentEntries, ...presentEntries.flatMap(olderOf)])],
+    ]),
   );
 }
 
@@ -111,13 +121,13 @@ export function withReplaced(tables: TableEntries, replaced: readonly TableEntri
  *
  * @param before the entries before the change, including the entries that they had themselves replaced.
  */
-export function replacedBetween(before: TableEntries, after: TableEntries): TableEntries {
+export function replacedEntriesBetween(before: TableEntries, after: TableEntries): TableEntries {
   const pairs = Object.entries(after).flatMap(([name, entries]) =>
     entries.map(
       (entry) =>
         [
           entry,
-          (before[name] ?? []).filter((each) => !entries.includes(each)).slice(0, REPLACED_MAX),
+          (before[name] ?? []).filter((each) => !entries.includes(each)).slice(0, REPLACED_ENTRIES_MAX),
         ] as const,
     ),
   );

@@ -11,7 +11,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type Member, shouldRun } from "../member.ts";
 import type { ClusterSpec, Upstreams } from "../spec/spec.ts";
-import { type ClusterState, isNamedByReign, memberById, memberByName } from "../state.ts";
+import { type ClusterState, isNeededByEpoch, memberById, memberByName } from "../state.ts";
 import { delayOf } from "./delays.ts";
 
 /**
@@ -20,7 +20,7 @@ import { delayOf } from "./delays.ts";
 export const NEAREST = "nearest";
 
 /** Returns the configured upstream of a member: a member's name, `NEAREST`, or null for the primary. */
-export function upstreamChoice({ replication }: ClusterSpec, name: string): string | null {
+export function configuredUpstreamOf({ replication }: ClusterSpec, name: string): string | null {
   const upstreams = replication?.upstreams ?? {};
   return Object.hasOwn(upstreams, name) ? (upstreams[name] ?? null) : null;
 }
@@ -34,31 +34,33 @@ export function preferredUpstreams(
   primaryId: MemberId,
   member: Member,
 ): readonly MemberId[] {
-  const choice = upstreamChoice(state.spec, member.name);
+  const choice = configuredUpstreamOf(state.spec, member.name);
   if (choice === null || member.id === primaryId) return [];
-  if (choice === NEAREST) return neighbours(state, primaryId, member);
-  const named = memberByName(state, choice);
-  return named === undefined || named.id === primaryId || !mayFeed(state, named) ? [] : [named.id];
+  if (choice === NEAREST) return upstreamsInZone(state, primaryId, member);
+  const namedUpstream = memberByName(state, choice);
+  return namedUpstream === undefined || namedUpstream.id === primaryId || !mayBeUpstream(state, namedUpstream)
+    ? []
+    : [namedUpstream.id];
 }
 
 /**
  * Resolves `NEAREST` to the members in the same zone that may serve as upstream. The result is empty if the
  * primary is in that zone.
  */
-function neighbours(state: ClusterState, primaryId: MemberId, member: Member): readonly MemberId[] {
+function upstreamsInZone(state: ClusterState, primaryId: MemberId, member: Member): readonly MemberId[] {
   const { zone } = member.tags;
   if (zone === undefined || memberById(state, primaryId)?.tags.zone === zone) return [];
-  const others = state.members.filter((each) => mayFeed(state, each) && each.tags.zone === zone);
-  const direct = others.filter(({ name }) => upstreamChoice(state.spec, name) === null);
-  const before = others.filter(
-    ({ name }) => name < member.name && upstreamChoice(state.spec, name) === NEAREST,
+  const membersInZone = state.members.filter((each) => mayBeUpstream(state, each) && each.tags.zone === zone);
+  const directStandbys = membersInZone.filter(({ name }) => configuredUpstreamOf(state.spec, name) === null);
+  const earlierNearestStandbys = membersInZone.filter(
+    ({ name }) => name < member.name && configuredUpstreamOf(state.spec, name) === NEAREST,
   );
-  return [...direct, ...before].map(({ id }) => id);
+  return [...directStandbys, ...earlierNearestStandbys].map(({ id }) => id);
 }
 
-function mayFeed(state: ClusterState, member: Member): boolean {
-  const isAble = member.kind === "data" && shouldRun(member) && delayOf(state.spec, member.name) === null;
-  return isAble && !isAboutToGo(state, member);
+function mayBeUpstream(state: ClusterState, member: Member): boolean {
+  const isEligible = member.kind === "data" && shouldRun(member) && delayOf(state.spec, member.name) === null;
+  return isEligible && !isAboutToGoDown(state, member);
 }
 
 /**
@@ -66,15 +68,15 @@ function mayFeed(state: ClusterState, member: Member): boolean {
  * for it. Its downstream standbys then switch to the primary first, so that they can acknowledge commits
  * instead of it.
  */
-function isAboutToGo(state: ClusterState, { id, data }: Member): boolean {
+function isAboutToGoDown(state: ClusterState, { id, data }: Member): boolean {
   const { restart } = state;
   // Below feature level 6, downstream standbys of an older release would not switch to the primary.
   if (state.featureLevel < 6) return false;
   if (restart?.step?.memberId === id) return true;
-  const isNext =
+  const awaitsRestart =
     restart?.isPaused !== true &&
     restart?.targets.some((each) => each.memberId === id && each.restarts === 0) === true;
-  return (isNext || data === "replace") && isNamedByReign(state, id);
+  return (awaitsRestart || data === "replace") && isNeededByEpoch(state, id);
 }
 
 /** Returns a sentence that says why the given upstreams cannot be configured, or null if they can. */
@@ -87,7 +89,7 @@ export function whyNotUpstreams(
     const why = whyNotUpstream(members, name, choice);
     if (why !== null) return why;
   }
-  const [first, ...others] = circleIn(upstreams) ?? [];
+  const [first, ...others] = findCycle(upstreams) ?? [];
   return first === undefined
     ? null
     : `${first} would follow ${others.join(", which follows ")}: that is a circle`;
@@ -111,12 +113,16 @@ function whyNotUpstream(members: readonly Member[], name: string, choice: string
  * Returns the member names along a cycle of upstreams, with the first name repeated at the end. Null if there
  * is no cycle.
  */
-function circleIn(upstreams: Upstreams): readonly string[] | null {
+function findCycle(upstreams: Upstreams): readonly string[] | null {
   for (const start of Object.keys(upstreams)) {
     const path = [start];
-    for (let at = upstreams[start]; at !== undefined && at !== NEAREST; at = upstreams[at]) {
-      path.push(at);
-      if (at === start) return path;
+    for (
+      let current = upstreams[start];
+      current !== undefined && current !== NEAREST;
+      current = upstreams[current]
+    ) {
+      path.push(current);
+      if (current === start) return path;
       if (path.length > Object.keys(upstreams).length) break;
     }
   }

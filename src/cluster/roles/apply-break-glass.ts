@@ -13,7 +13,7 @@ import type { ApiToken, ClusterState } from "../state.ts";
 import {
   type BreakGlassGrant,
   type BreakGlassPolicy,
-  ENDED_GRANTS_KEPT,
+  ENDED_GRANTS_MAX,
   GRANTS_MAX,
   isOpen,
 } from "./break-glass.ts";
@@ -32,7 +32,7 @@ export function requestBreakGlass(
   if (change.durationMs > policy.durationMsMax) return refuse(state, "break-glass-too-long");
   const { grantId: id, role, verifier, reason, address, durationMs } = change;
   const { by, atMs } = command;
-  const approvalsNeeded = approvalsFor(state, command);
+  const approvalsNeeded = approvalsNeededFor(state, command);
   const grant: BreakGlassGrant = {
     id,
     role,
@@ -48,32 +48,34 @@ export function requestBreakGlass(
     extensions: [],
     ended: null,
   };
-  const asked: ClusterState = { ...state, breakGlass: [...grants, grant] };
-  const requested = event(command, "break-glass.requested", { ...fieldsOf(grant), reason });
-  return isOpen(grant) ? accept(asked, requested, opened(command, grant)) : accept(asked, requested);
+  const stateWithGrant: ClusterState = { ...state, breakGlass: [...grants, grant] };
+  const requestedEvent = event(command, "break-glass.requested", { ...eventFieldsOf(grant), reason });
+  return isOpen(grant)
+    ? accept(stateWithGrant, requestedEvent, openedEvent(command, grant))
+    : accept(stateWithGrant, requestedEvent);
 }
 
 /**
  * For this long after a person has lowered the number of approvals, that person's own requests still need the
  * previous number.
  */
-const LOWERED_MS = 86_400_000;
+const LOWERED_APPROVALS_DELAY_MS = 86_400_000;
 
 /**
  * Returns how many approvals a request needs. That is the policy's number, unless the requester has recently
  * lowered it (checked from feature level 5 on). Without this check, one administrator could remove the
  * approvals from the policy and then request access.
  */
-function approvalsFor(state: ClusterState, { by, atMs }: Command): number {
+function approvalsNeededFor(state: ClusterState, { by, atMs }: Command): number {
   const { approvals } = breakGlassPolicyOf(state.spec);
   if (state.featureLevel < 5) return approvals;
-  const before = (state.specHistory ?? [])
+  const previousCounts = (state.specHistory ?? [])
     // Changes over the Unix socket are ignored. That socket is for the host's owner, who needs no break-glass
     // access.
-    .filter((version) => version.by !== "local" && atMs - version.atMs < LOWERED_MS)
+    .filter((version) => version.by !== "local" && atMs - version.atMs < LOWERED_APPROVALS_DELAY_MS)
     .filter((version) => isSameCaller(state, { by: version.by, requestedAtMs: version.atMs }, by))
     .flatMap(({ changes }) => changes.map(approvalsBefore));
-  return Math.max(approvals, ...before);
+  return Math.max(approvals, ...previousCounts);
 }
 
 /**
@@ -104,8 +106,12 @@ export function approveBreakGlass(
   const approvals = [...grant.approvals, { by, atMs }];
   const isEnough = approvals.length >= grant.approvalsNeeded;
   const approved: BreakGlassGrant = { ...grant, approvals, openedAtMs: isEnough ? atMs : null };
-  const told = event(command, "break-glass.approved", fieldsOf(grant));
-  return accept(withGrant(state, approved), told, ...(isEnough ? [opened(command, approved)] : []));
+  const approvedEvent = event(command, "break-glass.approved", eventFieldsOf(grant));
+  return accept(
+    withGrant(state, approved),
+    approvedEvent,
+    ...(isEnough ? [openedEvent(command, approved)] : []),
+  );
 }
 
 /**
@@ -129,7 +135,7 @@ export function extendBreakGlass(
   const extensions = [...grant.extensions, { by, atMs, durationMs: change.durationMs }];
   return accept(
     withGrant(state, { ...grant, durationMs, extensions }),
-    event(command, "break-glass.extended", { ...fieldsOf(grant), durationMs }),
+    event(command, "break-glass.extended", { ...eventFieldsOf(grant), durationMs }),
   );
 }
 
@@ -149,16 +155,21 @@ export function endBreakGlass(
   const { by, atMs } = command;
   const ended: BreakGlassGrant = { ...grant, verifier: null, ended: { by, atMs, why } };
   return accept(
-    forgetOldest(withGrant(state, ended)),
-    event(command, "break-glass.ended", { ...fieldsOf(grant), why }),
+    withoutOldestEndedGrants(withGrant(state, ended)),
+    event(command, "break-glass.ended", { ...eventFieldsOf(grant), why }),
   );
 }
 
-function opened(command: Command, grant: BreakGlassGrant): ClusterEvent {
-  return event(command, "break-glass.opened", { ...fieldsOf(grant), asker: grant.by });
+function openedEvent(command: Command, grant: BreakGlassGrant): ClusterEvent {
+  return event(command, "break-glass.opened", { ...eventFieldsOf(grant), asker: grant.by });
 }
 
-function fieldsOf({ id, role, address, durationMs }: BreakGlassGrant): EventFields["break-glass.approved"] {
+function eventFieldsOf({
+  id,
+  role,
+  address,
+  durationMs,
+}: BreakGlassGrant): EventFields["break-glass.approved"] {
   return { grant: id, role, address, durationMs };
 }
 
@@ -171,9 +182,9 @@ function withGrant(state: ClusterState, grant: BreakGlassGrant): ClusterState {
   return { ...state, breakGlass: grants.map((each) => (each.id === grant.id ? grant : each)) };
 }
 
-function forgetOldest(state: ClusterState): ClusterState {
+function withoutOldestEndedGrants(state: ClusterState): ClusterState {
   const grants = state.breakGlass ?? [];
-  const surplus = grants.filter(({ ended }) => ended !== null).length - ENDED_GRANTS_KEPT;
+  const surplus = grants.filter(({ ended }) => ended !== null).length - ENDED_GRANTS_MAX;
   if (surplus <= 0) return state;
   const oldest = grants
     .filter(({ ended }) => ended !== null)
@@ -201,8 +212,8 @@ export function isSameCaller(
   if (isIdentityAuthor(by)) return areProvidersChangedSince(state, grant.requestedAtMs);
   const { tokens } = state;
   const token: ApiToken | undefined = tokens.find(({ id }) => id === by);
-  const isMadeByAsker = grant.by !== "local" && token?.by === grant.by;
-  return token !== undefined && (isMadeByAsker || token.createdAtMs > grant.requestedAtMs);
+  const isCreatedByRequester = grant.by !== "local" && token?.by === grant.by;
+  return token !== undefined && (isCreatedByRequester || token.createdAtMs > grant.requestedAtMs);
 }
 
 /**
@@ -211,10 +222,10 @@ export function isSameCaller(
  */
 function areProvidersChangedSince({ specHistory = [] }: ClusterState, sinceMs: number): boolean {
   const [oldest] = specHistory;
-  const isOlderForgotten = oldest !== undefined && oldest.atMs > sinceMs && oldest.parent !== null;
-  const changed = specHistory.some(
+  const isHistoryTooShort = oldest !== undefined && oldest.atMs > sinceMs && oldest.parent !== null;
+  const hasChanged = specHistory.some(
     ({ atMs, isFirst, changes }) =>
       atMs > sinceMs && (isFirst === true || changes.some(({ path }) => path[0] === "identity")),
   );
-  return isOlderForgotten || changed;
+  return isHistoryTooShort || hasChanged;
 }

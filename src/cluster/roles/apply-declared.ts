@@ -6,12 +6,12 @@
 import type { Generation } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { pauseAfter } from "../replication/paused-subscriptions.ts";
-import { slotsAfterDeclaration } from "../replication/slots-before-loss.ts";
+import { restorePauseAfter } from "../replication/paused-subscriptions.ts";
+import { slotsBeforeLossAfterSpecChange } from "../replication/slots-before-loss.ts";
 import type { ClusterState } from "../state.ts";
 import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
 
-const NAMES_TOLD = 10;
+const NAMES_LISTED_MAX = 10;
 
 /** Changes these declarations, which creates the next generation of the spec. */
 export function declare(state: ClusterState, command: Command, change: ChangeOf<"declare">): Applied {
@@ -28,14 +28,14 @@ export function declare(state: ClusterState, command: Command, change: ChangeOf<
       ...state,
       generation,
       spec,
-      ...pauseAfter(state.restorePause, declared ?? undefined, resumes),
-      ...slotsAfterDeclaration(state, declared ?? undefined),
+      ...restorePauseAfter(state.restorePause, declared ?? undefined, resumes),
+      ...slotsBeforeLossAfterSpecChange(state, declared ?? undefined),
     },
     event(command, "spec.declared", {
       generation,
       count: names.length,
-      names: names.slice(0, NAMES_TOLD).join(", "),
-      unnamed: Math.max(0, names.length - NAMES_TOLD),
+      names: names.slice(0, NAMES_LISTED_MAX).join(", "),
+      unnamed: Math.max(0, names.length - NAMES_LISTED_MAX),
     }),
   );
 }
@@ -44,7 +44,7 @@ export function declare(state: ClusterState, command: Command, change: ChangeOf<
  * Records that the declarations up to this revision have been in effect on the primary. Any later difference
  * from them is treated as a manual change (drift).
  */
-export function noteDeclared(
+export function recordDeclaredInForce(
   state: ClusterState,
   _command: Command,
   change: ChangeOf<"note-declared">,

@@ -10,21 +10,25 @@ import {
   DROP_TARGETS_LEVEL,
   type DropTargets,
   declaredDrops,
-  dropOf,
   holdsData,
-  meansOneObject,
-  placeOfDrop,
+  isForOneObject,
+  objectKeyOfDrop,
+  parseDropKey,
 } from "./drop-targets.ts";
 
 /** The maximum number of drops whose targets are remembered after their declarations were removed. */
-const FORGOTTEN_MAX = 1_000;
+const UNDECLARED_DROPS_MAX = 1_000;
 
 /** Records the targets of declared drops. A target that is already recorded is never replaced. */
-export function noteDrops(state: ClusterState, command: Command, change: ChangeOf<"note-drops">): Applied {
+export function recordDropTargets(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-drops">,
+): Applied {
   const keys = new Set(declaredDrops(state.spec.declared).map(({ key }) => key));
-  const noted = Object.entries(change.targets).filter(([key]) => keys.has(key));
+  const newTargets = Object.entries(change.targets).filter(([key]) => keys.has(key));
   const events = change.dropped === undefined ? [] : [event(command, "role.dropped", change.dropped)];
-  return accept(withTargets(state, { ...Object.fromEntries(noted), ...state.dropTargets }), ...events);
+  return accept(withTargets(state, { ...Object.fromEntries(newTargets), ...state.dropTargets }), ...events);
 }
 
 /**
@@ -32,7 +36,11 @@ export function noteDrops(state: ClusterState, command: Command, change: ChangeO
  * earlier declaration. If the cluster's data was replaced, all drops are disabled, because they referred to
  * the earlier data.
  */
-export function withDropsFollowed(before: ClusterState | null, change: Change, applied: Applied): Applied {
+export function withDropTargetsUpdated(
+  before: ClusterState | null,
+  change: Change,
+  applied: Applied,
+): Applied {
   const after = applied.state;
   if (before === null || after === null || after.featureLevel < DROP_TARGETS_LEVEL) return applied;
   const { restorePause: pause } = after;
@@ -46,37 +54,40 @@ export function withDropsFollowed(before: ClusterState | null, change: Change, a
       pause.epoch !== before.restorePause?.epoch);
   // Until this command, another site or an older release has carried out the drops, and has recorded no
   // targets in this cluster's state.
-  const isUnnoted =
+  const hasUnrecordedDrops =
     before.featureLevel < DROP_TARGETS_LEVEL || (before.following != null && after.following == null);
   // A drop that was declared for a cluster without data did not refer to the objects that an adopted server
   // brings.
-  const isTakenOver =
+  const isAdopted =
     change.kind === "initialize" &&
     change.options.isExisting === true &&
     after.initialization !== before.initialization;
-  const isOtherData = isRestored || isTakenOver;
-  if (!isOtherData && !isUnnoted && before.spec.declared === after.spec.declared) return applied;
-  const ordered =
+  const isDataReplaced = isRestored || isAdopted;
+  if (!isDataReplaced && !hasUnrecordedDrops && before.spec.declared === after.spec.declared) return applied;
+  const explicitlyDropped =
     change.kind === "declare" && change.changes.isOrder === true ? change.changes.databases : {};
-  const earlier = new Map(
+  const earlierDrops = new Map(
     Object.entries(after.dropTargets ?? {})
-      .map(([key, target]) => ({ ...dropOf(key), target }))
-      .filter((drop) => holdsData(drop) && !isWanted(after, drop))
-      .filter(({ name, inside }) => !Object.hasOwn(ordered ?? {}, inside ?? name))
-      .map((drop) => [placeOfDrop(drop), drop]),
+      .map(([key, target]) => ({ ...parseDropKey(key), target }))
+      .filter((drop) => holdsData(drop) && !isDeclaredToExist(after, drop))
+      .filter(({ name, inside }) => !Object.hasOwn(explicitlyDropped ?? {}, inside ?? name))
+      .map((drop) => [objectKeyOfDrop(drop), drop]),
   );
-  const declared = declaredDrops(after.spec.declared).map((drop) => {
-    const [own, former] = [after.dropTargets?.[drop.key], earlier.get(placeOfDrop(drop))];
-    earlier.delete(placeOfDrop(drop));
-    return { ...drop, target: own === undefined ? former?.target : own };
+  const declaredDropsWithTargets = declaredDrops(after.spec.declared).map((drop) => {
+    const [recordedTarget, formerDrop] = [
+      after.dropTargets?.[drop.key],
+      earlierDrops.get(objectKeyOfDrop(drop)),
+    ];
+    earlierDrops.delete(objectKeyOfDrop(drop));
+    return { ...drop, target: recordedTarget === undefined ? formerDrop?.target : recordedTarget };
   });
   // The targets of removed declarations are retained, because a spec file in version control may still
   // contain the drop and declare it again.
-  const forgotten = [...earlier.values()]
+  const undeclaredDrops = [...earlierDrops.values()]
     .sort((one, other) => other.since - one.since || (one.key < other.key ? -1 : 1))
-    .slice(0, FORGOTTEN_MAX);
-  const entries = [...declared, ...forgotten].flatMap((drop) => {
-    const target = isOtherData || (isUnnoted && meansOneObject(drop)) ? null : drop.target;
+    .slice(0, UNDECLARED_DROPS_MAX);
+  const entries = [...declaredDropsWithTargets, ...undeclaredDrops].flatMap((drop) => {
+    const target = isDataReplaced || (hasUnrecordedDrops && isForOneObject(drop)) ? null : drop.target;
     return target === undefined ? [] : [[drop.key, target] as const];
   });
   return { ...applied, state: withTargets(after, Object.fromEntries(entries)) };
@@ -86,7 +97,10 @@ export function withDropsFollowed(before: ClusterState | null, change: Change, a
  * Checks whether the object of a drop is declared to exist. If it is, a later drop of that name is a new
  * drop, and must not inherit the old target.
  */
-function isWanted({ spec }: ClusterState, { name, inside }: ReturnType<typeof dropOf>): boolean {
+function isDeclaredToExist(
+  { spec }: ClusterState,
+  { name, inside }: ReturnType<typeof parseDropKey>,
+): boolean {
   const database = databaseSpecOf(spec.declared, inside ?? name);
   if (database === null || database.isAbsent === true) return false;
   const { extensions = {} } = database;

@@ -5,23 +5,23 @@
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberName } from "../state.ts";
-import { LOCAL_ACCESS_KEPT } from "./local-access.ts";
+import { LOCAL_ACCESS_RECORDS_MAX } from "./local-access.ts";
 
 /**
  * Adds a record of local access to the history. It grants nothing, and a record that was already added is
  * refused.
  */
-export function noteLocalAccess(
+export function recordLocalAccess(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-local-access">,
 ): Applied {
-  const noted = state.localAccess ?? [];
+  const recorded = state.localAccess ?? [];
   const { access } = change;
-  if (noted.some(({ id }) => id === access.id)) return refuse(state, "noted-already");
+  if (recorded.some(({ id }) => id === access.id)) return refuse(state, "noted-already");
   const member = memberName(state, access.memberId);
   return accept(
-    { ...state, localAccess: [...noted, access].slice(-LOCAL_ACCESS_KEPT) },
+    { ...state, localAccess: [...recorded, access].slice(-LOCAL_ACCESS_RECORDS_MAX) },
     event(command, `break-glass.local-${access.what}`, {
       member,
       who: access.who,

@@ -8,25 +8,27 @@ import type { ClusterState } from "../state.ts";
 import { roleSpecOf } from "./declared.ts";
 import { ROLE_CERTIFICATES_MAX, type RoleCertificate } from "./role-certificate.ts";
 
-const ROLES_TOLD = 10;
+const ROLES_LISTED_MAX = 10;
 
 /**
  * Records a certificate before it is handed out. The records of expired certificates are removed to free
  * capacity.
  */
-export function noteRoleCertificate(
+export function recordRoleCertificate(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-role-certificate">,
 ): Applied {
   const { serial, role, authority, expiresAtMs } = change;
-  const others = (state.roleCertificates ?? []).filter((each) => each.role !== role || each.isEnded !== true);
-  const known = withRoom(others, command.atMs);
-  if (known.length >= ROLE_CERTIFICATES_MAX) return refuse(state, "too-many-role-certificates");
+  const withoutObsolete = (state.roleCertificates ?? []).filter(
+    (each) => each.role !== role || each.isEnded !== true,
+  );
+  const certificates = withoutExpired(withoutObsolete, command.atMs);
+  if (certificates.length >= ROLE_CERTIFICATES_MAX) return refuse(state, "too-many-role-certificates");
   const { by, atMs } = command;
   const added: RoleCertificate = { serial, role, authority, by, atMs, expiresAtMs };
   return accept(
-    { ...state, roleCertificates: [...known, added] },
+    { ...state, roleCertificates: [...certificates, added] },
     event(command, "role.certificate", { role, serial, expiresAtMs }),
   );
 }
@@ -36,9 +38,16 @@ export function noteRoleCertificate(
  * valid again, and the clock behind `wallMs` may be ahead. So an expired certificate that is also revoked is
  * removed only if the list is full.
  */
-function withRoom(known: readonly RoleCertificate[], wallMs: number): readonly RoleCertificate[] {
-  const kept = known.filter(({ expiresAtMs, revoked }) => expiresAtMs > wallMs || revoked !== undefined);
-  return kept.length < ROLE_CERTIFICATES_MAX ? kept : kept.filter(({ expiresAtMs }) => expiresAtMs > wallMs);
+function withoutExpired(
+  certificates: readonly RoleCertificate[],
+  wallMs: number,
+): readonly RoleCertificate[] {
+  const retained = certificates.filter(
+    ({ expiresAtMs, revoked }) => expiresAtMs > wallMs || revoked !== undefined,
+  );
+  return retained.length < ROLE_CERTIFICATES_MAX
+    ? retained
+    : retained.filter(({ expiresAtMs }) => expiresAtMs > wallMs);
 }
 
 /** Revokes one certificate, or all certificates of a role. Earlier revocations stay as they are. */
@@ -48,17 +57,21 @@ export function revokeRoleCertificates(
   change: ChangeOf<"revoke-role-certificates">,
 ): Applied {
   const { role, serial } = change;
-  const isNamed = (each: RoleCertificate) =>
+  const isRequested = (each: RoleCertificate) =>
     each.role === role && (serial === null || each.serial === serial);
-  if (!(state.roleCertificates ?? []).some(isNamed)) return refuse(state, "role-certificate-unknown");
-  return revoke(accept(state), state, command, isNamed);
+  if (!(state.roleCertificates ?? []).some(isRequested)) return refuse(state, "role-certificate-unknown");
+  return revoke(accept(state), state, command, isRequested);
 }
 
 /**
  * Revokes the certificates of roles that are declared to be dropped, whichever command has declared that.
  * Otherwise the certificates would let their holder log in as the next role of that name.
  */
-export function revokedWithRoles(before: ClusterState | null, command: Command, applied: Applied): Applied {
+export function revokeCertificatesOfDroppedRoles(
+  before: ClusterState | null,
+  command: Command,
+  applied: Applied,
+): Applied {
   const { state } = applied;
   if (state === null || state === before) return applied;
   const { declared } = state.spec;
@@ -71,25 +84,25 @@ function revoke(
   applied: Applied,
   state: ClusterState,
   command: Command,
-  isMeant: (certificate: RoleCertificate) => boolean,
+  isSelected: (certificate: RoleCertificate) => boolean,
 ): Applied {
   const { roleCertificates = [], revocationCount = 0 } = state;
-  const isDue = (each: RoleCertificate) => each.revoked === undefined && isMeant(each);
-  const due = roleCertificates.filter(isDue);
-  if (due.length === 0) return applied;
+  const shouldRevoke = (each: RoleCertificate) => each.revoked === undefined && isSelected(each);
+  const toRevoke = roleCertificates.filter(shouldRevoke);
+  if (toRevoke.length === 0) return applied;
   const { by, atMs } = command;
   const revoked = { number: revocationCount + 1, by, atMs };
   const after: ClusterState = {
     ...state,
-    roleCertificates: roleCertificates.map((each) => (isDue(each) ? { ...each, revoked } : each)),
+    roleCertificates: roleCertificates.map((each) => (shouldRevoke(each) ? { ...each, revoked } : each)),
     revocationCount: revoked.number,
   };
-  const roles = [...new Set(due.map(({ role }) => role))];
-  const revocation = event(command, "role.certificate-revoked", {
-    role: roles.slice(0, ROLES_TOLD).join(", "),
-    unnamed: Math.max(0, roles.length - ROLES_TOLD),
-    count: due.length,
-    serial: due.length === 1 ? (due[0]?.serial ?? null) : null,
+  const roles = [...new Set(toRevoke.map(({ role }) => role))];
+  const revocationEvent = event(command, "role.certificate-revoked", {
+    role: roles.slice(0, ROLES_LISTED_MAX).join(", "),
+    unnamed: Math.max(0, roles.length - ROLES_LISTED_MAX),
+    count: toRevoke.length,
+    serial: toRevoke.length === 1 ? (toRevoke[0]?.serial ?? null) : null,
   });
-  return { ...applied, state: after, events: [...applied.events, revocation] };
+  return { ...applied, state: after, events: [...applied.events, revocationEvent] };
 }

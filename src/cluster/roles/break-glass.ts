@@ -57,13 +57,13 @@ export const DEFAULT_BREAK_GLASS: BreakGlassPolicy = {
 
 export const APPROVALS_MAX = 3;
 /** The longest duration that a policy may allow, which is one week. */
-export const DURATION_MS_LIMIT = 7 * 86_400_000;
+export const POLICY_DURATION_MS_MAX = 7 * 86_400_000;
 /** The maximum number of grants that are open or wait for approval. */
 export const GRANTS_MAX = 5;
 /** How many ended grants stay in the cluster state. */
-export const ENDED_GRANTS_KEPT = 20;
+export const ENDED_GRANTS_MAX = 20;
 /** A grant that has not received its approvals within this time ends. */
-export const APPROVAL_MS_MAX = 3_600_000;
+export const APPROVAL_WAIT_MS_MAX = 3_600_000;
 
 /**
  * Returns when the grant expires, by the wall clock that recorded its opening. Returns null if the grant was

@@ -1,6 +1,6 @@
 /** The calls about roles and databases that one member can make to another. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
-import { ENDING_MS_MAX, type Ended } from "../pooler/renewal.ts";
+import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../pooler/renewal.ts";
 import type { DeclaredReport, ObjectNames } from "./catalog.ts";
 
 /** Asks a member whether its server has the declared roles and databases. */
@@ -20,7 +20,7 @@ export const OBJECT_NAMES = hostCall({
 });
 
 /** The result of terminating the sessions of some roles on one server. */
-export interface EndedSessions extends Ended {
+export interface EndedSessions extends DisconnectResult {
   /** True if at least one of the roles exists on the server. Null if the server is not running. */
   readonly isKnown: boolean | null;
 }
@@ -28,7 +28,7 @@ export interface EndedSessions extends Ended {
 /** Terminates the sessions that some roles have on a member's server. */
 export const END_SESSIONS = hostCall({
   method: "end-sessions",
-  deadlineMs: ENDING_MS_MAX + 5_000,
+  deadlineMs: DISCONNECT_WAIT_MS_MAX + 5_000,
   request: trusted<{ readonly roles: readonly string[] }>,
   answer: trusted<EndedSessions>,
 });

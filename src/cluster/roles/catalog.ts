@@ -3,7 +3,7 @@
  * change them.
  */
 import type { Result } from "../../base/result.ts";
-import type { OwnPlace } from "../replication/logical-replication.ts";
+import type { LocalSocket } from "../replication/logical-replication.ts";
 import type { ObservedPublications, PublicationStatement } from "../replication/publications.ts";
 import type { ObservedIdentities } from "../replication/replica-identity.ts";
 import type {
@@ -14,10 +14,10 @@ import type {
   SubscriptionStatement,
 } from "../replication/subscriptions.ts";
 import type { RoleFlag } from "./declared.ts";
-import type { MadeKind, ObjectKind } from "./grants.ts";
+import type { CreatableKind, ObjectKind } from "./grants.ts";
 
 /** The result of a cheap query that detects changes in the catalogs of roles and databases. */
-export interface CatalogGlance {
+export interface CatalogFingerprint {
   /** A value that stays the same as long as those catalogs do not change. */
   readonly fingerprint: string;
   /**
@@ -28,7 +28,7 @@ export interface CatalogGlance {
 }
 
 export interface ObservedCatalog {
-  /** The time by the server's clock, in the same format as `CatalogGlance.now`. */
+  /** The time by the server's clock, in the same format as `CatalogFingerprint.now`. */
   readonly now: string;
   /** PostgreSQL's major version. */
   readonly major: number;
@@ -51,11 +51,11 @@ export interface ObservedDatabase {
   readonly settings: ReadonlyMap<string, string>;
   readonly privileges: ObservedPrivileges;
   /** The contents of the database. Null if they were not read. */
-  readonly inside: ObservedInside | null;
+  readonly inside: ObservedDatabaseContents | null;
 }
 
 /** The objects inside one database, which can be read only over a connection to that database. */
-export interface ObservedInside {
+export interface ObservedDatabaseContents {
   readonly extensions: ReadonlyMap<string, Readonly<{ oid: number; version: string; schema: string }>>;
   /** The extensions that are installed on the host and so can be created, by name. */
   readonly available: ReadonlyMap<string, { readonly isTrusted: boolean }>;
@@ -80,7 +80,7 @@ export interface ObservedInside {
  */
 export interface ObservedLogical {
   /** The socket directory and the port on which this server listens. */
-  readonly place: OwnPlace;
+  readonly place: LocalSocket;
   readonly publications: ObservedPublications;
   /**
    * The publications and tables from which guacamole judges whether published tables have a replica identity.
@@ -94,7 +94,7 @@ export interface ObservedLogical {
    * cluster.
    */
   readonly subscribedSlots: readonly { readonly slot: string; readonly isOwn: boolean }[];
-  /** The replication origins which record that a declared slot was created once (`slotMark`). */
+  /** The replication origins which record that a declared slot was created once (`slotOriginOf`). */
   readonly slotMarks: ReadonlySet<string>;
   /**
    * What each subscription's publisher reported, or why it could not be asked, by the subscription's name.
@@ -123,9 +123,9 @@ export interface ObjectName {
 
 /** The default privileges on the objects that a role creates. */
 export interface ObservedDefaults {
-  readonly everywhere: Readonly<Record<MadeKind, ObservedPrivileges>>;
+  readonly everywhere: Readonly<Record<CreatableKind, ObservedPrivileges>>;
   /** The additional default privileges in single schemas, by the schema's name. */
-  readonly schemas: ReadonlyMap<string, Readonly<Partial<Record<MadeKind, ObservedPrivileges>>>>;
+  readonly schemas: ReadonlyMap<string, Readonly<Partial<Record<CreatableKind, ObservedPrivileges>>>>;
 }
 
 export interface ObservedRole extends Readonly<Record<RoleFlag, boolean>> {
@@ -159,7 +159,7 @@ export interface RoleAttributes extends Partial<Readonly<Record<RoleFlag, boolea
 }
 
 /** A statement as data, before it is rendered as SQL. */
-export type CatalogStatement = RoleStatement | DatabaseStatement | InsideStatement | LogicalStatement;
+export type CatalogStatement = RoleStatement | DatabaseStatement | InDatabaseStatement | LogicalStatement;
 
 /** A statement that changes a role. */
 export type RoleStatement =
@@ -220,7 +220,7 @@ export type DatabaseStatement =
     };
 
 /** A statement that runs over a connection to the database named in `inside`. */
-export type InsideStatement =
+export type InDatabaseStatement =
   | {
       readonly kind: "create-schema" | "own-schema";
       readonly inside: string;
@@ -270,7 +270,7 @@ export type InsideStatement =
       /** The schema in which the default privileges apply. Null if they apply in all schemas. */
       readonly schema: string | null;
       readonly creator: string;
-      readonly objects: MadeKind;
+      readonly objects: CreatableKind;
       readonly role: string;
       readonly privileges: readonly string[];
     };

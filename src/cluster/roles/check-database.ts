@@ -10,8 +10,8 @@ import {
   validateOwner,
   validateSchemaGrants,
 } from "./check-grants.ts";
-import { guardedSettings, mergedMap, validateName, validateSettings } from "./check-role.ts";
-import { type DatabaseSpec, OWN_DATABASES, type SchemaSpec } from "./declared.ts";
+import { adminOnlySettings, mergedMap, validateName, validateSettings } from "./check-role.ts";
+import { type DatabaseSpec, type SchemaSpec, SYSTEM_DATABASES } from "./declared.ts";
 import { mergedGrants, OBJECT_KINDS } from "./grants.ts";
 
 type DatabaseFields = Omit<DatabaseSpec, "since">;
@@ -32,7 +32,8 @@ export function validateDatabaseName(name: string): string | null {
 export function validateDatabase(name: string, database: DatabaseFields): string | null {
   const { isAbsent, isTrusted: _, connectionLimit = -1, encoding = "UTF8", locale = "C", ...rest } = database;
   if (isAbsent === true) {
-    if (OWN_DATABASES.has(name)) return "it cannot be dropped, because guacamole or CREATE DATABASE needs it";
+    if (SYSTEM_DATABASES.has(name))
+      return "it cannot be dropped, because guacamole or CREATE DATABASE needs it";
     return Object.values(rest).every((value) => value === undefined)
       ? null
       : "a database with 'state: absent' can have no other fields";
@@ -41,8 +42,8 @@ export function validateDatabase(name: string, database: DatabaseFields): string
     return `connectionLimit must be from -1 (no limit) to ${CONNECTIONS_MAX}`;
   if (!ENCODING.test(encoding)) return "encoding must be a name such as UTF8";
   if (!LOCALE.test(locale)) return "locale must be a name such as C.UTF-8";
-  const owner = database.owner === undefined ? null : validateOwner(database.owner);
-  if (owner !== null) return `owner: ${owner}`;
+  const ownerProblem = database.owner === undefined ? null : validateOwner(database.owner);
+  if (ownerProblem !== null) return `owner: ${ownerProblem}`;
   return (
     validateSettings(database.settings ?? {}) ??
     validateGrantees(database.privileges) ??
@@ -56,18 +57,18 @@ function validateContents({ extensions = {}, schemas = {} }: DatabaseFields): st
   const names = [...Object.keys(extensions), ...Object.keys(schemas)];
   if (names.length > ENTRIES_MAX) return `extensions and schemas have more than ${ENTRIES_MAX} entries`;
   for (const [name, extension] of Object.entries(extensions)) {
-    const flaw =
+    const problem =
       validateName(name) ??
       (extension?.schema === undefined ? null : validateSchemaName(extension.schema, true));
-    if (flaw !== null) return `extension '${name.slice(0, 80)}': ${flaw}`;
+    if (problem !== null) return `extension '${name.slice(0, 80)}': ${problem}`;
   }
   for (const [name, schema] of Object.entries(schemas)) {
-    const flaw =
+    const problem =
       validateSchemaName(name) ??
       (schema?.owner === undefined ? null : validateOwner(schema.owner)) ??
       validateGrantees(schema?.privileges) ??
       (schema === null ? null : validateSchemaGrants(schema));
-    if (flaw !== null) return `schema '${name.slice(0, 80)}': ${flaw}`;
+    if (problem !== null) return `schema '${name.slice(0, 80)}': ${problem}`;
   }
   return null;
 }
@@ -86,21 +87,21 @@ function validateSchemaName(name: string, isForExtension = false): string | null
  * database's declaration lacks `isTrusted`.
  * @param present the declaration that `database` replaces.
  */
-export function guardedDatabaseParts(
+export function adminOnlyDatabaseParts(
   name: string,
   database: DatabaseFields,
   present: DatabaseFields | null,
 ): readonly string[] {
   const before = new Map(Object.entries(present?.subscriptions ?? {}));
-  const changed = Object.entries(database.subscriptions ?? {}).filter(
+  const changedSubscriptions = Object.entries(database.subscriptions ?? {}).filter(
     ([subscription, spec]) => !before.has(subscription) || !isSameJson(before.get(subscription), spec),
   );
   return [
-    ...(OWN_DATABASES.has(name) ? ["this database"] : []),
-    ...guardedSettings([database.settings ?? {}]),
+    ...(SYSTEM_DATABASES.has(name) ? ["this database"] : []),
+    ...adminOnlySettings([database.settings ?? {}]),
     // A subscription needs `admin`, because PostgreSQL connects to another server for it, and stores the
     // received data with a superuser's rights.
-    ...changed.map(([subscription]) => `subscription ${subscription}`),
+    ...changedSubscriptions.map(([subscription]) => `subscription ${subscription}`),
   ];
 }
 
@@ -110,11 +111,19 @@ export function guardedDatabaseParts(
  */
 export function mergedDatabase(present: DatabaseFields | null, change: DatabaseFields): DatabaseFields {
   if (change.isAbsent === true || present === null || present.isAbsent === true) return change;
-  const { isTrusted: _, settings, extensions, schemas, privileges, defaultPrivileges, ...more } = present;
-  const { publications, subscriptions, logicalSlots, ...kept } = more;
+  const {
+    isTrusted: _,
+    settings,
+    extensions,
+    schemas,
+    privileges,
+    defaultPrivileges,
+    ...otherFields
+  } = present;
+  const { publications, subscriptions, logicalSlots, ...plainFields } = otherFields;
   const defaults = mergedGrants(defaultPrivileges, change.defaultPrivileges);
   return {
-    ...kept,
+    ...plainFields,
     ...change,
     ...mergedMap("settings", settings, change.settings),
     ...mergedMap("extensions", extensions, change.extensions),
@@ -140,8 +149,11 @@ export function mergedPasswords(present: Subscriptions = {}, change: Subscriptio
       const before = Object.hasOwn(present, name) ? (present[name] ?? null) : null;
       if (spec === null || (spec.password !== undefined && spec.password !== MASK)) return [name, spec];
       const { password: _, ...rest } = spec;
-      const isSame = spec.source.hosts !== undefined && before?.source.user === spec.source.user;
-      return [name, isSame && before?.password !== undefined ? { ...rest, password: before.password } : rest];
+      const isSameUser = spec.source.hosts !== undefined && before?.source.user === spec.source.user;
+      return [
+        name,
+        isSameUser && before?.password !== undefined ? { ...rest, password: before.password } : rest,
+      ];
     }),
   );
 }

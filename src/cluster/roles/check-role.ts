@@ -1,12 +1,12 @@
 /** Validates and merges the declarations of roles, as far as that is possible without a server. */
 
-import { hasControls } from "../../base/plain-text.ts";
+import { hasControlCharacters } from "../../base/plain-text.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
-import { isGuarded } from "../parameters/parameter-rules.ts";
+import { isAdminOnly } from "../parameters/parameter-rules.ts";
 import { validateText } from "../parameters/parameter-value.ts";
 import { parseParameterName } from "../parameters/parameters.ts";
-import { POWERFUL_ROLES, POWERS, type RoleSettings, type RoleSpec } from "./declared.ts";
+import { POWERFUL_FLAGS, POWERFUL_ROLES, type RoleSettings, type RoleSpec } from "./declared.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
@@ -15,7 +15,7 @@ const NAME_BYTES_MAX = 63;
 const CONNECTIONS_MAX = 262_143;
 const ENTRIES_MAX = 200;
 /** The SQL keywords that have another meaning where a role's name is expected. */
-const RESERVED: ReadonlySet<string> = new Set([
+const RESERVED_ROLE_NAMES: ReadonlySet<string> = new Set([
   "public",
   "none",
   "current_role",
@@ -23,7 +23,7 @@ const RESERVED: ReadonlySet<string> = new Set([
   "session_user",
 ]);
 /** The parameters that would change a session's role when the session starts. */
-const IDENTITIES: ReadonlySet<string> = new Set(["role", "session_authorization"]);
+const SESSION_ROLE_PARAMETERS: ReadonlySet<string> = new Set(["role", "session_authorization"]);
 
 /** PostgreSQL's superuser, which guacamole itself uses. */
 export const SUPERUSER = "postgres";
@@ -34,7 +34,7 @@ export function validateRoleName(name: string): string | null {
   if (name === REPLICATION_ROLE || name.startsWith("guacamole"))
     return "names that begin with 'guacamole' are reserved for guacamole's own roles";
   if (name.startsWith("pg_")) return "names that begin with 'pg_' are PostgreSQL's own";
-  if (RESERVED.has(name)) return "it is an SQL keyword for another role";
+  if (RESERVED_ROLE_NAMES.has(name)) return "it is an SQL keyword for another role";
   return validateName(name);
 }
 
@@ -43,15 +43,15 @@ export function validateName(name: string): string | null {
   if (name === "" || name === "__proto__") return "the name is empty or reserved";
   if (new TextEncoder().encode(name).length > NAME_BYTES_MAX)
     return `a name can have at most ${NAME_BYTES_MAX} bytes`;
-  return hasControls(name) ? "it contains control characters" : null;
+  return hasControlCharacters(name) ? "it contains control characters" : null;
 }
 
 /** Returns what is wrong with a role's declaration, or null if no error can be found without a server. */
 export function validateRole(role: RoleFields): string | null {
   const { isAbsent, isOnce, isTrusted: _, logins: __, password, connectionLimit = -1, ...rest } = role;
   if (isAbsent === true) {
-    const isAlone = password === undefined && role.connectionLimit === undefined && isEmpty(rest);
-    return isAlone ? null : "a role with 'state: absent' can have no other fields";
+    const hasNoOtherFields = password === undefined && role.connectionLimit === undefined && isEmpty(rest);
+    return hasNoOtherFields ? null : "a role with 'state: absent' can have no other fields";
   }
   if (password !== undefined && password !== null && !isScramVerifier(password))
     return "password: must be a SCRAM-SHA-256 verifier";
@@ -70,8 +70,8 @@ function validateMemberships({ memberOf = {} }: RoleFields): string | null {
   for (const name of names) {
     if (memberOf[name] === "none") continue;
     // PostgreSQL's predefined roles cannot be declared, but membership in them can be granted.
-    const flaw = name.startsWith("pg_") ? validateName(name) : validateRoleName(name);
-    if (flaw !== null) return `memberOf '${name.slice(0, 80)}': ${flaw}`;
+    const problem = name.startsWith("pg_") ? validateName(name) : validateRoleName(name);
+    if (problem !== null) return `memberOf '${name.slice(0, 80)}': ${problem}`;
   }
   return null;
 }
@@ -80,8 +80,8 @@ function validateDatabaseSettings({ databaseSettings = {} }: RoleFields): string
   const databases = Object.keys(databaseSettings);
   if (databases.length > ENTRIES_MAX) return `databaseSettings has more than ${ENTRIES_MAX} entries`;
   for (const database of databases) {
-    const flaw = validateName(database) ?? validateSettings(databaseSettings[database] ?? {});
-    if (flaw !== null) return `databaseSettings '${database.slice(0, 80)}': ${flaw}`;
+    const problem = validateName(database) ?? validateSettings(databaseSettings[database] ?? {});
+    if (problem !== null) return `databaseSettings '${database.slice(0, 80)}': ${problem}`;
   }
   return null;
 }
@@ -93,10 +93,10 @@ export function validateSettings(settings: RoleSettings): string | null {
   for (const name of names) {
     if (parseParameterName(name) !== name)
       return `settings: '${name.slice(0, 80)}' is not the name of a parameter in lower case`;
-    if (IDENTITIES.has(name))
+    if (SESSION_ROLE_PARAMETERS.has(name))
       return `settings: ${name} would change the sessions' role; use a membership instead`;
-    const flaw = validateText(settings[name] ?? "");
-    if (flaw !== null) return `settings: the value of ${name} ${flaw}`;
+    const problem = validateText(settings[name] ?? "");
+    if (problem !== null) return `settings: the value of ${name} ${problem}`;
   }
   return null;
 }
@@ -105,20 +105,20 @@ export function validateSettings(settings: RoleSettings): string | null {
  * Returns the parts of a role's declaration that need the scope `admin`, as far as the declaration itself
  * shows that.
  */
-export function guardedParts(role: RoleFields): readonly string[] {
-  const flags = POWERS.filter((flag) => role[flag] === true);
+export function adminOnlyRoleParts(role: RoleFields): readonly string[] {
+  const flags = POWERFUL_FLAGS.filter((flag) => role[flag] === true);
   const roles = Object.entries(role.memberOf ?? {}).flatMap(([name, membership]) =>
     membership !== "none" && POWERFUL_ROLES.has(name) ? [`memberOf ${name}`] : [],
   );
-  const all = [role.settings ?? {}, ...Object.values(role.databaseSettings ?? {})];
-  return [...flags, ...roles, ...guardedSettings(all)];
+  const settingMaps = [role.settings ?? {}, ...Object.values(role.databaseSettings ?? {})];
+  return [...flags, ...roles, ...adminOnlySettings(settingMaps)];
 }
 
 /** Returns the settings that need the scope `admin`, because they run programs, load code or hide damage. */
-export function guardedSettings(all: readonly RoleSettings[]): readonly string[] {
-  const names = all.flatMap((settings) =>
+export function adminOnlySettings(settingMaps: readonly RoleSettings[]): readonly string[] {
+  const names = settingMaps.flatMap((settings) =>
     Object.entries(settings).flatMap(([name, value]) =>
-      value !== null && isGuarded(name, value) ? [name] : [],
+      value !== null && isAdminOnly(name, value) ? [name] : [],
     ),
   );
   return [...new Set(names)].map((name) => `settings ${name}`);
@@ -130,12 +130,20 @@ export function guardedSettings(all: readonly RoleSettings[]): readonly string[]
  */
 export function mergedRole(present: RoleSpec | null, change: RoleFields): RoleFields {
   if (change.isAbsent === true || present === null || present.isAbsent === true) return change;
-  const { since: _, isTrusted: __, logins: ___, memberOf, settings, databaseSettings, ...kept } = present;
+  const {
+    since: _,
+    isTrusted: __,
+    logins: ___,
+    memberOf,
+    settings,
+    databaseSettings,
+    ...plainFields
+  } = present;
   const databases = { ...databaseSettings };
   for (const [name, each] of Object.entries(change.databaseSettings ?? {}))
     databases[name] = { ...databases[name], ...each };
   return {
-    ...kept,
+    ...plainFields,
     ...change,
     ...mergedMap("memberOf", memberOf, change.memberOf),
     ...mergedMap("settings", settings, change.settings),

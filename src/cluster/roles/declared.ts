@@ -8,7 +8,7 @@ import type {
   PublicationSpec,
   SubscriptionSpec,
 } from "../replication/logical-replication.ts";
-import { type DefaultGrants, MADE_KINDS, type ObjectGrants } from "./grants.ts";
+import { CREATABLE_KINDS, type DefaultGrants, type ObjectGrants } from "./grants.ts";
 
 /**
  * The declared roles and databases (`roadmap/0007-declared-roles.md`). Attributes that a declaration does not
@@ -180,10 +180,10 @@ export const SCHEMA_PRIVILEGES = ["usage", "create"] as const;
 export type SchemaPrivilege = (typeof SCHEMA_PRIVILEGES)[number];
 
 /** The name that stands for every role in PostgreSQL's privileges. */
-export const EVERYBODY = "public";
+export const PUBLIC_ROLE = "public";
 
 /** The databases on which guacamole or every new database depends. Declaring them needs the scope `admin`. */
-export const OWN_DATABASES: ReadonlySet<string> = new Set(["postgres", "template1"]);
+export const SYSTEM_DATABASES: ReadonlySet<string> = new Set(["postgres", "template1"]);
 
 /**
  * A role's membership in another role. `admin` means `WITH ADMIN OPTION`, and `none` revokes the membership.
@@ -209,7 +209,7 @@ export type RoleFlag = (typeof ROLE_FLAGS)[number];
  * The attributes that give the rights of a superuser, or bypass privileges. Only a caller with the scope
  * `admin` may give them.
  */
-export const POWERS: readonly RoleFlag[] = ["superuser", "createrole", "replication", "bypassrls"];
+export const POWERFUL_FLAGS: readonly RoleFlag[] = ["superuser", "createrole", "replication", "bypassrls"];
 
 /** PostgreSQL's predefined roles whose members have rights like a superuser's, or bypass privileges. */
 export const POWERFUL_ROLES: ReadonlySet<string> = new Set([
@@ -263,8 +263,8 @@ export function changedDeclaration(
   changes: DeclaredChanges,
   revision: number,
 ): DeclaredSpec | null {
-  const roles = changed(present?.roles, changes.roles, revision);
-  const databases = changed(present?.databases, changes.databases, revision);
+  const roles = changedEntries(present?.roles, changes.roles, revision);
+  const databases = changedEntries(present?.databases, changes.databases, revision);
   const drift = changes.drift ?? present?.drift ?? "correct";
   if (roles === null && databases === null && drift === "correct") return null;
   return {
@@ -275,7 +275,7 @@ export function changedDeclaration(
   };
 }
 
-function changed<Spec extends object>(
+function changedEntries<Spec extends object>(
   present: Readonly<Record<string, Spec & { readonly since: number }>> = {},
   changes: Readonly<Record<string, Spec | null>> = {},
   since: number,
@@ -324,7 +324,7 @@ export function declaredLogicalSlots(
 }
 
 /** What must be read from inside a database to compare the database with its declaration. */
-export interface InsideQuestion {
+export interface ContentsRequest {
   /** The extensions for which to check whether they are available on the host. */
   readonly extensions: readonly string[];
   /** The schemas for whose objects the privileges must be read. */
@@ -341,24 +341,24 @@ export interface InsideQuestion {
 }
 
 /** Returns what must be read from each database whose contents are declared, by the database's name. */
-export function insideQuestions({ databases = {} }: DeclaredSpec): ReadonlyMap<string, InsideQuestion> {
+export function contentsRequestsOf({ databases = {} }: DeclaredSpec): ReadonlyMap<string, ContentsRequest> {
   return new Map(
     Object.entries(databases).flatMap(([name, spec]) => {
       const { extensions, schemas, defaultPrivileges } = spec;
       const logical = logicalOf(spec);
       if ((extensions ?? schemas ?? defaultPrivileges ?? logical) == null) return [];
-      const declared = Object.entries(schemas ?? {});
-      const creators = declared.flatMap(([, spec]) => Object.keys(spec?.defaultPrivileges ?? {}));
-      const question = {
+      const schemaEntries = Object.entries(schemas ?? {});
+      const creators = schemaEntries.flatMap(([, spec]) => Object.keys(spec?.defaultPrivileges ?? {}));
+      const request = {
         extensions: Object.keys(extensions ?? {}),
-        schemas: declared.flatMap(([schema, spec]) =>
-          MADE_KINDS.some((kind) => spec?.[kind] !== undefined) ? [schema] : [],
+        schemas: schemaEntries.flatMap(([schema, spec]) =>
+          CREATABLE_KINDS.some((kind) => spec?.[kind] !== undefined) ? [schema] : [],
         ),
         creators: [...new Set([...Object.keys(defaultPrivileges ?? {}), ...creators])],
-        columnsIn: declared.flatMap(([schema, spec]) => (spec?.columns === undefined ? [] : [schema])),
+        columnsIn: schemaEntries.flatMap(([schema, spec]) => (spec?.columns === undefined ? [] : [schema])),
         ...(logical === null ? {} : { logical }),
       };
-      return [[name, question] as const];
+      return [[name, request] as const];
     }),
   );
 }
@@ -367,7 +367,7 @@ function logicalOf({
   publications,
   subscriptions,
   logicalSlots,
-}: DatabaseSpec): NonNullable<InsideQuestion["logical"]> | null {
+}: DatabaseSpec): NonNullable<ContentsRequest["logical"]> | null {
   const fields = {
     ...(publications === undefined ? {} : { publications }),
     ...(subscriptions === undefined ? {} : { subscriptions }),

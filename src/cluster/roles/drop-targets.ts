@@ -47,7 +47,7 @@ export function holdsData({ sort }: DeclaredDrop): boolean {
  * Checks whether the drop refers to one particular object, so that a later object of the same name is not
  * dropped.
  */
-export function meansOneObject(drop: DeclaredDrop): boolean {
+export function isForOneObject(drop: DeclaredDrop): boolean {
   return holdsData(drop) || drop.isOnce === true;
 }
 
@@ -55,20 +55,22 @@ export function meansOneObject(drop: DeclaredDrop): boolean {
  * Returns a key that identifies the drop's object by kind, name and database, regardless of when the drop was
  * declared.
  */
-export function placeOfDrop({ sort, name, inside }: DeclaredDrop): string {
+export function objectKeyOfDrop({ sort, name, inside }: DeclaredDrop): string {
   return JSON.stringify([sort, name, inside]);
 }
 
 /**
  * Parses a drop's key. `since` is the revision that declared the drop, or 0 for an object inside a database.
  */
-export function dropOf(key: string): DeclaredDrop & { readonly since: number } {
-  const [sort, name, last] = parseJson(key) as [DeclaredDrop["sort"], string, string | number];
+export function parseDropKey(key: string): DeclaredDrop & { readonly since: number } {
+  const [sort, name, databaseOrRevision] = parseJson(key) as [DeclaredDrop["sort"], string, string | number];
   return {
     key,
     sort,
     name,
-    ...(typeof last === "string" ? { inside: last, since: 0 } : { inside: null, since: last }),
+    ...(typeof databaseOrRevision === "string"
+      ? { inside: databaseOrRevision, since: 0 }
+      : { inside: null, since: databaseOrRevision }),
   };
 }
 
@@ -86,8 +88,8 @@ export function declaredDrops({ roles = {}, databases = {} }: Partial<DeclaredSp
   return [
     ...Object.entries(roles).flatMap(([name, { isAbsent, isOnce, logins, since }]) => {
       if (isOnce === undefined) return isAbsent === true ? [drop("role", name, null, since)] : [];
-      const all = logins === undefined ? [name] : [name, loginName(name, "a"), loginName(name, "b")];
-      return all.map((each) => ({ ...drop("role", each, null, since), isOnce }));
+      const roleNames = logins === undefined ? [name] : [name, loginName(name, "a"), loginName(name, "b")];
+      return roleNames.map((each) => ({ ...drop("role", each, null, since), isOnce }));
     }),
     ...Object.entries(databases).flatMap(([database, spec]) => {
       if (spec.isAbsent === true) return [drop("database", database, null, spec.since)];

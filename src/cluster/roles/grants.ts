@@ -7,14 +7,14 @@
  * The kinds of objects that roles create, and that can have default privileges. Tables include views and
  * foreign tables, functions include procedures and aggregates, and types include domains.
  */
-export const MADE_KINDS = ["tables", "sequences", "functions", "types"] as const;
-export type MadeKind = (typeof MADE_KINDS)[number];
+export const CREATABLE_KINDS = ["tables", "sequences", "functions", "types"] as const;
+export type CreatableKind = (typeof CREATABLE_KINDS)[number];
 
 /**
  * All kinds of objects in a schema that can have privileges. Columns come after tables, because PostgreSQL
  * revokes column privileges together with the table's privileges.
  */
-export const OBJECT_KINDS = [...MADE_KINDS, "columns"] as const;
+export const OBJECT_KINDS = [...CREATABLE_KINDS, "columns"] as const;
 export type ObjectKind = (typeof OBJECT_KINDS)[number];
 
 export const TABLE_PRIVILEGES = [
@@ -54,7 +54,7 @@ export type Grants = Readonly<Record<string, readonly ObjectPrivilege[]>>;
 export type ObjectGrants = Readonly<Record<string, Grants>>;
 
 /** The privileges that roles get on all objects that are created in the future. */
-export type DefaultGrants = Readonly<Partial<Record<MadeKind, Grants>>>;
+export type DefaultGrants = Readonly<Partial<Record<CreatableKind, Grants>>>;
 
 /** The name that stands for every object in the schema. */
 export const EVERY_OBJECT = "*";
@@ -63,7 +63,7 @@ export const EVERY_OBJECT = "*";
  * Normalizes the spacing in a function's name with its argument types, or in a table's name with a column, to
  * the form that PostgreSQL writes.
  */
-export function detailedKey(text: string): string {
+export function normalizeDetailedName(text: string): string {
   return text
     .trim()
     .replace(/\s*\(\s*/, "(")
@@ -79,13 +79,13 @@ type Tree = { readonly [key: string]: Tree | readonly string[] };
  */
 export function mergedGrants<T extends object>(present: T | undefined, change: T | undefined): T | undefined {
   if (present === undefined || change === undefined) return change ?? present;
-  return merged(present as unknown as Tree, change as unknown as Tree) as unknown as T;
+  return mergeTrees(present as unknown as Tree, change as unknown as Tree) as unknown as T;
 }
 
-function merged(present: Tree, change: Tree): Tree {
+function mergeTrees(present: Tree, change: Tree): Tree {
   const entries = Object.entries(change).map(([key, value]) => {
     const before = Object.hasOwn(present, key) ? present[key] : undefined;
-    return [key, isTree(before) && isTree(value) ? merged(before, value) : value] as const;
+    return [key, isTree(before) && isTree(value) ? mergeTrees(before, value) : value] as const;
   });
   return { ...present, ...Object.fromEntries(entries) };
 }

@@ -25,22 +25,22 @@ export interface LocalAccess {
 }
 
 /** A record as it is stored in the cluster state, with the id of the host's member. */
-export interface NotedLocalAccess extends LocalAccess {
+export interface RecordedLocalAccess extends LocalAccess {
   readonly memberId: MemberId;
 }
 
 /** How many records the cluster state retains, in order to recognize a record that is reported again. */
-export const LOCAL_ACCESS_KEPT = 100;
+export const LOCAL_ACCESS_RECORDS_MAX = 100;
 
-const TEXT_MAX = 500;
+const TEXT_LENGTH_MAX = 500;
 
 /** Parses the text of a record's file. Returns null if the text is not a valid record. */
 export function parseLocalAccess(text: string): LocalAccess | null {
   try {
     const { id, session, what, who, systemUser, reason, atMs, exitCode } = parseJson(text) as LocalAccess;
     const texts = [id, session, who, systemUser, reason];
-    const isWhole = texts.every((each) => typeof each === "string" && each.length <= TEXT_MAX);
-    if (!isWhole || (what !== "opened" && what !== "closed") || typeof atMs !== "number") return null;
+    const hasValidTexts = texts.every((each) => typeof each === "string" && each.length <= TEXT_LENGTH_MAX);
+    if (!hasValidTexts || (what !== "opened" && what !== "closed") || typeof atMs !== "number") return null;
     const code = typeof exitCode === "number" ? exitCode : null;
     return { id, session, what, who, systemUser, reason, atMs, exitCode: code };
   } catch {

@@ -22,7 +22,7 @@ export function loginName(role: string, login: Login): string {
  * Returns whether the previous login still works (`overlapping`). Times can be compared as strings, because
  * all are in UTC with milliseconds.
  */
-export function previousState({ previous }: LoginPair, now: string): "overlapping" | "ended" {
+export function previousLoginState({ previous }: LoginPair, now: string): "overlapping" | "ended" {
   return now < previous.until ? "overlapping" : "ended";
 }
 
@@ -32,7 +32,7 @@ export function previousState({ previous }: LoginPair, now: string): "overlappin
  */
 export function endedOverlaps({ roles = {} }: DeclaredSpec, now: string): string {
   return Object.entries(roles)
-    .filter(([, { logins }]) => logins !== undefined && previousState(logins, now) === "ended")
+    .filter(([, { logins }]) => logins !== undefined && previousLoginState(logins, now) === "ended")
     .map(([name]) => name)
     .join("\n");
 }
@@ -42,33 +42,43 @@ export function endedOverlaps({ roles = {} }: DeclaredSpec, now: string): string
  * @param until when the previous login expires.
  * @returns an error during an overlap, because a third password would end a login that may still be in use.
  */
-export function rotated(
+export function withRotatedPassword(
   role: RoleFields,
   verifier: string,
   now: string,
   until: string,
 ): Result<RoleFields, "overlap-goes-on"> {
   const { login, password, validUntil, rotation, logins, ...rest } = role;
-  const asks = { ...rest, rotation: rotation ?? { overlapSeconds: OVERLAP_SECONDS_DEFAULT } };
+  const roleWithRotation = { ...rest, rotation: rotation ?? { overlapSeconds: OVERLAP_SECONDS_DEFAULT } };
   if (logins === undefined) {
     // A role that could not log in needs no overlap. If the role's password expires before `until`, that
     // earlier expiry stays.
-    const ends = login === false ? now : earlier(until, validUntil ?? null);
-    const own = typeof password === "string" ? { selfVerifier: password } : {};
-    const previous = { login: "self" as const, until: ends };
-    return ok({ ...asks, logins: { newest: "a", previous, ...own, aVerifier: verifier } });
+    const previousExpiry = login === false ? now : earlierOf(until, validUntil ?? null);
+    const selfVerifierField = typeof password === "string" ? { selfVerifier: password } : {};
+    const previous = { login: "self" as const, until: previousExpiry };
+    return ok({
+      ...roleWithRotation,
+      logins: { newest: "a", previous, ...selfVerifierField, aVerifier: verifier },
+    });
   }
-  if (previousState(logins, now) === "overlapping") return err("overlap-goes-on");
-  const { newest, selfVerifier: _, ...kept } = logins;
+  if (previousLoginState(logins, now) === "overlapping") return err("overlap-goes-on");
+  const { newest, selfVerifier: _, ...retainedFields } = logins;
   const next = newest === "a" ? "b" : "a";
   const previous = { login: newest, until };
-  return ok({ ...asks, logins: { ...kept, newest: next, previous, [`${next}Verifier`]: verifier } });
+  return ok({
+    ...roleWithRotation,
+    logins: { ...retainedFields, newest: next, previous, [`${next}Verifier`]: verifier },
+  });
 }
 
 /**
  * Replaces the newest password, for a user who has lost it. The expiry of the previous login does not change.
  */
-export function replacedNewest(role: RoleFields, logins: LoginPair, verifier: string): RoleFields {
+export function withNewestPasswordReplaced(
+  role: RoleFields,
+  logins: LoginPair,
+  verifier: string,
+): RoleFields {
   return { ...role, logins: { ...logins, [`${logins.newest}Verifier`]: verifier } };
 }
 
@@ -76,13 +86,13 @@ export function replacedNewest(role: RoleFields, logins: LoginPair, verifier: st
  * Changes the expiry of the previous login. Returns an error if that login has already expired, because its
  * expiry is final.
  */
-export function endingAt(
+export function withOverlapEndingAt(
   role: RoleFields,
   logins: LoginPair,
   now: string,
   until: string,
 ): Result<RoleFields, "overlap-over"> {
-  if (previousState(logins, now) === "ended") return err("overlap-over");
+  if (previousLoginState(logins, now) === "ended") return err("overlap-over");
   return ok({ ...role, logins: { ...logins, previous: { ...logins.previous, until } } });
 }
 
@@ -110,8 +120,8 @@ export function validateRotation(name: string, role: RoleFields): string | null 
   if (new TextEncoder().encode(loginName(name, "a")).length > 63)
     return `rotation: the login name ${loginName(name, "a")} would be longer than 63 bytes`;
   if (replication === true) return "rotation: not possible for a role with the REPLICATION attribute";
-  const isOwn = login === true || password !== undefined || validUntil !== undefined;
-  return logins !== undefined && isOwn
+  const setsLoginFields = login === true || password !== undefined || validUntil !== undefined;
+  return logins !== undefined && setsLoginFields
     ? `its password is rotated between two logins, so login, password and validUntil cannot be set: use 'guacamole role rotate'`
     : null;
 }
@@ -123,8 +133,8 @@ export function validateRotation(name: string, role: RoleFields): string | null 
 export function validateLoginNames(declared: DeclaredSpec | null): string | null {
   for (const [name, { rotation, logins }] of Object.entries(declared?.roles ?? {})) {
     if (rotation === undefined && logins === undefined) continue;
-    for (const turn of ["a", "b"] as const) {
-      const login = loginName(name, turn);
+    for (const suffix of ["a", "b"] as const) {
+      const login = loginName(name, suffix);
       if (roleSpecOf(declared ?? undefined, login) !== null)
         return `${login} is a login of ${name}, whose password is rotated, so it cannot be managed as a separate role`;
     }
@@ -132,6 +142,6 @@ export function validateLoginNames(declared: DeclaredSpec | null): string | null
   return null;
 }
 
-function earlier(a: string, b: string | null): string {
+function earlierOf(a: string, b: string | null): string {
   return b !== null && b < a ? b : a;
 }

@@ -24,9 +24,14 @@ export interface RoleCertificate {
  * Returns for each role the last issued certificate that has neither expired nor been revoked. That is
  * presumably the certificate that the role's application uses.
  */
-export function newestCertificates(all: readonly RoleCertificate[], wallMs: number): RoleCertificate[] {
-  const standing = all.filter(({ expiresAtMs, revoked }) => expiresAtMs > wallMs && revoked === undefined);
-  return [...new Map(standing.map((each) => [each.role, each])).values()];
+export function newestCertificates(
+  certificates: readonly RoleCertificate[],
+  wallMs: number,
+): RoleCertificate[] {
+  const valid = certificates.filter(
+    ({ expiresAtMs, revoked }) => expiresAtMs > wallMs && revoked === undefined,
+  );
+  return [...new Map(valid.map((each) => [each.role, each])).values()];
 }
 
 export interface RoleCertificateRevocation {

@@ -26,19 +26,19 @@ export function newSessionSettings(
 ): readonly SessionSetting[] {
   const inRoles = Object.entries(roles).flatMap(([owner, role]) => {
     const before = present?.roles?.[owner];
-    const everywhere = differing("role", owner, before?.settings, role?.settings);
+    const everywhere = changedSettings("role", owner, before?.settings, role?.settings);
     const inDatabases = Object.entries(role?.databaseSettings ?? {}).flatMap(([database, settings]) =>
-      differing("role", owner, before?.databaseSettings?.[database], settings),
+      changedSettings("role", owner, before?.databaseSettings?.[database], settings),
     );
     return [...everywhere, ...inDatabases];
   });
   const inDatabases = Object.entries(databases).flatMap(([owner, database]) =>
-    differing("database", owner, present?.databases?.[owner]?.settings, database?.settings),
+    changedSettings("database", owner, present?.databases?.[owner]?.settings, database?.settings),
   );
   return [...inRoles, ...inDatabases];
 }
 
-function differing(
+function changedSettings(
   kind: SessionSetting["kind"],
   owner: string,
   before: RoleSettings = {},
@@ -58,10 +58,10 @@ function differing(
  */
 export function validateSessionSetting(
   { name, value }: SessionSetting,
-  answer: ServerSettings,
+  serverSettings: ServerSettings,
 ): string | null {
   if (name.includes(".")) return null;
-  const setting = settingNamed(answer, name);
+  const setting = settingNamed(serverSettings, name);
   if (setting === null) return "is not a parameter of this PostgreSQL";
   if (setting.context === "internal") return "cannot be set";
   if (setting.context === "postmaster" || setting.context === "sighup")

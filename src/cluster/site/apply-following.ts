@@ -11,38 +11,42 @@
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { followingEpoch } from "../failover/following-epoch.ts";
+import { nextUnusedEpoch } from "../failover/following-epoch.ts";
 import { epochOfTimeline, withTimeline } from "../failover/timelines.ts";
 import { admit, refuseFor } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import {
-  type Ending,
-  type Following,
-  isBeforeMarks,
+  FINGERPRINTS_MAX,
+  fingerprintsOf,
+  historyWithFingerprints,
+  isOlderThanFingerprints,
   isSameHistory,
-  MARKS_MAX,
-  marksOf,
+  type PendingPromotion,
+  type StandbyClusterState,
   sharedTimeline,
-  withMarks,
 } from "./following.ts";
-import { type Link, NO_STANDING, nextTerm, openOffer, takenFrom } from "./link.ts";
-import { withSpent } from "./shared-secret.ts";
-import { otherData } from "./site-major.ts";
+import { branchPointOf, type Link, NO_SITE_DECISIONS, nextTerm, openOffer } from "./link.ts";
+import { withSpentSecrets } from "./shared-secret.ts";
+import { differingSiteDataOf } from "./site-major.ts";
 
 /**
  * Initializes the cluster as a standby cluster, in place of `initialize`. The standby leader clones the
  * source, and the other members clone the standby leader.
  */
-export function follow(state: ClusterState, command: Command, change: ChangeOf<"follow">): Applied {
+export function initializeStandbyCluster(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"follow">,
+): Applied {
   const { operationId, headId, systemIdentifier, address, history, from, notices = [] } = change;
   if (state.initialization !== null) return refuse(state, "already-initialized");
-  const head = memberById(state, headId);
-  if (head === undefined) return refuse(state, "member-unknown");
-  if (head.kind !== "data") return refuse(state, "member-unsuitable");
-  const following: Following = {
-    epoch: followingEpoch(state, EPOCH_ZERO),
+  const standbyLeader = memberById(state, headId);
+  if (standbyLeader === undefined) return refuse(state, "member-unknown");
+  if (standbyLeader.kind !== "data") return refuse(state, "member-unsuitable");
+  const following: StandbyClusterState = {
+    epoch: nextUnusedEpoch(state, EPOCH_ZERO),
     sinceMs: command.atMs,
     source: "source" in from ? from.source : null,
     headId,
@@ -52,25 +56,25 @@ export function follow(state: ClusterState, command: Command, change: ChangeOf<"
     endedEpoch: EPOCH_ZERO,
     ending: null,
   };
-  const fields = { member: head.name, source: address };
-  const begun = admit(state, command, {
+  const fields = { member: standbyLeader.name, source: address };
+  const admitted = admit(state, command, {
     id: operationId,
     kind: "initialize",
     memberId: headId,
     phase: "cloning",
     line: line("follow.begun", fields),
   });
-  if (!begun.ok) return begun.error;
+  if (!admitted.ok) return admitted.error;
   return accept(
     {
       ...notices.reduce(
-        (told, notice) => logOperation(told, command, operationId, "cloning", notice),
-        withSpent(begun.value, change.spentHashes),
+        (loggedState, notice) => logOperation(loggedState, command, operationId, "cloning", notice),
+        withSpentSecrets(admitted.value, change.spentHashes),
       ),
       initialization: { memberId: headId, operationId, options: { encoding: "", locale: "" } },
       systemIdentifier,
       following,
-      ...("link" in from ? { link: { ...from.link, isFirst: false, own: NO_STANDING } } : {}),
+      ...("link" in from ? { link: { ...from.link, isFirst: false, own: NO_SITE_DECISIONS } } : {}),
     },
     event(command, "site.following", fields),
   );
@@ -90,14 +94,14 @@ export function changeSource(
   if (following.ending !== null) return refuseFor(state, following.ending.operationId);
   if ((change.source === null) !== (state.link != null)) return refuse(state, "site-linked");
   // Data of another major version can only be taken over with `begin-renewal`.
-  if (change.isAnew === true && otherData(state) !== null) return refuse(state, "stale-operation");
-  const { halt: _halt, ...going } = following;
+  if (change.isAnew === true && differingSiteDataOf(state) !== null) return refuse(state, "stale-operation");
+  const { halt: _halt, ...withoutHalt } = following;
   // This history has no timeline in common with any other, so the WAL of every member is treated as foreign
   // to the source.
   const history = { timeline: 0 as TimelineId, ancestors: [], mark: null };
   const next =
     change.isAnew === true
-      ? { ...anotherEpoch(state, command, going), address: null, history, timelines: [] }
+      ? { ...inNextEpoch(state, command, withoutHalt), address: null, history, timelines: [] }
       : following;
   const hosts = change.source?.hosts.join(", ") ?? "";
   return accept(
@@ -115,40 +119,47 @@ export function recordSource(
   command: Command,
   change: ChangeOf<"record-source">,
 ): Applied {
-  const following = steady(state, change);
+  const following = followingInEpoch(state, change);
   if (following === null || following.halt !== undefined) return refuse(state, "stale-epoch");
   const { address, history } = change;
-  const told = event(command, "site.source-moved", { source: address, timeline: history.timeline });
+  const movedEvent = event(command, "site.source-moved", { source: address, timeline: history.timeline });
   if (following.address !== null && isSameHistory(following.history, history)) {
-    const marked = withMarks(history, marksOf(following.history));
-    return accept({ ...state, following: { ...following, address, history: marked } }, told);
+    const withFingerprints = historyWithFingerprints(history, fingerprintsOf(following.history));
+    return accept({ ...state, following: { ...following, address, history: withFingerprints } }, movedEvent);
   }
   // Two sites that start a timeline at the same position give it the same number. So the other site's report
   // of the last timeline before its own (`tookFrom`) also limits what is shared.
-  const parted = following.address === null ? state.link?.theirs.tookFrom : null;
-  const reported = {
+  const reportedLastShared = following.address === null ? state.link?.theirs.tookFrom : null;
+  const reportedHistory = {
     ...history,
     mark: null,
-    earlierMarks: parted == null ? [] : (state.link?.theirs.tookMarks ?? []),
+    earlierMarks: reportedLastShared == null ? [] : (state.link?.theirs.tookMarks ?? []),
   };
-  const alike = Math.min(
+  const seeminglyShared = Math.min(
     sharedTimeline(following.history, history),
-    sharedTimeline(following.history, reported),
-    parted ?? Number.POSITIVE_INFINITY,
+    sharedTimeline(following.history, reportedHistory),
+    reportedLastShared ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
   // That report covers only the other site's last promotion. Earlier divergences show in the timelines'
   // fingerprints. If the fingerprint of the shared timeline has been dropped, only the first timeline is
   // certain to be shared.
   const isUnproven =
     state.featureLevel >= 7 &&
-    parted != null &&
-    [following.history, reported].some((each) => isBeforeMarks(each, alike));
-  const shared = isUnproven && alike > FIRST_TIMELINE ? FIRST_TIMELINE : alike;
+    reportedLastShared != null &&
+    [following.history, reportedHistory].some((each) => isOlderThanFingerprints(each, seeminglyShared));
+  const sharedUpTo = isUnproven && seeminglyShared > FIRST_TIMELINE ? FIRST_TIMELINE : seeminglyShared;
   const timelines =
-    shared === 0 ? [] : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, shared);
-  const known = marksOf(following.history).filter(({ timeline }) => timeline <= shared);
-  const next = { ...anotherEpoch(state, command, following), address, timelines };
-  return accept({ ...state, following: { ...next, history: withMarks(history, known) } }, told);
+    sharedUpTo === 0
+      ? []
+      : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, sharedUpTo);
+  const knownFingerprints = fingerprintsOf(following.history).filter(
+    ({ timeline }) => timeline <= sharedUpTo,
+  );
+  const next = { ...inNextEpoch(state, command, following), address, timelines };
+  return accept(
+    { ...state, following: { ...next, history: historyWithFingerprints(history, knownFingerprints) } },
+    movedEvent,
+  );
 }
 
 /**
@@ -160,7 +171,7 @@ export function haltFollowing(
   command: Command,
   change: ChangeOf<"halt-following">,
 ): Applied {
-  const following = steady(state, change);
+  const following = followingInEpoch(state, change);
   if (following === null || following.halt !== undefined) return refuse(state, "stale-epoch");
   return accept(
     { ...state, following: { ...withoutSource(state, command, following), halt: change.why } },
@@ -172,14 +183,18 @@ export function haltFollowing(
  * Makes another member the standby leader. No commit waits for the standby leader, so the change needs no
  * fence.
  */
-export function moveHead(state: ClusterState, command: Command, change: ChangeOf<"move-head">): Applied {
-  const following = steady(state, change);
+export function moveStandbyLeader(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"move-head">,
+): Applied {
+  const following = followingInEpoch(state, change);
   if (following === null) return refuse(state, "stale-epoch");
-  const head = memberById(state, change.memberId);
-  if (head?.kind !== "data") return refuse(state, "member-unsuitable");
+  const standbyLeader = memberById(state, change.memberId);
+  if (standbyLeader?.kind !== "data") return refuse(state, "member-unsuitable");
   return accept(
-    { ...state, following: { ...following, headId: head.id } },
-    event(command, "site.head-moved", { member: head.name }),
+    { ...state, following: { ...following, headId: standbyLeader.id } },
+    event(command, "site.head-moved", { member: standbyLeader.name }),
   );
 }
 
@@ -200,7 +215,7 @@ export function beginPromotion(
   // A linked site restarts its primary by itself, so only its offer proves that it has stopped writing for
   // good.
   if (link != null && loss === null) return refuse(state, "site-linked");
-  const before =
+  const withoutOldPromotion =
     following.ending === null
       ? state
       : closeOperation(
@@ -210,11 +225,13 @@ export function beginPromotion(
           "failed",
           line("member.otherwise", { by: command.by }),
         );
-  const own =
+  const ownStanding =
     link == null ? null : { ...link.own, tookAt: nextTerm(link), wasOffered: false, tookFrom: null };
   const ending = { operationId, position, loss, ...(loss === null ? { isLast: true as const } : {}) };
-  return endFollowing(
-    link == null || own === null ? before : { ...before, link: { ...link, own } },
+  return fenceStandbyCluster(
+    link == null || ownStanding === null
+      ? withoutOldPromotion
+      : { ...withoutOldPromotion, link: { ...link, own: ownStanding } },
     command,
     following,
     ending,
@@ -225,23 +242,23 @@ export function beginPromotion(
  * Starts the promotion's operation and sets `ending`, which acts as the fence: from this entry on, members
  * pledge.
  */
-export function endFollowing(
+export function fenceStandbyCluster(
   state: ClusterState,
   command: Command,
-  following: Following,
-  ending: Omit<Ending, "atMs">,
+  following: StandbyClusterState,
+  ending: Omit<PendingPromotion, "atMs">,
 ): Applied {
   const { operationId, loss } = ending;
-  const begun = admit(state, command, {
+  const admitted = admit(state, command, {
     id: operationId,
     kind: "promotion",
     memberId: following.headId,
     phase: "pledging",
     line: line("promotion.begun", { loss }),
   });
-  if (!begun.ok) return begun.error;
+  if (!admitted.ok) return admitted.error;
   return accept(
-    { ...begun.value, following: { ...following, ending: { ...ending, atMs: command.atMs } } },
+    { ...admitted.value, following: { ...following, ending: { ...ending, atMs: command.atMs } } },
     event(command, "site.promoting", { operation: operationId, loss }),
   );
 }
@@ -250,16 +267,16 @@ export function endFollowing(
  * Returns the state after a successor is appointed. The appointment updates the link to the other site, and
  * completes the promotion if this was a standby cluster.
  */
-export function afterFollowing(
+export function updateSiteAfterAppointment(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"appoint">,
 ): ClusterState {
   const { following, link } = state;
-  const linked = link == null ? state : { ...state, link: linkAfter(state, link, change) };
-  if (following?.ending == null) return linked;
-  const appointed = line("switchover.appointed", { member: memberName(state, change.memberId) });
-  const logged = logOperation(linked, command, following.ending.operationId, "promoting", appointed);
+  const withLink = link == null ? state : { ...state, link: linkAfterAppointment(state, link, change) };
+  if (following?.ending == null) return withLink;
+  const appointedLine = line("switchover.appointed", { member: memberName(state, change.memberId) });
+  const logged = logOperation(withLink, command, following.ending.operationId, "promoting", appointedLine);
   return { ...logged, following: null };
 }
 
@@ -268,64 +285,73 @@ export function afterFollowing(
  * A failover with a loss may go back to before this site's promotion and number its timelines from there, so
  * `tookFrom` can decrease.
  */
-function linkAfter(
+function linkAfterAppointment(
   { following = null, featureLevel }: ClusterState,
   link: Link,
   change: ChangeOf<"appoint">,
 ): Link {
-  const start = change.position?.timeline ?? null;
-  const shared = following === null ? start : lastOfSource(link, following, change);
-  const before = following === null ? link.own.tookFrom : shared;
-  const tookFrom = before === null || shared === null ? before : (Math.min(before, shared) as TimelineId);
-  const known = following === null ? (link.marks ?? []) : marksOf(following.history);
+  const successorTimeline = change.position?.timeline ?? null;
+  const sharedUpTo = following === null ? successorTimeline : lastSharedTimelineOf(link, following, change);
+  const previousTookFrom = following === null ? link.own.tookFrom : sharedUpTo;
+  const tookFrom =
+    previousTookFrom === null || sharedUpTo === null
+      ? previousTookFrom
+      : (Math.min(previousTookFrom, sharedUpTo) as TimelineId);
+  const knownFingerprints = following === null ? (link.marks ?? []) : fingerprintsOf(following.history);
   // Until the source is recorded, `history` is this site's own history, so its fingerprints apply up to the
   // successor's timeline.
-  const markedUpTo = (following?.address === null ? start : shared) ?? 0;
+  const knownUpTo = (following?.address === null ? successorTimeline : sharedUpTo) ?? 0;
   // The successor's timelines after the shared one are those that this site had given up, so their
   // fingerprints come from the link.
-  const givenUp = featureLevel >= 7 ? (link.marks ?? []) : [];
+  const givenUpFingerprints = featureLevel >= 7 ? (link.marks ?? []) : [];
   const marks = [
-    ...known.filter(({ timeline }) => timeline <= markedUpTo),
-    ...givenUp.filter(({ timeline }) => timeline > markedUpTo && timeline <= (start ?? 0)),
+    ...knownFingerprints.filter(({ timeline }) => timeline <= knownUpTo),
+    ...givenUpFingerprints.filter(
+      ({ timeline }) => timeline > knownUpTo && timeline <= (successorTimeline ?? 0),
+    ),
   ];
-  const taken = tookFrom === link.own.tookFrom ? {} : takenFrom({ ...link, marks }, tookFrom, featureLevel);
-  return { ...link, marks, own: { ...link.own, ...taken } };
+  const tookFields =
+    tookFrom === link.own.tookFrom ? {} : branchPointOf({ ...link, marks }, tookFrom, featureLevel);
+  return { ...link, marks, own: { ...link.own, ...tookFields } };
 }
 
 /**
  * Returns the newest timeline of the successor that the other site has too. The successor may still have a
  * history that this site had given up.
  */
-function lastOfSource(
+function lastSharedTimelineOf(
   { theirs }: Link,
-  { address, epoch, history, timelines }: Following,
-  { position, timelines: own }: ChangeOf<"appoint">,
+  { address, epoch, history, timelines }: StandbyClusterState,
+  { position, timelines: successorTimelines }: ChangeOf<"appoint">,
 ): TimelineId | null {
   if (position === null) return null;
-  const earlier = [...history.ancestors, history].map(({ timeline }) => timeline);
-  const chain = [...earlier.filter((timeline) => timeline < position.timeline), position.timeline];
-  const writerOf = (list: Following["timelines"], timeline: TimelineId) =>
+  const historyTimelines = [...history.ancestors, history].map(({ timeline }) => timeline);
+  const chain = [...historyTimelines.filter((timeline) => timeline < position.timeline), position.timeline];
+  const epochOf = (list: StandbyClusterState["timelines"], timeline: TimelineId) =>
     epochOfTimeline({ timelines: list, walEpoch: epoch }, timeline);
-  const partedAt = chain.findIndex(
+  const divergedIndex = chain.findIndex(
     (timeline) =>
-      writerOf(own, timeline) !== writerOf(timelines, timeline) ||
+      epochOf(successorTimelines, timeline) !== epochOf(timelines, timeline) ||
       (address === null && timeline > (theirs.tookFrom ?? timeline)),
   );
-  return partedAt < 0 ? position.timeline : (chain[partedAt - 1] ?? (0 as TimelineId));
+  return divergedIndex < 0 ? position.timeline : (chain[divergedIndex - 1] ?? (0 as TimelineId));
 }
 
 /**
  * Records the fingerprint of the primary's timeline in the link. If this site is demoted later, it compares
  * the fingerprints of its timelines with those of the other site.
  */
-export function withOwnMark(
+export function withOwnTimelineFingerprint(
   state: ClusterState,
   { timeline, mark }: ChangeOf<"record-lineage">,
 ): ClusterState {
   const { link } = state;
   if (link == null || mark === undefined) return state;
-  const earlier = (link.marks ?? []).filter((each) => each.timeline < timeline);
-  return { ...state, link: { ...link, marks: [...earlier, { timeline, mark }].slice(-MARKS_MAX) } };
+  const earlierFingerprints = (link.marks ?? []).filter((each) => each.timeline < timeline);
+  return {
+    ...state,
+    link: { ...link, marks: [...earlierFingerprints, { timeline, mark }].slice(-FINGERPRINTS_MAX) },
+  };
 }
 
 /**
@@ -368,14 +394,18 @@ export function abortPromotion(
 }
 
 /** Starts a new epoch, in which no member receives WAL until the source is recorded again. */
-export function withoutSource(state: ClusterState, command: Command, following: Following): Following {
+export function withoutSource(
+  state: ClusterState,
+  command: Command,
+  following: StandbyClusterState,
+): StandbyClusterState {
   const { epoch, history } = following;
   const timelines =
     history.timeline === 0
       ? []
       : withTimeline({ timelines: following.timelines, walEpoch: epoch }, history.timeline);
   return {
-    ...anotherEpoch(state, command, following),
+    ...inNextEpoch(state, command, following),
     address: null,
     timelines,
     endedEpoch: epoch,
@@ -383,17 +413,20 @@ export function withoutSource(state: ClusterState, command: Command, following: 
   };
 }
 
-function anotherEpoch(
+function inNextEpoch(
   state: ClusterState,
   command: Command,
-  { renewal: _renewal, ...following }: Following,
-): Following {
-  return { ...following, epoch: followingEpoch(state, following.epoch), sinceMs: command.atMs };
+  { renewal: _renewal, ...following }: StandbyClusterState,
+): StandbyClusterState {
+  return { ...following, epoch: nextUnusedEpoch(state, following.epoch), sinceMs: command.atMs };
 }
 
 /**
  * Returns the standby cluster's state if it is still in this epoch and is not being promoted, or else null.
  */
-function steady({ following }: ClusterState, { epoch }: { readonly epoch: number }): Following | null {
+function followingInEpoch(
+  { following }: ClusterState,
+  { epoch }: { readonly epoch: number },
+): StandbyClusterState | null {
   return following?.epoch === epoch && following.ending === null ? following : null;
 }

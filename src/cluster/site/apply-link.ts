@@ -15,24 +15,32 @@
 
 import type { TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
-import { withGivenUp } from "../backup/histories.ts";
+import { withAbandonedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
-import { followingEpoch } from "../failover/following-epoch.ts";
+import { nextUnusedEpoch } from "../failover/following-epoch.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
 import { admit, refuseFor } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { OPERATIONS } from "../history/operation-table.ts";
 import { closeOperation, closeOperations, isRunning, logOperation } from "../history/operations.ts";
 import { withoutStop } from "../members/apply-stop.ts";
-import { beginPause } from "../replication/paused-subscriptions.ts";
+import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { refusesStaleReads } from "../spec/spec.ts";
-import { type ClusterState, memberName, type Reign, rulesOf } from "../state.ts";
-import { endFollowing, withoutSource } from "./apply-following.ts";
-import { type Following, withMarks } from "./following.ts";
-import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, takenFrom, withReport } from "./link.ts";
-import { isSpent, withSpent } from "./shared-secret.ts";
-import { otherData, withoutWayBack } from "./site-major.ts";
-import { withoutLink, withoutSuperseded } from "./unlinked.ts";
+import { type ClusterState, commitRulesOf, type EpochState, memberName } from "../state.ts";
+import { fenceStandbyCluster, withoutSource } from "./apply-following.ts";
+import { historyWithFingerprints, type StandbyClusterState } from "./following.ts";
+import {
+  branchPointOf,
+  isOutranked,
+  type Link,
+  NO_SITE_DECISIONS,
+  nextTerm,
+  openOffer,
+  withReport,
+} from "./link.ts";
+import { isSecretSpent, withSpentSecrets } from "./shared-secret.ts";
+import { differingSiteDataOf, withoutSiteRollbackWindow } from "./site-major.ts";
+import { withoutLink, withoutSupersededLinks } from "./unlinked.ts";
 
 /**
  * Creates the link that a standby cluster can then use. A cluster has at most one link, and only a cluster
@@ -44,7 +52,7 @@ export function addLink(state: ClusterState, command: Command, change: ChangeOf<
   if (state.wayBack != null) return refuse(state, "way-back-open");
   if (state.reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
   const { sharedHash } = change;
-  if (sharedHash !== undefined && isSpent(state, sharedHash)) return refuse(state, "link-unknown");
+  if (sharedHash !== undefined && isSecretSpent(state, sharedHash)) return refuse(state, "link-unknown");
   const link: Link = {
     id: change.linkId,
     secret: change.secret,
@@ -52,8 +60,8 @@ export function addLink(state: ClusterState, command: Command, change: ChangeOf<
     ...(sharedHash === undefined ? {} : { sharedHash }),
     isFirst: true,
     other: null,
-    own: { ...NO_STANDING, tookAt: 1 },
-    theirs: { ...NO_STANDING, servedAt: 0 },
+    own: { ...NO_SITE_DECISIONS, tookAt: 1 },
+    theirs: { ...NO_SITE_DECISIONS, servedAt: 0 },
   };
   return accept({ ...state, link }, event(command, "site.link-added", {}));
 }
@@ -66,16 +74,23 @@ export function updateLink(
 ): Applied {
   const { link } = state;
   if (link?.id !== linkId) return refuse(state, "link-unknown");
-  const isAnother = link.other !== null && (link.other.clusterId !== other.clusterId || secret !== undefined);
-  if (isAnother || other.clusterId === state.clusterId) return refuse(state, "site-linked");
+  const isAnotherSite =
+    link.other !== null && (link.other.clusterId !== other.clusterId || secret !== undefined);
+  if (isAnotherSite || other.clusterId === state.clusterId) return refuse(state, "site-linked");
   // No site may start to use the link during a major upgrade or its rollback window, because the upgrade's
   // checks have not considered another site.
   if (link.other === null && state.upgrade != null) return refuseFor(state, state.upgrade.operationId);
   if (link.other === null && state.wayBack != null) return refuse(state, "way-back-open");
-  const told = link.other === null ? [event(command, "site.linked", { site: other.name })] : [];
-  const { expiresAtMs: _, sharedHash, ...used } = link;
-  const spent = withSpent(withoutSuperseded(state, other), sharedHash === undefined ? [] : [sharedHash]);
-  return accept({ ...spent, link: { ...used, other, secret: secret ?? link.secret } }, ...told);
+  const events = link.other === null ? [event(command, "site.linked", { site: other.name })] : [];
+  const { expiresAtMs: _, sharedHash, ...usedLink } = link;
+  const withSpentSecret = withSpentSecrets(
+    withoutSupersededLinks(state, other),
+    sharedHash === undefined ? [] : [sharedHash],
+  );
+  return accept(
+    { ...withSpentSecret, link: { ...usedLink, other, secret: secret ?? link.secret } },
+    ...events,
+  );
 }
 
 /**
@@ -90,7 +105,7 @@ export function removeLink(state: ClusterState, command: Command, change: Change
   if (state.switchover?.toSite !== undefined || link.own.offer !== null)
     return refuseFor(state, state.switchover?.operationId);
   return accept(
-    withoutLink(withSpent(state, change.spentHashes), command),
+    withoutLink(withSpentSecrets(state, change.spentHashes), command),
     event(command, "site.unlinked", { site: link.other?.name ?? "" }),
   );
 }
@@ -99,17 +114,21 @@ export function removeLink(state: ClusterState, command: Command, change: Change
  * Records what the other site has committed, and acts on it. This site is demoted if the other site has taken
  * over, and resumes writing if the other site has refused the offer.
  */
-export function hearSite(state: ClusterState, command: Command, change: ChangeOf<"hear-site">): Applied {
+export function applySiteReport(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"hear-site">,
+): Applied {
   if (state.link?.id !== change.linkId) return refuse(state, "link-unknown");
   const link = { ...state.link, theirs: withReport(state.link.theirs, change.report) };
-  const heard = { ...state, link };
+  const withReportRecorded = { ...state, link };
   const mayWrite = state.reign !== null || state.following?.ending != null;
-  if (mayWrite && isOutranked(link)) return giveWay(heard, command, link);
+  if (mayWrite && isOutranked(link)) return demoteSite(withReportRecorded, command, link);
   const { offer } = link.own;
-  if (offer === null || link.theirs.refused < offer.term) return accept(heard);
+  if (offer === null || link.theirs.refused < offer.term) return accept(withReportRecorded);
   const site = link.other?.name ?? "";
   return accept(
-    withdrawn(heard, command, link, line("handover.refused", { site })),
+    withOfferWithdrawn(withReportRecorded, command, link, line("handover.refused", { site })),
     event(command, "site.offer-refused", { site }),
   );
 }
@@ -118,46 +137,58 @@ export function hearSite(state: ClusterState, command: Command, change: ChangeOf
  * Turns this site into a standby cluster. The primary stops at once, and every member preserves the WAL that
  * the other site lacks.
  */
-function giveWay(state: ClusterState, command: Command, link: Link): Applied {
+function demoteSite(state: ClusterState, command: Command, link: Link): Applied {
   const { own, theirs } = link;
   const site = link.other?.name ?? "";
   const isPlanned = theirs.wasOffered && theirs.tookAt === own.offer?.term;
-  const handoverId = isPlanned ? state.switchover?.operationId : undefined;
-  const broken = state.operations.filter(
+  const siteSwitchoverId = isPlanned ? state.switchover?.operationId : undefined;
+  const abortedOperations = state.operations.filter(
     ({ id, kind }) =>
       isRunning(state, id) &&
-      id !== handoverId &&
+      id !== siteSwitchoverId &&
       (OPERATIONS[kind].needsPrimary || id === state.upgrade?.operationId),
   );
-  const ended = closeOperations(state, command, broken, line("site.gave-way", { site }));
-  const told =
-    handoverId === undefined
-      ? ended
-      : logOperation(ended, command, handoverId, "taken", line("handover.taken", { site }));
-  const before = state.following ?? (state.reign === null ? null : asFollowed(state.reign, link, command));
-  if (before === null) return accept(state);
+  const withOperationsClosed = closeOperations(
+    state,
+    command,
+    abortedOperations,
+    line("site.gave-way", { site }),
+  );
+  const logged =
+    siteSwitchoverId === undefined
+      ? withOperationsClosed
+      : logOperation(
+          withOperationsClosed,
+          command,
+          siteSwitchoverId,
+          "taken",
+          line("handover.taken", { site }),
+        );
+  const lastFollowing =
+    state.following ?? (state.reign === null ? null : followingFromEpoch(state.reign, link, command));
+  if (lastFollowing === null) return accept(state);
   const mayHoldLease =
     state.reign !== null &&
     own.offer === null &&
-    (refusesStaleReads(state.spec) || rulesOf(state.reign).some(({ isLeased }) => isLeased === true));
-  const leased = mayHoldLease ? { leasedId: before.headId } : {};
-  const handed = isPlanned && own.offer?.slots !== undefined ? { handedSlots: own.offer.slots } : {};
+    (refusesStaleReads(state.spec) || commitRulesOf(state.reign).some(({ isLeased }) => isLeased === true));
+  const leaseField = mayHoldLease ? { leasedId: lastFollowing.headId } : {};
+  const slotsField = isPlanned && own.offer?.slots !== undefined ? { handedSlots: own.offer.slots } : {};
   // The pause of subscriptions is dropped from the state. The other site's operators decide about paused
   // subscriptions from now on, and the replication origins in the data show their decisions.
-  const { restorePause: _, ...unpaused } = withoutUpgrade(told);
+  const { restorePause: _, ...unpaused } = withoutUpgrade(logged);
   return accept(
     {
       ...unpaused,
       ...(isPlanned || state.reign === null
         ? {}
-        : { replacedHistories: withGivenUp(state, state.reign, command.atMs) }),
+        : { replacedHistories: withAbandonedHistory(state, state.reign, command.atMs) }),
       reign: null,
       switchover: null,
       scheduledSwitchover: null,
       restart: null,
       acceptedLoss: null,
-      following: { ...withoutSource(state, command, before), ...leased, ...handed },
-      link: withoutWayBack({ ...link, own: { ...own, offer: null } }),
+      following: { ...withoutSource(state, command, lastFollowing), ...leaseField, ...slotsField },
+      link: withoutSiteRollbackWindow({ ...link, own: { ...own, offer: null } }),
     },
     event(command, "site.gave-way", { site, isPlanned }),
   );
@@ -181,11 +212,11 @@ function withoutUpgrade(state: ClusterState): ClusterState {
  * Converts the site's last epoch into the state of a standby cluster, so that the site's own history can be
  * compared with the other site's.
  */
-function asFollowed(
-  { epoch, primaryId, lineage, appointedAt, timelines }: Reign,
+function followingFromEpoch(
+  { epoch, primaryId, lineage, appointedAt, timelines }: EpochState,
   { marks = [] }: Link,
   { atMs }: Command,
-): Following {
+): StandbyClusterState {
   const history = lineage ?? { timeline: appointedAt?.timeline ?? (0 as TimelineId), ancestors: [] };
   return {
     epoch,
@@ -193,7 +224,7 @@ function asFollowed(
     source: null,
     headId: primaryId,
     address: null,
-    history: withMarks({ ...history, mark: null }, marks),
+    history: historyWithFingerprints({ ...history, mark: null }, marks),
     timelines,
     endedEpoch: epoch,
     ending: null,
@@ -204,7 +235,7 @@ function asFollowed(
  * Starts a site switchover. The primary stops as it would for a switchover to itself. Until `cede` is
  * committed, any obstacle aborts the site switchover locally, and the other site knows nothing of it.
  */
-export function beginHandover(
+export function beginSiteSwitchover(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"begin-handover">,
@@ -213,18 +244,18 @@ export function beginHandover(
   const { operationId, epoch, mark, slots, interrupts } = change;
   if (link?.other == null) return refuse(state, "link-unknown");
   if (reign === null) return refuse(state, "following");
-  if (otherData(state) !== null) return refuse(state, "site-linked");
+  if (differingSiteDataOf(state) !== null) return refuse(state, "site-linked");
   if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
     return refuse(state, "stale-epoch");
   const fields = { from: memberName(state, reign.primaryId), site: link.other.name };
-  const begun = admit(state, command, {
+  const admitted = admit(state, command, {
     id: operationId,
     kind: "handover",
     memberId: reign.primaryId,
     phase: "stopping",
     line: line("handover.begun", fields),
   });
-  if (!begun.ok) return begun.error;
+  if (!admitted.ok) return admitted.error;
   if ((change.generation ?? state.generation) !== state.generation) return refuse(state, "stale-generation");
   const switchover = {
     operationId,
@@ -234,7 +265,7 @@ export function beginHandover(
     ...(interrupts === undefined ? {} : { interrupts }),
   };
   return accept(
-    { ...begun.value, switchover },
+    { ...admitted.value, switchover },
     event(command, "site.handing-over", { ...fields, operation: operationId }),
   );
 }
@@ -251,10 +282,10 @@ export function cede(state: ClusterState, command: Command, { epoch, lsn }: Chan
     !isRunning(state, switchover.operationId)
   )
     return refuse(state, "stale-operation");
-  const { mark, ...carried } = switchover.toSite;
-  const offer = { term: nextTerm(link), history: { ...reign.lineage, mark }, lsn, ...carried };
+  const { mark, ...slotsField } = switchover.toSite;
+  const offer = { term: nextTerm(link), history: { ...reign.lineage, mark }, lsn, ...slotsField };
   const site = link.other?.name ?? "";
-  const told = logOperation(
+  const logged = logOperation(
     state,
     command,
     switchover.operationId,
@@ -262,7 +293,7 @@ export function cede(state: ClusterState, command: Command, { epoch, lsn }: Chan
     line("handover.ceded", { site }),
   );
   return accept(
-    { ...told, link: { ...link, own: { ...link.own, offer } } },
+    { ...logged, link: { ...link, own: { ...link.own, offer } } },
     event(command, "site.ceded", { site, term: offer.term }),
   );
 }
@@ -280,11 +311,11 @@ export function takeOffer(
   const offer = link == null ? null : openOffer(link);
   if (link == null || offer?.term !== term) return refuse(state, "stale-operation");
   if (following?.epoch !== epoch || following.ending !== null) return refuse(state, "stale-epoch");
-  const own = { ...link.own, tookAt: term, wasOffered: true, tookFrom: null };
+  const ownStanding = { ...link.own, tookAt: term, wasOffered: true, tookFrom: null };
   const { timeline } = offer.history;
-  const written = epochOfTimeline({ timelines: following.timelines, walEpoch: epoch }, timeline);
-  const position = { epoch: written, timeline, lsn: offer.lsn };
-  return endFollowing({ ...state, link: { ...link, own } }, command, following, {
+  const epochOfOffer = epochOfTimeline({ timelines: following.timelines, walEpoch: epoch }, timeline);
+  const position = { epoch: epochOfOffer, timeline, lsn: offer.lsn };
+  return fenceStandbyCluster({ ...state, link: { ...link, own: ownStanding } }, command, following, {
     operationId: command.id,
     position,
     loss: null,
@@ -316,31 +347,36 @@ export function reclaim(
 ): Applied {
   const { link, reign } = state;
   if (link?.own.offer?.term !== term || reign === null) return refuse(state, "stale-operation");
-  const own = {
+  const ownStanding = {
     ...link.own,
     tookAt: nextTerm(link),
     wasOffered: false,
-    ...takenFrom(link, link.own.offer.history.timeline, state.featureLevel),
+    ...branchPointOf(link, link.own.offer.history.timeline, state.featureLevel),
   };
-  const ended = withdrawn(state, command, { ...link, own }, line("member.otherwise", { by: command.by }));
-  const begun = admit(ended, command, {
+  const withoutOffer = withOfferWithdrawn(
+    state,
+    command,
+    { ...link, own: ownStanding },
+    line("member.otherwise", { by: command.by }),
+  );
+  const admitted = admit(withoutOffer, command, {
     id: operationId,
     kind: "promotion",
     memberId: reign.primaryId,
     phase: "pledging",
     line: line("promotion.begun", { loss }),
   });
-  if (!begun.ok) return begun.error;
+  if (!admitted.ok) return admitted.error;
   // The other site's subscriptions may have consumed changes meanwhile, so this site's subscriptions pause.
   // The offered logical slots are dropped, because a consumer that has continued on the other site would skip
   // this site's next changes.
   const { slots } = link.own.offer;
   const restorePause = {
-    ...beginPause(state.spec.declared, followingEpoch(state, reign.epoch), command.atMs),
+    ...createRestorePause(state.spec.declared, nextUnusedEpoch(state, reign.epoch), command.atMs),
     ...(slots === undefined ? {} : { slots }),
   };
   return accept(
-    { ...begun.value, restorePause },
+    { ...admitted.value, restorePause },
     event(command, "site.reclaimed", { site: link.other?.name ?? "" }),
   );
 }
@@ -349,7 +385,7 @@ export function reclaim(
  * Removes this site's offer, and fails the site switchover. The epoch is already fenced, so the leader then
  * appoints the next primary.
  */
-function withdrawn(
+function withOfferWithdrawn(
   state: ClusterState,
   command: Command,
   link: Link,

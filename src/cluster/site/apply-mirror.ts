@@ -7,7 +7,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { changeSpec } from "../failover/apply-policy.ts";
-import { beginPause } from "../replication/paused-subscriptions.ts";
+import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
 import { mirrorHashOf, mirrorOf } from "./mirror.ts";
@@ -20,27 +20,32 @@ export function mirrorSite(state: ClusterState, command: Command, change: Change
   if (state.link?.id !== linkId) return refuse(state, "link-unknown");
   if (state.following?.ending !== null) return refuse(state, "not-following");
   if (generation !== state.generation) return refuse(state, "stale-generation");
-  const secrets = fromFiles && { fromFiles };
-  const same = { kind: "change-spec", generation, keepsDeclared: true, ...secrets } as const;
+  const secretsField = fromFiles && { fromFiles };
+  const baseChange = { kind: "change-spec", generation, keepsDeclared: true, ...secretsField } as const;
   if ("declares" in step) {
-    const applied = changeSpec(state, command, { ...same, spec: state.spec, declares: step.declares });
+    const applied = changeSpec(state, command, { ...baseChange, spec: state.spec, declares: step.declares });
     if (!applied.outcome.ok || applied.state === null) return applied;
     // The writing site has already put the declarations into effect. Whatever differs in the data was changed
     // by hand, and the `drift` setting decides about that.
-    const inForce = { ...applied.state, declaredInForce: applied.state.generation };
+    const withDeclaredInForce = { ...applied.state, declaredInForce: applied.state.generation };
     // `drift: report` may be the other site's safeguard after a promotion with a loss, and that safeguard has
     // to survive a site switchover to this site.
-    const isUnsure =
+    const mayBeOutdated =
       state.featureLevel >= 7 && step.declares.drift === "report" && state.spec.declared?.drift !== "report";
-    return { ...applied, state: isUnsure ? { ...inForce, declaredUnsureAtMs: command.atMs } : inForce };
+    return {
+      ...applied,
+      state: mayBeOutdated
+        ? { ...withDeclaredInForce, declaredUnsureAtMs: command.atMs }
+        : withDeclaredInForce,
+    };
   }
   const { access, requiresTls, powerfulRoles } = step.rules;
   const { requiresTls: _, ...rest } = state;
   const next: ClusterState = { ...rest, powerfulRoles, ...(requiresTls ? { requiresTls } : {}) };
   if (isSameJson(access, mirrorOf(state).access)) return accept(next);
   const { access: _access, ...spec } = state.spec;
-  const given = access === null ? {} : { access: { ...access, revision: generation + 1 } };
-  const applied = changeSpec(next, command, { ...same, spec: { ...spec, ...given } });
+  const accessField = access === null ? {} : { access: { ...access, revision: generation + 1 } };
+  const applied = changeSpec(next, command, { ...baseChange, spec: { ...spec, ...accessField } });
   return applied.outcome.ok ? applied : { ...applied, state };
 }
 
@@ -70,7 +75,7 @@ export function afterForcedPromotion(
 ): Partial<ClusterState> {
   const { declared } = state.spec;
   if (state.following?.ending?.loss == null) return {};
-  const restorePause = beginPause(declared, epoch, command.atMs);
+  const restorePause = createRestorePause(declared, epoch, command.atMs);
   if (declared === undefined || state.link == null) return { restorePause };
   const generation = (state.generation + 1) as Generation;
   return {

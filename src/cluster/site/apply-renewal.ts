@@ -6,12 +6,12 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { archiveDirectoryOf, directoryCommands } from "../backup/archive-setting.ts";
-import { doesNothing } from "../backup/protections.ts";
+import { isNoOpCommand } from "../backup/protections.ts";
 import type { Command } from "../command.ts";
 import { formerSystemsAfter, withArchive } from "../major-upgrade/commit-upgrade.ts";
-import { freeDirectoryOf, PGBACKREST_ALONE } from "../major-upgrade/former-archives.ts";
-import { withoutNote } from "../member.ts";
-import { withData } from "../members/apply-members.ts";
+import { PGBACKREST_ONLY_PATTERN, unusedArchiveDirectoryOf } from "../major-upgrade/former-archives.ts";
+import { withoutRecordedData } from "../member.ts";
+import { withDataState } from "../members/apply-members.ts";
 import {
   changedLayers,
   type ParameterChanges,
@@ -22,8 +22,8 @@ import {
 } from "../parameters/parameters.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import { withoutSource } from "./apply-following.ts";
-import type { Following, Renewal } from "./following.ts";
-import { otherData, withOwnData } from "./site-major.ts";
+import type { MajorReclone, StandbyClusterState } from "./following.ts";
+import { differingSiteDataOf, withReplacedData } from "./site-major.ts";
 
 /**
  * Lets the standby leader start cloning the new data. Nothing is given up yet: until `renew-site` the cluster
@@ -36,17 +36,17 @@ export function beginRenewal(
 ): Applied {
   const { following } = state;
   if (following?.epoch !== epoch || following.ending !== null) return refuse(state, "stale-epoch");
-  const other = otherData(state);
-  if (other?.systemIdentifier !== renewal.systemIdentifier) return refuse(state, "stale-operation");
-  if (other.wayBackUntilMs !== undefined) return refuse(state, "way-back-open");
-  const { halt: _halt, ...going } = withoutSource(state, command, following);
+  const otherSiteData = differingSiteDataOf(state);
+  if (otherSiteData?.systemIdentifier !== renewal.systemIdentifier) return refuse(state, "stale-operation");
+  if (otherSiteData.wayBackUntilMs !== undefined) return refuse(state, "way-back-open");
+  const { halt: _halt, ...withoutHalt } = withoutSource(state, command, following);
   return accept(
     {
       ...state,
       // The new system identifier is listed as a former one. If this site is promoted meanwhile, the standby
       // leader's copy is then recognized as data that the cluster has abandoned.
       formerSystems: formerSystemsAfter(state, renewal.systemIdentifier, state.systemIdentifier),
-      following: { ...going, renewal },
+      following: { ...withoutHalt, renewal },
     },
     event(command, "site.source-set", { hosts: "", isAnew: true }),
   );
@@ -67,14 +67,14 @@ export function renewSite(
   if (link == null || memberById(state, memberId)?.kind !== "data") return refuse(state, "member-unsuitable");
   const { renewal } = following;
   const { major: to } = renewal;
-  const archived = withArchive(state, archiveOfMajor(state, to));
-  const next = renewed(archived, { ...following, headId: memberId }, renewal);
+  const withNewArchive = withArchive(state, archiveOfMajor(state, to));
+  const next = withRenewedData(withNewArchive, { ...following, headId: memberId }, renewal);
   const data = { systemIdentifier: renewal.systemIdentifier, major: to };
   return accept(
     {
       ...next,
-      members: next.members.map((each) => (each.id === memberId ? withData(each, "none") : each)),
-      link: withOwnData(link, data),
+      members: next.members.map((each) => (each.id === memberId ? withDataState(each, "none") : each)),
+      link: withReplacedData(link, data),
     },
     event(command, "site.major-changed", { member: memberName(state, memberId), to }),
   );
@@ -84,18 +84,22 @@ export function renewSite(
  * Returns the state in which the cluster has the other site's system identifier, and every member's data is
  * to be replaced. The epoch does not change, because the standby leader's copy was made in it.
  */
-export function renewed(state: ClusterState, following: Following, renewal: Renewal): ClusterState {
+export function withRenewedData(
+  state: ClusterState,
+  following: StandbyClusterState,
+  renewal: MajorReclone,
+): ClusterState {
   const { systemIdentifier, address, history } = renewal;
   const { replacedHistories: _histories, ...rest } = state;
-  const { renewal: _renewal, ...going } = following;
+  const { renewal: _renewal, ...withoutRenewal } = following;
   return {
     ...rest,
     systemIdentifier,
     formerSystems: formerSystemsAfter(state, state.systemIdentifier, systemIdentifier),
     members: state.members.map((member) =>
-      withoutNote(member.kind === "data" ? withData(member, "replace") : member),
+      withoutRecordedData(member.kind === "data" ? withDataState(member, "replace") : member),
     ),
-    following: { ...going, address, history, timelines: [] },
+    following: { ...withoutRenewal, address, history, timelines: [] },
   };
 }
 
@@ -110,23 +114,26 @@ export function archiveOfMajor(state: ClusterState, major: number): ParameterLay
   const { cluster = {}, primary, standby, members = {} } = layers;
   const directory = archiveDirectoryOf(state.spec);
   const { archive_command: archive = "", restore_command: restore = "" } = cluster;
-  const isRead = doesNothing(restore) || isPgBackRest(archive) || /pgbackrest/.test(restore);
+  const canKeepRestoreCommand = isNoOpCommand(restore) || isPgBackRest(archive) || /pgbackrest/.test(restore);
   const commands =
     directory !== null
-      ? directoryCommands(freeDirectoryOf(state, directory, major))
-      : isRead
+      ? directoryCommands(unusedArchiveDirectoryOf(state, directory, major))
+      : canKeepRestoreCommand
         ? {}
         : { restore_command: null };
-  const changeOf = (inLayer: (layer?: Parameters) => ParameterChanges, forAll: ParameterChanges) => ({
-    cluster: { ...inLayer(cluster), ...forAll },
-    primary: inLayer(primary),
-    standby: inLayer(standby),
-    members: Object.fromEntries(Object.entries(members).map(([id, layer]) => [id, inLayer(layer)])),
+  const changeOf = (
+    changesInLayer: (layer?: Parameters) => ParameterChanges,
+    clusterChanges: ParameterChanges,
+  ) => ({
+    cluster: { ...changesInLayer(cluster), ...clusterChanges },
+    primary: changesInLayer(primary),
+    standby: changesInLayer(standby),
+    members: Object.fromEntries(Object.entries(members).map(([id, layer]) => [id, changesInLayer(layer)])),
   });
   const change = changeOf(withoutArchivers, commands);
   const ids = state.members.flatMap(({ id, kind }) => (kind === "data" ? [id] : []));
-  const left = changedLayers(layers, change, ids);
-  if (!ids.some((id) => hasArchiver(layers, id) && !hasArchiver(left, id))) return change;
+  const remainingLayers = changedLayers(layers, change, ids);
+  if (!ids.some((id) => hasArchiver(layers, id) && !hasArchiver(remainingLayers, id))) return change;
   // Archiving is turned off, because without a command a primary would keep all its WAL until its disk is
   // full. An explicit `off` is needed because the server's own configuration files may have turned
   // `archive_mode` on.
@@ -157,11 +164,11 @@ function withoutArchivers({
   archive_library: library,
 }: Parameters = {}): ParameterChanges {
   return {
-    ...(doesNothing(command) || isPgBackRest(command) ? {} : { archive_command: null }),
+    ...(isNoOpCommand(command) || isPgBackRest(command) ? {} : { archive_command: null }),
     ...(library ? { archive_library: null } : {}),
   };
 }
 
 function isPgBackRest(command: string): boolean {
-  return new RegExp(PGBACKREST_ALONE).test(command);
+  return new RegExp(PGBACKREST_ONLY_PATTERN).test(command);
 }

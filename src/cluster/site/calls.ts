@@ -2,8 +2,13 @@
 import type { Position } from "../../base/lsn.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { Source, SourceHost, SourcePrimary } from "./following.ts";
-import { FRESH_TRIAL_MS, type HandoverNeeds } from "./readiness.ts";
-import type { SiteTrial, StorageTrial, TRIAL_STEPS, TrialFiles } from "./trials.ts";
+import { FRESH_TEST_MS_MAX, type HandoverRequirements } from "./readiness.ts";
+import type {
+  ReadinessTestResult,
+  STORAGE_TEST_STEPS,
+  StorageTestFiles,
+  StorageTestResult,
+} from "./trials.ts";
 
 /**
  * What one host currently finds when it probes a source, that is, the remote servers from which a standby
@@ -41,11 +46,11 @@ export const WAL_END = hostCall({
 });
 
 /** Runs one step of the readiness test of the host's WAL archive and backup storage. */
-export const TRY_STORAGE = hostCall({
+export const TEST_STORAGE = hostCall({
   method: "try-storage",
   deadlineMs: 50_000,
-  request: trusted<TrialFiles & { readonly step: (typeof TRIAL_STEPS)[number] }>,
-  answer: trusted<StorageTrial>,
+  request: trusted<StorageTestFiles & { readonly step: (typeof STORAGE_TEST_STEPS)[number] }>,
+  answer: trusted<StorageTestResult>,
 });
 
 /**
@@ -53,10 +58,10 @@ export const TRY_STORAGE = hostCall({
  * writes. Without `needs`, the leader returns its last result. The answer is null if the called member runs
  * no such tests.
  */
-export const TRY_SITE = hostCall({
+export const TEST_SITE_READINESS = hostCall({
   method: "try-site",
-  deadlineMs: FRESH_TRIAL_MS + 1_000,
-  request: trusted<{ readonly needs?: HandoverNeeds }>,
-  answer: trusted<SiteTrial | null>,
+  deadlineMs: FRESH_TEST_MS_MAX + 1_000,
+  request: trusted<{ readonly needs?: HandoverRequirements }>,
+  answer: trusted<ReadinessTestResult | null>,
   answerField: "trial",
 });

@@ -8,10 +8,10 @@ import type { Observation } from "../observation.ts";
 import { parametersOf } from "../parameters/parameters.ts";
 import { whyNeverPrimary } from "../replication/delays.ts";
 import {
-  isLogical,
+  hasLogicalWalLevel,
   type LogicalSlot,
   MEMBER_SLOT_PREFIX,
-  type SlotReach,
+  type SlotPositions,
 } from "../replication/logical-slots.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
@@ -34,15 +34,15 @@ export const CARRIED_SLOTS_MAX = 1_000;
  * A logical slot with its positions. It is either a complete copy, or the original that a copy has to catch
  * up with.
  */
-export interface PlacedSlot {
+export interface PositionedSlot {
   readonly name: string;
-  readonly reach: SlotReach;
+  readonly reach: SlotPositions;
 }
 
 /** The copies that a standby cluster has of the other site's logical slots. */
-export interface SiteCopies {
+export interface SiteSlotCopies {
   /** The copies with which a consumer could continue on the standby cluster. */
-  readonly slots: readonly PlacedSlot[];
+  readonly slots: readonly PositionedSlot[];
   /** Why copies are missing or do not advance, as a clause. Absent if no obstacle is known. */
   readonly problem?: string;
 }
@@ -52,39 +52,47 @@ export interface SiteCopies {
  * the standby cluster.
  */
 export function carriesSlots({ link, featureLevel, spec }: ClusterState): boolean {
-  return link?.other != null && featureLevel >= 7 && isLogical(spec);
+  return link?.other != null && featureLevel >= 7 && hasLogicalWalLevel(spec);
 }
 
 /**
  * Returns the standby leader's copies of logical slots. Returns null if this site is no standby cluster, or
  * synchronizes no slots.
  */
-export function copiesOf(
+export function siteSlotCopiesOf(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
-): SiteCopies | null {
-  const head = state.following == null ? undefined : memberById(state, state.following.headId);
-  if (head === undefined || !carriesSlots(state)) return null;
-  const seen = observations.get(head.id);
-  const none = (why: string) => ({ slots: [], problem: `its standby leader ${head.name} ${why}` });
-  if (seen?.isConnected !== true || seen.status.postgres.kind !== "standby") return none("is not running");
-  const { logical } = seen.status;
+): SiteSlotCopies | null {
+  const standbyLeader = state.following == null ? undefined : memberById(state, state.following.headId);
+  if (standbyLeader === undefined || !carriesSlots(state)) return null;
+  const observation = observations.get(standbyLeader.id);
+  const noCopies = (why: string) => ({
+    slots: [],
+    problem: `its standby leader ${standbyLeader.name} ${why}`,
+  });
+  if (observation?.isConnected !== true || observation.status.postgres.kind !== "standby")
+    return noCopies("is not running");
+  const { logical } = observation.status;
   if (logical?.problem !== undefined) return null;
-  const why = whyNeverPrimary(state.spec, head);
+  const why = whyNeverPrimary(state.spec, standbyLeader);
   if (why !== null)
-    return none(
+    return noCopies(
       `${why}, and only the standby leader can synchronize slots; if you stop that member, another one becomes the standby leader`,
     );
   const slots = logical?.slots ?? [];
   // A slot that is not a copy is dropped by a restart at the promotion, and that restart drops all copies
   // with it.
-  const own = slots.find(({ reach, isLost }) => reach === undefined && !isLost);
-  if (own !== undefined)
-    return none(`has a logical slot ${own.name} of its own, which is dropped when nothing reads it`);
-  const isHeld = logical?.overdue === "query" && !wantsFeedback(state, head.id);
+  const localSlot = slots.find(({ reach, isLost }) => reach === undefined && !isLost);
+  if (localSlot !== undefined)
+    return noCopies(
+      `has a logical slot ${localSlot.name} of its own, which is dropped when nothing reads it`,
+    );
+  const isBlockedByQuery = logical?.overdue === "query" && !wantsFeedback(state, standbyLeader.id);
   return {
-    ...(isHeld ? none("has a long-running transaction, and synchronizes no slots until that ends") : {}),
-    slots: placed(slots),
+    ...(isBlockedByQuery
+      ? noCopies("has a long-running transaction, and synchronizes no slots until that ends")
+      : {}),
+    slots: positionedSlotsOf(slots),
   };
 }
 
@@ -98,7 +106,7 @@ export function wantsFeedback({ spec }: ClusterState, id: MemberId): boolean {
 }
 
 /** Returns the slots that survive the loss of their server, with their positions. */
-export function placed(slots: readonly LogicalSlot[]): readonly PlacedSlot[] {
+export function positionedSlotsOf(slots: readonly LogicalSlot[]): readonly PositionedSlot[] {
   return slots
     .flatMap(({ name, isKept, isLost, reach }) =>
       isKept && !isLost && reach !== undefined ? [{ name, reach }] : [],
@@ -110,7 +118,7 @@ export function placed(slots: readonly LogicalSlot[]): readonly PlacedSlot[] {
  * Returns the slots named in the offer with which this site is being promoted. There are none after a forced
  * promotion.
  */
-export function takenSlots({ link }: ClusterState): readonly string[] {
+export function slotsOfTakenOffer({ link }: ClusterState): readonly string[] {
   const offer = link?.theirs.offer;
   return link?.own.wasOffered === true && offer?.term === link.own.tookAt ? (offer.slots ?? []) : [];
 }
@@ -120,7 +128,7 @@ export function takenSlots({ link }: ClusterState): readonly string[] {
  * not update a copy that needs less WAL or fewer catalog rows than the original, so such a copy is also
  * considered caught up.
  */
-export function hasCaughtUp(copy: SlotReach, slot: SlotReach): boolean {
+export function hasCaughtUp(copy: SlotPositions, slot: SlotPositions): boolean {
   // The difference is taken in 32 bits, because transaction ids wrap around.
   const needsFewerRows = ((copy.catalogXmin - slot.catalogXmin) | 0) > 0;
   return copy.confirmedLsn >= slot.confirmedLsn || copy.restartLsn > slot.restartLsn || needsFewerRows;

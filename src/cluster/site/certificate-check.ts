@@ -4,7 +4,7 @@
  */
 import { parseIpAddress } from "../../base/ip-network.ts";
 import type { CertificatesStatus } from "../identity/certificates-status.ts";
-import type { OwnTlsInUse } from "../identity/own-tls.ts";
+import type { CustomTlsInUse } from "../identity/own-tls.ts";
 import type { Member } from "../member.ts";
 import type { Verdict } from "./trials.ts";
 
@@ -28,15 +28,15 @@ export interface CertificateNeeds {
 
 /**
  * Derives what clients can rely on from the certificates of the writing site.
- * @param all every host that may become primary, with the current primary first.
+ * @param hosts every host that may become primary, with the current primary first.
  */
 export function certificateNeedsOf(
-  all: readonly { readonly member: Member; readonly inUse: OwnTlsInUse | undefined }[],
+  hosts: readonly { readonly member: Member; readonly inUse: CustomTlsInUse | undefined }[],
 ): CertificateNeeds {
-  const [primary] = all;
+  const [primary] = hosts;
   const { root = null, names = [] } = primary?.inUse?.shown?.path ?? {};
   const isCommon = (name: string) =>
-    all.every(
+    hosts.every(
       ({ member, inUse }) => inUse?.shown?.path?.names?.includes(name) && !covers([name], hostOf(member)),
     );
   return {
@@ -70,52 +70,55 @@ export function certificateVerdict(
   member: Member,
   { problems, postgres }: CertificatesStatus,
   needs: CertificateNeeds | undefined,
-  writer: string,
+  writingSiteName: string,
   wallMs: number,
 ): Verdict {
   if (member.asksPassword === true && postgres === undefined)
     return { state: "untried", why: "it has not reported which certificates PostgreSQL uses" };
-  const shown = postgres?.shown ?? null;
-  const { root, names } = shown?.path ?? {};
-  const theirs = needs?.root ?? null;
-  const flaws = [...problems];
-  if (shown !== null && shown.endsAtMs <= wallMs) flaws.push("PostgreSQL's certificate has expired");
-  if (theirs !== null && shown === null)
-    flaws.push(
-      `PostgreSQL presents the cluster's certificate, which clients that trust only ${theirs.name} refuse. Set [postgres] certificate-file and key-file`,
+  const presented = postgres?.shown ?? null;
+  const { root, names } = presented?.path ?? {};
+  const requiredRoot = needs?.root ?? null;
+  const findings = [...problems];
+  if (presented !== null && presented.endsAtMs <= wallMs)
+    findings.push("PostgreSQL's certificate has expired");
+  if (requiredRoot !== null && presented === null)
+    findings.push(
+      `PostgreSQL presents the cluster's certificate, which clients that trust only ${requiredRoot.name} refuse. Set [postgres] certificate-file and key-file`,
     );
-  if (theirs !== null && root !== undefined) {
-    const hasOtherKey = root.keyId !== null && theirs.keyId !== null && root.keyId !== theirs.keyId;
-    if (root.name !== theirs.name || hasOtherKey)
-      flaws.push(
-        `PostgreSQL's certificate is issued by a different CA (${root.name}) than that of ${writer} (${theirs.name})`,
+  if (requiredRoot !== null && root !== undefined) {
+    const hasOtherKey =
+      root.keyId !== null && requiredRoot.keyId !== null && root.keyId !== requiredRoot.keyId;
+    if (root.name !== requiredRoot.name || hasOtherKey)
+      findings.push(
+        `PostgreSQL's certificate is issued by a different CA (${root.name}) than that of ${writingSiteName} (${requiredRoot.name})`,
       );
   }
-  const common = needs?.names ?? [];
-  const missing = names === undefined ? [] : common.filter((name) => !covers(names, name));
+  const commonNames = needs?.names ?? [];
+  const missingNames = names === undefined ? [] : commonNames.filter((name) => !covers(names, name));
   // It is not known which name clients use, so any one of the names is enough.
   if (
     needs?.isHostNamed === true &&
     names !== undefined &&
-    missing.length === common.length &&
+    missingNames.length === commonNames.length &&
     !covers(names, hostOf(member))
   )
-    flaws.push(
-      `PostgreSQL's certificate does not name ${[hostOf(member), ...common].join(" or ")}, so clients with sslmode=verify-full refuse it`,
+    findings.push(
+      `PostgreSQL's certificate does not name ${[hostOf(member), ...commonNames].join(" or ")}, so clients with sslmode=verify-full refuse it`,
     );
-  const trusted = (postgres?.clientAuthorities ?? []).map(({ sha256 }) => sha256);
-  if (needs?.clientAuthorities.some((each) => !trusted.includes(each)) === true)
-    flaws.push(
-      `PostgreSQL does not trust a CA that issues client certificates for ${writer}. Set [postgres] client-ca-file`,
+  const trustedAuthorities = (postgres?.clientAuthorities ?? []).map(({ sha256 }) => sha256);
+  if (needs?.clientAuthorities.some((each) => !trustedAuthorities.includes(each)) === true)
+    findings.push(
+      `PostgreSQL does not trust a CA that issues client certificates for ${writingSiteName}. Set [postgres] client-ca-file`,
     );
-  const [why] = flaws;
+  const [why] = findings;
   if (why !== undefined) return { state: "lacking", why };
-  if (theirs !== null && root === undefined) return { state: "untried", why: "it has not reported their CA" };
+  if (requiredRoot !== null && root === undefined)
+    return { state: "untried", why: "it has not reported their CA" };
   return {
     state: "ready",
     why:
-      theirs === null
+      requiredRoot === null
         ? `they are valid. Clients that verify the server must trust ${root?.name ?? "this site's CA ('guacamole certificates ca')"}`
-        : `they are valid, and chain to ${theirs.name}${missing.length === 0 ? "" : `. Unlike those of ${writer} they do not name ${missing.join(", ")}`}`,
+        : `they are valid, and chain to ${requiredRoot.name}${missingNames.length === 0 ? "" : `. Unlike those of ${writingSiteName} they do not name ${missingNames.join(", ")}`}`,
   };
 }

@@ -11,17 +11,17 @@ import { trustedAuthorities } from "../identity/trusted-authorities.ts";
 import type { Observation } from "../observation.ts";
 import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
-import { copiesOf, type SiteCopies } from "./carried-slots.ts";
-import { reportOf } from "./followed-reign.ts";
+import { type SiteSlotCopies, siteSlotCopiesOf } from "./carried-slots.ts";
+import { siteReportOf } from "./followed-reign.ts";
 import { type Link, type OtherSite, type SiteReport, withReport } from "./link.ts";
 import { SHARED_PASSWORD_LEVEL } from "./member-login.ts";
 import { type Mirror, mirrorHashOf } from "./mirror.ts";
 import { siteLimitsOf } from "./site-limits.ts";
 import { LINKED_UPGRADE_LEVEL } from "./site-major.ts";
-import type { SiteLimits, SiteTrial } from "./trials.ts";
+import type { ReadinessTestResult, SiteLimits } from "./trials.ts";
 
 /** The fields that both a request and an answer carry between linked sites. */
-export interface SiteWord {
+export interface SiteMessage {
   readonly report: SiteReport;
   /** The receiver's reports, as far as the sender has committed them. It acknowledges those reports. */
   readonly heard: SiteReport;
@@ -42,7 +42,7 @@ export interface SiteWord {
    * The sender's synchronized copies of the receiver's logical slots. Absent if the sender synchronizes no
    * slots.
    */
-  readonly copies?: SiteCopies;
+  readonly copies?: SiteSlotCopies;
   /** Set while the sender's primary is stopped for a major upgrade or its rollback. */
   readonly isUpgrading?: true;
   /**
@@ -54,7 +54,7 @@ export interface SiteWord {
    * The last readiness test of a sender that is a standby cluster. Absent if it has no result yet, or runs
    * release 0.4.0.
    */
-  readonly trial?: SiteTrial;
+  readonly trial?: ReadinessTestResult;
   /** The feature level of the sender's cluster. Absent if the sender runs release 0.4.0. */
   readonly featureLevel?: number;
 }
@@ -72,7 +72,7 @@ export interface SiteWal {
   readonly systemIdentifier?: string;
 }
 
-export interface SiteRequest extends SiteWord {
+export interface SiteRequest extends SiteMessage {
   readonly wantsMirror?: true;
   /**
    * Asks whether the receiver could clone this PostgreSQL major version after the sender has upgraded to it.
@@ -80,7 +80,7 @@ export interface SiteRequest extends SiteWord {
   readonly upgradeTo?: number;
 }
 
-export interface SiteAnswer extends SiteWord {
+export interface SiteAnswer extends SiteMessage {
   /** Present if the request has `wantsMirror`, and the answering site has an epoch of its own. */
   readonly mirror?: Mirror;
 }
@@ -94,7 +94,7 @@ export interface SiteFailure {
 }
 
 /** The parts of `Consensus` from which a message to the other site is built. */
-export interface Speaker {
+export interface SenderView {
   readonly state: ClusterState;
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly raft: { readonly role: string; readonly isReady: boolean };
@@ -122,20 +122,20 @@ export function siteOf(state: ClusterState): OtherSite {
  * Returns the other site without the fields that this cluster's feature level does not allow in the Raft log
  * yet. The other site keeps sending those fields, so they are recorded after the upgrade.
  */
-export function storable(site: OtherSite, featureLevel: number): OtherSite {
-  const { sharesPassword: _, ...known } = site;
-  return featureLevel >= SHARED_PASSWORD_LEVEL ? site : known;
+export function storableSite(site: OtherSite, featureLevel: number): OtherSite {
+  const { sharesPassword: _, ...withoutNewFields } = site;
+  return featureLevel >= SHARED_PASSWORD_LEVEL ? site : withoutNewFields;
 }
 
 /** Builds this site's message to the other site. Returns null if there is no link. */
-export function wordOf(speaker: Speaker): SiteWord | null {
-  const { state, raft } = speaker;
-  const report = reportOf(state);
+export function siteMessageOf(sender: SenderView): SiteMessage | null {
+  const { state, raft } = sender;
+  const report = siteReportOf(state);
   if (report === null || state.link == null) return null;
-  const copies = copiesOf(state, speaker.observations);
-  const limits = siteLimitsOf(state, speaker.observations);
+  const copies = siteSlotCopiesOf(state, sender.observations);
+  const limits = siteLimitsOf(state, sender.observations);
   // Only the Raft leader's status has the result of a readiness test.
-  const [trial] = [...speaker.observations.values()].flatMap(({ isConnected, status }) =>
+  const [trial] = [...sender.observations.values()].flatMap(({ isConnected, status }) =>
     isConnected && state.following != null ? (status.trial ?? []) : [],
   );
   return {
@@ -144,7 +144,7 @@ export function wordOf(speaker: Speaker): SiteWord | null {
     heard: state.link.theirs,
     site: siteOf(state),
     isLeader: raft.role === "leader" && raft.isReady,
-    wal: walOf(speaker),
+    wal: siteWalOf(sender),
     mirrorHash: state.reign === null ? null : mirrorHashOf(state),
     featureLevel: state.featureLevel,
     ...(isPausedForUpgrade(state) ? { isUpgrading: true } : {}),
@@ -157,7 +157,7 @@ export function wordOf(speaker: Speaker): SiteWord | null {
  * Removes the fields that are read only in answers. A site of release 0.4.0 refuses unknown fields, so each
  * request to it would otherwise have to be sent twice.
  */
-export function asRequest<Request extends SiteRequest>({
+export function withoutAnswerFields<Request extends SiteRequest>({
   copies: _copies,
   isUpgrading: _isUpgrading,
   featureLevel: _featureLevel,
@@ -177,10 +177,13 @@ export function isPausedForUpgrade({ upgrade }: Pick<ClusterState, "upgrade">): 
  * Returns the WAL position of this site's primary, or of its standby leader. Null if that server is not seen
  * running.
  */
-export function walOf({ state, observations }: Pick<Speaker, "state" | "observations">): SiteWal | null {
+export function siteWalOf({
+  state,
+  observations,
+}: Pick<SenderView, "state" | "observations">): SiteWal | null {
   const id = state.reign?.primaryId ?? state.following?.headId;
-  const seen = id === undefined ? undefined : observations.get(id);
-  const postgres = seen?.isConnected === true ? seen.status.postgres : null;
+  const observation = id === undefined ? undefined : observations.get(id);
+  const postgres = observation?.isConnected === true ? observation.status.postgres : null;
   if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return null;
   const { timeline, systemIdentifier } = postgres;
   if (postgres.kind === "primary")
@@ -191,7 +194,7 @@ export function walOf({ state, observations }: Pick<Speaker, "state" | "observat
 }
 
 /** Checks whether `known` already contains everything in `report`. */
-export function hasHeard(known: SiteReport, report: SiteReport): boolean {
+export function includesReport(known: SiteReport, report: SiteReport): boolean {
   return isSameJson(withReport(known, report), known);
 }
 
@@ -199,18 +202,18 @@ export function hasHeard(known: SiteReport, report: SiteReport): boolean {
  * Returns the changes to commit for a message from the other site, the most urgent first. The list is empty
  * while nothing changes.
  */
-export function newsIn(
+export function changesFromMessage(
   { id: linkId, theirs, other }: Link,
-  { report: said, site: told, isLeader }: SiteWord,
+  { report: receivedReport, site: receivedSite, isLeader }: SiteMessage,
   featureLevel: number,
 ): readonly Change[] {
   // Below `LINKED_UPGRADE_LEVEL` the Raft log cannot hold `data`. The other site repeats that field until it
   // is acknowledged.
-  const { data: _data, ...older } = said;
-  const report = featureLevel >= LINKED_UPGRADE_LEVEL ? said : older;
-  const site = storable(told, featureLevel);
+  const { data: _data, ...reportWithoutData } = receivedReport;
+  const report = featureLevel >= LINKED_UPGRADE_LEVEL ? receivedReport : reportWithoutData;
+  const site = storableSite(receivedSite, featureLevel);
   return [
-    ...(hasHeard(theirs, report) ? [] : [{ kind: "hear-site", linkId, report } as const]),
+    ...(includesReport(theirs, report) ? [] : [{ kind: "hear-site", linkId, report } as const]),
     // Addresses and CAs have no version that would distinguish old ones from new ones, so only those from the
     // other site's leader are recorded.
     ...(!isLeader || isSameJson(other, site) ? [] : [{ kind: "update-link", linkId, other: site } as const]),

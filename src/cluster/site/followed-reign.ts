@@ -4,18 +4,21 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import { synchronousStandbysOf } from "../spec/spec.ts";
-import type { ClusterState, Reign } from "../state.ts";
-import type { Following, Source } from "./following.ts";
+import type { ClusterState, EpochState } from "../state.ts";
+import type { Source, StandbyClusterState } from "./following.ts";
 import { LINK_ROLE, type SiteReport } from "./link.ts";
 
 /** The member id that represents the source's primary. No real member has this id. */
 export const SOURCE_ID = "source" as MemberId;
 
 /**
- * Returns the source's timeline as a `Reign`, for the code that makes a standby follow a primary. The result
+ * Returns the source's timeline as a `EpochState`, for the code that makes a standby follow a primary. The result
  * is never stored, so all work that needs a primary of this cluster finds `state.reign` null, and stays idle.
  */
-export function followedReign({ spec }: Pick<ClusterState, "spec">, following: Following): Reign {
+export function sourceEpochStateOf(
+  { spec }: Pick<ClusterState, "spec">,
+  following: StandbyClusterState,
+): EpochState {
   const { epoch, sinceMs, address, history, timelines, ending } = following;
   return {
     epoch,
@@ -37,8 +40,8 @@ export function followedReign({ spec }: Pick<ClusterState, "spec">, following: F
 /**
  * Returns the epoch whose WAL the standbys receive: the cluster's own, or in a standby cluster the source's.
  */
-export function reignFollowedBy(state: ClusterState): Reign | null {
-  return state.following == null ? state.reign : followedReign(state, state.following);
+export function followedEpochStateOf(state: ClusterState): EpochState | null {
+  return state.following == null ? state.reign : sourceEpochStateOf(state, state.following);
 }
 
 /**
@@ -52,8 +55,8 @@ export function sourceOf({ following, link }: ClusterState): Source | null {
 }
 
 /** Returns the report that this site sends to the linked site. Null if there is no link. */
-export function reportOf({ link, reign, operations }: ClusterState): SiteReport | null {
+export function siteReportOf({ link, reign, operations }: ClusterState): SiteReport | null {
   if (link == null) return null;
-  const isOpening = operations.some(({ kind, status }) => kind === "promotion" && status === "running");
-  return { ...link.own, servedAt: reign === null || isOpening ? 0 : link.own.tookAt };
+  const isPromoting = operations.some(({ kind, status }) => kind === "promotion" && status === "running");
+  return { ...link.own, servedAt: reign === null || isPromoting ? 0 : link.own.tookAt };
 }

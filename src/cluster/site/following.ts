@@ -46,22 +46,22 @@ export interface SourceHistory {
    */
   readonly mark: string | null;
   /** The fingerprints of the most recent ancestors, as far as they are known. */
-  readonly earlierMarks?: readonly TimelineMark[];
+  readonly earlierMarks?: readonly TimelineFingerprint[];
 }
 
-export interface TimelineMark {
+export interface TimelineFingerprint {
   readonly timeline: TimelineId;
   readonly mark: string;
 }
 
 /** The number of recent timelines whose fingerprints are read and stored. */
-export const MARKS_MAX = 8;
+export const FINGERPRINTS_MAX = 8;
 
 /**
  * The state of a standby cluster, stored as `following`. Each timeline of the source is an epoch in this
  * cluster, so members compare their WAL with a new timeline as they do after a failover.
  */
-export interface Following {
+export interface StandbyClusterState {
   readonly epoch: Epoch;
   readonly sinceMs: number;
   /** The external source. Null if the source is the linked site. */
@@ -98,16 +98,16 @@ export interface Following {
   /**
    * The re-clone from another major version. Absent if the standby leader makes no such clone in this epoch.
    */
-  readonly renewal?: Renewal;
+  readonly renewal?: MajorReclone;
   /** The promotion in progress. Null unless this cluster is about to get a primary of its own. */
-  readonly ending: Ending | null;
+  readonly ending: PendingPromotion | null;
 }
 
 /**
  * The fence of a standby cluster that is being promoted. The members pledge, and the one with the most WAL
  * becomes primary.
  */
-export interface Ending {
+export interface PendingPromotion {
   readonly operationId: string;
   /** The WAL position that a member must have reached to be chosen as primary. */
   readonly position: EpochPosition;
@@ -125,7 +125,7 @@ export interface Ending {
  * The linked site's primary that the standby leader clones because it runs another major version. All other
  * members keep their data meanwhile, and the cluster switches to the clone once that is complete.
  */
-export interface Renewal {
+export interface MajorReclone {
   readonly systemIdentifier: string;
   readonly major: number;
   readonly address: string;
@@ -200,7 +200,7 @@ export interface SourceStatus {
    * The comparison of this member's WAL with an external source's, which the standby leader makes while it is
    * not streaming. Absent if nothing was compared.
    */
-  readonly compared?: Comparison;
+  readonly compared?: WalComparison;
   /**
    * The last WAL position that each host of the source has reported in this epoch. Absent if no host has
    * reported one.
@@ -221,20 +221,24 @@ export interface HostPosition extends Position {
  * Whether the source has the same WAL as this member. `unknown` means that the source has removed that WAL,
  * or that the login may not read files.
  */
-export type Likeness = "same" | "other" | "unknown";
+export type WalComparisonResult = "same" | "other" | "unknown";
 
 /**
  * The comparison of the last WAL bytes before a position, between this member and the primary that the probe
  * found.
  */
-export interface Comparison extends Position {
+export interface WalComparison extends Position {
   /** The result of the comparison. Null if the source did not respond this time. */
-  readonly likeness: Likeness | null;
+  readonly likeness: WalComparisonResult | null;
   readonly problem?: string;
 }
 
 /** Returns the known timeline fingerprints of a history, oldest first. */
-export function marksOf({ timeline, mark, earlierMarks = [] }: SourceHistory): readonly TimelineMark[] {
+export function fingerprintsOf({
+  timeline,
+  mark,
+  earlierMarks = [],
+}: SourceHistory): readonly TimelineFingerprint[] {
   return mark === null ? earlierMarks : [...earlierMarks, { timeline, mark }];
 }
 
@@ -242,22 +246,30 @@ export function marksOf({ timeline, mark, earlierMarks = [] }: SourceHistory): r
  * Returns the history, completed with the fingerprints that only `known` has. A fingerprint cannot be read
  * again once its WAL is removed.
  */
-export function withMarks(history: SourceHistory, known: readonly TimelineMark[]): SourceHistory {
+export function historyWithFingerprints(
+  history: SourceHistory,
+  known: readonly TimelineFingerprint[],
+): SourceHistory {
   const { timeline, ancestors } = history;
-  const all = [...marksOf(history), ...known];
-  const markOf = (wanted: TimelineId) => all.find((each) => each.timeline === wanted);
-  const earlierMarks = ancestors.flatMap((each) => markOf(each.timeline) ?? []).slice(-MARKS_MAX);
+  const all = [...fingerprintsOf(history), ...known];
+  const fingerprintOf = (timelineId: TimelineId) => all.find((each) => each.timeline === timelineId);
+  const earlierMarks = ancestors
+    .flatMap((each) => fingerprintOf(each.timeline) ?? [])
+    .slice(-FINGERPRINTS_MAX);
   return {
     timeline,
     ancestors,
-    mark: markOf(timeline)?.mark ?? null,
+    mark: fingerprintOf(timeline)?.mark ?? null,
     ...(earlierMarks.length === 0 ? {} : { earlierMarks }),
   };
 }
 
 /** Checks whether the history has a timeline with this number but with a different fingerprint. */
-export function hasOtherMark(history: SourceHistory, { timeline, mark }: TimelineMark): boolean {
-  return marksOf(history).some((each) => each.timeline === timeline && each.mark !== mark);
+export function hasOtherFingerprint(
+  history: SourceHistory,
+  { timeline, mark }: TimelineFingerprint,
+): boolean {
+  return fingerprintsOf(history).some((each) => each.timeline === timeline && each.mark !== mark);
 }
 
 /** Checks whether two histories can be the same. An unknown fingerprint is no evidence either way. */
@@ -267,29 +279,29 @@ export function isSameHistory(one: SourceHistory, other: SourceHistory): boolean
 
 /** Returns the newest timeline of `ours` that `theirs` has too, or 0 if they share none. */
 export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): TimelineId {
-  const other = chainOf(theirs);
-  const own = chainOf(ours);
+  const theirChain = timelineChainOf(theirs);
+  const ourChain = timelineChainOf(ours);
   // Timelines that start at the same LSN are the same, unless their numbers or their first records differ.
-  const partedAt = own.findIndex(
+  const divergenceIndex = ourChain.findIndex(
     ({ timeline, fromLsn }, index) =>
-      other[index]?.timeline !== timeline ||
-      other[index].fromLsn !== fromLsn ||
-      marksOf(ours).some((each) => each.timeline === timeline && hasOtherMark(theirs, each)),
+      theirChain[index]?.timeline !== timeline ||
+      theirChain[index].fromLsn !== fromLsn ||
+      fingerprintsOf(ours).some((each) => each.timeline === timeline && hasOtherFingerprint(theirs, each)),
   );
-  return partedAt < 0 ? ours.timeline : (own[partedAt - 1]?.timeline ?? (0 as TimelineId));
+  return divergenceIndex < 0 ? ours.timeline : (ourChain[divergenceIndex - 1]?.timeline ?? (0 as TimelineId));
 }
 
 /**
  * Checks whether so many timelines came after `timeline` that its fingerprint has been dropped from the
  * history.
  */
-export function isBeforeMarks(history: SourceHistory, timeline: TimelineId): boolean {
-  const marks = marksOf(history);
-  return marks.length >= MARKS_MAX && marks.every((each) => each.timeline > timeline);
+export function isOlderThanFingerprints(history: SourceHistory, timeline: TimelineId): boolean {
+  const fingerprints = fingerprintsOf(history);
+  return fingerprints.length >= FINGERPRINTS_MAX && fingerprints.every((each) => each.timeline > timeline);
 }
 
 /** Lists the timelines of a history, oldest first, each with the LSN at which it starts. */
-function chainOf({ ancestors, timeline }: SourceHistory) {
+function timelineChainOf({ ancestors, timeline }: SourceHistory) {
   return [...ancestors.map((each) => each.timeline), timeline].map((each, index) => ({
     timeline: each,
     fromLsn: ancestors[index - 1]?.endLsn ?? 0,

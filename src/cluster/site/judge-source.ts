@@ -1,14 +1,14 @@
 /** Checks whether this cluster can replicate from a source, and lists what would work less well with it. */
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
-import { ownerOf, STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
+import { STANDBY_LIMITS, whyManagedByGuacamole } from "../parameters/parameter-rules.ts";
 import { desiredParameters, restoreCommandOf } from "../parameters/parameters.ts";
 import { whyWalTooSmall } from "../parameters/wal-sizes.ts";
 import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
 import type { Source, SourcePrimary } from "./following.ts";
 import { LINK_ROLE } from "./link.ts";
-import { whyNoPasswordFrom } from "./member-login.ts";
-import { CARRIED_SETTINGS, REWIND_FUNCTIONS, type SourceFacts } from "./source-facts.ts";
+import { whyNoPasswordWithSource } from "./member-login.ts";
+import { REWIND_FUNCTIONS, SETTINGS_COPIED_FROM_SOURCE, type SourceFacts } from "./source-facts.ts";
 
 type Cluster = Pick<ClusterState, "spec" | "members" | "systemIdentifier" | "featureLevel">;
 
@@ -18,11 +18,11 @@ const CREATE_SUPERUSER = "CREATE ROLE postgres LOGIN SUPERUSER;";
  * The settings that users are not advised to copy from the source, because they are specific to each server
  * or must differ between two sites.
  */
-const NOT_TO_COPY =
+const SITE_SPECIFIC_SETTINGS =
   /^(?:archive_|ssl_|lc_messages$|dynamic_shared_memory_type$|external_pid_file$|restore_command$)/;
 
 /** The notice for a cluster with poolers whose source is not a linked site. */
-export const POOLERS_WAIT =
+export const POOLERS_UNUSABLE_NOTICE =
   "The poolers accept no logins while this cluster replicates from a plain PostgreSQL server, because that server's data lacks the pooler's role. Use PostgreSQL's own port until 'guacamole site promote'.";
 
 /**
@@ -51,75 +51,77 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
     yield `${address} has the system identifier ${systemIdentifier}, and this cluster's data has ${cluster.systemIdentifier}. Give the servers that this cluster was cloned from, or create a new standby cluster for this source.`;
   for (const name of STANDBY_LIMITS) {
     const needed = facts.limits[name];
-    const least = Math.min(...valuesOf(cluster, name).map(Number));
-    if (least < needed)
-      yield `${name} is ${least} in this cluster and ${needed} on ${address}, and a standby needs at least as much. Run 'guacamole config set ${name}=${needed}'.`;
+    const lowestValue = Math.min(...standbyValuesOf(cluster, name).map(Number));
+    if (lowestValue < needed)
+      yield `${name} is ${lowestValue} in this cluster and ${needed} on ${address}, and a standby needs at least as much. Run 'guacamole config set ${name}=${needed}'.`;
   }
   // Once the cluster has data, parameters are tested against that data, so only a new cluster needs this
   // check.
-  const small =
+  const walSizeProblem =
     cluster.systemIdentifier === null && segmentMb !== undefined
       ? whyWalTooSmall(cluster.spec, segmentMb)
       : null;
-  if (small !== null)
-    yield `In this cluster ${small.cause}, the size that they have on ${address}. ${small.wayOut} with 'guacamole config set'.`;
+  if (walSizeProblem !== null)
+    yield `In this cluster ${walSizeProblem.cause}, the size that they have on ${address}. ${walSizeProblem.wayOut} with 'guacamole config set'.`;
   if (catalog?.hasReplicator === false)
     yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, which the members use to stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}`;
   // Only a new cluster is refused. A cluster that already replicates keeps its access to the source, and gets
   // a warning instead.
   if (cluster.systemIdentifier === null && user !== LINK_ROLE && catalog?.mayRewind !== true)
-    yield `${whyUncompared(user)}. ${howToCompare(user, address)}`;
+    yield `${describeUncomparedWal(user)}. ${describeCompareRemedy(user, address)}`;
   if (catalog?.hasSuperuser === false)
     yield `The source has no superuser postgres that may log in, which guacamole uses to manage its servers. It needs no password there. Run on ${address}: ${CREATE_SUPERUSER}`;
   for (const directory of facts.unwritable)
     yield `${address} has a tablespace in ${directory}, which this host cannot write. Make that directory on every host of this cluster, empty and owned by PostgreSQL's user.`;
   if (facts.hasSlot === false)
     yield `${address} has no physical replication slot ${slot}. Run there: SELECT pg_create_physical_replication_slot('${slot}', true);`;
-  const asking = cluster.members.filter(({ asksPassword }) => asksPassword === true).map(({ name }) => name);
-  const why = user === LINK_ROLE ? null : whyNoPasswordFrom(cluster.featureLevel, source);
-  if (asking.length > 0 && why !== null)
-    yield `With your own certificates for PostgreSQL (${asking.join(", ")}), members authenticate to each other with a password, and ${why}.`;
+  const membersAskingPassword = cluster.members
+    .filter(({ asksPassword }) => asksPassword === true)
+    .map(({ name }) => name);
+  const why = user === LINK_ROLE ? null : whyNoPasswordWithSource(cluster.featureLevel, source);
+  if (membersAskingPassword.length > 0 && why !== null)
+    yield `With your own certificates for PostgreSQL (${membersAskingPassword.join(", ")}), members authenticate to each other with a password, and ${why}.`;
 }
 
 function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints }: SourceFacts) {
-  const copiesAnew = "a member that is ahead after a failover of the source must be cloned again";
+  const recloneClause = "a member that is ahead after a failover of the source must be cloned again";
   if (catalog === null)
-    yield `${user} can connect to neither the database postgres nor template1 on the source. So ${copiesAnew}, guacamole cannot detect that the source has removed WAL, and the roles there were not checked. Allow it in pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
+    yield `${user} can connect to neither the database postgres nor template1 on the source. So ${recloneClause}, guacamole cannot detect that the source has removed WAL, and the roles there were not checked. Allow it in pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
   if (catalog?.mayRewind === false)
-    yield `${user} may not run pg_rewind on the source, so ${copiesAnew}. Run there, in the database postgres: ${grantsFor(user)}`;
-  if (catalog?.mayRewind !== true && user !== LINK_ROLE) yield `${whyUncompared(user)}.`;
-  if (user !== LINK_ROLE && hasPoolers(cluster)) yield POOLERS_WAIT;
+    yield `${user} may not run pg_rewind on the source, so ${recloneClause}. Run there, in the database postgres: ${grantsFor(user)}`;
+  if (catalog?.mayRewind !== true && user !== LINK_ROLE) yield `${describeUncomparedWal(user)}.`;
+  if (user !== LINK_ROLE && hasPoolers(cluster)) yield POOLERS_UNUSABLE_NOTICE;
   if (!logsHints)
-    yield `The source has neither data checksums nor wal_log_hints, so ${copiesAnew}. Set wal_log_hints = on there.`;
+    yield `The source has neither data checksums nor wal_log_hints, so ${recloneClause}. Set wal_log_hints = on there.`;
   if (slot === undefined && user !== LINK_ROLE && restoreCommandOf(cluster.spec) === "")
     yield "There is neither a slot on the source nor a restore_command here, so after a long outage replication stops until 'guacamole site set --anew' clones all data again. Give a slot with --slot, or set restore_command to read the source's archive.";
-  const carried: readonly string[] = CARRIED_SETTINGS;
-  const left = (catalog?.settings ?? []).filter(
+  const copiedSettings: readonly string[] = SETTINGS_COPIED_FROM_SOURCE;
+  const uncopiedSettings = (catalog?.settings ?? []).filter(
     (name) =>
-      ownerOf(name) === null &&
-      !carried.includes(name) &&
-      !NOT_TO_COPY.test(name) &&
-      valuesOf(cluster, name).length === 0,
+      whyManagedByGuacamole(name) === null &&
+      !copiedSettings.includes(name) &&
+      !SITE_SPECIFIC_SETTINGS.test(name) &&
+      standbyValuesOf(cluster, name).length === 0,
   );
   if (user !== LINK_ROLE)
-    yield `These settings of the source are not copied: ${[...left, "those that only a superuser sees, such as shared_preload_libraries"].join(", ")}. Set those that you need with 'guacamole config set'.`;
+    yield `These settings of the source are not copied: ${[...uncopiedSettings, "those that only a superuser sees, such as shared_preload_libraries"].join(", ")}. Set those that you need with 'guacamole config set'.`;
 }
 
 /**
  * Returns the explanation, without a final full stop, for a login that lacks the grants to read files on the
  * source.
  */
-export function whyUncompared(user: string): string {
+export function describeUncomparedWal(user: string): string {
   return `${user} may not read files on the source, so this site cannot compare its WAL with the source's after an outage. If the source was restored from a snapshot meanwhile, that could go unnoticed and leave wrong data here`;
 }
 
-/** Returns the remedy for `whyUncompared`. The text ends with the `GRANT` statement. */
-export function howToCompare(user: string, address: string): string {
+/** Returns the remedy for `describeUncomparedWal`. The text ends with the `GRANT` statement. */
+export function describeCompareRemedy(user: string, address: string): string {
   return `Allow ${user} to connect to the database postgres in the pg_hba.conf of ${address}, and run there: ${grantsFor(user)}`;
 }
 
 /** Returns the values that the spec gives this parameter on the members when they run as standbys. */
-function valuesOf({ spec, members }: Cluster, name: string): readonly string[] {
+function standbyValuesOf({ spec, members }: Cluster, name: string): readonly string[] {
   const layers = spec.postgres?.parameters ?? {};
   return members.flatMap(({ id }) => desiredParameters(layers, id, "standby").get(name)?.value ?? []);
 }

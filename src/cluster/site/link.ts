@@ -11,8 +11,8 @@
 
 import type { ClusterId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import type { SourceHistory, TimelineMark } from "./following.ts";
-import type { SiteLimits, SiteTrial } from "./trials.ts";
+import type { SourceHistory, TimelineFingerprint } from "./following.ts";
+import type { ReadinessTestResult, SiteLimits } from "./trials.ts";
 
 /**
  * The role with which the standby cluster streams. Roles are part of the replicated data, so both sites have
@@ -24,7 +24,7 @@ export const LINK_ROLE = "guacamole_link";
  * The primary site's offer in a site switchover. The site has stopped its primary in this term, and stays
  * stopped unless the other site refuses the offer.
  */
-export interface Offer {
+export interface HandoverOffer {
   readonly term: number;
   readonly history: SourceHistory;
   /** WAL that reaches this position contains the primary's shutdown checkpoint. */
@@ -34,13 +34,13 @@ export interface Offer {
 }
 
 /** Identifies the data that descends from one `initdb`. */
-export interface System {
+export interface DatabaseSystem {
   readonly systemIdentifier: string;
   readonly major: number;
 }
 
 /** Identifies a site's data. It is reported once a major upgrade has replaced the data of either site. */
-export interface SiteData extends System {
+export interface SiteData extends DatabaseSystem {
   /**
    * A version number that rises with each change that the site reports of its data. 0 means that the site has
    * reported nothing, and still has the data that both sites had.
@@ -59,7 +59,7 @@ export interface SiteData extends System {
 }
 
 /** The data that was the input of `pg_upgrade`. */
-export interface UpgradedFrom extends System {
+export interface UpgradedFrom extends DatabaseSystem {
   readonly history: SourceHistory;
   /** The LSN at which the old data's shutdown checkpoint starts. */
   readonly endLsn: Lsn;
@@ -67,7 +67,7 @@ export interface UpgradedFrom extends System {
 }
 
 /** What a site has decided about which of the two sites is the primary site. */
-export interface Standing {
+export interface SiteDecisions {
   /** The last term in which this site became the primary site, or 0 if it never did. */
   readonly tookAt: number;
   /**
@@ -84,17 +84,17 @@ export interface Standing {
    * The fingerprints of the last timelines up to `tookFrom`, whose WAL may be gone when the other site
    * compares histories. Absent if either site is below feature level 7.
    */
-  readonly tookMarks?: readonly TimelineMark[];
+  readonly tookMarks?: readonly TimelineFingerprint[];
   /** The site will never accept an offer with this term or a lower one. */
   readonly refused: number;
   /** This site's pending offer to the other site. Null if it has none. */
-  readonly offer: Offer | null;
+  readonly offer: HandoverOffer | null;
   /** This site's data. Absent if neither site's data has changed its major version since they were linked. */
   readonly data?: SiteData;
 }
 
 /** What one site reports to the other. */
-export interface SiteReport extends Standing {
+export interface SiteReport extends SiteDecisions {
   /** The last term in which the site was seen to accept writes. */
   readonly servedAt: number;
 }
@@ -142,7 +142,7 @@ export interface Link {
   /** Null if no site has used the link yet. */
   readonly other: OtherSite | null;
   /** This site's own decisions. */
-  readonly own: Standing;
+  readonly own: SiteDecisions;
   /** The newest state that is known from the other site's reports. */
   readonly theirs: SiteReport;
   /**
@@ -151,11 +151,11 @@ export interface Link {
    */
   readonly knownAs?: ClusterId;
   /** The fingerprints of the last timelines of this site's primary. */
-  readonly marks?: readonly TimelineMark[];
+  readonly marks?: readonly TimelineFingerprint[];
 }
 
 /** A link as it was when it was removed. */
-export interface Unlinked {
+export interface RemovedLink {
   readonly link: Link & { readonly other: OtherSite };
   /** This site, as the other site knew it when the link was removed. */
   readonly site: OtherSite;
@@ -200,11 +200,11 @@ export interface LinkStatus {
   /** The other site's values of `STANDBY_LIMITS`, as it last reported them. Absent if it has not. */
   readonly limits?: SiteLimits;
   /** The result of the other site's last readiness test. */
-  readonly trial?: SiteTrial;
+  readonly trial?: ReadinessTestResult;
 }
 
 /** The decisions of a site that has never been the primary site. */
-export const NO_STANDING: Standing = {
+export const NO_SITE_DECISIONS: SiteDecisions = {
   tookAt: 0,
   wasOffered: false,
   tookFrom: null,
@@ -229,40 +229,41 @@ export function isOutranked({ own, theirs, isFirst }: Link): boolean {
 }
 
 /** Returns the other site's offer, if this site has neither accepted nor refused it. */
-export function openOffer({ own, theirs }: Link): Offer | null {
+export function openOffer({ own, theirs }: Link): HandoverOffer | null {
   const { offer } = theirs;
   return offer !== null && offer.term > Math.max(own.tookAt, own.refused, theirs.tookAt) ? offer : null;
 }
 
 /**
- * Returns the fields of `Standing` that say where this site's timelines branch off from the other site's. The
+ * Returns the fields of `SiteDecisions` that say where this site's timelines branch off from the other site's. The
  * fingerprints are left out unless both sites have feature level 7, because a site of release 0.4.0 refuses a
  * report that has them.
  */
-export function takenFrom(
+export function branchPointOf(
   { other, marks = [] }: Link,
   tookFrom: TimelineId | null,
   featureLevel: number,
-): Pick<Standing, "tookFrom" | "tookMarks"> {
+): Pick<SiteDecisions, "tookFrom" | "tookMarks"> {
   if (featureLevel < 7 || other?.sharesPassword !== true) return { tookFrom };
   return { tookFrom, tookMarks: marks.filter(({ timeline }) => timeline <= (tookFrom ?? 0)) };
 }
 
 /** Merges a report into what is known of the other site. The report may be older than the last one. */
-export function withReport(known: SiteReport, heard: SiteReport): SiteReport {
+export function withReport(known: SiteReport, received: SiteReport): SiteReport {
   // Within a term, `tookFrom` is set once and afterwards only falls, so the lower value is the newer one.
-  const isLower = heard.tookFrom !== null && heard.tookFrom < (known.tookFrom ?? Number.POSITIVE_INFINITY);
-  const isNewer = heard.tookAt > known.tookAt || (heard.tookAt === known.tookAt && isLower);
-  const { tookAt, wasOffered, tookFrom, tookMarks } = isNewer ? heard : known;
-  const { data } = (heard.data?.step ?? -1) > (known.data?.step ?? -1) ? heard : known;
+  const hasLowerBranchPoint =
+    received.tookFrom !== null && received.tookFrom < (known.tookFrom ?? Number.POSITIVE_INFINITY);
+  const isNewer = received.tookAt > known.tookAt || (received.tookAt === known.tookAt && hasLowerBranchPoint);
+  const { tookAt, wasOffered, tookFrom, tookMarks } = isNewer ? received : known;
+  const { data } = (received.data?.step ?? -1) > (known.data?.step ?? -1) ? received : known;
   return {
     ...(data === undefined ? {} : { data }),
     tookAt,
     wasOffered,
     tookFrom,
     ...(tookMarks === undefined ? {} : { tookMarks }),
-    refused: Math.max(known.refused, heard.refused),
-    offer: (heard.offer?.term ?? 0) > (known.offer?.term ?? 0) ? heard.offer : known.offer,
-    servedAt: Math.max(known.servedAt, heard.servedAt),
+    refused: Math.max(known.refused, received.refused),
+    offer: (received.offer?.term ?? 0) > (known.offer?.term ?? 0) ? received.offer : known.offer,
+    servedAt: Math.max(known.servedAt, received.servedAt),
   };
 }

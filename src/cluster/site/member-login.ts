@@ -41,13 +41,13 @@ export function passwordOnSource(featureLevel: number, login: SourceLogin | null
  */
 export function whyNoPassword(state: Cluster): string | null {
   const { featureLevel, link, following } = state;
-  if (link?.other != null) return sharedSecretOf(state) === null ? UPGRADE_BOTH : null;
+  if (link?.other != null) return sharedSecretOf(state) === null ? UPGRADE_BOTH_SITES_CLAUSE : null;
   if (following?.source == null) return null;
-  return whyNoPasswordFrom(featureLevel, following.source);
+  return whyNoPasswordWithSource(featureLevel, following.source);
 }
 
 /** Like `whyNoPassword`, for a source that is not a linked site. */
-export function whyNoPasswordFrom(featureLevel: number, login: SourceLogin): string | null {
+export function whyNoPasswordWithSource(featureLevel: number, login: SourceLogin): string | null {
   if (featureLevel < SHARED_PASSWORD_LEVEL)
     return "a standby cluster needs a finished guacamole upgrade for that: run 'guacamole upgrade finish'";
   return passwordOnSource(featureLevel, login) === null
@@ -56,7 +56,7 @@ export function whyNoPasswordFrom(featureLevel: number, login: SourceLogin): str
 }
 
 /** The clause and remedy for a link in which either site runs release 0.4.0. */
-export const UPGRADE_BOTH =
+export const UPGRADE_BOTH_SITES_CLAUSE =
   "sites of release 0.4.0 cannot agree on one: upgrade both, and run 'guacamole upgrade finish' on each";
 
 /**

@@ -35,7 +35,7 @@ export function mirrorOf({
   fromFiles,
 }: ClusterState): Mirror {
   return {
-    roles: itemsOf(declared?.roles && withoutOrders(declared.roles)),
+    roles: itemsOf(declared?.roles && withoutOneTimeDrops(declared.roles)),
     databases: itemsOf(declared?.databases),
     drift: declared?.drift ?? "correct",
     access: access === undefined ? null : withoutRevision(access),
@@ -48,7 +48,7 @@ export function mirrorOf({
 /** Returns a hash that is equal on both sites if their mirrors match. */
 export function mirrorHashOf(state: ClusterState): string {
   const { fromFiles: _, ...mirror } = mirrorOf(state);
-  return hashJson(state.link?.isFirst === false ? turned(mirror) : mirror);
+  return hashJson(state.link?.isFirst === false ? mirrorWithSitesSwapped(mirror) : mirror);
 }
 
 /**
@@ -56,21 +56,21 @@ export function mirrorHashOf(state: ClusterState): string {
  * @param theirs the mirror as the other site sent it.
  */
 export function nextMirrorStep(state: ClusterState, theirs: Mirror): MirrorStep | null {
-  const [own, wanted] = [mirrorOf(state), turned(theirs)];
+  const [current, target] = [mirrorOf(state), mirrorWithSitesSwapped(theirs)];
   const rulesOf = ({ access, requiresTls, powerfulRoles }: Mirror) => ({
     access,
     requiresTls,
     powerfulRoles,
   });
-  if (hashJson(rulesOf(own)) !== hashJson(rulesOf(wanted))) return { rules: rulesOf(wanted) };
+  if (hashJson(rulesOf(current)) !== hashJson(rulesOf(target))) return { rules: rulesOf(target) };
   // Removals come first, so that there are never more declarations than the limit allows.
   for (const isRemoval of [true, false]) {
-    const roles = differences(own.roles, wanted.roles, isRemoval);
-    const databases = differences(own.databases, wanted.databases, isRemoval);
-    if (Object.keys(roles).length > 0) return { declares: { roles, drift: wanted.drift } };
-    if (Object.keys(databases).length > 0) return { declares: { databases, drift: wanted.drift } };
+    const roles = differences(current.roles, target.roles, isRemoval);
+    const databases = differences(current.databases, target.databases, isRemoval);
+    if (Object.keys(roles).length > 0) return { declares: { roles, drift: target.drift } };
+    if (Object.keys(databases).length > 0) return { declares: { databases, drift: target.drift } };
   }
-  return own.drift === wanted.drift ? null : { declares: { drift: wanted.drift } };
+  return current.drift === target.drift ? null : { declares: { drift: target.drift } };
 }
 
 /** The size limit of one step, in characters. Each character may take three bytes in the command. */
@@ -78,43 +78,43 @@ const STEP_LENGTH_MAX = COMMAND_BYTES_MAX / 4;
 
 /** Returns either the removals (as null) or the new and changed items, as many as fit into one step. */
 function differences<Item extends object>(
-  own: Readonly<Record<string, Item>>,
-  wanted: Readonly<Record<string, Item>>,
+  current: Readonly<Record<string, Item>>,
+  target: Readonly<Record<string, Item>>,
   isRemoval: boolean,
 ): Readonly<Record<string, Item | null>> {
-  const all: readonly (readonly [string, Item | null])[] = isRemoval
-    ? Object.keys(own).flatMap((name) => (Object.hasOwn(wanted, name) ? [] : [[name, null] as const]))
-    : Object.entries(wanted).filter(
-        ([name, item]) => !Object.hasOwn(own, name) || hashJson(own[name]) !== hashJson(item),
+  const entries: readonly (readonly [string, Item | null])[] = isRemoval
+    ? Object.keys(current).flatMap((name) => (Object.hasOwn(target, name) ? [] : [[name, null] as const]))
+    : Object.entries(target).filter(
+        ([name, item]) => !Object.hasOwn(current, name) || hashJson(current[name]) !== hashJson(item),
       );
   let length = 0;
-  const tooMany = all.findIndex((entry) => {
+  const overflowIndex = entries.findIndex((entry) => {
     length += JSON.stringify(entry).length;
     return length > STEP_LENGTH_MAX;
   });
-  return Object.fromEntries(tooMany < 0 ? all : all.slice(0, Math.max(1, tooMany)));
+  return Object.fromEntries(overflowIndex < 0 ? entries : entries.slice(0, Math.max(1, overflowIndex)));
 }
 
 /**
  * Converts a mirror to the other site's point of view. Both sites may have a member `m2`, and a rule for one
  * of these members must not apply to the other.
  */
-function turned(mirror: Mirror): Mirror {
-  return { ...mirror, access: mirror.access === null ? null : turnedAccess(mirror.access) };
+function mirrorWithSitesSwapped(mirror: Mirror): Mirror {
+  return { ...mirror, access: mirror.access === null ? null : accessWithSitesSwapped(mirror.access) };
 }
 
 /**
  * Converts the `pg_hba.conf` rules to the other site's point of view, by adding or removing
  * `OTHER_SITE_PREFIX` on each member name.
  */
-export const turnedAccess = remembered(
+export const accessWithSitesSwapped = memoized(
   (access: NonNullable<Mirror["access"]>): NonNullable<Mirror["access"]> => {
-    const turn = (name: string) =>
+    const togglePrefix = (name: string) =>
       name.startsWith(OTHER_SITE_PREFIX)
         ? name.slice(OTHER_SITE_PREFIX.length)
         : `${OTHER_SITE_PREFIX}${name}`;
     const hba = access.hba.map((rule) =>
-      rule.members === undefined ? rule : { ...rule, members: rule.members.map(turn).sort() },
+      rule.members === undefined ? rule : { ...rule, members: rule.members.map(togglePrefix).sort() },
     );
     return { ...access, hba };
   },
@@ -124,19 +124,19 @@ export const turnedAccess = remembered(
  * Leaves out the one-time drops that a command has ordered. Such a drop reaches the other site in the WAL. If
  * its declaration were copied too, a site with an earlier release would also drop later roles of that name.
  */
-const withoutOrders = remembered((roles: Readonly<Record<string, RoleSpec>>) =>
+const withoutOneTimeDrops = memoized((roles: Readonly<Record<string, RoleSpec>>) =>
   Object.fromEntries(Object.entries(roles).filter(([, { isOnce }]) => isOnce !== true)),
 );
-const withoutRevision = remembered(({ revision: _, ...access }: AccessSpec) => access);
-const withoutSince = remembered(({ since: _, ...item }: { readonly since: number }) => item);
-const withoutSinces = remembered((items: Readonly<Record<string, { readonly since: number }>>) =>
+const withoutRevision = memoized(({ revision: _, ...access }: AccessSpec) => access);
+const withoutSince = memoized(({ since: _, ...item }: { readonly since: number }) => item);
+const itemsWithoutSince = memoized((items: Readonly<Record<string, { readonly since: number }>>) =>
   Object.fromEntries(Object.entries(items).map(([name, item]) => [name, withoutSince(item)])),
 );
 
 function itemsOf<Spec extends { readonly since: number }>(
   items: Readonly<Record<string, Spec>> | undefined,
 ): Items<Spec> {
-  return (items === undefined ? {} : withoutSinces(items)) as Items<Spec>;
+  return (items === undefined ? {} : itemsWithoutSince(items)) as Items<Spec>;
 }
 
 /**
@@ -144,11 +144,11 @@ function itemsOf<Spec extends { readonly since: number }>(
  * may be thousands of roles. `hashJson` reuses the hash of an object that it has seen before, so unchanged
  * parts must keep their identity.
  */
-function remembered<From extends object, To>(make: (from: From) => To): (from: From) => To {
-  const known = new WeakMap<From, To>();
+function memoized<From extends object, To>(compute: (from: From) => To): (from: From) => To {
+  const cache = new WeakMap<From, To>();
   return (from) => {
-    const made = known.get(from) ?? make(from);
-    known.set(from, made);
-    return made;
+    const result = cache.get(from) ?? compute(from);
+    cache.set(from, result);
+    return result;
   };
 }

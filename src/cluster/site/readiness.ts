@@ -9,21 +9,21 @@ import { type Member, shouldRun } from "../member.ts";
 import type { MemberStatus } from "../observation.ts";
 import { STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
 import { whyNeverPrimary } from "../replication/delays.ts";
-import { isLogical } from "../replication/logical-slots.ts";
+import { hasLogicalWalLevel } from "../replication/logical-slots.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
-import type { DatabaseTrouble } from "../status/database-troubles.ts";
-import { keepsAllOut } from "../status/refusal.ts";
+import type { DatabaseProblem } from "../status/database-troubles.ts";
+import { refusesAllClients } from "../status/refusal.ts";
 import type { CertificateNeeds } from "./certificate-check.ts";
 import { isSameHistory, type SourceHistory } from "./following.ts";
 import { mirrorHashOf } from "./mirror.ts";
-import type { SiteTrial, StorageTrial, TrialFiles } from "./trials.ts";
+import type { ReadinessTestResult, StorageTestFiles, StorageTestResult } from "./trials.ts";
 
 /**
  * The properties of the primary site and its primary that the standby cluster must match before a site
  * switchover.
  */
-export interface HandoverNeeds {
+export interface HandoverRequirements {
   readonly systemIdentifier: string;
   /** The PostgreSQL major version. Null if it is not known. */
   readonly major: number | null;
@@ -34,7 +34,7 @@ export interface HandoverNeeds {
   /** The primary's `shared_preload_libraries`. */
   readonly libraries: readonly string[];
   /**
-   * The problems of the primary's own databases, each as its `troubleKey`. They do not count against a member
+   * The problems of the primary's own databases, each as its `databaseProblemKey`. They do not count against a member
    * that has them too.
    */
   readonly troubles: readonly string[];
@@ -63,35 +63,35 @@ export interface HandoverNeeds {
 }
 
 /** The requests that one site sends to the other for a readiness test. */
-export interface TrialQuestion {
+export interface ReadinessTestRequest {
   /** Sent together with `needs`. It asks the standby cluster to repeat all tests now. */
   readonly wantsTrial?: true;
-  /** Asks the primary site for its `HandoverNeeds`. */
+  /** Asks the primary site for its `HandoverRequirements`. */
   readonly wantsNeeds?: true;
   /** Asks the primary site to search its own WAL archive for these test files. */
-  readonly seeks?: TrialFiles;
+  readonly seeks?: StorageTestFiles;
 }
 
 /**
- * The primary site's answer to a `TrialQuestion`. Each field is absent if it was not asked for, or cannot be
+ * The primary site's answer to a `ReadinessTestRequest`. Each field is absent if it was not asked for, or cannot be
  * determined.
  */
-export interface TrialAnswer {
-  readonly needs?: HandoverNeeds;
+export interface ReadinessTestAnswer {
+  readonly needs?: HandoverRequirements;
   /** The result of the search for the test files. */
-  readonly sought?: StorageTrial;
+  readonly sought?: StorageTestResult;
   /** Why the archive could not be searched, as a clause. */
   readonly whyNotSought?: string;
 }
 
 /** How long a site switchover waits for a new readiness test. */
-export const FRESH_TRIAL_MS = 12_000;
+export const FRESH_TEST_MS_MAX = 12_000;
 
 /**
  * A clause about a standby cluster that lacks `wal_level = logical`. A clone inherits the level, but logical
  * slots survive a failover only if the spec sets it.
  */
-export const SET_LOGICAL =
+export const WAL_LEVEL_OBJECTION =
   "wal_level = logical is not set there ('guacamole config set wal_level=logical --restart' on that site)";
 
 /** The standby cluster's answer to the question whether it could become the primary site. */
@@ -99,11 +99,11 @@ export interface Readiness {
   readonly objections: readonly string[];
   readonly notices: readonly string[];
   /** The result of the readiness test. Absent if the site has none, or runs release 0.4.0. */
-  readonly trial?: SiteTrial;
+  readonly trial?: ReadinessTestResult;
 }
 
 /** A reachable member of the standby cluster. */
-export interface Host {
+export interface ReachableHost {
   readonly status: MemberStatus;
   /** The member's `shared_preload_libraries`. Null if its server did not report them. */
   readonly libraries: readonly string[] | null;
@@ -116,7 +116,7 @@ export interface Host {
 const LAG_BYTES_MAX = 16 * 2 ** 20;
 
 /** Returns a key that is equal for the same database problem on any host. */
-export function troubleKey({ database, kind, name }: DatabaseTrouble): string {
+export function databaseProblemKey({ database, kind, name }: DatabaseProblem): string {
   return JSON.stringify([database, kind, name]);
 }
 
@@ -126,8 +126,8 @@ export function troubleKey({ database, kind, name }: DatabaseTrouble): string {
  */
 export function objectionsToHandover(
   state: ClusterState,
-  hosts: ReadonlyMap<MemberId, Host>,
-  needs: HandoverNeeds,
+  hosts: ReadonlyMap<MemberId, ReachableHost>,
+  needs: HandoverRequirements,
 ): readonly string[] {
   const { following, spec } = state;
   if (following == null) return ["it has a primary of its own"];
@@ -137,7 +137,7 @@ export function objectionsToHandover(
   if (following.address === null || !isSameHistory(following.history, needs.history))
     return [`it is not on the primary's timeline ${needs.history.timeline} yet`];
   const members = state.members.filter((member) => member.kind === "data" && shouldRun(member));
-  const looked = members.map((member) => {
+  const checkedMembers = members.map((member) => {
     const host = hosts.get(member.id);
     return {
       member,
@@ -145,26 +145,33 @@ export function objectionsToHandover(
       why: host === undefined ? "cannot be reached" : whyBehind(host.status, following.epoch, needs),
     };
   });
-  const behind = looked.flatMap(({ member, why }) => (why === null ? [] : [`${member.name} ${why}`]));
-  const fed = looked.flatMap(({ member, host, why }) =>
+  const behindClauses = checkedMembers.flatMap(({ member, why }) =>
+    why === null ? [] : [`${member.name} ${why}`],
+  );
+  const streamingMembers = checkedMembers.flatMap(({ member, host, why }) =>
     why === null && host !== undefined ? [{ member, host }] : [],
   );
-  const needed = Math.max(1, Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1));
-  if (fed.length < needed)
+  const requiredCount = Math.max(
+    1,
+    Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1),
+  );
+  if (streamingMembers.length < requiredCount)
     return [
-      `${needed} of its members must be streaming, and ${fed.length} ${fed.length === 1 ? "is" : "are"}`,
-      ...behind,
+      `${requiredCount} of its members must be streaming, and ${streamingMembers.length} ${streamingMembers.length === 1 ? "is" : "are"}`,
+      ...behindClauses,
     ];
-  const reasons = fed.map(({ member, host }) => ({
+  const reasons = streamingMembers.map(({ member, host }) => ({
     member,
-    why: whyNoPrimary(state, member, host.status),
+    why: whyNotPromotable(state, member, host.status),
   }));
-  const able = fed.filter((_, index) => reasons[index]?.why === null);
+  const eligibleMembers = streamingMembers.filter((_, index) => reasons[index]?.why === null);
   return [
-    ...(able.length > 0 ? [] : reasons.map(({ member, why }) => `${member.name} ${why}`)),
+    ...(eligibleMembers.length > 0 ? [] : reasons.map(({ member, why }) => `${member.name} ${why}`)),
     // Any eligible member may become the primary, so each one must meet the requirements.
-    ...able.flatMap(({ member, host }) => lacking(host, needs).map((what) => `${member.name} ${what}`)),
-    ...able
+    ...eligibleMembers.flatMap(({ member, host }) =>
+      missingLimitsAndLibraries(host, needs).map((what) => `${member.name} ${what}`),
+    ),
+    ...eligibleMembers
       .filter(
         ({ host: { status } }) =>
           status.postgres.kind === "standby" && status.postgres.replayedLsn < (needs.doubtedLsn ?? 0),
@@ -174,27 +181,27 @@ export function objectionsToHandover(
           `${member.name} has not yet replayed past the point at which files vanished from the primary's pg_wal`,
       ),
     ...(mirrorHashOf(state) === needs.mirrorHash ? [] : ["it lacks the latest roles or pg_hba.conf rules"]),
-    ...(needs.isLogical === true && !isLogical(spec) ? [SET_LOGICAL] : []),
+    ...(needs.isLogical === true && !hasLogicalWalLevel(spec) ? [WAL_LEVEL_OBJECTION] : []),
   ];
 }
 
 function whyBehind(
   { postgres, promises, postgresMajor }: MemberStatus,
   epoch: number,
-  needs: HandoverNeeds,
+  needs: HandoverRequirements,
 ): string | null {
   if (postgresMajor !== undefined && needs.major !== null && postgresMajor !== needs.major)
     return `has PostgreSQL ${postgresMajor}, not ${needs.major}`;
   if (postgres.kind !== "standby") return "is not running as a standby";
   const { walReceiver, timeline, receivedLsn } = postgres;
-  const isOfHistory = promises.walEpoch === epoch && timeline === needs.history.timeline;
-  if (!isOfHistory || walReceiver?.status !== "streaming" || walReceiver.silentMs !== undefined)
+  const isOnPrimaryTimeline = promises.walEpoch === epoch && timeline === needs.history.timeline;
+  if (!isOnPrimaryTimeline || walReceiver?.status !== "streaming" || walReceiver.silentMs !== undefined)
     return "is not streaming";
   const lagBytes = needs.lsn - receivedLsn;
   return lagBytes > LAG_BYTES_MAX ? `is ${Math.round(lagBytes / 2 ** 20)} MB of WAL behind` : null;
 }
 
-function whyNoPrimary(
+function whyNotPromotable(
   { spec }: ClusterState,
   member: Member,
   { postgres, checks }: MemberStatus,
@@ -202,7 +209,7 @@ function whyNoPrimary(
   const refusal = checks?.refusal;
   return (
     whyNeverPrimary(spec, member) ??
-    (keepsAllOut(refusal) ? `refuses new sessions (${refusal.why})` : null) ??
+    (refusesAllClients(refusal) ? `refuses new sessions (${refusal.why})` : null) ??
     (postgres.kind === "standby" ? replayObjection(postgres) : null)
   );
 }
@@ -211,15 +218,22 @@ function whyNoPrimary(
  * Lists the primary's standby limits and preloaded libraries that the host does not match, each as a clause
  * about the host.
  */
-export function lacking({ status: { limits }, libraries }: Host, needs: HandoverNeeds): readonly string[] {
-  const low = STANDBY_LIMITS.flatMap((name) => {
-    const [own, theirs] = [limits?.[name].running, needs.limits[name]];
-    return own !== undefined && theirs !== undefined && own < theirs
-      ? [`has ${name} = ${own}, but the primary has ${theirs}`]
+export function missingLimitsAndLibraries(
+  { status: { limits }, libraries }: ReachableHost,
+  needs: HandoverRequirements,
+): readonly string[] {
+  const lowLimits = STANDBY_LIMITS.flatMap((name) => {
+    const [hostValue, primaryValue] = [limits?.[name].running, needs.limits[name]];
+    return hostValue !== undefined && primaryValue !== undefined && hostValue < primaryValue
+      ? [`has ${name} = ${hostValue}, but the primary has ${primaryValue}`]
       : [];
   });
   if (libraries === null)
-    return needs.libraries.length === 0 ? low : [...low, "did not report its shared_preload_libraries"];
+    return needs.libraries.length === 0
+      ? lowLimits
+      : [...lowLimits, "did not report its shared_preload_libraries"];
   const missing = needs.libraries.filter((name) => !libraries.includes(name));
-  return missing.length === 0 ? low : [...low, `lacks ${missing.join(", ")} in shared_preload_libraries`];
+  return missing.length === 0
+    ? lowLimits
+    : [...lowLimits, `lacks ${missing.join(", ")} in shared_preload_libraries`];
 }

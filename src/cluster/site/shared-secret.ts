@@ -6,18 +6,18 @@
  */
 import type { ClusterState } from "../state.ts";
 
-const SPENT_MAX = 200;
+const SPENT_HASHES_MAX = 200;
 
 /** Checks whether the secret with this hash is spent, so that it cannot link a site any more. */
-export function isSpent({ spentLinkHashes = [] }: ClusterState, hash: string): boolean {
+export function isSecretSpent({ spentLinkHashes = [] }: ClusterState, hash: string): boolean {
   return spentLinkHashes.includes(hash);
 }
 
 /**
  * Records the secrets with these hashes as spent. Returns the same state object if all of them already are.
  */
-export function withSpent(state: ClusterState, hashes: readonly string[] = []): ClusterState {
-  if (hashes.every((hash) => isSpent(state, hash))) return state;
+export function withSpentSecrets(state: ClusterState, hashes: readonly string[] = []): ClusterState {
+  if (hashes.every((hash) => isSecretSpent(state, hash))) return state;
   const all = new Set([...(state.spentLinkHashes ?? []), ...hashes]);
-  return { ...state, spentLinkHashes: [...all].slice(-SPENT_MAX) };
+  return { ...state, spentLinkHashes: [...all].slice(-SPENT_HASHES_MAX) };
 }

@@ -5,27 +5,29 @@
 import type { Position } from "../../base/lsn.ts";
 import type { SourceHistory, SourceHost, SourceStatus } from "./following.ts";
 
-export type Sightings = Pick<SourceStatus, "lastPositions" | "ranAfter">;
+export type SourceProbeHistory = Pick<SourceStatus, "lastPositions" | "ranAfter">;
 
 /**
  * Adds the result of one probe to the history.
- * @param ownEnd where the member's WAL ended before the probe started, or null if that is not known.
+ * @param localWalEnd where the member's WAL ended before the probe started, or null if that is not known.
  */
-export function withLook(
-  before: Sightings,
+export function withProbeResult(
+  before: SourceProbeHistory,
   hosts: readonly SourceHost[],
-  ownEnd: Position | null,
-): Sightings {
-  const told = hosts.flatMap(({ address, position }) =>
+  localWalEnd: Position | null,
+): SourceProbeHistory {
+  const reportedPositions = hosts.flatMap(({ address, position }) =>
     position === undefined ? [] : [{ address, ...position }],
   );
-  const others = (before.lastPositions ?? []).filter(
-    ({ address }) => !told.some((each) => each.address === address),
+  const earlierPositions = (before.lastPositions ?? []).filter(
+    ({ address }) => !reportedPositions.some((each) => each.address === address),
   );
-  const lastPositions = [...others, ...told];
-  const running = hosts.find(mayWrite);
+  const lastPositions = [...earlierPositions, ...reportedPositions];
+  const possibleWriter = hosts.find(mayWrite);
   const ranAfter =
-    running === undefined || ownEnd === null ? before.ranAfter : { address: running.address, ...ownEnd };
+    possibleWriter === undefined || localWalEnd === null
+      ? before.ranAfter
+      : { address: possibleWriter.address, ...localWalEnd };
   return {
     ...(lastPositions.length === 0 ? {} : { lastPositions }),
     ...(ranAfter === undefined ? {} : { ranAfter }),
@@ -46,7 +48,7 @@ function mayWrite({ state, problem }: SourceHost): boolean {
  * Checks whether the position is on an earlier timeline than the history's, and includes WAL that is not part
  * of the history.
  */
-export function isOffHistory({ timeline, lsn }: Position, history: SourceHistory): boolean {
+export function hasWalOutsideHistory({ timeline, lsn }: Position, history: SourceHistory): boolean {
   const ancestor = history.ancestors.find((each) => each.timeline === timeline);
   return timeline < history.timeline && lsn > (ancestor?.endLsn ?? 0);
 }

@@ -4,7 +4,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { EpochPosition } from "../failover/timelines.ts";
 import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { DeclaredChanges, PowerfulRoles } from "../roles/declared.ts";
-import type { Renewal, Source, SourceHistory } from "./following.ts";
+import type { MajorReclone, Source, SourceHistory } from "./following.ts";
 import type { OtherSite, SiteReport } from "./link.ts";
 
 /** The settings about who may connect, which a standby cluster copies from the primary site. */
@@ -58,7 +58,7 @@ export type SiteChange =
     }
   | { readonly kind: "halt-following"; readonly epoch: Epoch; readonly why: string }
   /** Makes the standby leader clone the linked site's data, which is of another major version. */
-  | { readonly kind: "begin-renewal"; readonly epoch: Epoch; readonly renewal: Renewal }
+  | { readonly kind: "begin-renewal"; readonly epoch: Epoch; readonly renewal: MajorReclone }
   /**
    * Records that this member has completed the clone of the other major version, which becomes the cluster's
    * data.

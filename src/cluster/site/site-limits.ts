@@ -14,7 +14,7 @@ import type { SiteLimits } from "./trials.ts";
  * How long the other site may fail to answer before it counts as unresponsive. It is long enough to tolerate
  * one lost request.
  */
-export const SITE_SILENT_MS = 3_000;
+export const SITE_TIMEOUT_MS = 3_000;
 
 /**
  * Returns this site's standby limits, from the members that are connected. Null if none of them has reported
@@ -24,16 +24,20 @@ export function siteLimitsOf(
   { members, following, restart }: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
 ): SiteLimits | null {
-  const heard = members.flatMap((member) => {
-    const seen = observations.get(member.id);
-    return seen?.isConnected === true ? [{ member, status: seen.status }] : [];
+  const connected = members.flatMap((member) => {
+    const observation = observations.get(member.id);
+    return observation?.isConnected === true ? [{ member, status: observation.status }] : [];
   });
-  const all = heard.flatMap(({ member, status }) => (shouldRun(member) ? (status.limits ?? []) : []));
-  if (all.length === 0) return null;
+  const memberLimits = connected.flatMap(({ member, status }) =>
+    shouldRun(member) ? (status.limits ?? []) : [],
+  );
+  if (memberLimits.length === 0) return null;
   const pick = following == null ? Math.max : Math.min;
   const values = (kind: "running" | "wanted") =>
-    Object.fromEntries(STANDBY_LIMITS.map((name) => [name, pick(...all.map((each) => each[name][kind]))]));
-  const [whyNotRaised] = heard.flatMap(({ status }) => status.whyNotRaised ?? []);
+    Object.fromEntries(
+      STANDBY_LIMITS.map((name) => [name, pick(...memberLimits.map((each) => each[name][kind]))]),
+    );
+  const [whyNotRaised] = connected.flatMap(({ status }) => status.whyNotRaised ?? []);
   return {
     running: values("running"),
     wanted: values("wanted"),
@@ -46,14 +50,14 @@ export function siteLimitsOf(
  * Returns the other site's standby limits. Null if that site is unresponsive, or runs a release that does not
  * report them.
  */
-export function limitsHeardIn(link: LinkStatus | undefined): SiteLimits | null {
-  return link?.heardAgoMs != null && link.heardAgoMs < SITE_SILENT_MS ? (link.limits ?? null) : null;
+export function otherSiteLimitsOf(link: LinkStatus | undefined): SiteLimits | null {
+  return link?.heardAgoMs != null && link.heardAgoMs < SITE_TIMEOUT_MS ? (link.limits ?? null) : null;
 }
 
-/** Returns the names of the limits that are lower in `own` than in `needed`. */
+/** Returns the names of the limits that are lower in `actual` than in `needed`. */
 export function limitsBelow(
-  own: SiteLimits["running"],
+  actual: SiteLimits["running"],
   needed: SiteLimits["running"],
 ): readonly StandbyLimit[] {
-  return STANDBY_LIMITS.filter((name) => (own[name] ?? Number.POSITIVE_INFINITY) < (needed[name] ?? 0));
+  return STANDBY_LIMITS.filter((name) => (actual[name] ?? Number.POSITIVE_INFINITY) < (needed[name] ?? 0));
 }

@@ -5,37 +5,37 @@
  */
 import type { MemberStatus } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
-import type { Link, SiteData, System, UpgradedFrom } from "./link.ts";
+import type { DatabaseSystem, Link, SiteData, UpgradedFrom } from "./link.ts";
 
 /** From this feature level on, a link survives a major upgrade. */
 export const LINKED_UPGRADE_LEVEL = 7;
 
-type Linked = Pick<ClusterState, "link" | "systemIdentifier">;
+type LinkedState = Pick<ClusterState, "link" | "systemIdentifier">;
 
 /** Returns the other site's data if it differs from this site's data, or else null. */
-export function otherData({ link, systemIdentifier }: Linked): SiteData | null {
+export function differingSiteDataOf({ link, systemIdentifier }: LinkedState): SiteData | null {
   const data = link?.theirs.data;
   return data === undefined || data.systemIdentifier === systemIdentifier ? null : data;
 }
 
 /** Checks whether the member has its site's current data, whether or not its server runs. */
-export function hasOwnData(state: Linked, status: MemberStatus): boolean {
+export function hasSiteData(state: LinkedState, status: MemberStatus): boolean {
   const postgres = status.besideClone ?? status.postgres;
-  const isOwn = "systemIdentifier" in postgres && postgres.systemIdentifier === state.systemIdentifier;
-  return isOwn && status.awaitsClone !== true;
+  const isSameSystem = "systemIdentifier" in postgres && postgres.systemIdentifier === state.systemIdentifier;
+  return isSameSystem && status.awaitsClone !== true;
 }
 
 /**
  * The rollback window of one site's major upgrade, during which the other site keeps the old data. `to` is
  * the new major version.
  */
-export interface SiteWayBack {
+export interface SiteRollbackWindow {
   readonly from: UpgradedFrom;
   readonly to: number;
   readonly untilMs: number;
 }
 
-function wayBackIn(data: SiteData | null | undefined): SiteWayBack | null {
+function rollbackWindowIn(data: SiteData | null | undefined): SiteRollbackWindow | null {
   return data?.upgradedFrom === undefined || data.wayBackUntilMs === undefined
     ? null
     : { from: data.upgradedFrom, to: data.major, untilMs: data.wayBackUntilMs };
@@ -45,13 +45,15 @@ function wayBackIn(data: SiteData | null | undefined): SiteWayBack | null {
  * Returns the rollback window, on the site that was upgraded. Null if the other site is not asked to keep the
  * old data.
  */
-export function wayBackThere({ link }: Linked): SiteWayBack | null {
-  return wayBackIn(link?.own.data);
+export function upgradedSiteRollbackWindowOf({ link }: LinkedState): SiteRollbackWindow | null {
+  return rollbackWindowIn(link?.own.data);
 }
 
 /** Returns the rollback window, on the standby cluster. Null if this site is not asked to keep its data. */
-export function wayBackHere(state: Linked & Pick<ClusterState, "following">): SiteWayBack | null {
-  return state.following == null ? null : wayBackIn(otherData(state));
+export function standbySiteRollbackWindowOf(
+  state: LinkedState & Pick<ClusterState, "following">,
+): SiteRollbackWindow | null {
+  return state.following == null ? null : rollbackWindowIn(differingSiteDataOf(state));
 }
 
 /**
@@ -60,7 +62,7 @@ export function wayBackHere(state: Linked & Pick<ClusterState, "following">): Si
  *
  * @param before the data that the other site has, unless it has reported other data.
  */
-export function withOwnData(link: Link, data: Omit<SiteData, "step">, before?: System): Link {
+export function withReplacedData(link: Link, data: Omit<SiteData, "step">, before?: DatabaseSystem): Link {
   const { marks: _marks, own, theirs, ...rest } = link;
   return {
     ...rest,
@@ -72,7 +74,7 @@ export function withOwnData(link: Link, data: Omit<SiteData, "step">, before?: S
 /**
  * Returns the link without the rollback window, so that the other site need not keep the old data any longer.
  */
-export function withoutWayBack(link: Link): Link {
+export function withoutSiteRollbackWindow(link: Link): Link {
   if (link.own.data?.wayBackUntilMs === undefined) return link;
   const { wayBackUntilMs: _until, step, ...data } = link.own.data;
   return { ...link, own: { ...link.own, data: { ...data, step: step + 1 } } };

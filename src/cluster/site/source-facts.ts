@@ -3,10 +3,10 @@ import type { StandbyLimit } from "../parameters/parameter-rules.ts";
 import type { SourceHost, SourcePrimary } from "./following.ts";
 
 /** A probe of the source finishes within this time, whatever the hosts do. */
-export const SOURCE_LOOK_MS_MAX = 9_000;
+export const SOURCE_PROBE_MS_MAX = 9_000;
 
 /** The result of probing all hosts of a source. `hosts` has the same order as in the request. */
-export interface SourceLook {
+export interface SourceProbeResult {
   /** The source's primary. If several hosts accept writes, the one with the newest timeline. */
   readonly primary: SourcePrimary | null;
   readonly hosts: readonly SourceHost[];
@@ -16,7 +16,7 @@ export interface SourceLook {
  * The settings that a clone copies from its source, because they determine what the data means or what it
  * needs. All other settings come from this cluster.
  */
-export const CARRIED_SETTINGS = [
+export const SETTINGS_COPIED_FROM_SOURCE = [
   "datestyle",
   "default_text_search_config",
   "intervalstyle",

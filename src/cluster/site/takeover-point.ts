@@ -11,16 +11,19 @@
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { ChangeOf } from "../applied.ts";
 import { type EpochPosition, listedEpoch } from "../failover/timelines.ts";
-import { endsFor } from "../members/recover-group.ts";
-import type { ClusterState, Lineage, Reign } from "../state.ts";
+import { isRecoveryPromoting } from "../members/recover-group.ts";
+import type { ClusterState, EpochState, Lineage } from "../state.ts";
 
-type Part = Pick<Reign, "tookOverAt">;
+type PromotionPointField = Pick<EpochState, "tookOverAt">;
 
 /**
  * Checks whether WAL that ends at the given position includes the promotion point. Every later epoch started
  * with that point, but a member may have received only an earlier part of the WAL.
  */
-export function hasTakeoverPoint({ tookOverAt: point }: Part, { epoch, lsn }: EpochPosition): boolean {
+export function hasPromotionPoint(
+  { tookOverAt: point }: PromotionPointField,
+  { epoch, lsn }: EpochPosition,
+): boolean {
   return point === undefined || (epoch >= point.epoch && lsn >= point.lsn);
 }
 
@@ -28,46 +31,53 @@ export function hasTakeoverPoint({ tookOverAt: point }: Part, { epoch, lsn }: Ep
  * From this feature level on, a restore sets a promotion point, and a recovery of the Raft group overrides
  * the point.
  */
-const LEVEL = 7;
+const RESTORE_AND_RECOVERY_LEVEL = 7;
 
 /**
  * Checks whether an operator has recovered the Raft group from this member, and has thereby accepted whatever
  * data the member has.
  */
-export function isRecoveredWith(
+export function isRecoveredFromMember(
   { reign, featureLevel }: Pick<ClusterState, "reign" | "featureLevel">,
   memberId: MemberId,
 ): boolean {
-  return featureLevel >= LEVEL && reign?.appointedAt === null && endsFor(reign, memberId);
+  return (
+    featureLevel >= RESTORE_AND_RECOVERY_LEVEL &&
+    reign?.appointedAt === null &&
+    isRecoveryPromoting(reign, memberId)
+  );
 }
 
 /**
  * Returns the promotion point of the next epoch. If an operator has accepted a successor that lacks the
  * point, the point moves back to that successor's position, so that the lost WAL is never required again.
  */
-export function takeoverAtAppointment(
+export function promotionPointForNextEpoch(
   state: ClusterState,
   { memberId, position, timelines }: ChangeOf<"appoint">,
   epoch: Epoch,
-): Part {
+): PromotionPointField {
   const { following, reign, acceptedLoss, featureLevel } = state;
-  const isAccepted = acceptedLoss?.memberId === memberId && position !== null;
+  const isLossAccepted = acceptedLoss?.memberId === memberId && position !== null;
   // The last timeline of restored data is recorded as written in the epoch that starts with that data.
   const isRestored = position !== null && listedEpoch(timelines, position.timeline) === epoch;
-  if (isAccepted && isRestored && featureLevel >= LEVEL)
+  if (isLossAccepted && isRestored && featureLevel >= RESTORE_AND_RECOVERY_LEVEL)
     return { tookOverAt: { ...position, epoch, isRestored } };
   const tookOverAt = following?.ending?.position ?? reign?.tookOverAt;
   if (tookOverAt === undefined) return {};
-  if (position === null || !(isAccepted || isRecoveredWith(state, memberId))) return { tookOverAt };
-  const left = { ...position, epoch: listedEpoch(timelines, position.timeline) ?? tookOverAt.epoch };
-  return { tookOverAt: hasTakeoverPoint({ tookOverAt }, left) ? tookOverAt : left };
+  if (position === null || !(isLossAccepted || isRecoveredFromMember(state, memberId))) return { tookOverAt };
+  const successorEnd = { ...position, epoch: listedEpoch(timelines, position.timeline) ?? tookOverAt.epoch };
+  return { tookOverAt: hasPromotionPoint({ tookOverAt }, successorEnd) ? tookOverAt : successorEnd };
 }
 
 /**
  * Returns the corrected promotion point once the primary is promoted, or no field if it needs no correction.
  * The received WAL may have ended inside a record, and the new timeline then starts before that record.
  */
-export function takeoverAtPromotion({ tookOverAt }: Part, { ancestors }: Lineage): Part {
+export function correctedPromotionPoint(
+  { tookOverAt }: PromotionPointField,
+  { ancestors }: Lineage,
+): PromotionPointField {
   const lsn = ancestors.at(-1)?.endLsn;
   return tookOverAt !== undefined && lsn !== undefined && lsn < tookOverAt.lsn
     ? { tookOverAt: { ...tookOverAt, lsn } }

@@ -8,7 +8,7 @@ import type { MemberId } from "../../base/ids.ts";
 export type CheckState = "ready" | "lacking" | "untried";
 
 /** The result of a readiness test for one subject. */
-export interface Check {
+export interface ReadinessCheck {
   readonly subject: string;
   readonly state: CheckState;
   /** Whole sentences that include the remedy. They name the site, so that they can be read on both sites. */
@@ -16,8 +16,8 @@ export interface Check {
 }
 
 /** The complete result of a readiness test. It has no check for a feature that neither site uses. */
-export interface SiteTrial {
-  readonly checks: readonly Check[];
+export interface ReadinessTestResult {
+  readonly checks: readonly ReadinessCheck[];
   /** The time since the oldest part of the test was run. */
   readonly ageMs: number;
 }
@@ -26,13 +26,13 @@ export interface SiteTrial {
  * The subject of the one check whose failure prevents a site switchover. WAL from two primaries in one
  * archive cannot be separated again.
  */
-export const SEPARATE_ARCHIVE = "separate-archive";
+export const SEPARATE_ARCHIVE_SUBJECT = "separate-archive";
 
 /** The interval at which working storage is tested. */
-export const STORAGE_TRIAL_MS = 300_000;
+export const STORAGE_TEST_INTERVAL_MS = 300_000;
 
 /** The age after which a test result says nothing about the present. */
-export const TRIAL_STALE_MS = 2 * STORAGE_TRIAL_MS;
+export const READINESS_AGE_MS_MAX = 2 * STORAGE_TEST_INTERVAL_MS;
 
 /** One host's result for one check. */
 export interface Verdict {
@@ -46,7 +46,7 @@ export interface Verdict {
  * primary site searches for in its own archive. Each host always uses the same file name, so the next test
  * replaces any leftover file. No restore asks for such a name.
  */
-export interface TrialFiles {
+export interface StorageTestFiles {
   /** The ids of the members, from which the file names are derived. */
   readonly ids: readonly string[];
   /** The contents of the files, which differ from test to test. */
@@ -57,10 +57,10 @@ export interface TrialFiles {
  * The steps of a storage test. `write` tests the storage and leaves the test files in it, `seek` searches for
  * another site's files, and `remove` deletes the files.
  */
-export const TRIAL_STEPS = ["write", "seek", "remove"] as const;
+export const STORAGE_TEST_STEPS = ["write", "seek", "remove"] as const;
 
-/** A host's answer to one of `TRIAL_STEPS`. */
-export interface StorageTrial {
+/** A host's answer to one of `STORAGE_TEST_STEPS`. */
+export interface StorageTestResult {
   /** The result for the WAL archive. Absent if the host has no archive. */
   readonly archive?: Verdict;
   readonly backups?: Verdict;
@@ -93,8 +93,8 @@ export interface SiteLimits {
 }
 
 /** The fields that the Raft leader of a standby cluster adds to its status. */
-export interface TrialReport {
-  readonly trial?: SiteTrial;
+export interface ReadinessStatus {
+  readonly trial?: ReadinessTestResult;
   /** The members that failed the test of the WAL archive. Absent if none is known to have failed. */
   readonly cannotArchive?: readonly MemberId[];
   /** Why the standby limits cannot be raised in advance, as in `SiteLimits`. */

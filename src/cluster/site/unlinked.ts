@@ -6,15 +6,15 @@
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { type SiteRequest, siteOf } from "./exchange.ts";
-import type { OtherSite, Unlinked } from "./link.ts";
+import type { OtherSite, RemovedLink } from "./link.ts";
 
 /** Below this feature level, a removed link is not remembered. */
 const UNLINKED_LEVEL = 7;
 /** The number of removed links that are remembered. Beyond it, the oldest is forgotten. */
-const UNLINKED_MAX = 8;
+const REMOVED_LINKS_MAX = 8;
 
 /** Returns the removed links whose removal no operator has confirmed yet. */
-export function unlinkedOf({ unconfirmed = [] }: ClusterState): readonly Unlinked[] {
+export function removedLinksOf({ unconfirmed = [] }: ClusterState): readonly RemovedLink[] {
   return unconfirmed.flatMap(({ unlinked }) => unlinked ?? []);
 }
 
@@ -26,8 +26,10 @@ export function withoutLink(state: ClusterState, { atMs, by }: Command): Cluster
   const { link, unconfirmed = [] } = state;
   if (link?.other == null || state.featureLevel < UNLINKED_LEVEL) return { ...state, link: null };
   const unlinked = { link: { ...link, other: link.other }, site: siteOf(state) };
-  const kept = unlinkedOf(state).slice(1 - UNLINKED_MAX);
-  const others = unconfirmed.filter((each) => each.unlinked === undefined || kept.includes(each.unlinked));
+  const retainedLinks = removedLinksOf(state).slice(1 - REMOVED_LINKS_MAX);
+  const others = unconfirmed.filter(
+    (each) => each.unlinked === undefined || retainedLinks.includes(each.unlinked),
+  );
   return { ...state, link: null, unconfirmed: [...others, { subject: "unlinked-site", atMs, by, unlinked }] };
 }
 
@@ -35,21 +37,21 @@ export function withoutLink(state: ClusterState, { atMs, by }: Command): Cluster
  * Forgets the removed links that the newly linked site `next` supersedes: those to the same cluster, and
  * those whose hosts all belong to `next`.
  */
-export function withoutSuperseded(state: ClusterState, next: OtherSite): ClusterState {
-  const isSuperseded = ({ link: { other } }: Unlinked) =>
+export function withoutSupersededLinks(state: ClusterState, next: OtherSite): ClusterState {
+  const isSuperseded = ({ link: { other } }: RemovedLink) =>
     other.clusterId === next.clusterId ||
     other.apiAddresses.every((each) => next.apiAddresses.includes(each));
   const { unconfirmed = [], ...rest } = state;
-  const left = unconfirmed.filter(({ unlinked }) => unlinked === undefined || !isSuperseded(unlinked));
-  if (left.length === unconfirmed.length) return state;
-  return left.length === 0 ? rest : { ...rest, unconfirmed: left };
+  const remaining = unconfirmed.filter(({ unlinked }) => unlinked === undefined || !isSuperseded(unlinked));
+  if (remaining.length === unconfirmed.length) return state;
+  return remaining.length === 0 ? rest : { ...rest, unconfirmed: remaining };
 }
 
 /**
  * Returns the message that is still sent to an unlinked site. It contains nothing new for a site that was up
  * to date. It does not claim to come from a leader, so it changes no address on the other site.
  */
-export function lastWordOf({ link, site }: Unlinked): SiteRequest {
+export function lastMessageOf({ link, site }: RemovedLink): SiteRequest {
   const report = { ...link.own, servedAt: link.own.tookAt };
   return { report, heard: link.theirs, site, isLeader: false, wal: null, mirrorHash: null };
 }

@@ -7,7 +7,7 @@
  */
 
 import { hashJson } from "../../base/json-hash.ts";
-import { isRecord, own } from "../../base/records.ts";
+import { isRecord, ownProperty } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Applied } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -22,18 +22,18 @@ const VERSIONS_MAX = 200;
  * the change of one command can be replaced by another and both can be undone. Declared roles and databases
  * are built up by many commands, so a change of them can be larger.
  */
-const BYTES_MAX = 2 * COMMAND_BYTES_MAX;
+const HISTORY_BYTES_MAX = 2 * COMMAND_BYTES_MAX;
 
 /** Adds a version to the history if the command has changed the spec. */
-export function versioned(before: ClusterState | null, command: Command, applied: Applied): Applied {
+export function withSpecVersion(before: ClusterState | null, command: Command, applied: Applied): Applied {
   const { state } = applied;
   if (state === null || state.spec === before?.spec) return applied;
   const history = before?.specHistory ?? [];
   const changes = before === null ? [] : changesBetween(before.spec, state.spec).map(withoutAfter);
   if (before !== null && changes.length === 0) return applied;
-  const isKept = before !== null && sizeOf(changes) <= BYTES_MAX;
+  const canStoreChanges = before !== null && sizeOf(changes) <= HISTORY_BYTES_MAX;
   const { asked, by, atMs } = command;
-  const said = {
+  const content = {
     generation: state.generation,
     parent: history.at(-1)?.checksum ?? null,
     specHash: hashJson(state.spec),
@@ -42,39 +42,40 @@ export function versioned(before: ClusterState | null, command: Command, applied
     reason: asked?.reason ?? null,
     request: asked?.request ?? null,
     atMs,
-    ...(isKept ? { changes } : { changes: [], isFirst: true as const }),
+    ...(canStoreChanges ? { changes } : { changes: [], isFirst: true as const }),
   };
-  const version: SpecVersion = { ...said, checksum: hashJson(said) };
-  return { ...applied, state: { ...state, specHistory: bounded([...history, version]) } };
+  const version: SpecVersion = { ...content, checksum: hashJson(content) };
+  return { ...applied, state: { ...state, specHistory: withinHistoryLimits([...history, version]) } };
 }
 
 /**
  * Returns the newest versions that fit into the limits. Versions before one that cannot be undone (`isFirst`)
  * are dropped, because their specs cannot be rebuilt.
  */
-function bounded(versions: readonly SpecVersion[]): readonly SpecVersion[] {
-  const kept: SpecVersion[] = [];
+function withinHistoryLimits(versions: readonly SpecVersion[]): readonly SpecVersion[] {
+  const retainedVersions: SpecVersion[] = [];
   let bytes = 0;
   for (const version of versions.toReversed()) {
     bytes += sizeOf(version.changes);
-    if (kept.length > 0 && (kept.length >= VERSIONS_MAX || bytes > BYTES_MAX)) break;
-    kept.unshift(version);
+    if (retainedVersions.length > 0 && (retainedVersions.length >= VERSIONS_MAX || bytes > HISTORY_BYTES_MAX))
+      break;
+    retainedVersions.unshift(version);
     if (version.isFirst === true) break;
   }
-  return kept;
+  return retainedVersions;
 }
 
 /**
  * Caches the size of each version's changes. A spec change adds only one version, but needs the sizes of all
  * versions.
  */
-const sizes = new WeakMap<readonly SpecChange[], number>();
+const sizeCache = new WeakMap<readonly SpecChange[], number>();
 
 function sizeOf(changes: readonly SpecChange[]): number {
-  const known = sizes.get(changes);
-  if (known !== undefined) return known;
+  const cached = sizeCache.get(changes);
+  if (cached !== undefined) return cached;
   const size = JSON.stringify(changes).length;
-  sizes.set(changes, size);
+  sizeCache.set(changes, size);
   return size;
 }
 
@@ -87,36 +88,36 @@ function withoutAfter({ after, ...change }: SpecChange): SpecChange {
 }
 
 /** The reason why the spec of a generation cannot be rebuilt. */
-export type NoVersion = "unknown-generation" | "chain-broken";
+export type SpecVersionError = "unknown-generation" | "chain-broken";
 
 /**
  * Rebuilds the spec as it was at a generation, which must be the current one or within the retained history.
  * Not every generation changed the spec, so the newest version up to that generation applies.
  */
-export function specAt(state: ClusterState, generation: number): Result<ClusterSpec, NoVersion> {
+export function specAt(state: ClusterState, generation: number): Result<ClusterSpec, SpecVersionError> {
   const { specHistory = [] } = state;
   if (generation > state.generation) return err("unknown-generation");
   if (specHistory.length === 0)
     return generation === state.generation ? ok(state.spec) : err("unknown-generation");
   let spec: ClusterSpec = state.spec;
-  let child: SpecVersion | null = null;
+  let newerVersion: SpecVersion | null = null;
   for (const version of specHistory.toReversed()) {
     if (
       version.specHash !== hashJson(spec) ||
-      !isWhole(version) ||
-      (child !== null && child.parent !== version.checksum)
+      !hasValidChecksum(version) ||
+      (newerVersion !== null && newerVersion.parent !== version.checksum)
     )
       return err("chain-broken");
     if (version.generation <= generation) return ok(spec);
     if (version.isFirst === true) break;
-    spec = undone(spec, version.changes) as ClusterSpec;
-    child = version;
+    spec = withChangesUndone(spec, version.changes) as ClusterSpec;
+    newerVersion = version;
   }
   return err("unknown-generation");
 }
 
-function isWhole({ checksum, ...said }: SpecVersion): boolean {
-  return checksum === hashJson(said);
+function hasValidChecksum({ checksum, ...content }: SpecVersion): boolean {
+  return checksum === hashJson(content);
 }
 
 /**
@@ -128,13 +129,13 @@ export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], 
   const newest = specHistory.at(-1);
   const isChained = specHistory.every(
     (version, index) =>
-      isWhole(version) && (index === 0 || version.parent === specHistory[index - 1]?.checksum),
+      hasValidChecksum(version) && (index === 0 || version.parent === specHistory[index - 1]?.checksum),
   );
   if (!isChained || (newest !== undefined && newest.specHash !== hashJson(spec))) return err("chain-broken");
-  let now: unknown = spec;
+  let rebuiltSpec: unknown = spec;
   const newestFirst = specHistory.toReversed().map((version) => {
-    const changes = version.changes.map((change) => withAfter(change, now));
-    now = undone(now, version.changes);
+    const changes = version.changes.map((change) => withAfter(change, rebuiltSpec));
+    rebuiltSpec = withChangesUndone(rebuiltSpec, version.changes);
     return { ...version, changes };
   });
   return ok(newestFirst.reverse());
@@ -145,9 +146,12 @@ export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], 
  * @param spec the spec of the version that made the change.
  */
 function withAfter({ put, ...change }: SpecChange, spec: unknown): SpecChange {
-  const there = change.path.reduce((value, key) => (isRecord(value) ? own(value, key) : undefined), spec);
+  const valueAtPath = change.path.reduce(
+    (value, key) => (isRecord(value) ? ownProperty(value, key) : undefined),
+    spec,
+  );
   const { at } = change;
-  const after = at === undefined || put === undefined ? there : listOf(there).slice(at, at + put);
+  const after = at === undefined || put === undefined ? valueAtPath : listOf(valueAtPath).slice(at, at + put);
   return after === undefined || "after" in change ? change : { ...change, after };
 }
 
@@ -165,12 +169,13 @@ export function blame({ spec, specHistory = [] }: ClusterState): readonly Blame[
   return leavesOf(spec).map(({ path, value }) => ({
     path,
     value,
-    version: newestFirst.find(({ changes }) => changes.some((change) => touches(change.path, path))) ?? null,
+    version:
+      newestFirst.find(({ changes }) => changes.some((change) => isPrefixOf(change.path, path))) ?? null,
   }));
 }
 
-function touches(changed: readonly string[], path: readonly string[]): boolean {
-  return changed.every((key, index) => path[index] === key);
+function isPrefixOf(changedPath: readonly string[], path: readonly string[]): boolean {
+  return changedPath.every((key, index) => path[index] === key);
 }
 
 /** Returns every leaf of a JSON value with its path. A list counts as one leaf. */
@@ -193,7 +198,9 @@ export function changesBetween(
   if (before === after) return [];
   if (isRecord(before) && isRecord(after)) {
     const keys = [...new Set([...Object.keys(before), ...Object.keys(after)])].sort();
-    return keys.flatMap((key) => changesBetween(own(before, key), own(after, key), [...path, key]));
+    return keys.flatMap((key) =>
+      changesBetween(ownProperty(before, key), ownProperty(after, key), [...path, key]),
+    );
   }
   if (Array.isArray(before) && Array.isArray(after)) return listChange(before, after, path);
   return [
@@ -215,36 +222,42 @@ function listChange(
   path: readonly string[],
 ): readonly SpecChange[] {
   const [a, b] = [before.map(hashJson), after.map(hashJson)];
-  const shorter = Math.min(a.length, b.length);
+  const shorterLength = Math.min(a.length, b.length);
   let at = 0;
-  while (at < shorter && a[at] === b[at]) at += 1;
-  let tail = 0;
-  while (tail < shorter - at && a.at(-1 - tail) === b.at(-1 - tail)) tail += 1;
-  if (at + tail === a.length && at + tail === b.length) return [];
+  while (at < shorterLength && a[at] === b[at]) at += 1;
+  let suffixLength = 0;
+  while (suffixLength < shorterLength - at && a.at(-1 - suffixLength) === b.at(-1 - suffixLength))
+    suffixLength += 1;
+  if (at + suffixLength === a.length && at + suffixLength === b.length) return [];
   return [
-    { path, at, before: before.slice(at, before.length - tail), after: after.slice(at, after.length - tail) },
+    {
+      path,
+      at,
+      before: before.slice(at, before.length - suffixLength),
+      after: after.slice(at, after.length - suffixLength),
+    },
   ];
 }
 
 /**
  * Returns the value as it was before the changes. The path of one change must not lie inside that of another.
  */
-export function undone(value: unknown, changes: readonly SpecChange[], depth = 0): unknown {
+export function withChangesUndone(value: unknown, changes: readonly SpecChange[], depth = 0): unknown {
   const [first] = changes;
   if (first === undefined) return value;
-  if (first.path.length === depth) return partBefore(value, first);
+  if (first.path.length === depth) return valueBeforeChange(value, first);
   // The object is copied once for all changes, because thousands of its keys may have changed.
   const record = isRecord(value) ? value : {};
   const parts = new Map(Object.entries(record));
-  for (const [key, within] of Map.groupBy(changes, ({ path }) => path[depth] ?? "")) {
-    const part = undone(own(record, key), within, depth + 1);
+  for (const [key, changesOfKey] of Map.groupBy(changes, ({ path }) => path[depth] ?? "")) {
+    const part = withChangesUndone(ownProperty(record, key), changesOfKey, depth + 1);
     if (part === undefined) parts.delete(key);
     else parts.set(key, part);
   }
   return Object.fromEntries(parts);
 }
 
-function partBefore(value: unknown, { at, before, after, put }: SpecChange): unknown {
+function valueBeforeChange(value: unknown, { at, before, after, put }: SpecChange): unknown {
   if (at === undefined) return before;
   return listOf(value).toSpliced(at, put ?? listOf(after).length, ...listOf(before));
 }

@@ -114,14 +114,14 @@ export function replicationWithoutDefaults({
   delays = {},
   cloneRateMax,
 }: ReplicationSpec): ReplicationSpec | null {
-  const said: ReplicationSpec = {
+  const stored: ReplicationSpec = {
     ...(slots.length === 0 ? {} : { slots: [...new Set(slots)].sort() }),
     ...(memberSlots === undefined ? {} : { memberSlots }),
     ...(Object.keys(upstreams).length === 0 ? {} : { upstreams }),
     ...(Object.keys(delays).length === 0 ? {} : { delays }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
   };
-  return Object.keys(said).length === 0 ? null : said;
+  return Object.keys(stored).length === 0 ? null : stored;
 }
 
 /** PostgreSQL's parameters, except for those that guacamole manages. */
@@ -142,11 +142,11 @@ export function postgresWithoutDefaults(
   parameters: ParameterLayers = {},
   drift: "correct" | "report" = "correct",
 ): PostgresSpec | null {
-  const said: PostgresSpec = {
+  const stored: PostgresSpec = {
     ...(Object.keys(parameters).length === 0 ? {} : { parameters }),
     ...(drift === "report" ? { drift } : {}),
   };
-  return Object.keys(said).length === 0 ? null : said;
+  return Object.keys(stored).length === 0 ? null : stored;
 }
 
 /** The settings of the Raft group. Members beyond `votersMax` are learners, which replace lost voters. */
@@ -253,8 +253,8 @@ export function failoverOf(spec: ClusterSpec): FailoverSpec {
  * may be unresponsive.
  */
 export function defaultFailover({ suspectMs, isPatient }: Timing): FailoverSpec {
-  const isLonger = isPatient === true && suspectMs > DEFAULT_FAILOVER.diskStallMs;
-  return isLonger ? { ...DEFAULT_FAILOVER, diskStallMs: suspectMs } : DEFAULT_FAILOVER;
+  const isHostTimeoutLonger = isPatient === true && suspectMs > DEFAULT_FAILOVER.diskStallMs;
+  return isHostTimeoutLonger ? { ...DEFAULT_FAILOVER, diskStallMs: suspectMs } : DEFAULT_FAILOVER;
 }
 
 /**
@@ -307,7 +307,7 @@ export function isLeased({ durability }: ClusterSpec): boolean {
 export interface Timing {
   /**
    * The time between two heartbeats of the Raft leader. With `isPatient`, the interval is longer while the
-   * Raft group is idle (`beatSlackMsOf`).
+   * Raft group is idle (`idleHeartbeatExtraMsOf`).
    */
   readonly heartbeatMs: number;
   /**
@@ -367,7 +367,7 @@ export const DEFAULT_SPEC: ClusterSpec = {
  * The heartbeat timeout of a new cluster. A live migration at a large cloud provider pauses a host for up to
  * 5 s, and the host's connections need a moment to recover after that.
  */
-const DEFAULT_PATIENCE_MS = 6_500;
+const DEFAULT_HEARTBEAT_TIMEOUT_MS = 6_500;
 
 /**
  * The spec of a new cluster. Only the heartbeat timeout is long. Raft elections stay quick, because they harm
@@ -375,7 +375,7 @@ const DEFAULT_PATIENCE_MS = 6_500;
  */
 export const NEW_CLUSTER_SPEC: ClusterSpec = {
   ...DEFAULT_SPEC,
-  timing: { ...TIMING_PROFILES.lan, suspectMs: DEFAULT_PATIENCE_MS, isPatient: true },
+  timing: { ...TIMING_PROFILES.lan, suspectMs: DEFAULT_HEARTBEAT_TIMEOUT_MS, isPatient: true },
 };
 
 /**
@@ -403,8 +403,8 @@ export function validateTiming(timing: Timing): Result<Timing, string> {
   const leaseMsMin =
     2 * Math.min(timing.suspectMs, timing.isPatient === true ? TIMING_PROFILES.lan.suspectMs : Infinity);
   if (timing.leaseMs !== undefined && timing.leaseMs < leaseMsMin) {
-    const least = timing.isPatient === true ? leaseMsMin : `twice suspectMs (${timing.suspectMs})`;
-    return err(`leaseMs (${timing.leaseMs}) must be at least ${least}`);
+    const minimumText = timing.isPatient === true ? leaseMsMin : `twice suspectMs (${timing.suspectMs})`;
+    return err(`leaseMs (${timing.leaseMs}) must be at least ${minimumText}`);
   }
   return ok(timing);
 }

@@ -11,14 +11,19 @@ export interface Balancing {
 
 /**
  * Merges the tags.
- * @param ofFile the tags in guacamole.toml, which win if several sources have the same tag.
- * @param ofFormer the tags from the former manager of a server that is not adopted yet, so that load
+ * @param fromConfigFile the tags in guacamole.toml, which win if several sources have the same tag.
+ * @param fromFormerManager the tags from the former manager of a server that is not adopted yet, so that load
  * balancers get the same answers as before.
  */
-export function balancingOf(ofFile: Balancing, tags?: MemberTags, ofFormer?: Balancing): Balancing {
+export function balancingOf(
+  fromConfigFile: Balancing,
+  tags?: MemberTags,
+  fromFormerManager?: Balancing,
+): Balancing {
   return {
-    isExcluded: ofFile.isExcluded || tags?.isNoLoadBalance === true || ofFormer?.isExcluded === true,
-    tags: { ...ofFormer?.tags, ...tags?.custom, ...ofFile.tags },
+    isExcluded:
+      fromConfigFile.isExcluded || tags?.isNoLoadBalance === true || fromFormerManager?.isExcluded === true,
+    tags: { ...fromFormerManager?.tags, ...tags?.custom, ...fromConfigFile.tags },
   };
 }
 

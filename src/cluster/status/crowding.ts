@@ -5,31 +5,31 @@
  */
 
 /** The limit of a server's WAL senders or connections, and how many are in use. */
-export interface Pool {
+export interface Capacity {
   /** The limit. For connections, it excludes the reserved ones. */
   readonly allowed: number;
   readonly used: number;
 }
 
 /** A session or WAL sender of a client other than guacamole. */
-export interface Occupant {
+export interface ForeignClient {
   readonly pid: number;
   readonly role: string;
   readonly application: string;
 }
 
 /** The use of a primary's WAL senders and connections. */
-export interface Crowd {
-  readonly senders: Pool;
-  readonly connections: Pool;
+export interface ConnectionUsage {
+  readonly senders: Capacity;
+  readonly connections: Capacity;
   /** How many of the connections the poolers have opened for their clients. Absent if there are none. */
   readonly pooled?: number;
   /** The `application_name` of each of guacamole's WAL senders and sessions. */
   readonly ownNames: readonly string[];
   /** The WAL senders of other clients, newest first. */
-  readonly foreignSenders: readonly Occupant[];
+  readonly foreignSenders: readonly ForeignClient[];
   /** The newest session of another client that is idle outside a transaction. Null if there is none. */
-  readonly idleSession: Occupant | null;
+  readonly idleSession: ForeignClient | null;
 }
 
 /** Reports that other clients have left fewer WAL senders or connections than the members may need. */
@@ -40,7 +40,7 @@ export interface Shortage {
 }
 
 /** The shortages on a primary, which its status reports as `crowding`. */
-export interface Crowding {
+export interface ConnectionShortages {
   readonly senders?: Shortage;
   /** `pooled` is the number of connections that the poolers have opened for their clients. */
   readonly connections?: Shortage & { readonly pooled?: number };
@@ -51,7 +51,7 @@ export interface Crowding {
  * English, because guacamole runs it so. After "failed:" come the server's severity and message, which may be
  * in any language.
  */
-export const REFUSAL = /failed: [^\sa-z:]+: +(.*?)(?= connection to server | pg_\w+: |$)/m;
+export const LIBPQ_REFUSAL = /failed: [^\sa-z:]+: +(.*?)(?= connection to server | pg_\w+: |$)/m;
 
 /**
  * Checks whether a server has refused one of guacamole's logins for a reason that does not concern the login
@@ -59,35 +59,37 @@ export const REFUSAL = /failed: [^\sa-z:]+: +(.*?)(?= connection to server | pg_
  * refusal names the role, the database or the parameter, in every language.
  */
 export function lacksConnection(message: string): boolean {
-  const words = REFUSAL.exec(message)?.[1];
-  return words !== undefined && !/guacamole_|postgres|template1|max_wal_senders/.test(words);
+  const serverMessage = LIBPQ_REFUSAL.exec(message)?.[1];
+  return serverMessage !== undefined && !/guacamole_|postgres|template1|max_wal_senders/.test(serverMessage);
 }
 
 /** A clone needs one WAL sender for the files, and one for the WAL. */
-export const SENDERS_OF_CLONE = 2;
+export const SENDERS_PER_CLONE = 2;
 
 /**
  * Returns the shortages on a primary. Returns null if there is capacity for every standby to stream or to be
  * rewound, and for one clone in addition.
  */
-export function crowdingOf(
-  { senders, connections, pooled = 0, foreignSenders }: Crowd,
-  standbys: number,
-): Crowding | null {
-  const ofSenders = {
+export function shortagesOf(
+  { senders, connections, pooled = 0, foreignSenders }: ConnectionUsage,
+  standbyCount: number,
+): ConnectionShortages | null {
+  const senderSupply = {
     allowed: senders.allowed,
     left: senders.allowed - foreignSenders.length,
-    needed: standbys + SENDERS_OF_CLONE,
+    needed: standbyCount + SENDERS_PER_CLONE,
   };
-  const ofConnections = {
+  const connectionSupply = {
     allowed: connections.allowed,
     left: Math.max(0, connections.allowed - connections.used),
-    needed: standbys + 1,
+    needed: standbyCount + 1,
     ...(pooled === 0 ? {} : { pooled }),
   };
-  const found: Crowding = {
-    ...(foreignSenders.length > 0 && ofSenders.left < ofSenders.needed ? { senders: ofSenders } : {}),
-    ...(ofConnections.left < ofConnections.needed ? { connections: ofConnections } : {}),
+  const shortages: ConnectionShortages = {
+    ...(foreignSenders.length > 0 && senderSupply.left < senderSupply.needed
+      ? { senders: senderSupply }
+      : {}),
+    ...(connectionSupply.left < connectionSupply.needed ? { connections: connectionSupply } : {}),
   };
-  return Object.keys(found).length === 0 ? null : found;
+  return Object.keys(shortages).length === 0 ? null : shortages;
 }

@@ -4,7 +4,12 @@
  * the finding until the data is replaced or an operator confirms the finding.
  */
 import { type Applied, accept, type ChangeOf, refuse, withMember } from "../applied.ts";
-import { type ChecksumFailure, type Member, openDamageOf, UPGRADED_DATA } from "../member.ts";
+import {
+  type ChecksumFailure,
+  type Member,
+  UPGRADED_DATA_ID_PREFIX,
+  unconfirmedDamageOf,
+} from "../member.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
 /**
@@ -15,13 +20,14 @@ import { type ClusterState, memberById } from "../state.ts";
  * @param dataId identifies the data directory that the server runs on.
  * @returns null if the record is up to date.
  */
-export function damageToNote(
+export function damageToRecord(
   { id: memberId, damage }: Member,
   dataId: string,
   failure: ChecksumFailure | null,
 ): ChangeOf<"note-damage"> | null {
   // A major upgrade gives the same files a new data ID.
-  const isOfThisData = damage !== undefined && (damage.dataId === dataId || dataId.startsWith(UPGRADED_DATA));
+  const isOfThisData =
+    damage !== undefined && (damage.dataId === dataId || dataId.startsWith(UPGRADED_DATA_ID_PREFIX));
   const knownUntilMs = isOfThisData ? (damage.confirmedUntilMs ?? Number.POSITIVE_INFINITY) : 0;
   if (failure !== null && failure.atMs > knownUntilMs)
     return { kind: "note-damage", memberId, damage: { ...failure, dataId } };
@@ -29,11 +35,14 @@ export function damageToNote(
 }
 
 /** Replaces or removes a member's damage record. */
-export function noteDamage(state: ClusterState, { memberId, damage }: ChangeOf<"note-damage">): Applied {
+export function applyDamageRecord(
+  state: ClusterState,
+  { memberId, damage }: ChangeOf<"note-damage">,
+): Applied {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  const { damage: _replaced, ...sound } = member;
-  return accept(withMember(state, damage === null ? sound : { ...sound, damage }));
+  const { damage: _replaced, ...withoutDamage } = member;
+  return accept(withMember(state, damage === null ? withoutDamage : { ...withoutDamage, damage }));
 }
 
 /**
@@ -41,11 +50,11 @@ export function noteDamage(state: ClusterState, { memberId, damage }: ChangeOf<"
  * counts the confirmed failures.
  */
 export function withDamageConfirmed(state: ClusterState, atMs: number): ClusterState {
-  return state.members.reduce((confirmed, member) => {
-    const damage = openDamageOf(member);
-    if (damage === null) return confirmed;
+  return state.members.reduce((nextState, member) => {
+    const damage = unconfirmedDamageOf(member);
+    if (damage === null) return nextState;
     // The clock of the member's host may be ahead of the clock that has timed the confirmation.
     const confirmedUntilMs = Math.max(atMs, damage.atMs);
-    return withMember(confirmed, { ...member, damage: { ...damage, confirmedUntilMs } });
+    return withMember(nextState, { ...member, damage: { ...damage, confirmedUntilMs } });
   }, state);
 }

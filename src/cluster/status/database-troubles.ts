@@ -4,7 +4,7 @@
  */
 import type { ChecksumFailure } from "../member.ts";
 
-export interface DatabaseTrouble {
+export interface DatabaseProblem {
   readonly database: string;
   /**
    * What fails: a login to the database, a missing library, a collation, or the version of a collation. With
@@ -21,28 +21,31 @@ export interface DatabaseTrouble {
 export interface DatabaseList {
   /** The databases that applications may use. */
   readonly names: readonly string[];
-  readonly templateTroubles: readonly DatabaseTrouble[];
+  readonly templateTroubles: readonly DatabaseProblem[];
   /** The latest checksum failure. Null if PostgreSQL has counted none since its statistics were reset. */
   readonly checksumFailure: ChecksumFailure | null;
 }
 
 /** The result of a member's test of each database on its server. */
 export interface DatabasesStatus {
-  /** The first `TROUBLES_MAX` problems, in the order of `byWeight`. */
-  readonly troubles: readonly DatabaseTrouble[];
+  /** The first `DATABASE_PROBLEMS_MAX` problems, in the order of `compareProblems`. */
+  readonly troubles: readonly DatabaseProblem[];
   /** Set if some databases have not been tested yet, or if there are more problems than are listed. */
   readonly isPartial?: true;
 }
 
-export const TROUBLES_MAX = 20;
+export const DATABASE_PROBLEMS_MAX = 20;
 
-const KINDS: readonly DatabaseTrouble["kind"][] = ["login", "library", "collation", "version"];
+const KINDS_BY_SEVERITY: readonly DatabaseProblem["kind"][] = ["login", "library", "collation", "version"];
 
 /**
  * Sorts problems by severity, and then by name. The order is the same on each host, so that truncated lists
  * can be compared.
  */
-export function byWeight(a: DatabaseTrouble, b: DatabaseTrouble): number {
-  const [one, other] = [`${a.database}\0${a.name}`, `${b.database}\0${b.name}`];
-  return KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || Number(one > other) - Number(one < other);
+export function compareProblems(a: DatabaseProblem, b: DatabaseProblem): number {
+  const [keyA, keyB] = [`${a.database}\0${a.name}`, `${b.database}\0${b.name}`];
+  return (
+    KINDS_BY_SEVERITY.indexOf(a.kind) - KINDS_BY_SEVERITY.indexOf(b.kind) ||
+    Number(keyA > keyB) - Number(keyA < keyB)
+  );
 }

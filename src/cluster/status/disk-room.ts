@@ -4,17 +4,17 @@
  * What a member stores on a disk. `member` is guacamole's `data-dir`, and `state` is the supervisor's
  * directory.
  */
-export type DiskPlace = "data" | "wal" | "tablespace" | "state" | "member" | "backups";
+export type DiskRole = "data" | "wal" | "tablespace" | "state" | "member" | "backups";
 
 /**
  * A category of files that use disk space. `kept` is data that clones, rewinds and restores have left beside
  * the data directory. `own` is guacamole's files. `other` is all space that was not found in any of the
  * member's directories.
  */
-export type RoomTaker = "tables" | "temporary" | "wal" | "logs" | "kept" | "backups" | "own" | "other";
+export type SpaceCategory = "tables" | "temporary" | "wal" | "logs" | "kept" | "backups" | "own" | "other";
 
 /** The free and used space of a file system, from `statfs(2)`. */
-export interface Room {
+export interface DiskSpace {
   /** The space that is available to users other than root. */
   readonly freeBytes: number;
   readonly usedBytes: number;
@@ -24,22 +24,22 @@ export interface Room {
 }
 
 /** One file system that a member uses. */
-export interface SeenDisk extends Room {
+export interface ObservedDisk extends DiskSpace {
   /** The directory of the first entry in `places`. */
   readonly path: string;
-  readonly places: readonly DiskPlace[];
+  readonly places: readonly DiskRole[];
 }
 
 /** A file system that is full, or nearly full. */
-export interface LowDisk extends SeenDisk {
+export interface LowDisk extends ObservedDisk {
   readonly lacks: "bytes" | "inodes";
   /** The categories of files that use the disk, largest first. Absent until they have been measured. */
-  readonly takers?: readonly Taken[];
+  readonly takers?: readonly SpaceUsage[];
 }
 
 /** How much of a disk one category of files uses. */
-export interface Taken {
-  readonly by: RoomTaker;
+export interface SpaceUsage {
+  readonly by: SpaceCategory;
   /** The largest directory or file of the category. Null if it is unknown. */
   readonly path: string | null;
   /** The amount in bytes or in inodes, whichever the disk lacks. */
@@ -52,20 +52,20 @@ const GB = 2 ** 30;
  * A disk that was low needs this factor more free space to recover. Otherwise the warning for a disk at its
  * limit would come and go.
  */
-const RELIEF = 1.25;
+const HYSTERESIS_FACTOR = 1.25;
 
 /** Returns what a disk is about to run out of, or null if it has enough of both bytes and inodes. */
-export function lackOf(room: Room, wasLow: boolean): LowDisk["lacks"] | null {
-  const factor = wasLow ? RELIEF : 1;
-  const lacksBytes = room.freeBytes < factor * wantedBytes(room.freeBytes + room.usedBytes);
-  const lacksInodes = room.freeInodes < factor * Math.min(room.totalInodes / 20, 100_000);
-  if (lacksInodes && (!lacksBytes || room.freeInodes === 0)) return "inodes";
+export function diskShortageOf(space: DiskSpace, wasLow: boolean): LowDisk["lacks"] | null {
+  const factor = wasLow ? HYSTERESIS_FACTOR : 1;
+  const lacksBytes = space.freeBytes < factor * lowThresholdBytes(space.freeBytes + space.usedBytes);
+  const lacksInodes = space.freeInodes < factor * Math.min(space.totalInodes / 20, 100_000);
+  if (lacksInodes && (!lacksBytes || space.freeInodes === 0)) return "inodes";
   return lacksBytes ? "bytes" : null;
 }
 
 /** Returns the free space with which a disk of this size is not low, even if it was low before. */
-export function reserveOf(sizeBytes: number): number {
-  return RELIEF * wantedBytes(sizeBytes);
+export function diskReserveOf(sizeBytes: number): number {
+  return HYSTERESIS_FACTOR * lowThresholdBytes(sizeBytes);
 }
 
 /**
@@ -73,10 +73,10 @@ export function reserveOf(sizeBytes: number): number {
  * huge disk, where a tenth lasts for months, and higher for a tiny disk, where a tenth is less than one WAL
  * segment.
  */
-function wantedBytes(sizeBytes: number): number {
-  const ofTiny = Math.min(sizeBytes / 4, 64 * MB);
-  const ofHuge = Math.max(sizeBytes / 50, 10 * GB);
-  return Math.max(ofTiny, Math.min(sizeBytes / 10, ofHuge));
+function lowThresholdBytes(sizeBytes: number): number {
+  const floorBytes = Math.min(sizeBytes / 4, 64 * MB);
+  const ceilingBytes = Math.max(sizeBytes / 50, 10 * GB);
+  return Math.max(floorBytes, Math.min(sizeBytes / 10, ceilingBytes));
 }
 
 /**

@@ -1,10 +1,10 @@
-import { ENDS_AT_START } from "./start-failure.ts";
+import { EXITS_AT_START_PREFIX } from "./start-failure.ts";
 
 /**
  * The progress of PostgreSQL's long-running work, as its supervisor observes it without SQL
  * (`supervisor/process/headway-watch.ts`). Statuses carry it as `headway`.
  */
-export interface Headway {
+export interface ProgressReport {
   /** The time since the work was last seen to advance. Absent if no progress has been seen. */
   readonly advancedAgoMs?: number;
   /**
@@ -30,18 +30,18 @@ export type WatchedWork = (typeof WATCHED_WORK)[number];
  * The part of an `Observation` that is needed. That type cannot be imported, because its file imports this
  * one.
  */
-interface Observed {
+interface ProgressObservation {
   readonly statusAtMs: number;
-  readonly status: { readonly headway?: Headway; readonly startProblem?: string };
+  readonly status: { readonly headway?: ProgressReport; readonly startProblem?: string };
 }
 
 /**
  * Returns when a member's work last advanced, by the observer's clock. Returns minus infinity if no progress
  * is reported, or if the server exits at each start and so only repeats the same work.
  */
-export function advancedAtMs(observation: Observed | undefined): number {
+export function advancedAtMs(observation: ProgressObservation | undefined): number {
   const agoMs = observation?.status.headway?.advancedAgoMs;
-  const isInVain = observation?.status.startProblem?.startsWith(ENDS_AT_START) === true;
-  if (observation === undefined || agoMs === undefined || isInVain) return Number.NEGATIVE_INFINITY;
+  const isCrashLooping = observation?.status.startProblem?.startsWith(EXITS_AT_START_PREFIX) === true;
+  if (observation === undefined || agoMs === undefined || isCrashLooping) return Number.NEGATIVE_INFINITY;
   return observation.statusAtMs - agoMs;
 }

@@ -8,7 +8,7 @@ import type { HealthView } from "./health.ts";
  * The ports on which a member answers load balancers. The supervisor outlives the member, and answers on the
  * same ports, with the same certificates, while the member does not.
  */
-export interface HealthPlace {
+export interface HealthEndpoints {
   /** The port with TLS, or null if there is none. */
   readonly secure: {
     readonly hostname: string;
@@ -35,7 +35,7 @@ export interface PortCertificate {
  * Which messages the supervisor takes as evidence that the member is alive: only health `notices`, or also
  * its `look` requests (`looks`). `nothing` means that the supervisor shares no port, or not yet.
  */
-export type Hearing = "nothing" | "notices" | "looks";
+export type LivenessSource = "nothing" | "notices" | "looks";
 
 /** The data for health checks that the member sends to its supervisor at each change. */
 export interface HealthNotice {

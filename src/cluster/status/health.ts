@@ -9,13 +9,13 @@ import { parseByteSize } from "../../base/byte-size.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Member } from "../member.ts";
-import { type MemberStatus, type PostgresStatus, servedAs } from "../observation.ts";
+import { asSeenByClients, type MemberStatus, type PostgresStatus } from "../observation.ts";
 import { type ClosedFor, WHY_CLOSED } from "../pooler/listening.ts";
 import type { PoolerState } from "../pooler/pooler.ts";
 import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
-import { type ClusterState, rulesOf } from "../state.ts";
+import { type ClusterState, commitRulesOf } from "../state.ts";
 import type { Balancing } from "./balancing.ts";
-import { isReigning, isWritable, type ReigningState } from "./writable.ts";
+import { isUnfencedPrimary, isWritable, type WritabilityState } from "./writable.ts";
 
 /** The answer to one health check, with its reason. */
 export interface Verdict {
@@ -82,7 +82,7 @@ export interface HealthView {
   readonly balancing: Balancing;
 }
 
-export type HealthState = ReigningState & { readonly spec: Pick<ClusterSpec, "durability"> };
+export type HealthState = WritabilityState & { readonly spec: Pick<ClusterSpec, "durability"> };
 
 export type HealthCheck = (
   view: HealthView | null,
@@ -91,7 +91,7 @@ export type HealthCheck = (
 ) => Verdict;
 
 /** The maximum lag for `/readiness` without `?lag=`. */
-const READY_LAG_BYTES = 1024 * 1024;
+const READY_LAG_BYTES_MAX = 1024 * 1024;
 
 const yes = (reason: string): Verdict => ({ isOk: true, reason });
 const no = (reason: string): Verdict => ({ isOk: false, reason });
@@ -111,8 +111,8 @@ export function healthStateOf(state: ClusterState): HealthState {
 }
 
 /** Checks whether the primary may run only while it holds a lease. */
-export function reignsUnderLease({ reign, spec }: HealthState): boolean {
-  return reign !== null && (refusesStaleReads(spec) || rulesOf(reign).some(({ isLeased }) => isLeased));
+export function primaryNeedsLease({ reign, spec }: HealthState): boolean {
+  return reign !== null && (refusesStaleReads(spec) || commitRulesOf(reign).some(({ isLeased }) => isLeased));
 }
 
 /**
@@ -120,24 +120,24 @@ export function reignsUnderLease({ reign, spec }: HealthState): boolean {
  * supervisor does not answer, the status from SQL is used. But then nobody knows whether a lease is still
  * valid, so that status is not used for a primary that needs a lease.
  */
-function postgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
+function servingPostgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
   if (self === null || isRefusing === true) return null;
-  const served = servedAs(self.postgres);
+  const served = asSeenByClients(self.postgres);
   if (served.kind === "standby" && served.whyShut !== undefined) return null;
   if (served === self.postgres || served.kind !== "primary") return served;
-  return reignsUnderLease(state) ? self.postgres : served;
+  return primaryNeedsLease(state) ? self.postgres : served;
 }
 
 /**
  * Passes if this member is the primary of the present epoch, its PostgreSQL is promoted, no failover is
  * running, and enough standbys stream for a commit to be acknowledged.
  */
-function primary(view: HealthView | null): Verdict {
-  const appointed = leader(view);
-  if (!appointed.isOk || view === null || view.state.reign === null) return appointed;
+function checkPrimary(view: HealthView | null): Verdict {
+  const asLeader = checkLeader(view);
+  if (!asLeader.isOk || view === null || view.state.reign === null) return asLeader;
   if (view.isCutOff === true) return no("this host reaches neither the other members nor a standby");
   if (view.isRefusing === true) return no("PostgreSQL refuses new sessions");
-  const postgres = postgresOf(view);
+  const postgres = servingPostgresOf(view);
   if (postgres?.kind !== "primary")
     return no("this member was chosen as primary, but its PostgreSQL is not promoted yet");
   return isWritable(view.state, view.selfId, postgres)
@@ -150,26 +150,26 @@ function primary(view: HealthView | null): Verdict {
  * balancers thus keep using that server when its former manager is gone. Returns null if there is no such
  * server, or if it does not run.
  */
-function existingServes({ self }: HealthView): "primary" | "standby" | null {
+function unadoptedRoleOf({ self }: HealthView): "primary" | "standby" | null {
   return self?.postgres.kind === "foreign" ? (self.postgres.existing?.serves ?? null) : null;
 }
 
 /**
  * Passes if this member is the appointed primary and is not fenced, even if it does not accept writes yet.
  */
-function leader(view: HealthView | null): Verdict {
+function checkLeader(view: HealthView | null): Verdict {
   if (view === null) return NOT_FORMED;
   const { self, state } = view;
   if (self === null) return no("this member has not checked its PostgreSQL yet");
   const { reign } = state;
   if (reign === null) {
-    if (existingServes(view) !== "primary") return no("the cluster has no primary");
+    if (unadoptedRoleOf(view) !== "primary") return no("the cluster has no primary");
     return self.postgres.kind === "foreign" && self.postgres.existing?.mayBeReplaced === true
       ? no("Patroni was stopped here without being paused, and may have promoted another primary")
       : yes("PostgreSQL is a primary, and is not managed by guacamole yet");
   }
   if (reign.primaryId !== view.selfId) return no("another member is the primary");
-  if (!isReigning(reign, self)) return no("fenced: this primary is being replaced");
+  if (!isUnfencedPrimary(reign, self)) return no("fenced: this primary is being replaced");
   if (view.mayBeOver === true)
     return no("guacamole is not responding here, and no standby confirms that this is still the primary");
   return yes("this member is the cluster's primary");
@@ -179,26 +179,26 @@ function leader(view: HealthView | null): Verdict {
  * As with Patroni, this check also passes while the remote primary is unreachable, so that readers keep their
  * server.
  */
-function standbyLeader(view: HealthView | null): Verdict {
+function checkStandbyLeader(view: HealthView | null): Verdict {
   if (view?.isHead !== true) return no("this member is not the standby leader of a standby cluster");
-  return postgresOf(view)?.kind === "standby"
+  return servingPostgresOf(view)?.kind === "standby"
     ? yes("the standby leader of a standby cluster")
     : no("PostgreSQL is not running as a standby");
 }
 
-function replica(view: HealthView | null, query: URLSearchParams): Verdict {
+function checkReplica(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
-  const standby = postgresOf(view);
-  const isExisting = existingServes(view) === "standby";
-  if (standby?.kind !== "standby" && !isExisting) return no("PostgreSQL is not running as a standby");
+  const standby = servingPostgresOf(view);
+  const isUnadoptedStandby = unadoptedRoleOf(view) === "standby";
+  if (standby?.kind !== "standby" && !isUnadoptedStandby) return no("PostgreSQL is not running as a standby");
   if (view.state.reign?.primaryId === view.selfId) return no("appointed primary");
   if (view.balancing.isExcluded) return no("has the tag no-load-balance");
   if (standby?.kind !== "standby") return tagVerdict(view, query);
   if (standby.late !== undefined) return no("replays WAL with a delay");
   if (view.isUnknown === true) return no("the data directory was replaced or restored manually");
   if (view.isUnfit === true) return no("applications would not work here: 'guacamole status' says why");
-  const wanted = query.get("replication_state");
-  if (wanted !== null && standby.walReceiver?.status !== wanted)
+  const requiredState = query.get("replication_state");
+  if (requiredState !== null && standby.walReceiver?.status !== requiredState)
     return no("the replication state is not the requested one");
   const tags = tagVerdict(view, query);
   if (!tags.isOk) return tags;
@@ -210,18 +210,20 @@ function replica(view: HealthView | null, query: URLSearchParams): Verdict {
  * known position, or from the end of the standby's WAL if that is further. So readers keep their standby
  * during a failover.
  */
-function lagVerdict(view: HealthView, text: string | null, kind: "received" | "replayed"): Verdict {
-  if (text === null) return yes("a running standby");
-  const size = parseByteSize(text);
+function lagVerdict(view: HealthView, lagLimit: string | null, kind: "received" | "replayed"): Verdict {
+  if (lagLimit === null) return yes("a running standby");
+  const size = parseByteSize(lagLimit);
   if (!size.ok) return no("'lag' in the URL must be a size, such as 1048576, 16kB or 10MB");
-  const standby = postgresOf(view);
+  const standby = servingPostgresOf(view);
   if (standby?.kind !== "standby") return no("PostgreSQL is not running as a standby");
   const { receivedLsn, replayedLsn } = standby;
   const newestLsn = Math.max(view.primaryLsn ?? 0, receivedLsn);
-  const bytes = newestLsn - (kind === "received" ? receivedLsn : replayedLsn);
-  const max = size.value;
-  if (bytes > max) return no(`${bytes} bytes behind, and ${max} are allowed`);
-  return yes(view.isPrimarySeen ? `${bytes} bytes behind` : `${bytes} bytes behind the last known position`);
+  const lagBytes = newestLsn - (kind === "received" ? receivedLsn : replayedLsn);
+  const lagBytesMax = size.value;
+  if (lagBytes > lagBytesMax) return no(`${lagBytes} bytes behind, and ${lagBytesMax} are allowed`);
+  return yes(
+    view.isPrimarySeen ? `${lagBytes} bytes behind` : `${lagBytes} bytes behind the last known position`,
+  );
 }
 
 function tagVerdict(view: HealthView, query: URLSearchParams): Verdict {
@@ -254,31 +256,34 @@ function tagVerdict(view: HealthView, query: URLSearchParams): Verdict {
  * Passes on a standby or on the primary. A primary also serves reads while no standby streams, but only once
  * its first commits have reached the standbys. Until then the next failover could undo what it shows.
  */
-function readOnly(view: HealthView | null, query: URLSearchParams): Verdict {
-  const asPrimary = primary(view);
-  if (asPrimary.isOk || view === null || !leader(view).isOk)
-    return asPrimary.isOk ? asPrimary : replica(view, query);
+function checkReadOnly(view: HealthView | null, query: URLSearchParams): Verdict {
+  const asPrimary = checkPrimary(view);
+  if (asPrimary.isOk || view === null || !checkLeader(view).isOk)
+    return asPrimary.isOk ? asPrimary : checkReplica(view, query);
   if (view.isCutOff === true) return asPrimary;
-  const hasServed = view.state.reign?.inheritedRules.length === 0 && view.state.reign.lineage !== null;
-  return postgresOf(view)?.kind === "primary" && hasServed ? yes("the primary answers reads") : asPrimary;
+  const hasReplicatedFirstCommits =
+    view.state.reign?.inheritedRules.length === 0 && view.state.reign.lineage !== null;
+  return servingPostgresOf(view)?.kind === "primary" && hasReplicatedFirstCommits
+    ? yes("the primary answers reads")
+    : asPrimary;
 }
 
 /**
  * Creates a check of whether commits wait for this standby. With `all`, every commit waits for it. With
  * `some`, it is one of several of which a quorum must acknowledge. With `none`, no commit waits for it.
  */
-function synchronous(kind: "all" | "some" | "none"): HealthCheck {
+function synchronousCheckOf(kind: "all" | "some" | "none"): HealthCheck {
   return (view, query) => {
-    const asReplica = replica(view, query);
+    const asReplica = checkReplica(view, query);
     if (!asReplica.isOk || view === null) return asReplica;
-    const cohort = view.state.reign?.cohort;
-    const isIn = cohort?.standbyIds.includes(view.selfId) ?? false;
-    const isAll = cohort !== undefined && cohort.k >= cohort.standbyIds.length;
-    const found = !isIn ? "none" : isAll ? "all" : "some";
-    if (found === kind) return asReplica;
+    const syncStandbys = view.state.reign?.cohort;
+    const isSynchronous = syncStandbys?.standbyIds.includes(view.selfId) ?? false;
+    const areAllAwaited = syncStandbys !== undefined && syncStandbys.k >= syncStandbys.standbyIds.length;
+    const actualKind = !isSynchronous ? "none" : areAllAwaited ? "all" : "some";
+    if (actualKind === kind) return asReplica;
     return no(
       { all: "every commit waits for it", some: "it is one of a quorum", none: "no commit waits for it" }[
-        found
+        actualKind
       ],
     );
   };
@@ -286,15 +291,15 @@ function synchronous(kind: "all" | "some" | "none"): HealthCheck {
 
 function orPrimary(check: HealthCheck): HealthCheck {
   return (view, query, stalledReason) => {
-    const asPrimary = primary(view);
+    const asPrimary = checkPrimary(view);
     return asPrimary.isOk ? asPrimary : check(view, query, stalledReason);
   };
 }
 
-function running(view: HealthView | null): Verdict {
+function checkRunning(view: HealthView | null): Verdict {
   if (view === null) return NOT_FORMED;
-  const kind = postgresOf(view)?.kind;
-  return kind === "primary" || kind === "standby" || existingServes(view) !== null
+  const kind = servingPostgresOf(view)?.kind;
+  return kind === "primary" || kind === "standby" || unadoptedRoleOf(view) !== null
     ? yes("PostgreSQL runs")
     : no("PostgreSQL does not accept connections");
 }
@@ -303,26 +308,26 @@ function running(view: HealthView | null): Verdict {
  * The check for `/readiness`. Without a primary a standby cannot stream, and is ready nevertheless, unless
  * the query requires streaming.
  */
-function ready(view: HealthView | null, query: URLSearchParams): Verdict {
+function checkReadiness(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view?.isPoolerOut === true && query.get("pooler") !== "ignore")
     return no("the pooler of this pod does not serve, and another does: 'guacamole pooler show' says why");
-  const asPrimary = primary(view);
+  const asPrimary = checkPrimary(view);
   if (asPrimary.isOk || view === null) return asPrimary;
   if (memberOf(view)?.kind === "witness") return yes("a witness, which has no PostgreSQL");
-  if (existingServes(view) === "standby") return yes("a standby that is not managed by guacamole yet");
-  const standby = postgresOf(view);
+  if (unadoptedRoleOf(view) === "standby") return yes("a standby that is not managed by guacamole yet");
+  const standby = servingPostgresOf(view);
   if (standby?.kind !== "standby") return no("PostgreSQL is not running as a standby");
   const mustStream = view.isPrimarySeen || query.get("replication_state") === "streaming";
   if (mustStream && standby.walReceiver?.status !== "streaming") return no("the standby does not stream");
   const kind = query.get("mode") === "write" ? "received" : "replayed";
-  return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES), kind);
+  return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES_MAX), kind);
 }
 
 /**
  * The check for `/pooler`. A paused pooler passes, because a load balancer that removed it would disconnect
  * the clients that wait in it for the next primary.
  */
-function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
+function checkPooler(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
@@ -339,7 +344,7 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
 }
 
 /** Adds the condition `?tag_NAME=VALUE` to a check, whether PostgreSQL is primary or standby. */
-function tagged(check: HealthCheck): HealthCheck {
+function withTagCheck(check: HealthCheck): HealthCheck {
   return (view, query, stalledReason) => {
     const verdict = check(view, query, stalledReason);
     if (!verdict.isOk || view === null) return verdict;
@@ -352,36 +357,40 @@ function memberOf({ state, selfId }: HealthView): Member | undefined {
   return state.members.find(({ id }) => id === selfId);
 }
 
-function live(_view: HealthView | null, _query: URLSearchParams, stalledReason: string | null): Verdict {
+function checkLiveness(
+  _view: HealthView | null,
+  _query: URLSearchParams,
+  stalledReason: string | null,
+): Verdict {
   return stalledReason === null ? yes("the member works") : no(stalledReason);
 }
 
-const syncCheck = synchronous("all");
-const quorumCheck = synchronous("some");
-const asyncCheck = synchronous("none");
+const syncCheck = synchronousCheckOf("all");
+const quorumCheck = synchronousCheckOf("some");
+const asyncCheck = synchronousCheckOf("none");
 
 export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
-  "/": primary,
-  "/primary": primary,
-  "/read-write": primary,
-  "/master": primary,
-  "/leader": leader,
-  "/standby-leader": standbyLeader,
-  "/standby_leader": standbyLeader,
-  "/replica": replica,
-  "/read-only": tagged(readOnly),
+  "/": checkPrimary,
+  "/primary": checkPrimary,
+  "/read-write": checkPrimary,
+  "/master": checkPrimary,
+  "/leader": checkLeader,
+  "/standby-leader": checkStandbyLeader,
+  "/standby_leader": checkStandbyLeader,
+  "/replica": checkReplica,
+  "/read-only": withTagCheck(checkReadOnly),
   "/sync": syncCheck,
   "/synchronous": syncCheck,
-  "/read-only-sync": tagged(orPrimary(syncCheck)),
-  "/read-only-synchronous": tagged(orPrimary(syncCheck)),
+  "/read-only-sync": withTagCheck(orPrimary(syncCheck)),
+  "/read-only-synchronous": withTagCheck(orPrimary(syncCheck)),
   "/quorum": quorumCheck,
-  "/read-only-quorum": tagged(orPrimary(quorumCheck)),
+  "/read-only-quorum": withTagCheck(orPrimary(quorumCheck)),
   "/async": asyncCheck,
   "/asynchronous": asyncCheck,
-  "/health": tagged(running),
-  "/liveness": live,
-  "/readiness": ready,
-  "/pooler": tagged(pooling),
+  "/health": withTagCheck(checkRunning),
+  "/liveness": checkLiveness,
+  "/readiness": checkReadiness,
+  "/pooler": withTagCheck(checkPooler),
 };
 
 /** The meaning of 200 for each path, for the API's documentation. */

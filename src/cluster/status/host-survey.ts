@@ -1,5 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
-import type { DiskPlace } from "./disk-room.ts";
+import type { DiskRole } from "./disk-room.ts";
 
 /** The facts that only a host itself knows, and that it collects on request. */
 export interface HostSurvey {
@@ -11,7 +11,7 @@ export interface HostSurvey {
 export interface SurveyedDisk {
   readonly path: string;
   /** What the member stores on this disk. */
-  readonly places: readonly DiskPlace[];
+  readonly places: readonly DiskRole[];
   readonly freeBytes: number;
   readonly usedBytes: number;
   /** Whether the disk has enough free space. */

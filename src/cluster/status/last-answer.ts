@@ -3,10 +3,10 @@
  * the sessions of a server that fails its check. So while the server is merely unresponsive, health checks
  * use its last answer for a limited time.
  */
-import { patienceOf } from "../failover/patience.ts";
-import { type MemberStatus, servedAs } from "../observation.ts";
+import { failureTimeoutsOf } from "../failover/patience.ts";
+import { asSeenByClients, type MemberStatus } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
-import { reignsUnderLease } from "./health.ts";
+import { primaryNeedsLease } from "./health.ts";
 
 export interface LastAnswer {
   readonly status: MemberStatus;
@@ -17,33 +17,33 @@ export interface LastAnswer {
 }
 
 /** A disk test that has been pending for this long explains why a probe got no answer. */
-const STALLED_MS = 500;
+const DISK_STALLED_MS = 500;
 /** The margin for the age of a lease's remaining time, which is read at the start of a probe. */
-const LOOK_MS = 1_000;
+const PROBE_MARGIN_MS = 1_000;
 
 /**
  * Updates the last answer with a new status. Returns null if no answer is still valid. An exit or a refusal
  * is an answer too, and takes effect at once.
  */
 export function lastAnswerAfter(
-  before: LastAnswer | null,
+  previous: LastAnswer | null,
   status: MemberStatus,
   state: ClusterState,
   nowMs: number,
 ): LastAnswer | null {
-  if (status === before?.status) return before;
-  if (!isSilent(status, state)) return { status, atMs: nowMs, silentSinceMs: null };
-  if (before === null) return null;
-  const silentSinceMs = before.silentSinceMs ?? nowMs;
-  const { serverMs, diskMs } = patienceOf(state.spec);
-  const waitsForDisk = status.disks?.some(({ pendingMs }) => (pendingMs ?? 0) >= STALLED_MS) === true;
+  if (status === previous?.status) return previous;
+  if (!isUnresponsive(status, state)) return { status, atMs: nowMs, silentSinceMs: null };
+  if (previous === null) return null;
+  const silentSinceMs = previous.silentSinceMs ?? nowMs;
+  const { serverMs, diskMs } = failureTimeoutsOf(state.spec);
+  const waitsForDisk = status.disks?.some(({ pendingMs }) => (pendingMs ?? 0) >= DISK_STALLED_MS) === true;
   const limitMs = state.spec.timing.isPatient === true ? serverMs : waitsForDisk ? diskMs : 0;
   // If the supervisor does not respond, nobody may stop the primary when its lease expires.
-  const mayBeOver =
+  const mayLeaseHaveExpired =
     status.postgres.kind === "unknown" &&
-    needsLease(before.status, state) &&
-    nowMs - before.atMs + LOOK_MS >= (before.status.lease?.remainingMs ?? 0);
-  return mayBeOver || nowMs - silentSinceMs >= limitMs ? null : { ...before, silentSinceMs };
+    needsLease(previous.status, state) &&
+    nowMs - previous.atMs + PROBE_MARGIN_MS >= (previous.status.lease?.remainingMs ?? 0);
+  return mayLeaseHaveExpired || nowMs - silentSinceMs >= limitMs ? null : { ...previous, silentSinceMs };
 }
 
 /**
@@ -59,12 +59,12 @@ export function asLastAnswered(
   return { postgres: last.status.postgres, promises };
 }
 
-function isSilent(status: MemberStatus, state: ClusterState): boolean {
+function isUnresponsive(status: MemberStatus, state: ClusterState): boolean {
   const { postgres } = status;
   if (postgres.kind === "unknown") return postgres.bySql === undefined || needsLease(status, state);
   return postgres.kind === "unresponsive" || (postgres.kind === "standby" && postgres.isMute === true);
 }
 
 function needsLease({ postgres }: MemberStatus, state: ClusterState): boolean {
-  return servedAs(postgres).kind === "primary" && reignsUnderLease(state);
+  return asSeenByClients(postgres).kind === "primary" && primaryNeedsLease(state);
 }

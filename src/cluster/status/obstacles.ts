@@ -22,7 +22,7 @@ export interface Obstacles {
    * The oldest holder of the xmin horizon on a standby, while the primary reports a holder. Absent if there
    * is none, or if the member is of an older release.
    */
-  readonly holder?: Holder;
+  readonly holder?: HorizonHolder;
 }
 
 /**
@@ -65,14 +65,14 @@ export interface Wraparound {
   /** How many more IDs PostgreSQL will assign. */
   readonly left: number;
   /** What keeps VACUUM from freezing. Null if no cause is known. */
-  readonly holder: Holder | null;
+  readonly holder: HorizonHolder | null;
 }
 
 /**
  * Something that holds back the xmin horizon, so that VACUUM can neither remove nor freeze newer row
  * versions.
  */
-export interface Holder {
+export interface HorizonHolder {
   readonly kind: "prepared" | "slot" | "session" | "standby";
   /**
    * The prepared transaction's identifier, the slot's name, the session's process ID, or the standby's
@@ -92,7 +92,7 @@ export interface Holder {
  */
 export interface HeldHorizon {
   readonly forMs: number;
-  readonly holder: Holder;
+  readonly holder: HorizonHolder;
 }
 
 /** A physical replication slot that has an `xmin` or a `catalog_xmin`. */
@@ -114,7 +114,7 @@ export interface IdAges {
   readonly transaction: OldestId;
   readonly multixact: OldestId;
   /** The oldest holder of the xmin horizon. */
-  readonly holder: (Holder & { readonly age: number }) | null;
+  readonly holder: (HorizonHolder & { readonly age: number }) | null;
   /** The number of rows that were updated or deleted in all databases since their statistics were reset. */
   readonly changedRows: number;
   readonly holdingSlots: readonly HoldingSlot[];
@@ -123,7 +123,7 @@ export interface IdAges {
 /**
  * The present xmin horizon, with the time and the count of changed rows at the first check that showed it.
  */
-export interface Standstill {
+export interface HorizonStall {
   readonly xid: string;
   readonly sinceMs: number;
   readonly changedRows: number;
@@ -133,7 +133,7 @@ export interface Standstill {
  * How long the horizon must stay unchanged before it is reported. This is longer than most reports and dumps
  * take.
  */
-const STILL_MS = 3_600_000;
+const HORIZON_STALL_MS_MIN = 3_600_000;
 /**
  * How many rows must have changed before an unchanged horizon is reported. Rows show whether a database is
  * idle. Transaction IDs do not, because the member's commits for the WAL archive use some.
@@ -144,35 +144,37 @@ const CHANGED_ROWS_MIN = 10_000;
  * Updates the record of how long the xmin horizon has stayed unchanged. Returns null if nothing holds the
  * horizon.
  */
-export function seeStandstill(
-  before: Standstill | null,
+export function trackHorizonStall(
+  previous: HorizonStall | null,
   { holder, changedRows }: IdAges,
   nowMs: number,
-): Standstill | null {
+): HorizonStall | null {
   if (holder?.xid === undefined) return null;
-  if (before?.xid !== holder.xid) return { xid: holder.xid, sinceMs: nowMs, changedRows };
+  if (previous?.xid !== holder.xid) return { xid: holder.xid, sinceMs: nowMs, changedRows };
   // The statistics may have been reset.
-  return { ...before, changedRows: Math.min(before.changedRows, changedRows) };
+  return { ...previous, changedRows: Math.min(previous.changedRows, changedRows) };
 }
 
 /** Returns the held horizon to report, or null if it does no harm yet. */
 export function heldHorizonOf(
-  still: Standstill | null,
+  stall: HorizonStall | null,
   { holder, changedRows }: IdAges,
   nowMs: number,
 ): HeldHorizon | null {
-  if (still === null || holder === null) return null;
-  const forMs = Math.round(nowMs - still.sinceMs);
-  return forMs >= STILL_MS && changedRows - still.changedRows >= CHANGED_ROWS_MIN ? { forMs, holder } : null;
+  if (stall === null || holder === null) return null;
+  const forMs = Math.round(nowMs - stall.sinceMs);
+  return forMs >= HORIZON_STALL_MS_MIN && changedRows - stall.changedRows >= CHANGED_ROWS_MIN
+    ? { forMs, holder }
+    : null;
 }
 
 /** PostgreSQL stops assigning IDs at this age, three million IDs before they wrap around. */
-const AGE_MAX = 2 ** 31 - 1 - 3_000_000;
+const ID_AGE_MAX = 2 ** 31 - 1 - 3_000_000;
 /**
  * A wraparound is reported when only this number of IDs remain. That is about where PostgreSQL's failsafe
  * begins (`vacuum_failsafe_age`).
  */
-const LEFT_TOLD = 500_000_000;
+const WARNING_REMAINING_IDS = 500_000_000;
 /**
  * A holder younger than this age is not blamed for a wraparound, because a VACUUM that can freeze all older
  * IDs removes the danger.
@@ -183,8 +185,8 @@ const HOLDER_AGE_MIN = 1_000_000_000;
 export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wraparound | null {
   const kind = multixact.age > transaction.age ? "multixact" : "transaction";
   const { database, age } = kind === "multixact" ? multixact : transaction;
-  const left = Math.max(0, AGE_MAX - age);
-  if (left > LEFT_TOLD) return null;
+  const left = Math.max(0, ID_AGE_MAX - age);
+  if (left > WARNING_REMAINING_IDS) return null;
   return { kind, database, left, holder: holder !== null && holder.age >= HOLDER_AGE_MIN ? holder : null };
 }
 

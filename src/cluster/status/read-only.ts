@@ -6,13 +6,13 @@ export const READ_ONLY = "default_transaction_read_only";
  * A primary that is cut off sets this parameter together with `READ_ONLY`, so that its fencing can be
  * distinguished from a user's setting.
  */
-export const FENCE_MARK = "guacamole.cut_off";
+export const CUT_OFF_PARAMETER = "guacamole.cut_off";
 
 /**
  * Below this feature level the primary may be of release 0.5.0, which fences itself without setting
- * `FENCE_MARK`.
+ * `CUT_OFF_PARAMETER`.
  */
-export const FENCE_MARK_FEATURE_LEVEL = 8;
+export const CUT_OFF_PARAMETER_FEATURE_LEVEL = 8;
 
 /** The settings that turn `default_transaction_read_only` on for new sessions. */
 export interface ReadOnlyDefaults {

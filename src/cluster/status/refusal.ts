@@ -48,6 +48,6 @@ export function isCuredByRestart({ cause }: Refusal): boolean {
  * Checks whether the refusal locks out every application. A full server does not: sessions come and go there,
  * and a load balancer that took the server for down would terminate the sessions that work.
  */
-export function keepsAllOut(refusal: Refusal | undefined): refusal is Refusal {
+export function refusesAllClients(refusal: Refusal | undefined): refusal is Refusal {
   return refusal?.cause === "memory" || refusal?.cause === "fault" || refusal?.cause === "stopping";
 }

@@ -5,31 +5,31 @@
  */
 
 /** The beginning of the `startProblem` of a server that exits after it has read its data. */
-export const ENDS_AT_START = "PostgreSQL ends at each start";
+export const EXITS_AT_START_PREFIX = "PostgreSQL ends at each start";
 
 /** The end of the `startProblem` of a server that started only after the changed parameters were left out. */
-export const RUNS_AS_BEFORE = "it runs with the old parameters; the configured ones need a restart";
+export const OLD_PARAMETERS_SUFFIX = "it runs with the old parameters; the configured ones need a restart";
 
 /**
  * Matches faults of the host: the error messages of the C library, and the message for a tablespace without
  * its directory.
  */
-const OF_HOST =
+const HOST_FAULT_PATTERN =
   /No such file|does not exist|No space|quota|Permission denied|not permitted|Input\/output|Read-only file|Too many open|allocate memory|Stale file/;
 
 /**
  * Matches the errors of a recovery in which the WAL, the pages and the control file contradict each other. A
  * PANIC by itself proves no damage, because it may report a full disk, in any language.
  */
-const OF_DATA =
+const DATA_DAMAGE_PATTERN =
   /invalid page|invalid (?:lp|max offset)|failed to add|unknown op code|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read (?:only )?\d+ of|read too few bytes/;
 
 /**
  * Checks whether an error shows damaged data, and no fault of the host.
- * @param fatal the line of PostgreSQL's log that gives the reason for its exit.
+ * @param fatalLine the line of PostgreSQL's log that gives the reason for its exit.
  */
-export function showsDamage(fatal: string): boolean {
-  return OF_DATA.test(fatal) && !OF_HOST.test(fatal);
+export function showsDamage(fatalLine: string): boolean {
+  return DATA_DAMAGE_PATTERN.test(fatalLine) && !HOST_FAULT_PATTERN.test(fatalLine);
 }
 
 /**

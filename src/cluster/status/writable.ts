@@ -3,13 +3,19 @@ import type { MemberId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
 import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
 import type { MemberStatus, PostgresStatus, PrimaryStatus } from "../observation.ts";
-import { type ClusterState, type Cohort, type NamedMembers, type Reign, standbyNameOf } from "../state.ts";
+import {
+  type ClusterState,
+  type EpochState,
+  type NamedMembers,
+  type SyncStandbys,
+  standbyNameOf,
+} from "../state.ts";
 
 /**
  * A standby that lacks WAL and has flushed nothing for this long is taken as unresponsive. Its open
  * connection proves nothing, because a connection may outlive its host.
  */
-export const MUTE_MS = 2_000;
+export const STANDBY_STUCK_MS = 2_000;
 
 /** An ongoing period in which the cluster accepts no writes. */
 export interface Outage {
@@ -24,29 +30,29 @@ export interface Outage {
  * synchronous standbys takes precedence.
  */
 export function desiredSynchronousStandbyNames(state: ClusterState): string {
-  const cohort = state.reign?.pendingCohort ?? state.reign?.cohort;
-  return cohort === undefined ? "" : cohortNames(state, cohort);
+  const syncStandbys = state.reign?.pendingCohort ?? state.reign?.cohort;
+  return syncStandbys === undefined ? "" : formatSyncStandbys(state, syncStandbys);
 }
 
 /** Formats a set of synchronous standbys as a value of `synchronous_standby_names`. */
-export function cohortNames(state: NamedMembers, cohort: Cohort): string {
+export function formatSyncStandbys(state: NamedMembers, syncStandbys: SyncStandbys): string {
   return renderSynchronousStandbyNames(
-    cohort.k,
-    cohort.standbyIds.map((id) => standbyNameOf(state, id)),
+    syncStandbys.k,
+    syncStandbys.standbyIds.map((id) => standbyNameOf(state, id)),
   );
 }
 
 /** The part of the cluster state that determines which member accepts writes. */
-export type ReigningState = NamedMembers & Pick<ClusterState, "reign">;
+export type WritabilityState = NamedMembers & Pick<ClusterState, "reign">;
 
 /**
  * Checks whether a status is that of the appointed primary of an epoch that is not fenced, and the member has
  * neither pledged against this epoch nor recorded a newer one.
  */
-export function isReigning(
-  reign: Reign | null,
+export function isUnfencedPrimary(
+  reign: EpochState | null,
   status: Pick<MemberStatus, "memberId" | "promises">,
-): reign is Reign {
+): reign is EpochState {
   return (
     reign !== null &&
     reign.primaryId === status.memberId &&
@@ -67,20 +73,20 @@ export function isReigning(
  *
  * `appointed` and `writable` are two different facts, and load balancers are given the second.
  */
-export function isWritable(state: ReigningState, memberId: MemberId, postgres: PostgresStatus): boolean {
+export function isWritable(state: WritabilityState, memberId: MemberId, postgres: PostgresStatus): boolean {
   const { reign } = state;
   if (reign === null || reign.primaryId !== memberId || reign.fence !== null) return false;
   return postgres.kind === "primary" && hasQuorum(state, postgres);
 }
 
-function hasQuorum(state: ReigningState, primary: PrimaryStatus): boolean {
+function hasQuorum(state: WritabilityState, primary: PrimaryStatus): boolean {
   const { reign } = state;
   if (reign === null) return false;
-  const beganAt = beginningOf(reign, primary);
-  const standbys = primary.standbys.filter(({ flushedLsn }) => flushedLsn !== null && flushedLsn > beganAt);
-  const isMet = (rule: Cohort) => streamingOf(state, rule, { standbys }).length >= rule.k;
+  const startLsn = primaryStartLsnOf(reign, primary);
+  const standbys = primary.standbys.filter(({ flushedLsn }) => flushedLsn !== null && flushedLsn > startLsn);
+  const isMet = (rule: SyncStandbys) => streamingStandbysOf(state, rule, { standbys }).length >= rule.k;
   return (
-    isMet(cohortInForce(state, reign, primary)) ||
+    isMet(syncStandbysInEffect(state, reign, primary)) ||
     (reign.pendingCohort !== null && isMet(reign.pendingCohort))
   );
 }
@@ -89,12 +95,12 @@ function hasQuorum(state: ReigningState, primary: PrimaryStatus): boolean {
  * Returns the synchronous standbys that commits wait for. A pending set applies as soon as the primary has
  * its setting, even before the cluster state has settled the change.
  */
-export function cohortInForce(
+export function syncStandbysInEffect(
   state: NamedMembers,
-  { cohort, pendingCohort }: Reign,
+  { cohort, pendingCohort }: EpochState,
   { synchronous }: PrimaryStatus,
-): Cohort {
-  return pendingCohort !== null && synchronous.names === cohortNames(state, pendingCohort)
+): SyncStandbys {
+  return pendingCohort !== null && synchronous.names === formatSyncStandbys(state, pendingCohort)
     ? pendingCohort
     : cohort;
 }
@@ -103,7 +109,7 @@ export function cohortInForce(
  * Returns the LSN at which the primary began to write: where it was restarted in place, or else where its
  * timeline branched off the previous one.
  */
-function beginningOf({ lineage }: Reign, { ancestors, restartedAtLsn }: PrimaryStatus): Lsn {
+function primaryStartLsnOf({ lineage }: EpochState, { ancestors, restartedAtLsn }: PrimaryStatus): Lsn {
   return restartedAtLsn ?? (lineage?.ancestors ?? ancestors).at(-1)?.endLsn ?? LSN_ZERO;
 }
 
@@ -111,15 +117,15 @@ function beginningOf({ lineage }: Reign, { ancestors, restartedAtLsn }: PrimaryS
  * Returns those of the synchronous standbys that stream from this primary. A standby is left out if other WAL
  * senders use the same name (`rivals`).
  */
-export function streamingOf(
+export function streamingStandbysOf(
   state: NamedMembers,
-  cohort: Cohort,
+  syncStandbys: SyncStandbys,
   { standbys }: Pick<PrimaryStatus, "standbys">,
 ): readonly MemberId[] {
-  const streaming = new Set(
+  const streamingNames = new Set(
     standbys
       .filter(({ state, rivals }) => state === "streaming" && rivals === undefined)
       .map(({ name }) => name),
   );
-  return cohort.standbyIds.filter((id) => streaming.has(standbyNameOf(state, id)));
+  return syncStandbys.standbyIds.filter((id) => streamingNames.has(standbyNameOf(state, id)));
 }

@@ -12,12 +12,12 @@ import type { HostReport } from "../../peer/status-codec.ts";
 /** The measurements in a `HostReport` on which a leadership transfer depends. */
 type HostHealth = Omit<HostReport, "stateHash">;
 
-export interface KnownHealth extends HostHealth {
+export interface MemberHealthReport extends HostHealth {
   readonly memberId: MemberId;
   readonly atMs: number;
 }
 
-export interface HandOverView {
+export interface LeadershipTransferView {
   readonly nowMs: number;
   readonly selfId: MemberId;
   readonly heartbeatMs: number;
@@ -36,10 +36,10 @@ export interface HandOverView {
   };
   /** The voters that answer the leader and have nearly the entire Raft log. */
   readonly candidateIds: readonly MemberId[];
-  readonly health: readonly KnownHealth[];
+  readonly health: readonly MemberHealthReport[];
 }
 
-export type HandOver =
+export type LeadershipTransferDecision =
   | { readonly kind: "stay"; readonly reason: string }
   /**
    * If `to` is null, Raft chooses the new leader. That happens if the leader's disk is full and no candidate
@@ -57,56 +57,57 @@ export const SLOW_COMMITS_MIN = 3;
  */
 export const COMMIT_HANGS_MS = 1000;
 /** How long the thread must keep waking late before the leadership is transferred. */
-export const LATE_FOR_MS = 10_000;
+export const LATE_DURATION_MS_MIN = 10_000;
 /**
  * The new leader's measurement must be better by this factor. Otherwise the leadership would move back and
  * forth between equally slow hosts.
  */
-export const BETTER_BY = 2;
+export const IMPROVEMENT_FACTOR_MIN = 2;
 /** Health reports that are older than this are ignored. */
-export const HEALTH_FRESH_MS = 2000;
+export const HEALTH_REPORT_AGE_MS_MAX = 2000;
 /** How long a new leader waits before its first transfer, and between two attempts. */
-export const CALM_MS = 10_000;
+export const TRANSFER_COOLDOWN_MS = 10_000;
 
-export function decideHandOver(view: HandOverView): HandOver {
-  const trouble = troubleOf(view);
-  if (trouble === null) return { kind: "stay", reason: "this member is healthy" };
+export function decideLeadershipTransfer(view: LeadershipTransferView): LeadershipTransferDecision {
+  const problem = leaderProblemOf(view);
+  if (problem === null) return { kind: "stay", reason: "this member is healthy" };
   // A new leader with a full disk does not wait, because it may soon have to exit.
-  if (!view.own.isDiskFull && view.nowMs - view.leadingSinceMs < CALM_MS) {
+  if (!view.own.isDiskFull && view.nowMs - view.leadingSinceMs < TRANSFER_COOLDOWN_MS) {
     return {
       kind: "stay",
-      reason: `${trouble.reason}, but it has been leader for less than ${CALM_MS / 1000} s`,
+      reason: `${problem.reason}, but it has been leader for less than ${TRANSFER_COOLDOWN_MS / 1000} s`,
     };
   }
-  if (view.triedAtMs !== null && view.nowMs - view.triedAtMs < CALM_MS) {
-    return { kind: "stay", reason: `${trouble.reason}, but it has just tried to step down` };
+  if (view.triedAtMs !== null && view.nowMs - view.triedAtMs < TRANSFER_COOLDOWN_MS) {
+    return { kind: "stay", reason: `${problem.reason}, but it has just tried to step down` };
   }
-  const to = bestOf(view, trouble.measure);
+  const to = bestCandidateOf(view, problem.measure);
   // A member that has not reported a full disk may have free space. If all disks are full, the leader stays:
   // otherwise the leadership would circulate, and no leader would last long enough to decide anything.
-  const mayHaveRoom = (id: MemberId) => !view.health.some((one) => one.memberId === id && one.isDiskFull);
-  if (to === null && !(view.own.isDiskFull && view.candidateIds.some(mayHaveRoom)))
-    return { kind: "stay", reason: `${trouble.reason}, but no other voter is known to be healthier` };
-  return { kind: "hand-over", to, reason: trouble.reason };
+  const mayHaveFreeSpace = (id: MemberId) =>
+    !view.health.some((report) => report.memberId === id && report.isDiskFull);
+  if (to === null && !(view.own.isDiskFull && view.candidateIds.some(mayHaveFreeSpace)))
+    return { kind: "stay", reason: `${problem.reason}, but no other voter is known to be healthier` };
+  return { kind: "hand-over", to, reason: problem.reason };
 }
 
-interface Trouble {
+interface LeaderProblem {
   readonly reason: string;
   readonly measure: (health: HostHealth) => number;
 }
 
-function troubleOf({ own, nowMs }: HandOverView): Trouble | null {
+function leaderProblemOf({ own, nowMs }: LeadershipTransferView): LeaderProblem | null {
   if (own.isDiskFull) return { reason: "the disk is full", measure: ({ commitWorstMs }) => commitWorstMs };
   const isSlow = own.slowCommits >= SLOW_COMMITS_MIN || own.commitWorstMs > COMMIT_HANGS_MS;
   if (isSlow) {
-    const worst = Math.round(own.commitWorstMs);
+    const worstMs = Math.round(own.commitWorstMs);
     return {
-      reason: `the disk is slow (${own.slowCommits} recent Raft log writes took over ${COMMIT_SLOW_MS} ms, the slowest ${worst} ms)`,
+      reason: `the disk is slow (${own.slowCommits} recent Raft log writes took over ${COMMIT_SLOW_MS} ms, the slowest ${worstMs} ms)`,
       measure: ({ commitWorstMs }) => commitWorstMs,
     };
   }
   const lateForMs = own.lateSinceMs === null ? 0 : nowMs - own.lateSinceMs;
-  if (lateForMs < LATE_FOR_MS) return null;
+  if (lateForMs < LATE_DURATION_MS_MIN) return null;
   return {
     reason: `this process has been scheduled up to ${Math.round(own.latenessMs)} ms late for ${Math.round(lateForMs / 1000)} s`,
     measure: ({ latenessMs }) => latenessMs,
@@ -117,15 +118,15 @@ function troubleOf({ own, nowMs }: HandOverView): Trouble | null {
  * Returns the candidate with the best value of `measure`, or null if none qualifies. A candidate must have
  * free space. Unless the leader's disk is full, it must also be healthy and clearly better than the leader.
  */
-function bestOf(view: HandOverView, measure: Trouble["measure"]): MemberId | null {
+function bestCandidateOf(view: LeadershipTransferView, measure: LeaderProblem["measure"]): MemberId | null {
   const { own, nowMs, heartbeatMs, candidateIds, health } = view;
-  let best: KnownHealth | null = null;
-  for (const one of health) {
-    if (!candidateIds.includes(one.memberId) || one.memberId === view.selfId) continue;
-    if (nowMs - one.atMs > HEALTH_FRESH_MS || one.isDiskFull) continue;
-    const isWell = one.commitWorstMs <= COMMIT_SLOW_MS && one.latenessMs <= heartbeatMs;
-    if (!own.isDiskFull && (!isWell || measure(one) * BETTER_BY > measure(own))) continue;
-    if (best === null || measure(one) < measure(best)) best = one;
+  let best: MemberHealthReport | null = null;
+  for (const report of health) {
+    if (!candidateIds.includes(report.memberId) || report.memberId === view.selfId) continue;
+    if (nowMs - report.atMs > HEALTH_REPORT_AGE_MS_MAX || report.isDiskFull) continue;
+    const isHealthy = report.commitWorstMs <= COMMIT_SLOW_MS && report.latenessMs <= heartbeatMs;
+    if (!own.isDiskFull && (!isHealthy || measure(report) * IMPROVEMENT_FACTOR_MIN > measure(own))) continue;
+    if (best === null || measure(report) < measure(best)) best = report;
   }
   return best?.memberId ?? null;
 }

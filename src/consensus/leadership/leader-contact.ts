@@ -4,7 +4,7 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 
-export interface ContactPorts {
+export interface LeaderContactPorts {
   nowMs(): number;
   leaderId(): MemberId | null;
   /**
@@ -16,45 +16,46 @@ export interface ContactPorts {
    * Called when the leader's process has evidently exited: its connection has closed, its port refuses
    * connections, and no message from it has arrived in between.
    */
-  onGone(id: MemberId): void;
+  onLeaderExited(id: MemberId): void;
 }
 
 export class LeaderContact {
-  readonly #ports: ContactPorts;
+  readonly #ports: LeaderContactPorts;
   /**
    * When the leader's last message arrived. Null if none has arrived since the connection to the leader
    * broke.
    */
-  #heardAtMs: number | null;
+  #lastContactAtMs: number | null;
 
-  constructor(ports: ContactPorts) {
+  constructor(ports: LeaderContactPorts) {
     this.#ports = ports;
-    this.#heardAtMs = ports.nowMs();
+    this.#lastContactAtMs = ports.nowMs();
   }
 
   /**
    * The time since the leader's last message. Infinite if the connection to the leader has broken since that
    * message.
    */
-  get quietMs(): number {
-    return this.#ports.nowMs() - (this.#heardAtMs ?? Number.NEGATIVE_INFINITY);
+  get silenceMs(): number {
+    return this.#ports.nowMs() - (this.#lastContactAtMs ?? Number.NEGATIVE_INFINITY);
   }
 
-  heard(): void {
-    this.#heardAtMs = this.#ports.nowMs();
+  recordContact(): void {
+    this.#lastContactAtMs = this.#ports.nowMs();
   }
 
   /** Records that the connection to the leader has broken. */
-  broke(): void {
-    this.#heardAtMs = null;
+  recordDisconnect(): void {
+    this.#lastContactAtMs = null;
   }
 
   /**
    * Handles a closed connection or a failed connection attempt. If the member is the leader and its port
-   * refuses connections, calls `onGone`.
+   * refuses connections, calls `onLeaderExited`.
    */
-  async missed(id: MemberId, address: string): Promise<void> {
-    const isMissed = () => this.#heardAtMs === null && id === this.#ports.leaderId();
-    if (isMissed() && (await this.#ports.isRefusing(address)) && isMissed()) this.#ports.onGone(id);
+  async onConnectionFailed(id: MemberId, address: string): Promise<void> {
+    const isLeaderDisconnected = () => this.#lastContactAtMs === null && id === this.#ports.leaderId();
+    if (isLeaderDisconnected() && (await this.#ports.isRefusing(address)) && isLeaderDisconnected())
+      this.#ports.onLeaderExited(id);
   }
 }

@@ -6,15 +6,19 @@ import type { LogIndex, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { NodeStatus } from "../../raft/node.ts";
 import { compareHashes, type HashReport } from "../status/compare-hashes.ts";
-import { decideHandOver, type HandOverView, type KnownHealth } from "./hand-over.ts";
+import {
+  decideLeadershipTransfer,
+  type LeadershipTransferView,
+  type MemberHealthReport,
+} from "./hand-over.ts";
 
 export interface LeaderWatchPorts {
   readonly selfId: MemberId;
   readonly log: Log;
   nowMs(): number;
   heartbeatMs(): number;
-  own(): HandOverView["own"];
-  health(): readonly KnownHealth[];
+  own(): LeadershipTransferView["own"];
+  health(): readonly MemberHealthReport[];
   hashes(): readonly HashReport[];
   hashAt(index: LogIndex): string | null;
   /** Starts a leadership transfer. @returns why the transfer did not start, or null if it did. */
@@ -22,22 +26,22 @@ export interface LeaderWatchPorts {
   /**
    * Notifies a member that its cluster state differs from the majority's, whose hash at `index` is `hash`.
    */
-  accuse(id: MemberId, index: LogIndex, hash: string): void;
+  notifyDiverged(id: MemberId, index: LogIndex, hash: string): void;
   /** Stops this member, because its cluster state differs from the majority's. */
-  endSelf(index: LogIndex): void;
+  failAsDiverged(index: LogIndex): void;
 }
 
-const EVERY_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 
 export class LeaderWatch {
   readonly #ports: LeaderWatchPorts;
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
-  #triedAtMs: number | null = null;
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #transferAttemptedAtMs: number | null = null;
   /**
    * The index of the last logged difference for which no state had a majority. It prevents repeated log
    * lines.
    */
-  #undecidedAt: LogIndex | null = null;
+  #undecidedIndex: LogIndex | null = null;
 
   constructor(ports: LeaderWatchPorts) {
     this.#ports = ports;
@@ -45,27 +49,27 @@ export class LeaderWatch {
 
   /** Must be called when this member gains or loses the leadership. */
   reset(): void {
-    this.#triedAtMs = null;
-    this.#undecidedAt = null;
+    this.#transferAttemptedAtMs = null;
+    this.#undecidedIndex = null;
   }
 
   look(status: NodeStatus, leadingSinceMs: number): void {
     const nowMs = this.#ports.nowMs();
-    if (nowMs - this.#lookedAtMs < EVERY_MS) return;
-    this.#lookedAtMs = nowMs;
-    this.#compare(status);
-    if (!status.isTransferring) this.#handOver(status, leadingSinceMs, nowMs);
+    if (nowMs - this.#checkedAtMs < CHECK_INTERVAL_MS) return;
+    this.#checkedAtMs = nowMs;
+    this.#compareStateHashes(status);
+    if (!status.isTransferring) this.#transferIfUnhealthy(status, leadingSinceMs, nowMs);
   }
 
-  #handOver(status: NodeStatus, leadingSinceMs: number, nowMs: number): void {
+  #transferIfUnhealthy(status: NodeStatus, leadingSinceMs: number, nowMs: number): void {
     const { selfId, log } = this.#ports;
     const { voters } = status.config;
-    const decision = decideHandOver({
+    const decision = decideLeadershipTransfer({
       nowMs,
       selfId,
       heartbeatMs: this.#ports.heartbeatMs(),
       leadingSinceMs,
-      triedAtMs: this.#triedAtMs,
+      triedAtMs: this.#transferAttemptedAtMs,
       own: this.#ports.own(),
       candidateIds: status.followers
         .filter(({ id, isCaughtUp }) => isCaughtUp && voters.includes(id))
@@ -73,12 +77,12 @@ export class LeaderWatch {
       health: this.#ports.health(),
     });
     if (decision.kind === "stay") return;
-    this.#triedAtMs = nowMs;
+    this.#transferAttemptedAtMs = nowMs;
     const refusal = this.#ports.handOver(decision.to);
     log.warn("raft.handing-over", { to: decision.to, reason: decision.reason, refusal });
   }
 
-  #compare(status: NodeStatus): void {
+  #compareStateHashes(status: NodeStatus): void {
     const { selfId, log } = this.#ports;
     const verdict = compareHashes({
       selfId,
@@ -97,16 +101,16 @@ export class LeaderWatch {
             index,
             message: "its cluster state differs from the majority's",
           });
-          if (hash !== null) this.#ports.accuse(memberId, index, hash);
+          if (hash !== null) this.#ports.notifyDiverged(memberId, index, hash);
         }
         return;
       case "we-differ":
-        this.#ports.endSelf(verdict.index);
+        this.#ports.failAsDiverged(verdict.index);
         return;
       case "undecided": {
         const [first] = verdict.differing;
-        if (first === undefined || this.#undecidedAt === first.index) return;
-        this.#undecidedAt = first.index;
+        if (first === undefined || this.#undecidedIndex === first.index) return;
+        this.#undecidedIndex = first.index;
         log.error("state.undecided", {
           memberIds: verdict.differing.map(({ memberId }) => memberId),
           index: first.index,

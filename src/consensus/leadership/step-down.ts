@@ -5,9 +5,9 @@
 import type { RaftNode } from "../../raft/node.ts";
 
 /** The time limit for the transfer. */
-const HAND_OVER_MS = 1000;
+const TRANSFER_TIMEOUT_MS = 1000;
 /** The interval at which the leader checks whether the transfer has completed. */
-const LOOK_MS = 10;
+const POLL_INTERVAL_MS = 10;
 
 export interface StepDownPorts {
   node(): RaftNode;
@@ -23,20 +23,22 @@ export interface StepDownPorts {
  * transfer is impossible or has timed out. If this member is not the leader, `finish` is called immediately.
  */
 export function stepDownThen(ports: StepDownPorts, finish: () => void): void {
-  const endsAtMs = ports.nowMs() + HAND_OVER_MS;
-  const look = (): void => {
+  const deadlineAtMs = ports.nowMs() + TRANSFER_TIMEOUT_MS;
+  const poll = (): void => {
     const node = ports.node();
     const { role, isTransferring } = node.status();
     // Raft abandons a transfer that has not completed within an election timeout. Another transfer is then
     // started.
-    const isAsked =
-      role === "leader" && ports.nowMs() < endsAtMs && (isTransferring || node.transferLeadership(null).ok);
-    if (!isAsked) {
+    const isTransferRunning =
+      role === "leader" &&
+      ports.nowMs() < deadlineAtMs &&
+      (isTransferring || node.transferLeadership(null).ok);
+    if (!isTransferRunning) {
       finish();
       return;
     }
     ports.planTurn();
-    setTimeout(() => ports.guard(look), LOOK_MS);
+    setTimeout(() => ports.guard(poll), POLL_INTERVAL_MS);
   };
-  ports.guard(look);
+  ports.guard(poll);
 }

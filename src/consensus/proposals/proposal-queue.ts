@@ -15,7 +15,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { RaftNode } from "../../raft/node.ts";
 import type { Acceptance } from "./proposals.ts";
 
-export interface QueuePorts {
+export interface ProposalQueuePorts {
   state(): ClusterState | null;
   isDiskFull(): boolean;
   propose(data: Uint8Array): ReturnType<RaftNode["propose"]>;
@@ -25,28 +25,28 @@ export interface QueuePorts {
  * The largest entry that a leader with a full disk accepts. If all disks are full, the stores' small reserves
  * must remain available for entries such as those of a failover.
  */
-const BYTES_MAX_ON_FULL_DISK = 8 * 1024;
+const FULL_DISK_ENTRY_BYTES_MAX = 8 * 1024;
 
 export class ProposalQueue {
-  readonly #ports: QueuePorts;
+  readonly #ports: ProposalQueuePorts;
 
-  constructor(ports: QueuePorts) {
+  constructor(ports: ProposalQueuePorts) {
     this.#ports = ports;
   }
 
-  take(entry: EntryData): Acceptance {
+  submit(entry: EntryData): Acceptance {
     if (entry.kind === "command") {
-      const why = whyNotUnderstood(this.#ports.state(), entry.command);
-      if (why !== null)
-        return { ok: false, reason: `the command cannot be understood: ${why}`, isFinal: true };
+      const problem = whyNotApplicable(this.#ports.state(), entry.command);
+      if (problem !== null)
+        return { ok: false, reason: `the command cannot be understood: ${problem}`, isFinal: true };
     }
     const data = encode(entry);
     if (data.byteLength > COMMAND_BYTES_MAX) {
       const reason = `a command of ${data.byteLength} bytes is larger than ${COMMAND_BYTES_MAX}`;
       return { ok: false, reason, isFinal: true };
     }
-    if (data.byteLength > BYTES_MAX_ON_FULL_DISK && this.#ports.isDiskFull())
-      return refuse("the Raft leader's disk is full: free space on it");
+    if (data.byteLength > FULL_DISK_ENTRY_BYTES_MAX && this.#ports.isDiskFull())
+      return refuseForNow("the Raft leader's disk is full: free space on it");
     return this.#propose(data);
   }
 
@@ -54,10 +54,13 @@ export class ProposalQueue {
     const answer = this.#ports.propose(data);
     if (!answer.ok) {
       const isOverloaded = answer.reason === "overloaded";
-      return { ...refuse(`the Raft leader cannot accept the change now (${answer.reason})`), isOverloaded };
+      return {
+        ...refuseForNow(`the Raft leader cannot accept the change now (${answer.reason})`),
+        isOverloaded,
+      };
     }
     const [id] = answer.ids;
-    return id === undefined ? refuse("the Raft leader did not accept the change") : { ok: true, id };
+    return id === undefined ? refuseForNow("the Raft leader did not accept the change") : { ok: true, id };
   }
 }
 
@@ -66,16 +69,16 @@ export class ProposalQueue {
  * was none. Below feature level 5, a committed command that makes `apply` throw would stop every member
  * permanently.
  */
-function whyNotUnderstood(state: ClusterState | null, command: Command): string | null {
+function whyNotApplicable(state: ClusterState | null, command: Command): string | null {
   try {
     const { error } = apply(state, command);
-    return error === undefined ? null : describe(error);
+    return error === undefined ? null : describeError(error);
   } catch (error) {
-    return describe(error);
+    return describeError(error);
   }
 }
 
-function describe(error: unknown): string {
+function describeError(error: unknown): string {
   return messageOf(error);
 }
 
@@ -88,6 +91,6 @@ function encode(entry: EntryData): Uint8Array {
   }
 }
 
-function refuse(reason: string): Extract<Acceptance, { readonly ok: false }> {
+function refuseForNow(reason: string): Extract<Acceptance, { readonly ok: false }> {
   return { ok: false, reason, isFinal: false };
 }

@@ -20,7 +20,7 @@ import type { CommandReply } from "../../store/command-reply.ts";
  * How far a new sequence number may be ahead of the session's oldest pending command. Further commands wait,
  * because the state machine retains only a thousand unacknowledged results per client.
  */
-const WINDOW = 900;
+const SEQUENCE_WINDOW = 900;
 
 /** The leader's answer to a proposal. */
 export type Acceptance =
@@ -38,9 +38,9 @@ export interface ProposalPorts {
   /** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
   leader(): MemberId | null | undefined;
   /** Proposes to this member's own Raft engine. */
-  proposeHere(data: EntryData): Acceptance;
+  proposeLocally(data: EntryData): Acceptance;
   /** Proposes to the leader over the network. Rejects with a `PeerError`. */
-  proposeThere(leader: MemberId, data: EntryData, deadlineMs: number): Promise<Acceptance>;
+  proposeToLeader(leader: MemberId, data: EntryData, deadlineMs: number): Promise<Acceptance>;
   newClientId(): string;
   nowMs(): number;
 }
@@ -49,16 +49,16 @@ export interface ProposalPorts {
 export const PROPOSALS_MAX = 1000;
 
 /** The delay between two attempts, unless an event triggers the next attempt earlier. */
-const RETRY_MS = 50;
+const RETRY_DELAY_MS = 50;
 
 /** If the leader does not answer within this time, the command is proposed again. */
-const ASK_MS = 1000;
+const LEADER_ANSWER_TIMEOUT_MS = 1000;
 
 /**
  * The time limit for opening a session. After it has passed, the next command tries to open the session
  * again.
  */
-const OPEN_DEADLINE_MS = 5000;
+const OPEN_SESSION_DEADLINE_MS = 5000;
 
 interface Proposal {
   readonly request:
@@ -67,7 +67,7 @@ interface Proposal {
   readonly key: string;
   readonly done: (result: ProposeResult) => void;
   readonly endsAtMs: number;
-  readonly deadline: ReturnType<typeof setTimeout>;
+  readonly deadlineTimer: ReturnType<typeof setTimeout>;
   /**
    * Whether the proposal waits for its next attempt, was sent to a leader that has not answered yet, or was
    * appended to the leader's log.
@@ -77,12 +77,12 @@ interface Proposal {
    * The command's session and sequence number, which all attempts share. Null until the command has been
    * given a number.
    */
-  numbered: { readonly session: ProposerSession; readonly sequence: number } | null;
+  sessionSequence: { readonly session: ProposerSession; readonly sequence: number } | null;
   /** The number of the current attempt. A late answer to an earlier attempt is ignored. */
   attempt: number;
-  retry: ReturnType<typeof setTimeout> | null;
+  retryTimer: ReturnType<typeof setTimeout> | null;
   /** The number of attempts that a leader may have received. Any of them may still take effect. */
-  outCount: number;
+  deliveredAttempts: number;
   /** Why the command has not been applied yet. */
   reason: string;
 }
@@ -91,8 +91,8 @@ export class Proposals {
   readonly #ports: ProposalPorts;
   readonly #countMax: number;
   /** The pending proposals, by the command's id, or by the client id of the session that is being opened. */
-  readonly #open = new Map<string, Proposal[]>();
-  #count = 0;
+  readonly #pendingProposals = new Map<string, Proposal[]>();
+  #pendingCount = 0;
   #session: ProposerSession;
 
   constructor(ports: ProposalPorts, countMax = PROPOSALS_MAX) {
@@ -103,8 +103,11 @@ export class Proposals {
 
   /** Proposes a command, and calls `done` exactly once, within `deadlineMs`. */
   add(command: Command, deadlineMs: number, done: (result: ProposeResult) => void): void {
-    if (this.#count >= this.#countMax) {
-      done({ kind: "overloaded", reason: `${this.#count} changes are already waiting on this member` });
+    if (this.#pendingCount >= this.#countMax) {
+      done({
+        kind: "overloaded",
+        reason: `${this.#pendingCount} changes are already waiting on this member`,
+      });
       return;
     }
     this.#add({ kind: "command", command }, command.id, deadlineMs, done);
@@ -114,18 +117,18 @@ export class Proposals {
   replied(reply: CommandReply): void {
     switch (reply.kind) {
       case "applied":
-        for (const proposal of this.#open.get(reply.commandId) ?? [])
+        for (const proposal of this.#pendingProposals.get(reply.commandId) ?? [])
           this.#finish(proposal, { kind: "applied", outcome: reply.outcome });
         return;
       case "session-opened":
-        this.#opened(reply.client);
+        this.#onSessionOpened(reply.client);
         return;
       case "session-unknown":
-        this.#forgotten(reply.client, reply.commandId);
+        this.#onSessionUnknown(reply.client, reply.commandId);
         return;
       case "session-full":
-        for (const proposal of this.#open.get(reply.commandId) ?? [])
-          this.#later(proposal, "too many answers wait to be acknowledged");
+        for (const proposal of this.#pendingProposals.get(reply.commandId) ?? [])
+          this.#retryLater(proposal, "too many answers wait to be acknowledged");
         return;
       case "sequence-acknowledged":
         // The entry is a late duplicate of a command whose result nobody waits for.
@@ -138,16 +141,16 @@ export class Proposals {
    * may be a new leader. Must be called after `replied`.
    */
   raftChanged(term: Term, leaderId: MemberId | null, appliedIndex: LogIndex): void {
-    for (const proposal of this.#all()) {
+    for (const proposal of this.#allPending()) {
       const { state } = proposal;
       if (state !== "waiting" && "accepted" in state) {
         // The entry was accepted, but no result has come. A new leader may have truncated it, another entry
         // may have been applied at its index, or it may have arrived inside a snapshot. In each case the
         // command is proposed again.
-        const isOvertaken = term > state.accepted.term && leaderId !== null;
-        if (isOvertaken || appliedIndex >= state.accepted.index) proposal.state = "waiting";
+        const hasNewerLeader = term > state.accepted.term && leaderId !== null;
+        if (hasNewerLeader || appliedIndex >= state.accepted.index) proposal.state = "waiting";
       } else if (state !== "waiting" && leaderId !== null && leaderId !== state.asking) {
-        proposal.outCount += 1;
+        proposal.deliveredAttempts += 1;
         proposal.state = "waiting";
       }
       if (proposal.state === "waiting" && leaderId !== null) this.#attempt(proposal);
@@ -156,7 +159,7 @@ export class Proposals {
 
   /** Settles all pending proposals, because the worker is stopping. */
   close(): void {
-    for (const proposal of this.#all()) {
+    for (const proposal of this.#allPending()) {
       proposal.reason = "this member is shutting down";
       this.#expire(proposal);
     }
@@ -168,27 +171,27 @@ export class Proposals {
       key,
       done,
       endsAtMs: this.#ports.nowMs() + deadlineMs,
-      deadline: setTimeout(() => this.#expire(proposal), deadlineMs),
+      deadlineTimer: setTimeout(() => this.#expire(proposal), deadlineMs),
       state: "waiting",
-      numbered: null,
+      sessionSequence: null,
       attempt: 0,
-      retry: null,
-      outCount: 0,
+      retryTimer: null,
+      deliveredAttempts: 0,
       reason: "no Raft leader is known",
     };
-    this.#open.set(key, [...(this.#open.get(key) ?? []), proposal]);
-    this.#count += 1;
+    this.#pendingProposals.set(key, [...(this.#pendingProposals.get(key) ?? []), proposal]);
+    this.#pendingCount += 1;
     this.#attempt(proposal);
   }
 
   // --- The session ------------------------------------------------------------------------------------------------
 
-  #opened(client: string): void {
+  #onSessionOpened(client: string): void {
     if (client !== this.#session.client) return;
-    this.#session.opened();
-    for (const proposal of this.#open.get(client) ?? [])
+    this.#session.setOpened();
+    for (const proposal of this.#pendingProposals.get(client) ?? [])
       this.#finish(proposal, { kind: "applied", outcome: { ok: true } });
-    for (const proposal of this.#all()) if (proposal.state === "waiting") this.#attempt(proposal);
+    for (const proposal of this.#allPending()) if (proposal.state === "waiting") this.#attempt(proposal);
   }
 
   /**
@@ -196,90 +199,90 @@ export class Proposals {
    * command only once, it has not taken effect, and is proposed again in a new session. Otherwise an earlier
    * attempt may have taken effect, so the result is unknown.
    */
-  #forgotten(client: string, commandId: string): void {
+  #onSessionUnknown(client: string, commandId: string): void {
     if (client === this.#session.client) this.#session = new ProposerSession(this.#ports.newClientId());
-    for (const proposal of this.#open.get(commandId) ?? []) {
-      if (proposal.numbered?.session.client !== client) continue;
-      proposal.numbered = null;
-      if (proposal.outCount > 1) {
+    for (const proposal of this.#pendingProposals.get(commandId) ?? []) {
+      if (proposal.sessionSequence?.session.client !== client) continue;
+      proposal.sessionSequence = null;
+      if (proposal.deliveredAttempts > 1) {
         const reason =
           "the change was submitted more than once, and the result of the earlier attempt is no longer known";
         this.#finish(proposal, { kind: "unknown", reason });
         continue;
       }
-      proposal.outCount = 0;
+      proposal.deliveredAttempts = 0;
       this.#attempt(proposal);
     }
   }
 
   /** Returns the entry to propose, or a sentence that explains why the proposal must wait. */
-  #dataOf(proposal: Proposal): EntryData | string {
+  #prepareEntry(proposal: Proposal): EntryData | string {
     const { request } = proposal;
     if (request.kind === "open-session") return { kind: "open-session", client: proposal.key };
-    if (proposal.numbered === null) {
+    if (proposal.sessionSequence === null) {
       const session = this.#session;
       if (!session.isOpened) {
-        if (!this.#open.has(session.client))
-          this.#add({ kind: "open-session" }, session.client, OPEN_DEADLINE_MS, () => undefined);
+        if (!this.#pendingProposals.has(session.client))
+          this.#add({ kind: "open-session" }, session.client, OPEN_SESSION_DEADLINE_MS, () => undefined);
         if (!session.isOpened) return "this member's Raft session is still being opened";
       }
-      const sequence = session.take();
+      const sequence = session.allocateSequence();
       if (sequence === null) return "too many other changes are waiting on this member";
-      proposal.numbered = { session, sequence };
+      proposal.sessionSequence = { session, sequence };
     }
-    const { session, sequence } = proposal.numbered;
+    const { session, sequence } = proposal.sessionSequence;
     return { kind: "command", command: request.command, session: session.use(sequence) };
   }
 
   // --- One attempt after the other --------------------------------------------------------------------------------
 
   #attempt(proposal: Proposal): void {
-    if (proposal.retry !== null) clearTimeout(proposal.retry);
-    proposal.retry = null;
+    if (proposal.retryTimer !== null) clearTimeout(proposal.retryTimer);
+    proposal.retryTimer = null;
     proposal.attempt += 1;
     const { attempt } = proposal;
     const leader = this.#ports.leader();
     if (leader === undefined) {
-      this.#later(proposal, "no Raft leader is known");
+      this.#retryLater(proposal, "no Raft leader is known");
       return;
     }
-    const data = this.#dataOf(proposal);
+    const data = this.#prepareEntry(proposal);
     // Opening the session may already have started another attempt, or finished the proposal.
-    if (proposal.attempt !== attempt || !this.#isOpen(proposal)) return;
+    if (proposal.attempt !== attempt || !this.#isPending(proposal)) return;
     if (typeof data === "string") {
-      this.#later(proposal, data);
+      this.#retryLater(proposal, data);
       return;
     }
     if (leader === null) {
-      this.#take(proposal, this.#ports.proposeHere(data));
+      this.#onLeaderAnswer(proposal, this.#ports.proposeLocally(data));
       return;
     }
     proposal.state = { asking: leader };
-    const leftMs = Math.max(1, proposal.endsAtMs - this.#ports.nowMs());
-    this.#ports.proposeThere(leader, data, Math.min(leftMs, ASK_MS)).then(
+    const remainingMs = Math.max(1, proposal.endsAtMs - this.#ports.nowMs());
+    this.#ports.proposeToLeader(leader, data, Math.min(remainingMs, LEADER_ANSWER_TIMEOUT_MS)).then(
       (acceptance) => {
-        if (proposal.attempt === attempt) this.#take(proposal, acceptance);
+        if (proposal.attempt === attempt) this.#onLeaderAnswer(proposal, acceptance);
       },
       (error: unknown) => {
-        if (proposal.attempt === attempt) this.#failed(proposal, error);
+        if (proposal.attempt === attempt) this.#onAttemptFailed(proposal, error);
       },
     );
   }
 
-  #failed(proposal: Proposal, error: unknown): void {
+  #onAttemptFailed(proposal: Proposal, error: unknown): void {
     const reason = messageOf(error);
     const kind = error instanceof PeerError ? error.kind : "lost";
-    if (kind === "lost" || kind === "deadline") proposal.outCount += 1;
-    else if (kind === "overloaded" && proposal.outCount === 0) {
+    if (kind === "lost" || kind === "deadline") proposal.deliveredAttempts += 1;
+    else if (kind === "overloaded" && proposal.deliveredAttempts === 0) {
       this.#finish(proposal, { kind: "overloaded", reason });
       return;
     }
-    this.#later(proposal, reason);
+    this.#retryLater(proposal, reason);
   }
 
-  #take(proposal: Proposal, acceptance: Acceptance): void {
+  #onLeaderAnswer(proposal: Proposal, acceptance: Acceptance): void {
     if (acceptance.ok) {
-      proposal.outCount += 1;
+      proposal.deliveredAttempts += 1;
       proposal.reason = "the change is not committed to the Raft log yet";
       proposal.state = { accepted: acceptance.id };
       return;
@@ -287,44 +290,44 @@ export class Proposals {
     const { reason } = acceptance;
     // If a leader may have received an earlier attempt, the command may still take effect, so it must not be
     // reported as refused.
-    if (proposal.outCount > 0) this.#later(proposal, reason);
+    if (proposal.deliveredAttempts > 0) this.#retryLater(proposal, reason);
     else if (acceptance.isFinal) this.#finish(proposal, { kind: "not-proposed", reason });
     else if (acceptance.isOverloaded === true) this.#finish(proposal, { kind: "overloaded", reason });
-    else this.#later(proposal, reason);
+    else this.#retryLater(proposal, reason);
   }
 
-  #later(proposal: Proposal, reason: string): void {
+  #retryLater(proposal: Proposal, reason: string): void {
     proposal.state = "waiting";
     proposal.reason = reason;
-    if (!this.#isOpen(proposal)) return;
-    if (proposal.retry !== null) clearTimeout(proposal.retry);
-    proposal.retry = setTimeout(() => this.#attempt(proposal), RETRY_MS);
+    if (!this.#isPending(proposal)) return;
+    if (proposal.retryTimer !== null) clearTimeout(proposal.retryTimer);
+    proposal.retryTimer = setTimeout(() => this.#attempt(proposal), RETRY_DELAY_MS);
   }
 
   #expire(proposal: Proposal): void {
-    const { outCount, reason, state } = proposal;
+    const { deliveredAttempts, reason, state } = proposal;
     const isAsking = state !== "waiting" && "asking" in state;
-    this.#finish(proposal, { kind: outCount > 0 || isAsking ? "unknown" : "not-proposed", reason });
+    this.#finish(proposal, { kind: deliveredAttempts > 0 || isAsking ? "unknown" : "not-proposed", reason });
   }
 
   #finish(proposal: Proposal, result: ProposeResult): void {
-    if (!this.#isOpen(proposal)) return;
-    clearTimeout(proposal.deadline);
-    if (proposal.retry !== null) clearTimeout(proposal.retry);
-    proposal.numbered?.session.settle(proposal.numbered.sequence);
-    const others = (this.#open.get(proposal.key) ?? []).filter((other) => other !== proposal);
-    if (others.length === 0) this.#open.delete(proposal.key);
-    else this.#open.set(proposal.key, others);
-    this.#count -= 1;
+    if (!this.#isPending(proposal)) return;
+    clearTimeout(proposal.deadlineTimer);
+    if (proposal.retryTimer !== null) clearTimeout(proposal.retryTimer);
+    proposal.sessionSequence?.session.settle(proposal.sessionSequence.sequence);
+    const others = (this.#pendingProposals.get(proposal.key) ?? []).filter((other) => other !== proposal);
+    if (others.length === 0) this.#pendingProposals.delete(proposal.key);
+    else this.#pendingProposals.set(proposal.key, others);
+    this.#pendingCount -= 1;
     proposal.done(result);
   }
 
-  #isOpen(proposal: Proposal): boolean {
-    return this.#open.get(proposal.key)?.includes(proposal) ?? false;
+  #isPending(proposal: Proposal): boolean {
+    return this.#pendingProposals.get(proposal.key)?.includes(proposal) ?? false;
   }
 
-  #all(): readonly Proposal[] {
-    return [...this.#open.values()].flat();
+  #allPending(): readonly Proposal[] {
+    return [...this.#pendingProposals.values()].flat();
   }
 }
 
@@ -334,8 +337,8 @@ export class Proposals {
 
 class ProposerSession {
   readonly client: string;
-  readonly #open = new Set<number>();
-  #next = 1;
+  readonly #pendingSequences = new Set<number>();
+  #nextSequence = 1;
   #isOpened = false;
 
   constructor(client: string) {
@@ -347,29 +350,29 @@ class ProposerSession {
     return this.#isOpened;
   }
 
-  opened(): void {
+  setOpened(): void {
     this.#isOpened = true;
   }
 
   /** Returns the sequence number for a new command, or null if too many earlier commands are pending. */
-  take(): number | null {
-    const [oldest = this.#next] = this.#open;
-    if (this.#next - oldest >= WINDOW) return null;
-    const sequence = this.#next;
-    this.#next += 1;
-    this.#open.add(sequence);
+  allocateSequence(): number | null {
+    const [oldest = this.#nextSequence] = this.#pendingSequences;
+    if (this.#nextSequence - oldest >= SEQUENCE_WINDOW) return null;
+    const sequence = this.#nextSequence;
+    this.#nextSequence += 1;
+    this.#pendingSequences.add(sequence);
     return sequence;
   }
 
   /** Records that nobody waits for the result of this sequence number any more. */
   settle(sequence: number): void {
-    this.#open.delete(sequence);
+    this.#pendingSequences.delete(sequence);
   }
 
   /** Returns the session fields for the command with this sequence number. */
   use(sequence: number): ClientSession {
     // The numbers are added to the set in ascending order, so its first element is the oldest.
-    const [oldest = sequence] = this.#open;
+    const [oldest = sequence] = this.#pendingSequences;
     return { client: this.client, sequence, acknowledged: Math.min(oldest, sequence) - 1 };
   }
 }

@@ -29,46 +29,46 @@ export interface DownloadPorts {
 }
 
 const CHUNK_DEADLINE_MS = 5000;
-const RETRY_MS = 200;
+const RETRY_DELAY_MS = 200;
 /**
  * The download is abandoned after this number of consecutive failures. The leader will offer the snapshot
  * again.
  */
 const FAILURES_MAX = 20;
 /** Unfinished downloads that are older than this are deleted when the member starts. */
-export const STALE_MS = 60 * 60_000;
+export const PARTIAL_DOWNLOAD_AGE_MS_MAX = 60 * 60_000;
 
-const PREFIX = "incoming-";
+const DOWNLOAD_FILE_PREFIX = "incoming-";
 
-interface Run {
+interface Download {
   readonly offer: SnapshotOffer;
   readonly from: MemberId;
 }
 
 export class SnapshotDownload {
   readonly #ports: DownloadPorts;
-  #running: Run | null = null;
-  #bulk: BulkConnection | null = null;
+  #currentDownload: Download | null = null;
+  #bulkConnection: BulkConnection | null = null;
 
   constructor(ports: DownloadPorts) {
     this.#ports = ports;
   }
 
   get isRunning(): boolean {
-    return this.#running !== null;
+    return this.#currentDownload !== null;
   }
 
   /** Starts to download the snapshot that the leader offers, unless that download is already running. */
   offered(from: MemberId, offer: SnapshotOffer): void {
     const { id, term } = offer;
-    const running = this.#running;
-    if (running !== null && running.from === from && running.offer.id === id && running.offer.term === term)
+    const current = this.#currentDownload;
+    if (current !== null && current.from === from && current.offer.id === id && current.offer.term === term)
       return;
     this.abandon("the leader offers another one");
-    removeUnfinished(this.#ports.directory, (name) => name !== `${PREFIX}${id}`);
-    const next = { offer, from };
-    this.#running = next;
-    void this.#pull(next);
+    removeUnfinished(this.#ports.directory, (name) => name !== `${DOWNLOAD_FILE_PREFIX}${id}`);
+    const newDownload = { offer, from };
+    this.#currentDownload = newDownload;
+    void this.#downloadWithRetries(newDownload);
   }
 
   /**
@@ -76,22 +76,22 @@ export class SnapshotDownload {
    * snapshot.
    */
   abandonUnless(leaderId: MemberId | null, term: Term): void {
-    if (this.#running?.from === leaderId && this.#running.offer.term === term) return;
+    if (this.#currentDownload?.from === leaderId && this.#currentDownload.offer.term === term) return;
     this.abandon("another leader");
   }
 
   /** Stops the download. The partial file is retained, because the same snapshot may be offered again. */
   abandon(reason: string): void {
-    if (this.#running === null) return;
-    this.#ports.log.info("snapshot.abandoned", { index: this.#running.offer.meta.index, reason });
-    this.#running = null;
-    this.#bulk?.close();
-    this.#bulk = null;
+    if (this.#currentDownload === null) return;
+    this.#ports.log.info("snapshot.abandoned", { index: this.#currentDownload.offer.meta.index, reason });
+    this.#currentDownload = null;
+    this.#bulkConnection?.close();
+    this.#bulkConnection = null;
   }
 
-  async #pull(run: Run): Promise<void> {
-    const { offer, from } = run;
-    const path = join(this.#ports.directory, `${PREFIX}${offer.id}`);
+  async #downloadWithRetries(download: Download): Promise<void> {
+    const { offer, from } = download;
+    const path = join(this.#ports.directory, `${DOWNLOAD_FILE_PREFIX}${offer.id}`);
     const startedBytes = sizeOf(path);
     this.#ports.log.info("snapshot.pulling", {
       from,
@@ -100,42 +100,42 @@ export class SnapshotDownload {
       startedBytes,
     });
     for (let failures = 0; failures < FAILURES_MAX; failures += 1) {
-      const before = sizeOf(path);
+      const bytesBefore = sizeOf(path);
       try {
-        await this.#pullOnce(run, path);
-        if (this.#running === run) this.#finish(run, path);
+        await this.#downloadOnce(download, path);
+        if (this.#currentDownload === download) this.#verifyAndInstall(download, path);
         return;
       } catch (error) {
-        if (this.#running !== run) return;
+        if (this.#currentDownload !== download) return;
         const reason = messageOf(error);
         this.#ports.log.warn("snapshot.interrupted", { from, atBytes: sizeOf(path), reason });
-        if (isNoRoom(error)) {
+        if (isDiskFullError(error)) {
           // The partial file is deleted, because the Raft log needs the disk space.
           rmSync(path, { force: true });
           break;
         }
-        if (sizeOf(path) > before) failures = 0;
+        if (sizeOf(path) > bytesBefore) failures = 0;
       }
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-      if (this.#running !== run) return;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
+      if (this.#currentDownload !== download) return;
     }
     this.abandon("nothing comes any more");
   }
 
-  async #pullOnce(run: Run, path: string): Promise<void> {
-    const { id, bytes } = run.offer;
+  async #downloadOnce(download: Download, path: string): Promise<void> {
+    const { id, bytes } = download.offer;
     if (sizeOf(path) > bytes) rmSync(path);
-    const bulk = await this.#ports.openBulk(run.from);
-    if (this.#running !== run) {
+    const bulk = await this.#ports.openBulk(download.from);
+    if (this.#currentDownload !== download) {
       bulk.close();
       return;
     }
-    this.#bulk = bulk;
+    this.#bulkConnection = bulk;
     const file = openSync(path, "a", 0o600);
     try {
       for (let offset = sizeOf(path); offset < bytes; ) {
         const chunk = await bulk.call(READ_METHOD, { id, offset }, CHUNK_DEADLINE_MS);
-        if (this.#running !== run) return;
+        if (this.#currentDownload !== download) return;
         const isChunk =
           chunk instanceof Uint8Array && chunk.byteLength > 0 && chunk.byteLength <= CHUNK_BYTES;
         if (!isChunk || offset + chunk.byteLength > bytes) throw new Error("that is no chunk of it");
@@ -147,21 +147,21 @@ export class SnapshotDownload {
     } finally {
       closeSync(file);
       bulk.close();
-      if (this.#bulk === bulk) this.#bulk = null;
+      if (this.#bulkConnection === bulk) this.#bulkConnection = null;
     }
   }
 
-  #finish({ offer, from }: Run, path: string): void {
-    const error = this.#whyBad(path, offer);
+  #verifyAndInstall({ offer, from }: Download, path: string): void {
+    const error = this.#whyInvalid(path, offer);
     if (error === null) this.#ports.install(from, offer, path);
     else this.#ports.log.error("snapshot.damaged", { from, index: offer.meta.index, error });
-    this.#running = null;
+    this.#currentDownload = null;
     // The snapshot is either installed or damaged, so the file is not needed any more.
     rmSync(path, { force: true });
     this.#ports.report(from, offer.id, error);
   }
 
-  #whyBad(path: string, offer: SnapshotOffer): string | null {
+  #whyInvalid(path: string, offer: SnapshotOffer): string | null {
     try {
       const sha256 = this.#ports.verify(path);
       return sha256 === offer.id ? null : "its checksum is not the one that was announced";
@@ -172,17 +172,21 @@ export class SnapshotDownload {
 }
 
 /** Deletes old unfinished downloads from before a restart. */
-export function removeStale(directory: string, wallMs: number): void {
-  removeUnfinished(directory, (name) => wallMs - statSync(join(directory, name)).mtimeMs > STALE_MS);
+export function removeStaleDownloads(directory: string, wallMs: number): void {
+  removeUnfinished(
+    directory,
+    (name) => wallMs - statSync(join(directory, name)).mtimeMs > PARTIAL_DOWNLOAD_AGE_MS_MAX,
+  );
 }
 
-function removeUnfinished(directory: string, isWrong: (name: string) => boolean): void {
+function removeUnfinished(directory: string, shouldRemove: (name: string) => boolean): void {
   for (const name of readdirSync(directory)) {
-    if (name.startsWith(PREFIX) && isWrong(name)) rmSync(join(directory, name), { force: true });
+    if (name.startsWith(DOWNLOAD_FILE_PREFIX) && shouldRemove(name))
+      rmSync(join(directory, name), { force: true });
   }
 }
 
-function isNoRoom(error: unknown): boolean {
+function isDiskFullError(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "ENOSPC";
 }
 

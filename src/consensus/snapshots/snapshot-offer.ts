@@ -36,8 +36,8 @@ export function parseOffer(value: unknown): SnapshotOffer | null {
   const { index: configIndex, config: members } = asRecord(config);
   if (!isCount(metaIndex) || !isCount(metaTerm) || !isCount(configIndex)) return null;
   const { voters, outgoing, learners, learnersNext } = asRecord(members);
-  if (!isIds(voters) || !isIds(outgoing) || !isIds(learners) || !isIds(learnersNext)) return null;
-  const found: ClusterConfig = { voters, outgoing, learners, learnersNext };
+  if (!isIdList(voters) || !isIdList(outgoing) || !isIdList(learners) || !isIdList(learnersNext)) return null;
+  const clusterConfig: ClusterConfig = { voters, outgoing, learners, learnersNext };
   return {
     id,
     bytes,
@@ -45,19 +45,21 @@ export function parseOffer(value: unknown): SnapshotOffer | null {
     meta: {
       index: metaIndex as LogIndex,
       term: metaTerm as Term,
-      config: { index: configIndex as LogIndex, config: found },
+      config: { index: configIndex as LogIndex, config: clusterConfig },
     },
   };
 }
 
 /** Parses the payload of `READ_METHOD`. Returns null if it is invalid. */
-export function parseRead(value: unknown): { readonly id: string; readonly offset: number } | null {
+export function parseChunkRequest(value: unknown): { readonly id: string; readonly offset: number } | null {
   const { id, offset } = asRecord(value);
   return typeof id === "string" && isCount(offset) ? { id, offset } : null;
 }
 
 /** Parses the payload of `DONE_METHOD`. Returns null if it is invalid. */
-export function parseDone(value: unknown): { readonly id: string; readonly error: string | null } | null {
+export function parseDoneReport(
+  value: unknown,
+): { readonly id: string; readonly error: string | null } | null {
   const { id, error } = asRecord(value);
   if (typeof id !== "string") return null;
   return { id, error: typeof error === "string" ? error : null };
@@ -71,6 +73,6 @@ function isCount(value: unknown): value is number {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
 }
 
-function isIds(value: unknown): value is readonly MemberId[] {
+function isIdList(value: unknown): value is readonly MemberId[] {
   return Array.isArray(value) && value.every((id) => typeof id === "string");
 }

@@ -12,19 +12,19 @@ import type { BulkConnection } from "../../peer/transport.ts";
 import type { NodeStatus } from "../../raft/node.ts";
 import { type SnapshotFile, verifySnapshot } from "../../store/snapshot-file.ts";
 import type { BackupResult } from "../worker-protocol.ts";
-import { removeStale, SnapshotDownload } from "./snapshot-download.ts";
+import { removeStaleDownloads, SnapshotDownload } from "./snapshot-download.ts";
 import {
   DONE_METHOD,
   OFFER_METHOD,
-  parseDone,
+  parseChunkRequest,
+  parseDoneReport,
   parseOffer,
-  parseRead,
   READ_METHOD,
   type SnapshotOffer,
 } from "./snapshot-offer.ts";
 import { SnapshotUploads } from "./snapshot-uploads.ts";
 
-export interface TrafficPorts {
+export interface SnapshotTrafficPorts {
   readonly dataDirectory: string;
   readonly clusterId: ClusterId;
   readonly store: {
@@ -39,45 +39,45 @@ export interface TrafficPorts {
   nowMs(): number;
   raft(): NodeStatus;
   /** Runs the step after Raft has finished its current work. */
-  soon(step: () => void): void;
+  defer(step: () => void): void;
   reportSnapshot(to: MemberId): void;
   install(from: MemberId, offer: SnapshotOffer, path: string): void;
 }
 
-const CALL_MS = 2000;
+const CALL_DEADLINE_MS = 2000;
 
 const BACKUP_PREFIX = "backup-";
 
 export class SnapshotTraffic {
-  readonly #ports: TrafficPorts;
+  readonly #ports: SnapshotTrafficPorts;
   readonly #directory: string;
   readonly #uploads: SnapshotUploads;
   readonly #download: SnapshotDownload;
-  #nextBackup = 1;
+  #nextBackupNumber = 1;
 
-  constructor(ports: TrafficPorts) {
+  constructor(ports: SnapshotTrafficPorts) {
     this.#ports = ports;
     this.#directory = join(ports.dataDirectory, "snapshots");
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     removeLeftovers(this.#directory);
-    removeStale(this.#directory, Date.now());
-    this.#uploads = this.#makeUploads();
-    this.#download = this.#makeDownload();
+    removeStaleDownloads(this.#directory, Date.now());
+    this.#uploads = this.#createUploads();
+    this.#download = this.#createDownload();
   }
 
   /** Called when Raft reports that this follower needs a snapshot. */
-  wanted(to: MemberId): void {
-    this.#ports.soon(() => this.#uploads.wanted(to));
+  onSnapshotNeeded(to: MemberId): void {
+    this.#ports.defer(() => this.#uploads.onSnapshotNeeded(to));
   }
 
   /** Called when this member has become reachable again. */
-  connected(id: MemberId): void {
-    this.#ports.soon(() => this.#uploads.reconnected(id));
+  onConnected(id: MemberId): void {
+    this.#ports.defer(() => this.#uploads.onReconnected(id));
   }
 
   /** Checks the uploads for timeouts. Must be called periodically. */
-  look(): void {
-    this.#uploads.look();
+  checkUploads(): void {
+    this.#uploads.checkTimeouts();
   }
 
   stopSending(): void {
@@ -93,16 +93,16 @@ export class SnapshotTraffic {
 
   /** Handles a snapshot call from another member. Returns null if `method` is not a snapshot call. */
   onCall(from: MemberId, method: string, payload: unknown): Promise<unknown> | null {
-    if (method === OFFER_METHOD) return attempt(() => this.#offered(from, payload));
-    if (method === DONE_METHOD) return attempt(() => this.#done(from, payload));
+    if (method === OFFER_METHOD) return runAsPromise(() => this.#onOffer(from, payload));
+    if (method === DONE_METHOD) return runAsPromise(() => this.#onDoneReport(from, payload));
     return null;
   }
 
   onBulkCall(from: MemberId, method: string, payload: unknown): Promise<unknown> {
-    return attempt(() => {
-      const read = method === READ_METHOD ? parseRead(payload) : null;
-      if (read === null) throw new Error(`'${method}' is not asked on a bulk connection`);
-      return this.#uploads.read(from, read.id, read.offset);
+    return runAsPromise(() => {
+      const chunkRequest = method === READ_METHOD ? parseChunkRequest(payload) : null;
+      if (chunkRequest === null) throw new Error(`'${method}' is not asked on a bulk connection`);
+      return this.#uploads.read(from, chunkRequest.id, chunkRequest.offset);
     });
   }
 
@@ -111,8 +111,8 @@ export class SnapshotTraffic {
    * restart are deleted when the member starts.
    */
   backup(): BackupResult {
-    const path = join(this.#directory, `${BACKUP_PREFIX}${this.#nextBackup}`);
-    this.#nextBackup += 1;
+    const path = join(this.#directory, `${BACKUP_PREFIX}${this.#nextBackupNumber}`);
+    this.#nextBackupNumber += 1;
     try {
       const { meta } = this.#ports.store.writeSnapshot(path);
       return { ok: true, backup: { path, term: meta.term, index: meta.index } };
@@ -126,7 +126,7 @@ export class SnapshotTraffic {
     this.#uploads.close();
   }
 
-  #offered(from: MemberId, payload: unknown): null {
+  #onOffer(from: MemberId, payload: unknown): null {
     const offer = parseOffer(payload);
     if (offer === null) throw new Error("that is no offer of a snapshot");
     const { leaderId, term, commitIndex } = this.#ports.raft();
@@ -137,14 +137,14 @@ export class SnapshotTraffic {
     return null;
   }
 
-  #done(from: MemberId, payload: unknown): null {
-    const done = parseDone(payload);
+  #onDoneReport(from: MemberId, payload: unknown): null {
+    const done = parseDoneReport(payload);
     if (done === null) throw new Error("that does not say which snapshot");
-    this.#uploads.done(from, done.id, done.error);
+    this.#uploads.onDoneReport(from, done.id, done.error);
     return null;
   }
 
-  #makeUploads(): SnapshotUploads {
+  #createUploads(): SnapshotUploads {
     const { store, transport, log, clusterId } = this.#ports;
     return new SnapshotUploads({
       path: join(this.#directory, "outgoing"),
@@ -165,13 +165,13 @@ export class SnapshotTraffic {
         return index >= floorIndex && index <= appliedIndex && store.termAt(index) === term;
       },
       offer: async (to, offer) => {
-        await transport.call(to, OFFER_METHOD, offer, CALL_MS);
+        await transport.call(to, OFFER_METHOD, offer, CALL_DEADLINE_MS);
       },
       ended: (to) => this.#ports.reportSnapshot(to),
     });
   }
 
-  #makeDownload(): SnapshotDownload {
+  #createDownload(): SnapshotDownload {
     const { transport, log, clusterId } = this.#ports;
     return new SnapshotDownload({
       directory: this.#directory,
@@ -180,7 +180,7 @@ export class SnapshotTraffic {
       verify: (path) => verifySnapshot(path, clusterId).sha256,
       install: (from, offer, path) => this.#ports.install(from, offer, path),
       report: (to, id, error) => {
-        transport.call(to, DONE_METHOD, { id, error }, CALL_MS).catch((reason: unknown) => {
+        transport.call(to, DONE_METHOD, { id, error }, CALL_DEADLINE_MS).catch((reason: unknown) => {
           log.warn("snapshot.not-reported", { to, reason: reason instanceof Error ? reason.message : "" });
         });
       },
@@ -199,6 +199,6 @@ function removeLeftovers(directory: string): void {
   }
 }
 
-function attempt(step: () => unknown): Promise<unknown> {
+function runAsPromise(step: () => unknown): Promise<unknown> {
   return new Promise((resolve) => resolve(step()));
 }

@@ -44,42 +44,42 @@ export interface UploadPorts {
 /** The largest number of followers that download at the same time. */
 export const UPLOADS_MAX = 2;
 /** An upload fails if the follower requests no chunk for this long. */
-export const STALLED_MS = 10_000;
+export const UPLOAD_STALL_TIMEOUT_MS = 10_000;
 /** The backoff after a follower's first failed upload. Each further failure doubles it. */
-const COOL_MS_MIN = 500;
-const COOL_MS_MAX = 15_000;
+const BACKOFF_MS_MIN = 500;
+const BACKOFF_MS_MAX = 15_000;
 /** The snapshot file is deleted after no follower has needed it for this long. */
-const UNWANTED_MS = 10 * 60_000;
+const UNUSED_FILE_TIMEOUT_MS = 10 * 60_000;
 
 export class SnapshotUploads {
   readonly #ports: UploadPorts;
   /** The followers that are downloading, each with the time of its last request for a chunk. */
-  readonly #active = new Map<MemberId, { lastMs: number }>();
-  readonly #waiting = new Set<MemberId>();
+  readonly #activeUploads = new Map<MemberId, { lastMs: number }>();
+  readonly #waitingFollowers = new Set<MemberId>();
   /**
    * The followers whose upload has failed, each with the end of its backoff. Raft learns of the failure only
    * then.
    */
-  readonly #cooling = new Map<MemberId, number>();
+  readonly #backoffUntilMs = new Map<MemberId, number>();
   /** The number of consecutive failed uploads for each follower. */
-  readonly #failures = new Map<MemberId, number>();
-  #current: { readonly snapshot: StoredSnapshot; readonly file: number } | null = null;
-  #wantedAtMs = 0;
-  #hasLooked = false;
+  readonly #failureCounts = new Map<MemberId, number>();
+  #currentFile: { readonly snapshot: StoredSnapshot; readonly file: number } | null = null;
+  #lastNeededAtMs = 0;
+  #hasCheckedForOldFile = false;
 
   constructor(ports: UploadPorts) {
     this.#ports = ports;
   }
 
   get activeCount(): number {
-    return this.#active.size;
+    return this.#activeUploads.size;
   }
 
   /** Called when Raft reports that this follower needs a snapshot. */
-  wanted(to: MemberId): void {
-    this.#cooling.delete(to);
-    if (this.#active.has(to)) return;
-    this.#waiting.add(to);
+  onSnapshotNeeded(to: MemberId): void {
+    this.#backoffUntilMs.delete(to);
+    if (this.#activeUploads.has(to)) return;
+    this.#waitingFollowers.add(to);
     this.#startNext();
   }
 
@@ -87,10 +87,11 @@ export class SnapshotUploads {
    * Repeats the offer to a follower that has reconnected, because it may have restarted and lost the offer.
    * Also cancels the follower's backoff.
    */
-  reconnected(to: MemberId): void {
-    if (this.#current !== null && this.#active.has(to)) this.#offer(to, this.#current.snapshot);
-    if (!this.#cooling.delete(to)) return;
-    this.#failures.delete(to);
+  onReconnected(to: MemberId): void {
+    if (this.#currentFile !== null && this.#activeUploads.has(to))
+      this.#offer(to, this.#currentFile.snapshot);
+    if (!this.#backoffUntilMs.delete(to)) return;
+    this.#failureCounts.delete(to);
     this.#ports.ended(to);
   }
 
@@ -99,16 +100,16 @@ export class SnapshotUploads {
    * wait for another offer.
    */
   read(from: MemberId, id: string, offset: number): Uint8Array {
-    const current = this.#current;
-    const upload = this.#active.get(from);
+    const current = this.#currentFile;
+    const upload = this.#activeUploads.get(from);
     if (current === null || upload === undefined || current.snapshot.sha256 !== id) {
       throw new Error("this snapshot is not offered (any more)");
     }
     if (offset >= current.snapshot.bytes) throw new Error(`the snapshot has ${current.snapshot.bytes} bytes`);
     upload.lastMs = this.#ports.nowMs();
     const chunk = new Uint8Array(Math.min(CHUNK_BYTES, current.snapshot.bytes - offset));
-    const count = readSync(current.file, chunk, 0, chunk.byteLength, offset);
-    if (count !== chunk.byteLength) throw new Error("the snapshot's file is shorter than it was");
+    const bytesRead = readSync(current.file, chunk, 0, chunk.byteLength, offset);
+    if (bytesRead !== chunk.byteLength) throw new Error("the snapshot's file is shorter than it was");
     return chunk;
   }
 
@@ -116,19 +117,24 @@ export class SnapshotUploads {
    * Handles a follower's report that it has finished.
    * @param error what was wrong with the snapshot, or null if the follower has it.
    */
-  done(from: MemberId, id: string, error: string | null): void {
-    if (!this.#active.has(from) || this.#current?.snapshot.sha256 !== id) return;
+  onDoneReport(from: MemberId, id: string, error: string | null): void {
+    if (!this.#activeUploads.has(from) || this.#currentFile?.snapshot.sha256 !== id) return;
     if (error === null) {
-      this.#ports.log.info("snapshot.sent", { to: from, index: this.#current.snapshot.meta.index });
-      this.#active.delete(from);
-      this.#failures.delete(from);
+      this.#ports.log.info("snapshot.sent", { to: from, index: this.#currentFile.snapshot.meta.index });
+      this.#activeUploads.delete(from);
+      this.#failureCounts.delete(from);
       this.#ports.ended(from);
-      if (this.#active.size === 0 && this.#waiting.size === 0 && this.#cooling.size === 0) this.#remove();
+      if (
+        this.#activeUploads.size === 0 &&
+        this.#waitingFollowers.size === 0 &&
+        this.#backoffUntilMs.size === 0
+      )
+        this.#deleteSnapshotFile();
     } else {
       // The file may be damaged. Unless another follower is downloading it, it is deleted, so that the next
       // upload writes a new one.
-      if (this.#active.size === 1) this.#remove();
-      this.#failed(from, error);
+      if (this.#activeUploads.size === 1) this.#deleteSnapshotFile();
+      this.#failUpload(from, error);
     }
     this.#startNext();
   }
@@ -137,19 +143,21 @@ export class SnapshotUploads {
    * Fails stalled uploads, reports failures to Raft after their backoff, and deletes an unused snapshot file.
    * Must be called periodically.
    */
-  look(): void {
+  checkTimeouts(): void {
     const nowMs = this.#ports.nowMs();
-    for (const [to, { lastMs }] of [...this.#active]) {
-      if (nowMs - lastMs >= STALLED_MS) this.#failed(to, `it has pulled nothing for ${STALLED_MS / 1000} s`);
+    for (const [to, { lastMs }] of [...this.#activeUploads]) {
+      if (nowMs - lastMs >= UPLOAD_STALL_TIMEOUT_MS)
+        this.#failUpload(to, `it has pulled nothing for ${UPLOAD_STALL_TIMEOUT_MS / 1000} s`);
     }
-    for (const [to, untilMs] of [...this.#cooling]) {
+    for (const [to, untilMs] of [...this.#backoffUntilMs]) {
       if (nowMs < untilMs) continue;
-      this.#cooling.delete(to);
+      this.#backoffUntilMs.delete(to);
       this.#ports.ended(to);
     }
-    const isWanted = this.#active.size + this.#waiting.size + this.#cooling.size > 0;
-    if (isWanted) this.#wantedAtMs = nowMs;
-    else if (this.#current !== null && nowMs - this.#wantedAtMs >= UNWANTED_MS) this.#remove();
+    const isNeeded = this.#activeUploads.size + this.#waitingFollowers.size + this.#backoffUntilMs.size > 0;
+    if (isNeeded) this.#lastNeededAtMs = nowMs;
+    else if (this.#currentFile !== null && nowMs - this.#lastNeededAtMs >= UNUSED_FILE_TIMEOUT_MS)
+      this.#deleteSnapshotFile();
     this.#startNext();
   }
 
@@ -158,44 +166,44 @@ export class SnapshotUploads {
    * needed again.
    */
   stop(): void {
-    this.#active.clear();
-    this.#waiting.clear();
-    this.#cooling.clear();
-    this.#failures.clear();
+    this.#activeUploads.clear();
+    this.#waitingFollowers.clear();
+    this.#backoffUntilMs.clear();
+    this.#failureCounts.clear();
   }
 
   close(): void {
     this.stop();
-    if (this.#current !== null) closeSync(this.#current.file);
-    this.#current = null;
+    if (this.#currentFile !== null) closeSync(this.#currentFile.file);
+    this.#currentFile = null;
   }
 
   #startNext(): void {
-    for (const to of this.#waiting) {
-      if (this.#active.size >= UPLOADS_MAX) return;
-      this.#waiting.delete(to);
+    for (const to of this.#waitingFollowers) {
+      if (this.#activeUploads.size >= UPLOADS_MAX) return;
+      this.#waitingFollowers.delete(to);
       this.#start(to);
     }
   }
 
   #start(to: MemberId): void {
-    this.#active.set(to, { lastMs: this.#ports.nowMs() });
+    this.#activeUploads.set(to, { lastMs: this.#ports.nowMs() });
     let snapshot: StoredSnapshot;
     try {
-      snapshot = this.#usable();
+      snapshot = this.#ensureUsableSnapshot();
     } catch (error) {
-      this.#failed(to, messageOf(error));
+      this.#failUpload(to, messageOf(error));
       return;
     }
     this.#offer(to, snapshot);
   }
 
   #offer(to: MemberId, { meta, bytes, sha256 }: StoredSnapshot): void {
-    const upload = this.#active.get(to);
+    const upload = this.#activeUploads.get(to);
     this.#ports.log.info("snapshot.offered", { to, index: meta.index, bytes });
     this.#ports.offer(to, { id: sha256, bytes, term: this.#ports.term(), meta }).catch((error: unknown) => {
-      if (upload === undefined || this.#active.get(to) !== upload) return;
-      this.#failed(to, messageOf(error));
+      if (upload === undefined || this.#activeUploads.get(to) !== upload) return;
+      this.#failUpload(to, messageOf(error));
       this.#startNext();
     });
   }
@@ -204,36 +212,36 @@ export class SnapshotUploads {
    * Returns the current snapshot if it is usable, and otherwise writes a new one. Followers that are
    * downloading the old snapshot are offered the new one later.
    */
-  #usable(): StoredSnapshot {
-    if (this.#current === null && !this.#hasLooked) {
-      this.#hasLooked = true;
-      const found = this.#ports.find(this.#ports.path);
-      if (found !== null) this.#keep(found);
+  #ensureUsableSnapshot(): StoredSnapshot {
+    if (this.#currentFile === null && !this.#hasCheckedForOldFile) {
+      this.#hasCheckedForOldFile = true;
+      const existingSnapshot = this.#ports.find(this.#ports.path);
+      if (existingSnapshot !== null) this.#openSnapshot(existingSnapshot);
     }
-    if (this.#current !== null && this.#ports.isUsable(this.#current.snapshot.meta)) {
-      return this.#current.snapshot;
+    if (this.#currentFile !== null && this.#ports.isUsable(this.#currentFile.snapshot.meta)) {
+      return this.#currentFile.snapshot;
     }
-    this.#remove();
-    return this.#keep(this.#ports.write(this.#ports.path));
+    this.#deleteSnapshotFile();
+    return this.#openSnapshot(this.#ports.write(this.#ports.path));
   }
 
-  #keep(snapshot: StoredSnapshot): StoredSnapshot {
-    this.#current = { snapshot, file: openSync(snapshot.path, "r") };
+  #openSnapshot(snapshot: StoredSnapshot): StoredSnapshot {
+    this.#currentFile = { snapshot, file: openSync(snapshot.path, "r") };
     return snapshot;
   }
 
-  #remove(): void {
-    if (this.#current !== null) closeSync(this.#current.file);
-    this.#current = null;
+  #deleteSnapshotFile(): void {
+    if (this.#currentFile !== null) closeSync(this.#currentFile.file);
+    this.#currentFile = null;
     rmSync(this.#ports.path, { force: true });
   }
 
-  #failed(to: MemberId, reason: string): void {
-    this.#active.delete(to);
-    const failures = this.#failures.get(to) ?? 0;
-    this.#failures.set(to, failures + 1);
-    const coolMs = Math.min(COOL_MS_MIN * 2 ** failures, COOL_MS_MAX);
-    this.#cooling.set(to, this.#ports.nowMs() + coolMs);
+  #failUpload(to: MemberId, reason: string): void {
+    this.#activeUploads.delete(to);
+    const failures = this.#failureCounts.get(to) ?? 0;
+    this.#failureCounts.set(to, failures + 1);
+    const backoffMs = Math.min(BACKOFF_MS_MIN * 2 ** failures, BACKOFF_MS_MAX);
+    this.#backoffUntilMs.set(to, this.#ports.nowMs() + backoffMs);
     this.#ports.log.warn("snapshot.not-sent", { to, reason });
   }
 }

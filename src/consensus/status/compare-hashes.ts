@@ -33,20 +33,23 @@ export type HashVerdict =
 
 export function compareHashes(view: HashView): HashVerdict {
   const { reports, voterIds, selfId } = view;
-  const comparable = reports.filter(
+  const comparableReports = reports.filter(
     ({ memberId, index }) => memberId !== selfId && view.hashAt(index) !== null,
   );
-  const differing = comparable.filter(({ index, hash }) => view.hashAt(index) !== hash);
+  const differing = comparableReports.filter(({ index, hash }) => view.hashAt(index) !== hash);
   if (differing.length === 0) return { kind: "equal" };
   const isMajority = (ids: readonly MemberId[]) =>
     voterIds.filter((id) => ids.includes(id)).length * 2 > voterIds.length;
   // Members may report different indexes. The hashes are chained, so an equal hash at one index shows that
   // the member has applied the same entries up to there.
-  const agreeing = comparable.filter((report) => !differing.includes(report)).map(({ memberId }) => memberId);
-  if (isMajority([selfId, ...agreeing])) return { kind: "others-differ", minority: differing };
+  const agreeingIds = comparableReports
+    .filter((report) => !differing.includes(report))
+    .map(({ memberId }) => memberId);
+  if (isMajority([selfId, ...agreeingIds])) return { kind: "others-differ", minority: differing };
   for (const { index, hash } of differing) {
-    const same = differing.filter((other) => other.index === index && other.hash === hash);
-    if (isMajority(same.map(({ memberId }) => memberId))) return { kind: "we-differ", index, hash };
+    const sameHashReports = differing.filter((other) => other.index === index && other.hash === hash);
+    if (isMajority(sameHashReports.map(({ memberId }) => memberId)))
+      return { kind: "we-differ", index, hash };
   }
   return { kind: "undecided", differing };
 }

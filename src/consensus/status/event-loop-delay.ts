@@ -39,17 +39,17 @@ export class EventLoopDelay {
     while (this.#samples[0] !== undefined && this.#samples[0].atMs < nowMs - WINDOW_MS) this.#samples.shift();
     if (this.#samples.length < SAMPLES_MIN) return 0;
     // With at most 200 samples, the second largest delay stands for the 99th percentile.
-    let worst = 0;
-    let second = 0;
+    let largestMs = 0;
+    let secondLargestMs = 0;
     for (const { lateMs } of this.#samples) {
-      if (lateMs > worst) {
-        second = worst;
-        worst = lateMs;
-      } else if (lateMs > second) {
-        second = lateMs;
+      if (lateMs > largestMs) {
+        secondLargestMs = largestMs;
+        largestMs = lateMs;
+      } else if (lateMs > secondLargestMs) {
+        secondLargestMs = lateMs;
       }
     }
-    return second;
+    return secondLargestMs;
   }
 
   /** Since when the 99th percentile has been above the limit. Null if it is not above the limit. */

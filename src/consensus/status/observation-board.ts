@@ -9,13 +9,13 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
-import type { AgedStatus, DigestEntry, Repeat } from "../../peer/status-codec.ts";
-import { contentOf, isNews } from "./status-content.ts";
+import type { AgedStatus, DigestEntry, RepeatedStatus } from "../../peer/status-codec.ts";
+import { isSignificantChange, statusContentOf } from "./status-content.ts";
 
-interface Row {
+interface MemberRow {
   status: MemberStatus | null;
   /**
-   * The status as `contentOf` formats it, which is compared to detect changes. If it is empty, the next
+   * The status as `statusContentOf` formats it, which is compared to detect changes. If it is empty, the next
    * status is treated as changed.
    */
   content: string;
@@ -24,9 +24,9 @@ interface Row {
   statusAtMs: number;
   heardAtMs: number;
   /** Whether this member has a connection to that member. */
-  isConnectedHere: boolean;
+  isConnectedToSelf: boolean;
   /** Whether the leader has a connection to that member. Null before the leader's first digest. */
-  isConnectedThere: boolean | null;
+  isConnectedToLeader: boolean | null;
   /**
    * True if the connection to the member broke after this status, so that its process may have restarted
    * since.
@@ -40,14 +40,14 @@ interface Row {
 
 export class ObservationBoard {
   readonly #ownId: MemberId;
-  readonly #rows = new Map<MemberId, Row>();
+  readonly #rows = new Map<MemberId, MemberRow>();
   #leaderId: MemberId | null = null;
   #version = 0;
-  #news = 0;
+  #significantVersion = 0;
   #ownVersion = 0;
-  #ownNews = 0;
+  #ownSignificantVersion = 0;
   /** The number of full statuses that the board has accepted. */
-  #sequences = 0;
+  #fullStatusCount = 0;
 
   constructor(ownId: MemberId) {
     this.#ownId = ownId;
@@ -59,18 +59,21 @@ export class ObservationBoard {
   }
 
   /**
-   * `version` and `news` without the changes of this member's own status, which its main thread already has.
+   * `version` and `significantIncrement` without the changes of this member's own status, which its main thread already has.
    */
-  get ofOthers(): { readonly version: number; readonly news: number } {
-    return { version: this.#version - this.#ownVersion, news: this.#news - this.#ownNews };
+  get versionsOfOthers(): { readonly version: number; readonly significantVersion: number } {
+    return {
+      version: this.#version - this.#ownVersion,
+      significantVersion: this.#significantVersion - this.#ownSignificantVersion,
+    };
   }
 
   /**
    * Increases whenever a follower could not derive the current digest from the last digest and the status
-   * ages (`Ages.repeats`), and so needs a full digest.
+   * ages (`StatusAges.repeats`), and so needs a full digest.
    */
-  get edition(): number {
-    return this.#version + this.#sequences;
+  get digestVersion(): number {
+    return this.#version + this.#fullStatusCount;
   }
 
   /** The number of members on the board. */
@@ -79,8 +82,8 @@ export class ObservationBoard {
   }
 
   /** Increases with every significant change, which the other members should learn immediately. */
-  get news(): number {
-    return this.#news;
+  get significantVersion(): number {
+    return this.#significantVersion;
   }
 
   /**
@@ -97,37 +100,37 @@ export class ObservationBoard {
    * Records a member's full status.
    * @returns whether the status has changed. Returns false for an outdated status, which is ignored.
    */
-  takeStatus(from: MemberId, { status, ageMs }: Omit<AgedStatus, "host">, nowMs: number): boolean {
-    const row = this.#row(from);
-    if (!isNewer(row, status)) return false;
-    const isOtherLife = row.status !== null && row.status.bootId !== status.bootId;
+  recordStatus(from: MemberId, { status, ageMs }: Omit<AgedStatus, "host">, nowMs: number): boolean {
+    const row = this.#ensureRow(from);
+    if (!isNotOutdated(row, status)) return false;
+    const isOtherProcess = row.status !== null && row.status.bootId !== status.bootId;
     if (row.status?.bootId === status.bootId && row.status.sequence === status.sequence) {
       row.statusAtMs = Math.max(row.statusAtMs, nowMs - ageMs);
       return false;
     }
     // The status comes from a process that exited before the member's known process started.
-    if (isOtherLife && isEarlierLife(status, row, nowMs - ageMs)) {
+    if (isOtherProcess && isFromEarlierProcess(status, row, nowMs - ageMs)) {
       row.pastBootIds.add(status.bootId);
       return false;
     }
-    if (isOtherLife) {
+    if (isOtherProcess) {
       row.pastBootIds.add(row.status?.bootId ?? "");
       row.statusAtMs = 0;
     }
     // The run of equal statuses starts anew, because a status in between may have had other content.
     row.since = status.sequence;
-    this.#sequences += 1;
-    return this.#replace(row, status, contentOf(status), nowMs - ageMs);
+    this.#fullStatusCount += 1;
+    return this.#replaceStatus(row, status, statusContentOf(status), nowMs - ageMs);
   }
 
   /**
    * Records an unchanged status of which only the age was sent. The effect is the same as that of the full
    * status.
    *
-   * @returns the same as `takeStatus`, or null if this member does not have the status that is repeated.
+   * @returns the same as `recordStatus`, or null if this member does not have the status that is repeated.
    */
-  takeRepeat(
-    { memberId, bootId, since, sequence, statusAgeMs, heardAgeMs }: Repeat,
+  recordRepeat(
+    { memberId, bootId, since, sequence, statusAgeMs, heardAgeMs }: RepeatedStatus,
     nowMs: number,
   ): boolean | null {
     const row = this.#rows.get(memberId);
@@ -140,33 +143,33 @@ export class ObservationBoard {
       row.statusAtMs = Math.max(row.statusAtMs, nowMs - statusAgeMs);
       return false;
     }
-    const content = row.content || contentOf(row.status);
-    return this.#replace(row, { ...row.status, sequence }, content, nowMs - statusAgeMs);
+    const content = row.content || statusContentOf(row.status);
+    return this.#replaceStatus(row, { ...row.status, sequence }, content, nowMs - statusAgeMs);
   }
 
-  #replace(row: Row, status: MemberStatus, content: string, atMs: number): boolean {
-    const isNew = content !== row.content;
-    const versions = Number(isNew || row.isPast);
-    const news = Number(row.isPast || isNews(row.content, content));
-    this.#version += versions;
-    this.#news += news;
+  #replaceStatus(row: MemberRow, status: MemberStatus, content: string, atMs: number): boolean {
+    const hasChanged = content !== row.content;
+    const versionIncrement = Number(hasChanged || row.isPast);
+    const significantIncrement = Number(row.isPast || isSignificantChange(row.content, content));
+    this.#version += versionIncrement;
+    this.#significantVersion += significantIncrement;
     if (status.memberId === this.#ownId) {
-      this.#ownVersion += versions;
-      this.#ownNews += news;
+      this.#ownVersion += versionIncrement;
+      this.#ownSignificantVersion += significantIncrement;
     }
     row.status = status;
     row.isPast = false;
     row.content = content;
     row.statusAtMs = Math.max(row.statusAtMs, atMs);
     row.heardAtMs = Math.max(row.heardAtMs, atMs);
-    return isNew;
+    return hasChanged;
   }
 
   /**
    * Returns a member's status in the short form that has only its ages, in whole milliseconds. Returns null
    * if the member has no status on the board.
    */
-  repeatOf(memberId: MemberId, nowMs: number): Repeat | null {
+  repeatOf(memberId: MemberId, nowMs: number): RepeatedStatus | null {
     const row = this.#rows.get(memberId);
     if (row?.status == null) return null;
     const { bootId, sequence } = row.status;
@@ -185,40 +188,40 @@ export class ObservationBoard {
    * Records the leader's observations of all members. The entry for this member is skipped, because this
    * member has a more recent status of itself.
    */
-  takeDigest(entries: readonly DigestEntry[], nowMs: number): void {
+  recordDigest(entries: readonly DigestEntry[], nowMs: number): void {
     for (const { status, statusAgeMs, heardAgeMs, isConnected } of entries) {
       if (status.memberId === this.#ownId) continue;
-      const row = this.#row(status.memberId);
-      this.takeStatus(status.memberId, { status, ageMs: statusAgeMs }, nowMs);
+      const row = this.#ensureRow(status.memberId);
+      this.recordStatus(status.memberId, { status, ageMs: statusAgeMs }, nowMs);
       row.heardAtMs = Math.max(row.heardAtMs, nowMs - heardAgeMs);
       // The status is flagged as predating the disconnection, because the leader keeps repeating it after the
       // member's next process has connected.
       if (!isConnected) row.isPast = true;
-      if (row.isConnectedThere !== isConnected) {
-        row.isConnectedThere = isConnected;
+      if (row.isConnectedToLeader !== isConnected) {
+        row.isConnectedToLeader = isConnected;
         this.#version += 1;
-        this.#news += 1;
+        this.#significantVersion += 1;
       }
     }
   }
 
-  heard(from: MemberId, nowMs: number): void {
-    this.#row(from).heardAtMs = nowMs;
+  recordContact(from: MemberId, nowMs: number): void {
+    this.#ensureRow(from).heardAtMs = nowMs;
   }
 
   setConnected(id: MemberId, isConnected: boolean): void {
-    const row = this.#row(id);
-    if (row.isConnectedHere === isConnected) return;
-    row.isConnectedHere = isConnected;
+    const row = this.#ensureRow(id);
+    if (row.isConnectedToSelf === isConnected) return;
+    row.isConnectedToSelf = isConnected;
     if (isConnected) row.hasHungUp = false;
     else row.isPast = true;
     this.#version += 1;
-    this.#news += 1;
+    this.#significantVersion += 1;
     if (id === this.#leaderId && !isConnected) this.#forgetLeadersView();
   }
 
-  noteHangUp(id: MemberId): void {
-    const row = this.#row(id);
+  recordHangUp(id: MemberId): void {
+    const row = this.#ensureRow(id);
     this.#version += Number(!row.hasHungUp);
     row.hasHungUp = true;
   }
@@ -259,19 +262,19 @@ export class ObservationBoard {
    */
   keepOnly(ids: ReadonlySet<MemberId>): void {
     // The loop iterates over a copy, because it adds the rows of connected members again.
-    for (const [id, { isConnectedHere, status }] of [...this.#rows]) {
+    for (const [id, { isConnectedToSelf, status }] of [...this.#rows]) {
       if (ids.has(id) || id === this.#ownId) continue;
       this.#rows.delete(id);
-      if (isConnectedHere) this.#row(id).isConnectedHere = true;
+      if (isConnectedToSelf) this.#ensureRow(id).isConnectedToSelf = true;
       if (status === null) continue;
       this.#version += 1;
-      this.#news += 1;
+      this.#significantVersion += 1;
     }
   }
 
-  #isConnected(id: MemberId, row: Row): boolean {
-    if (this.#leaderId === this.#ownId || this.#leaderId === id) return row.isConnectedHere;
-    return row.isConnectedThere ?? row.isConnectedHere;
+  #isConnected(id: MemberId, row: MemberRow): boolean {
+    if (this.#leaderId === this.#ownId || this.#leaderId === id) return row.isConnectedToSelf;
+    return row.isConnectedToLeader ?? row.isConnectedToSelf;
   }
 
   /**
@@ -280,16 +283,16 @@ export class ObservationBoard {
    */
   #forgetLeadersView(): void {
     this.#version += 1;
-    this.#news += 1;
+    this.#significantVersion += 1;
     for (const row of this.#rows.values()) {
-      row.isConnectedThere = null;
+      row.isConnectedToLeader = null;
       // Even a repeated status must be treated as a change, because a new leader trusts only statuses that
       // have arrived since its election.
       row.content = "";
     }
   }
 
-  #row(id: MemberId): Row {
+  #ensureRow(id: MemberId): MemberRow {
     let row = this.#rows.get(id);
     if (row === undefined) {
       row = {
@@ -298,8 +301,8 @@ export class ObservationBoard {
         since: 0,
         statusAtMs: 0,
         heardAtMs: 0,
-        isConnectedHere: false,
-        isConnectedThere: null,
+        isConnectedToSelf: false,
+        isConnectedToLeader: null,
         isPast: false,
         hasHungUp: false,
         pastBootIds: new Set(),
@@ -315,12 +318,12 @@ export class ObservationBoard {
  * incarnation numbers (`life`) decide. If a status has none, the times decide. That can be wrong for a status
  * that waited in the buffer of a frozen process, because its age was measured when it was sent.
  */
-function isEarlierLife({ life }: MemberStatus, row: Row, atMs: number): boolean {
-  const known = row.status?.life;
-  return life === undefined || known === undefined ? atMs < row.statusAtMs : life < known;
+function isFromEarlierProcess({ life }: MemberStatus, row: MemberRow, atMs: number): boolean {
+  const knownLife = row.status?.life;
+  return life === undefined || knownLife === undefined ? atMs < row.statusAtMs : life < knownLife;
 }
 
-function isNewer(row: Row, status: MemberStatus): boolean {
+function isNotOutdated(row: MemberRow, status: MemberStatus): boolean {
   if (row.status === null) return true;
   if (row.status.bootId !== status.bootId) return !row.pastBootIds.has(status.bootId);
   return status.sequence >= row.status.sequence;

@@ -10,11 +10,11 @@ import type { Observation } from "../../cluster/observation.ts";
 
 export type ObservationTimes = Float64Array<SharedArrayBuffer>;
 
-export function newTimes(observations: readonly Observation[]): ObservationTimes {
+export function createSharedTimes(observations: readonly Observation[]): ObservationTimes {
   const times = new Float64Array(
     new SharedArrayBuffer(2 * observations.length * Float64Array.BYTES_PER_ELEMENT),
   );
-  writeTimes(times, observations);
+  writeSharedTimes(times, observations);
   return times;
 }
 
@@ -22,7 +22,7 @@ export function newTimes(observations: readonly Observation[]): ObservationTimes
  * Updates the shared times.
  * @param observations must have the same members, in the same order, as when `times` was created.
  */
-export function writeTimes(times: ObservationTimes, observations: readonly Observation[]): void {
+export function writeSharedTimes(times: ObservationTimes, observations: readonly Observation[]): void {
   observations.forEach(({ statusAtMs, heardAtMs }, index) => {
     times[2 * index] = statusAtMs;
     times[2 * index + 1] = heardAtMs;
@@ -33,7 +33,7 @@ export function writeTimes(times: ObservationTimes, observations: readonly Obser
  * Returns the observation at `index` of its list with its latest times, converted to a clock that is
  * `offsetMs` ahead of the worker's.
  */
-export function withTimes(
+export function withSharedTimes(
   observation: Observation,
   times: ObservationTimes,
   index: number,

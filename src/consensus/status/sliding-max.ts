@@ -4,10 +4,10 @@
  */
 
 const BUCKET_MS = 1000;
-const BUCKETS = 10;
+const BUCKET_COUNT = 10;
 
 /** How long a measurement remains in the window. */
-export const RECENT_MS = BUCKET_MS * BUCKETS;
+export const SLIDING_WINDOW_MS = BUCKET_MS * BUCKET_COUNT;
 
 interface Bucket {
   number: number;
@@ -31,7 +31,7 @@ export class SlidingMax {
     if (bucket === undefined || bucket.number < number) {
       bucket = { number, worstMs: 0, count: 0, slowCount: 0 };
       this.#buckets.push(bucket);
-      if (this.#buckets.length > BUCKETS) this.#buckets.shift();
+      if (this.#buckets.length > BUCKET_COUNT) this.#buckets.shift();
     }
     bucket.worstMs = Math.max(bucket.worstMs, durationMs);
     bucket.count += 1;
@@ -40,19 +40,19 @@ export class SlidingMax {
 
   /** Returns the longest duration in the window, or 0 if there is no measurement. */
   worstMs(nowMs: number): number {
-    return this.#recent(nowMs).reduce((worst, bucket) => Math.max(worst, bucket.worstMs), 0);
+    return this.#recentBuckets(nowMs).reduce((worst, bucket) => Math.max(worst, bucket.worstMs), 0);
   }
 
   slowCount(nowMs: number): number {
-    return this.#recent(nowMs).reduce((sum, bucket) => sum + bucket.slowCount, 0);
+    return this.#recentBuckets(nowMs).reduce((sum, bucket) => sum + bucket.slowCount, 0);
   }
 
   count(nowMs: number): number {
-    return this.#recent(nowMs).reduce((sum, bucket) => sum + bucket.count, 0);
+    return this.#recentBuckets(nowMs).reduce((sum, bucket) => sum + bucket.count, 0);
   }
 
-  #recent(nowMs: number): readonly Bucket[] {
-    const first = Math.floor(nowMs / BUCKET_MS) - BUCKETS;
-    return this.#buckets.filter(({ number }) => number > first);
+  #recentBuckets(nowMs: number): readonly Bucket[] {
+    const lastExpiredNumber = Math.floor(nowMs / BUCKET_MS) - BUCKET_COUNT;
+    return this.#buckets.filter(({ number }) => number > lastExpiredNumber);
   }
 }

@@ -10,9 +10,9 @@
 import { defined } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { AgedStatus, Ages, DigestEntry, HostReport } from "../../peer/status-codec.ts";
+import type { AgedStatus, DigestEntry, HostReport, StatusAges } from "../../peer/status-codec.ts";
 import type { Message } from "../../raft/engine/message.ts";
-import type { KnownHealth } from "../leadership/hand-over.ts";
+import type { MemberHealthReport } from "../leadership/hand-over.ts";
 import type { HashReport } from "./compare-hashes.ts";
 import { ObservationBoard } from "./observation-board.ts";
 
@@ -20,14 +20,14 @@ import { ObservationBoard } from "./observation-board.ts";
  * The interval at which an unchanged status or digest is repeated to a member whose release does not
  * understand status ages.
  */
-export const REPEAT_MS = 500;
+export const STATUS_REPEAT_INTERVAL_MS = 500;
 /**
  * The shortest interval between two transmissions of status ages to a member. In an idle Raft group, each
  * heartbeat carries them.
  */
-export const AGES_MS = REPEAT_MS / 2;
+export const AGES_INTERVAL_MS_MIN = STATUS_REPEAT_INTERVAL_MS / 2;
 
-export interface ExchangePorts {
+export interface StatusExchangePorts {
   readonly selfId: MemberId;
   nowMs(): number;
   leaderId(): MemberId | null;
@@ -41,34 +41,34 @@ export interface ExchangePorts {
 
 export class StatusExchange {
   readonly board: ObservationBoard;
-  readonly #ports: ExchangePorts;
-  readonly #hosts = new Map<MemberId, { readonly host: HostReport; readonly atMs: number }>();
+  readonly #ports: StatusExchangePorts;
+  readonly #hostReports = new Map<MemberId, { readonly host: HostReport; readonly atMs: number }>();
   readonly #agesSentAtMs = new Map<MemberId, number>();
   /**
    * The members from which this member lacks a full status or digest. The next status ages to each of them
    * request it.
    */
-  readonly #lackedFrom = new Set<MemberId>();
+  readonly #needsFullStatusFrom = new Set<MemberId>();
   #statusSentAtMs = Number.NEGATIVE_INFINITY;
   #digestSentAtMs = Number.NEGATIVE_INFINITY;
-  /** The board's `news` when the last digest was sent to all members. -1 forces another digest. */
-  #digestedNews = -1;
-  #digestedEdition = -1;
+  /** The board's `significantVersion` when the last digest was sent to all members. -1 forces another digest. */
+  #sentSignificantVersion = -1;
+  #sentDigestVersion = -1;
   #isDigestDue = false;
 
-  constructor(ports: ExchangePorts) {
+  constructor(ports: StatusExchangePorts) {
     this.#ports = ports;
     this.board = new ObservationBoard(ports.selfId);
   }
 
   /** The members' latest reports on their hosts. */
-  get health(): readonly KnownHealth[] {
-    return [...this.#hosts].map(([memberId, { host, atMs }]) => ({ ...host, memberId, atMs }));
+  get health(): readonly MemberHealthReport[] {
+    return [...this.#hostReports].map(([memberId, { host, atMs }]) => ({ ...host, memberId, atMs }));
   }
 
   /** The members' latest hashes of their cluster state. */
   get hashes(): readonly HashReport[] {
-    return [...this.#hosts].flatMap(([memberId, { host }]) =>
+    return [...this.#hostReports].flatMap(([memberId, { host }]) =>
       host.stateHash === null ? [] : [{ memberId, ...host.stateHash }],
     );
   }
@@ -81,53 +81,54 @@ export class StatusExchange {
     const { selfId } = this.#ports;
     const nowMs = this.#ports.nowMs();
     const ageMs = Math.max(0, nowMs - atMs);
-    let isNew: boolean;
+    let hasChanged: boolean;
     if (typeof status === "number") {
-      const last = defined(this.board.repeatOf(selfId, nowMs), "the first status is a whole one");
-      isNew = this.board.takeRepeat({ ...last, sequence: status, statusAgeMs: ageMs }, nowMs) === true;
-    } else isNew = this.board.takeStatus(selfId, { status, ageMs }, nowMs);
-    if (isNew) this.sendStatus();
+      const lastRepeat = defined(this.board.repeatOf(selfId, nowMs), "the first status is a whole one");
+      hasChanged =
+        this.board.recordRepeat({ ...lastRepeat, sequence: status, statusAgeMs: ageMs }, nowMs) === true;
+    } else hasChanged = this.board.recordStatus(selfId, { status, ageMs }, nowMs);
+    if (hasChanged) this.sendStatus();
   }
 
-  takeStatus(from: MemberId, status: AgedStatus): void {
+  receiveStatus(from: MemberId, status: AgedStatus): void {
     const nowMs = this.#ports.nowMs();
-    if (status.host !== null) this.#hosts.set(from, { host: status.host, atMs: nowMs });
-    this.board.takeStatus(from, status, nowMs);
+    if (status.host !== null) this.#hostReports.set(from, { host: status.host, atMs: nowMs });
+    this.board.recordStatus(from, status, nowMs);
   }
 
-  takeDigest(from: MemberId, digest: readonly DigestEntry[]): void {
+  receiveDigest(from: MemberId, digest: readonly DigestEntry[]): void {
     // Only the current leader's digest is accepted, because a former leader may not know yet that it was
     // replaced.
-    if (from === this.#ports.leaderId()) this.board.takeDigest(digest, this.#ports.nowMs());
-    else this.#lackedFrom.add(from);
+    if (from === this.#ports.leaderId()) this.board.recordDigest(digest, this.#ports.nowMs());
+    else this.#needsFullStatusFrom.add(from);
   }
 
-  takeAges(from: MemberId, { repeats, host, isLacking }: Ages): void {
+  receiveAges(from: MemberId, { repeats, host, isLacking }: StatusAges): void {
     const nowMs = this.#ports.nowMs();
-    const isOfLeader = from === this.#ports.leaderId();
-    if (host !== null) this.#hosts.set(from, { host, atMs: nowMs });
+    const isFromLeader = from === this.#ports.leaderId();
+    if (host !== null) this.#hostReports.set(from, { host, atMs: nowMs });
     for (const repeat of repeats) {
-      const isBelieved = repeat.memberId === from || (isOfLeader && repeat.memberId !== this.#ports.selfId);
-      if (isBelieved && this.board.takeRepeat(repeat, nowMs) === null) this.#lackedFrom.add(from);
+      const isTrusted = repeat.memberId === from || (isFromLeader && repeat.memberId !== this.#ports.selfId);
+      if (isTrusted && this.board.recordRepeat(repeat, nowMs) === null) this.#needsFullStatusFrom.add(from);
     }
     if (!isLacking) return;
-    if (isOfLeader) this.sendStatus();
-    else this.#digestedNews = -1;
+    if (isFromLeader) this.sendStatus();
+    else this.#sentSignificantVersion = -1;
   }
 
-  connected(id: MemberId, isConnected: boolean): void {
+  onConnectionChanged(id: MemberId, isConnected: boolean): void {
     this.board.setConnected(id, isConnected);
     if (!isConnected) return;
     if (id === this.#ports.leaderId()) this.sendStatus();
     // This makes the leader send a full digest promptly, so that the newly connected member gets all
     // statuses.
-    this.#digestedNews = -1;
+    this.#sentSignificantVersion = -1;
   }
 
   /** Must be called when another member has become the leader, or the leader was lost. */
   leaderChanged(): void {
     this.board.setLeader(this.#ports.leaderId());
-    this.#digestedNews = -1;
+    this.#sentSignificantVersion = -1;
     this.sendStatus();
   }
 
@@ -135,23 +136,25 @@ export class StatusExchange {
    * Returns the status ages to send with a Raft message, or null if none are due. A leader whose release does
    * not understand ages is sent the full status instead.
    */
-  agesBeside({ type, to }: Message): Ages | null {
-    const isAnswer = type === "heartbeat-response";
-    if (type !== "heartbeat" && !isAnswer) return null;
+  agesToSendWith({ type, to }: Message): StatusAges | null {
+    const isResponse = type === "heartbeat-response";
+    if (type !== "heartbeat" && !isResponse) return null;
     const { selfId } = this.#ports;
     const nowMs = this.#ports.nowMs();
     const takesAges = this.#ports.takesAges(to);
-    if (!takesAges && isAnswer && nowMs - this.#statusSentAtMs >= REPEAT_MS) this.sendStatus();
+    if (!takesAges && isResponse && nowMs - this.#statusSentAtMs >= STATUS_REPEAT_INTERVAL_MS)
+      this.sendStatus();
     if (!takesAges) return null;
-    const isLacking = this.#lackedFrom.delete(to);
-    if (!isLacking && nowMs - (this.#agesSentAtMs.get(to) ?? Number.NEGATIVE_INFINITY) < AGES_MS) return null;
+    const isLacking = this.#needsFullStatusFrom.delete(to);
+    if (!isLacking && nowMs - (this.#agesSentAtMs.get(to) ?? Number.NEGATIVE_INFINITY) < AGES_INTERVAL_MS_MIN)
+      return null;
     this.#agesSentAtMs.set(to, nowMs);
-    const isDigested = this.board.edition === this.#digestedEdition;
-    const others = isAnswer || !isDigested ? [] : this.#ports.otherIds().filter((id) => id !== to);
-    const ids = isAnswer || isDigested ? [selfId, ...others] : [];
+    const isDigestCurrent = this.board.digestVersion === this.#sentDigestVersion;
+    const others = isResponse || !isDigestCurrent ? [] : this.#ports.otherIds().filter((id) => id !== to);
+    const ids = isResponse || isDigestCurrent ? [selfId, ...others] : [];
     const repeats = ids.flatMap((id) => this.board.repeatOf(id, nowMs) ?? []);
-    if (!isAnswer && !isDigested) this.#isDigestDue = true;
-    return { repeats, host: isAnswer ? this.#ports.host() : null, isLacking };
+    if (!isResponse && !isDigestCurrent) this.#isDigestDue = true;
+    return { repeats, host: isResponse ? this.#ports.host() : null, isLacking };
   }
 
   /**
@@ -177,17 +180,17 @@ export class StatusExchange {
    */
   sendDigest(heartbeatMs: number): boolean {
     const nowMs = this.#ports.nowMs();
-    const sinceMs = nowMs - this.#digestSentAtMs;
-    const hasNews = this.board.news !== this.#digestedNews;
-    const isForAll = this.#isDigestDue || (hasNews && sinceMs >= heartbeatMs);
-    if (!isForAll && sinceMs < REPEAT_MS) return hasNews;
-    const ids = this.#ports.otherIds().filter((id) => isForAll || !this.#ports.takesAges(id));
+    const sinceLastDigestMs = nowMs - this.#digestSentAtMs;
+    const hasSignificantChange = this.board.significantVersion !== this.#sentSignificantVersion;
+    const isForAllMembers = this.#isDigestDue || (hasSignificantChange && sinceLastDigestMs >= heartbeatMs);
+    if (!isForAllMembers && sinceLastDigestMs < STATUS_REPEAT_INTERVAL_MS) return hasSignificantChange;
+    const ids = this.#ports.otherIds().filter((id) => isForAllMembers || !this.#ports.takesAges(id));
     if (ids.length === 0) return false;
     this.#digestSentAtMs = nowMs;
-    if (isForAll) {
+    if (isForAllMembers) {
       this.#isDigestDue = false;
-      this.#digestedNews = this.board.news;
-      this.#digestedEdition = this.board.edition;
+      this.#sentSignificantVersion = this.board.significantVersion;
+      this.#sentDigestVersion = this.board.digestVersion;
     }
     const digest = this.board.digest(nowMs);
     for (const id of ids) this.#ports.sendDigest(id, digest);
@@ -196,7 +199,7 @@ export class StatusExchange {
 
   keepOnly(ids: ReadonlySet<MemberId>): void {
     this.board.keepOnly(ids);
-    for (const kept of [this.#hosts, this.#agesSentAtMs, this.#lackedFrom])
-      for (const id of kept.keys()) if (!ids.has(id)) kept.delete(id);
+    for (const collection of [this.#hostReports, this.#agesSentAtMs, this.#needsFullStatusFrom])
+      for (const id of collection.keys()) if (!ids.has(id)) collection.delete(id);
   }
 }

@@ -2,22 +2,22 @@
 import { signal } from "@preact/signals";
 import { type ComponentChildren, createContext } from "preact";
 import { useContext } from "preact/hooks";
-import type { Act } from "./plans.ts";
+import type { ConsoleAction } from "./plans.ts";
 
 /**
  * `mayAct` says whether the session's scope allows changes. `whyNot` says why no change is possible at the
  * moment, and is null otherwise.
  */
-export const Acting = createContext<{ readonly mayAct: boolean; readonly whyNot: string | null }>({
+export const ActionPermission = createContext<{ readonly mayAct: boolean; readonly whyNot: string | null }>({
   mayAct: false,
   whyNot: null,
 });
 
 /** The action that the dialog shows, or null if the dialog is closed. */
-export const wish = signal<Act | null>(null);
+export const dialogAction = signal<ConsoleAction | null>(null);
 
 interface Props {
-  readonly act: Act;
+  readonly act: ConsoleAction;
   /** The name of the member that the button belongs to, for screen readers. */
   readonly of?: string;
   readonly isSmall?: boolean;
@@ -25,8 +25,8 @@ interface Props {
 }
 
 /** Renders nothing for a read-only session. */
-export function ActButton({ act, of, isSmall = false, children }: Props) {
-  const { mayAct, whyNot } = useContext(Acting);
+export function ActionButton({ act, of, isSmall = false, children }: Props) {
+  const { mayAct, whyNot } = useContext(ActionPermission);
   if (!mayAct) return null;
   return (
     <button
@@ -34,7 +34,7 @@ export function ActButton({ act, of, isSmall = false, children }: Props) {
       class={isSmall ? "button small" : "button"}
       disabled={whyNot !== null}
       title={whyNot ?? undefined}
-      onClick={() => (wish.value = act)}
+      onClick={() => (dialogAction.value = act)}
     >
       {children}
       {of !== undefined && <span class="unseen"> {of}</span>}

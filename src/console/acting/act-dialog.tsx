@@ -2,106 +2,109 @@ import { useSignal } from "@preact/signals";
 import { useContext, useEffect, useRef } from "preact/hooks";
 import { resultOfOperation } from "../../api/history/operation-words.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ask } from "../client/session.ts";
-import { shapeOf } from "../client/shape.ts";
+import { requestInSession } from "../client/session.ts";
+import { clusterFingerprintOf } from "../client/shape.ts";
 import { useRead } from "../client/use-read.ts";
 import { OPERATION_TONES, OperationLog, OperationProgress } from "../history/operation-view.tsx";
 import { Loaded, Note } from "../parts/blocks.tsx";
 import { Advice, Command } from "../parts/command.tsx";
-import { Acting, wish } from "./act-button.tsx";
-import { Choices } from "./choices.tsx";
-import { type Outcome, outcomeOf } from "./outcome.ts";
-import { type Act, commandOf, type Plan, type PriceQuery, planOf } from "./plans.ts";
+import { ActionPermission, dialogAction } from "./act-button.tsx";
+import { ActionOptions } from "./choices.tsx";
+import { type WriteOutcome, writeOutcomeOf } from "./outcome.ts";
+import { type ActionPlan, type ConsoleAction, commandOf, type ImpactQuery, planOf } from "./plans.ts";
 
 /** The deadline is long because a request for a backup may wait for a checkpoint before it is answered. */
 const DEADLINE_MS = 70_000;
 
 /** A request that was sent, with its plan and its Idempotency-Key. */
-interface Sent {
-  readonly plan: Plan;
+interface SentRequest {
+  readonly plan: ActionPlan;
   readonly key: string;
   /** Null until the answer has arrived. */
-  readonly outcome: Outcome | null;
+  readonly outcome: WriteOutcome | null;
 }
 
 /**
  * The dialog that shows what an action will do, sends its request, and follows the resulting operation until
  * it finishes.
  */
-export function ActDialog({ cluster }: { readonly cluster: ClusterDocument }) {
+export function ActionDialog({ cluster }: { readonly cluster: ClusterDocument }) {
   // The dialog is closed on unmount, so that the next session does not find it open.
-  useEffect(() => forget, []);
-  return wish.value === null ? null : <Dialog act={wish.value} cluster={cluster} />;
+  useEffect(() => closeDialog, []);
+  return dialogAction.value === null ? null : <Dialog act={dialogAction.value} cluster={cluster} />;
 }
 
-function forget(): void {
-  wish.value = null;
+function closeDialog(): void {
+  dialogAction.value = null;
   // The button that opened the dialog may be gone, in which case the focus goes to the screen's heading.
   if (document.activeElement?.closest("main button") == null) document.querySelector("h1")?.focus();
 }
 
-function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: ClusterDocument }) {
+function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluster: ClusterDocument }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const title = useRef<HTMLHeadingElement>(null);
-  const sent = useSignal<Sent | null>(null);
-  const { whyNot } = useContext(Acting);
+  const sent = useSignal<SentRequest | null>(null);
+  const { whyNot } = useContext(ActionPermission);
   useEffect(() => dialog.current?.showModal(), []);
 
   const outcome = sent.value?.outcome ?? null;
-  const isOpenToChoice = sent.value === null || outcome?.kind === "refused";
+  const isEditable = sent.value === null || outcome?.kind === "refused";
   // Once the request is sent the plan is frozen, because the action itself changes the cluster from which the
   // plan is derived.
-  const plan = isOpenToChoice || sent.value === null ? planOf(act, cluster) : sent.value.plan;
-  const primary = useRef(cluster.reign?.primary);
-  const hasChanged = primary.current !== cluster.reign?.primary;
+  const plan = isEditable || sent.value === null ? planOf(act, cluster) : sent.value.plan;
+  const primaryAtOpen = useRef(cluster.reign?.primary);
+  const hasPrimaryChanged = primaryAtOpen.current !== cluster.reign?.primary;
   const objection =
     whyNot ??
-    (hasChanged
+    (hasPrimaryChanged
       ? "The primary has changed since this dialog was opened. Close it and check again."
       : plan.objection);
 
   const send = async (key: string) => {
-    const sentBefore = sent.value?.key;
+    const previousKey = sent.value?.key;
     sent.value = { plan, key, outcome: null };
     // The focus moves to the title because the focused button is about to disappear.
     title.current?.focus();
-    const answered = await ask(plan.write.route, plan.write.parts, { key, deadlineMs: DEADLINE_MS });
-    sent.value = { plan, key, outcome: outcomeOf(act, answered, key === sentBefore) };
+    const response = await requestInSession(plan.write.route, plan.write.parts, {
+      key,
+      deadlineMs: DEADLINE_MS,
+    });
+    sent.value = { plan, key, outcome: writeOutcomeOf(act, response, key === previousKey) };
   };
   const submit = (event: Event) => {
     event.preventDefault();
-    if (isOpenToChoice && objection === undefined) void send(crypto.randomUUID());
+    if (isEditable && objection === undefined) void send(crypto.randomUUID());
   };
 
   return (
-    <dialog ref={dialog} aria-labelledby="act" onClose={forget}>
+    <dialog ref={dialog} aria-labelledby="act" onClose={closeDialog}>
       <form class="stack" onSubmit={submit}>
         <h2 id="act" ref={title} tabIndex={-1}>
           {plan.title}
         </h2>
-        {isOpenToChoice && (
+        {isEditable && (
           <>
-            <Choices act={act} cluster={cluster} />
+            <ActionOptions act={act} cluster={cluster} />
             <h3>What will happen</h3>
             <ul class="points">
               {plan.effects.map((effect) => (
                 <li key={effect}>{effect}</li>
               ))}
             </ul>
-            {plan.price !== undefined && <Price cluster={cluster} query={plan.price} />}
+            {plan.price !== undefined && <Impact cluster={cluster} query={plan.price} />}
             <h3>Equivalent command</h3>
           </>
         )}
         <Command text={commandOf(plan)} isBlock />
         <div class="stack" role="status">
-          {sent.value !== null && <Result outcome={outcome} />}
-          {isOpenToChoice && objection !== undefined && <p class="quiet">{objection}</p>}
+          {sent.value !== null && <OutcomeNote outcome={outcome} />}
+          {isEditable && objection !== undefined && <p class="quiet">{objection}</p>}
         </div>
         <div class="tools end">
           <button type="button" class="button" onClick={() => dialog.current?.close()}>
             Close
           </button>
-          {isOpenToChoice && (
+          {isEditable && (
             <button type="submit" class="button main" disabled={objection !== undefined}>
               {plan.verb}
             </button>
@@ -117,11 +120,11 @@ function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: Cluster
   );
 }
 
-function Price({ cluster, query }: { readonly cluster: ClusterDocument; readonly query: PriceQuery }) {
+function Impact({ cluster, query }: { readonly cluster: ClusterDocument; readonly query: ImpactQuery }) {
   const { value, failure } = useRead(
     "GET /v1/price",
     { query },
-    { everyMs: 30_000, version: shapeOf(cluster) },
+    { everyMs: 30_000, version: clusterFingerprintOf(cluster) },
   );
   if (value === null)
     return (
@@ -148,11 +151,11 @@ function Price({ cluster, query }: { readonly cluster: ClusterDocument; readonly
   );
 }
 
-function Result({ outcome }: { readonly outcome: Outcome | null }) {
+function OutcomeNote({ outcome }: { readonly outcome: WriteOutcome | null }) {
   if (outcome === null) return <Note tone="busy">Sent. Waiting for the answer…</Note>;
   switch (outcome.kind) {
     case "begun":
-      return <Followed id={outcome.operation} />;
+      return <OperationStatus id={outcome.operation} />;
     case "said":
       return <Note tone="plain">{outcome.text}</Note>;
     case "refused":
@@ -178,7 +181,7 @@ function Result({ outcome }: { readonly outcome: Outcome | null }) {
   }
 }
 
-function Followed({ id }: { readonly id: string }) {
+function OperationStatus({ id }: { readonly id: string }) {
   const read = useRead("GET /v1/operations/:id", { params: { id } }, { everyMs: 700 });
   return (
     <Loaded read={read}>

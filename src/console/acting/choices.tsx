@@ -1,12 +1,18 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderLag } from "../parts/member-state.tsx";
-import { wish } from "./act-button.tsx";
-import { type Act, candidatesOf } from "./plans.ts";
+import { dialogAction } from "./act-button.tsx";
+import { type ConsoleAction, candidatesOf } from "./plans.ts";
 
 const REASON_LENGTH_MAX = 200;
 
 /** Renders the input fields of an action, or nothing if the action has no options. */
-export function Choices({ act, cluster }: { readonly act: Act; readonly cluster: ClusterDocument }) {
+export function ActionOptions({
+  act,
+  cluster,
+}: {
+  readonly act: ConsoleAction;
+  readonly cluster: ClusterDocument;
+}) {
   switch (act.kind) {
     case "switchover":
       return (
@@ -19,7 +25,7 @@ export function Choices({ act, cluster }: { readonly act: Act; readonly cluster:
                   type="radio"
                   name="to"
                   checked={act.to === null ? at === 0 : act.to === name}
-                  onChange={() => (wish.value = { ...act, to: name })}
+                  onChange={() => (dialogAction.value = { ...act, to: name })}
                 />
                 <strong>{name}</strong>
                 <span class="quiet">
@@ -33,7 +39,7 @@ export function Choices({ act, cluster }: { readonly act: Act; readonly cluster:
               <input
                 type="checkbox"
                 checked={act.interrupt}
-                onChange={() => (wish.value = { ...act, interrupt: !act.interrupt })}
+                onChange={() => (dialogAction.value = { ...act, interrupt: !act.interrupt })}
               />
               Continue if transactions outlast the poolers' pause; those transactions fail
             </label>
@@ -46,7 +52,7 @@ export function Choices({ act, cluster }: { readonly act: Act; readonly cluster:
           <input
             type="checkbox"
             checked={act.onlyIfPending}
-            onChange={() => (wish.value = { ...act, onlyIfPending: !act.onlyIfPending })}
+            onChange={() => (dialogAction.value = { ...act, onlyIfPending: !act.onlyIfPending })}
           />
           Only members with a pending restart
         </label>
@@ -61,7 +67,7 @@ export function Choices({ act, cluster }: { readonly act: Act; readonly cluster:
             autofocus
             maxLength={REASON_LENGTH_MAX}
             value={act.reason}
-            onInput={({ currentTarget }) => (wish.value = { ...act, reason: currentTarget.value })}
+            onInput={({ currentTarget }) => (dialogAction.value = { ...act, reason: currentTarget.value })}
           />
         </label>
       );

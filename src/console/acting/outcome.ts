@@ -4,9 +4,9 @@ import type { ConsoleWrite } from "../../api/console/console-writes.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import type { Result } from "../../base/result.ts";
-import type { Act } from "./plans.ts";
+import type { ConsoleAction } from "./plans.ts";
 
-export type Outcome =
+export type WriteOutcome =
   /**
    * An operation has started, and only that operation will show whether the change succeeds. (The kind `said`
    * is an accepted write without an operation to follow.)
@@ -20,7 +20,7 @@ export type Outcome =
    */
   | { readonly kind: "unknown"; readonly text: string };
 
-type Answered = Result<
+type WriteResponse = Result<
   Contracts[ConsoleWrite]["answer"],
   { readonly problem: ProblemDocument | null; readonly text: string }
 >;
@@ -31,9 +31,13 @@ type Answered = Result<
  * @param isRepeated whether the request is a repetition after a lost answer. A 503 then proves nothing,
  * because a member without a Raft leader cannot know the result of the first attempt.
  */
-export function outcomeOf(act: Act, answered: Answered, isRepeated = false): Outcome {
-  if (!answered.ok) {
-    const { problem, text } = answered.error;
+export function writeOutcomeOf(
+  act: ConsoleAction,
+  response: WriteResponse,
+  isRepeated = false,
+): WriteOutcome {
+  if (!response.ok) {
+    const { problem, text } = response.error;
     if (
       problem === null ||
       (problem.status >= 500 && (problem.status !== 503 || isRepeated)) ||
@@ -43,7 +47,7 @@ export function outcomeOf(act: Act, answered: Answered, isRepeated = false): Out
     const fields = (problem.errors ?? []).map(({ field, message }) => `${field}: ${message}`);
     return { kind: "refused", text, hint: [...fields, problem.hint ?? ""].join(" ") };
   }
-  const answer = answered.value;
+  const answer = response.value;
   if (Array.isArray(answer)) {
     if (act.kind === "unschedule")
       return {

@@ -9,11 +9,11 @@ import type { Contracts } from "../../api/server/endpoints.ts";
 import type { RequestParts } from "../../api/server/typed-request.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { byPreference, preferenceByTags } from "../../cluster/failover/preference.ts";
-import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { listed } from "../parts/words.ts";
 
 /** An action that the user has requested, with the options that were chosen so far. */
-export type Act =
+export type ConsoleAction =
   | { readonly kind: "switchover"; readonly to: string | null; readonly interrupt: boolean }
   | { readonly kind: "unschedule" }
   | { readonly kind: "pause"; readonly reason: string }
@@ -26,25 +26,25 @@ export type Act =
   | { readonly kind: "operation"; readonly verb: "pause" | "resume" | "cancel"; readonly id: string };
 
 /** A request that changes something: its route and its parameters. */
-export type Write = {
+export type WriteRequest = {
   [R in ConsoleWrite]: { readonly route: R; readonly parts: RequestParts<Contracts[R]> };
 }[ConsoleWrite];
 
-export type PriceQuery = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
+export type ImpactQuery = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
 
-export interface Plan {
+export interface ActionPlan {
   readonly title: string;
   /** The label of the button that sends the request. */
   readonly verb: string;
   /** What will happen, with one sentence for each effect. */
   readonly effects: readonly string[];
   /** The query for the action's impact (`GET /v1/price`). Absent if the action stops no server. */
-  readonly price?: PriceQuery;
+  readonly price?: ImpactQuery;
   /** Why the request cannot be sent as it is. Absent if it can be sent. */
   readonly objection?: string | undefined;
   /** The arguments of `guacamole` that send the same request. */
-  readonly words: readonly string[];
-  readonly write: Write;
+  readonly commandArguments: readonly string[];
+  readonly write: WriteRequest;
 }
 
 /** Returns why all action buttons are disabled now, or null if they are enabled. */
@@ -56,8 +56,11 @@ export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boole
 }
 
 /** Returns the plan's command line, quoted for a shell. */
-export function commandOf({ words }: Plan): string {
-  return ["guacamole", ...words.map((word) => (/^--[a-z-]+$/.test(word) ? word : shellWord(word)))].join(" ");
+export function commandOf({ commandArguments: words }: ActionPlan): string {
+  return [
+    "guacamole",
+    ...words.map((word) => (/^--[a-z-]+$/.test(word) ? word : quoteShellArgument(word))),
+  ].join(" ");
 }
 
 /**
@@ -65,18 +68,18 @@ export function commandOf({ words }: Plan): string {
  * the request makes the final decision.
  */
 export function candidatesOf({ members, reign, preferredZone }: ClusterDocument): readonly MemberDocument[] {
-  const wished = ({ tags }: MemberDocument) => preferenceByTags(preferredZone, tags);
+  const preferenceOf = ({ tags }: MemberDocument) => preferenceByTags(preferredZone, tags);
   return members
     .filter(
       ({ role, state, tags, stopped, isLeaving }) =>
         role === "standby" && state === "streaming" && !tags.isNoFailover && stopped === null && !isLeaving,
     )
     .filter(({ isInCohort }) => isInCohort || reign?.cohort.k === 0)
-    .toSorted((one, other) => byPreference(wished(one), wished(other)));
+    .toSorted((one, other) => byPreference(preferenceOf(one), preferenceOf(other)));
 }
 
 /** Returns the plan for an action, based on the current state of the cluster. */
-export function planOf(act: Act, cluster: ClusterDocument): Plan {
+export function planOf(act: ConsoleAction, cluster: ClusterDocument): ActionPlan {
   switch (act.kind) {
     case "switchover":
       return planSwitchover(cluster, act.to ?? candidatesOf(cluster)[0]?.name, act.interrupt);
@@ -85,7 +88,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
         title: "Cancel the scheduled switchover",
         verb: "Cancel the switchover",
         effects: [`${cluster.reign?.primary} stays primary.`],
-        words: ["switchover", "--cancel"],
+        commandArguments: ["switchover", "--cancel"],
         write: { route: "DELETE /v1/switchover", parts: {} },
       };
     case "pause": {
@@ -98,7 +101,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
           "Switchovers and manual failovers still work.",
         ],
         objection: reason === "" ? "Give a reason, so that others know why." : undefined,
-        words: ["pause", "--reason", reason || "REASON"],
+        commandArguments: ["pause", "--reason", reason || "REASON"],
         write: { route: "POST /v1/pause", parts: { body: { reason } } },
       };
     }
@@ -114,7 +117,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
             ? `Failover stays paused for: ${others.join("; ")}.`
             : "If the primary has failed meanwhile, another member takes over at once.",
         ],
-        words: ["resume", "--reason", reason],
+        commandArguments: ["resume", "--reason", reason],
         write: { route: "DELETE /v1/pause", parts: { query: { reason } } },
       };
     }
@@ -126,12 +129,13 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
       return planMaintenance(cluster, act.member, act.reason.trim());
     case "start": {
       const name = act.member;
-      const isAway = cluster.members.find((each) => each.name === name)?.stopped?.isHostAway === true;
+      const isInMaintenance =
+        cluster.members.find((each) => each.name === name)?.stopped?.isHostAway === true;
       return {
-        title: isAway ? `End the maintenance of ${name}` : `Start PostgreSQL on ${name}`,
+        title: isInMaintenance ? `End the maintenance of ${name}` : `Start PostgreSQL on ${name}`,
         verb: "Start",
         effects: [`PostgreSQL on ${name} starts as a standby.`],
-        words: isAway ? ["maintenance", "off", name] : ["member", "start", name],
+        commandArguments: isInMaintenance ? ["maintenance", "off", name] : ["member", "start", name],
         write: { route: "POST /v1/members/:name/start", parts: { params: { name } } },
       };
     }
@@ -143,7 +147,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
           "A full backup is taken with the tool configured on the hosts, and then verified.",
           "PostgreSQL keeps running. The host that takes the backup has more load.",
         ],
-        words: ["backup", "create"],
+        commandArguments: ["backup", "create"],
         write: { route: "POST /v1/backups", parts: {} },
       };
     case "operation": {
@@ -153,7 +157,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
         title: `${label} the operation`,
         verb: `${label} the operation`,
         effects: [effect],
-        words: ["operation", verb, id],
+        commandArguments: ["operation", verb, id],
         write: { route: `POST /v1/operations/:id/${verb}`, parts: { params: { id } } },
       };
     }
@@ -166,9 +170,9 @@ const OPERATION_VERBS = {
   cancel: { label: "Cancel", effect: "No further step begins. The steps that are done stay done." },
 } as const;
 
-function planSwitchover(cluster: ClusterDocument, to: string | undefined, interrupt: boolean): Plan {
+function planSwitchover(cluster: ClusterDocument, to: string | undefined, interrupt: boolean): ActionPlan {
   const from = cluster.reign?.primary;
-  const isFit = candidatesOf(cluster).some(({ name }) => name === to);
+  const isEligible = candidatesOf(cluster).some(({ name }) => name === to);
   return {
     title: "Switch over",
     verb: to === undefined ? "Switch over" : `Switch over to ${to}`,
@@ -177,17 +181,21 @@ function planSwitchover(cluster: ClusterDocument, to: string | undefined, interr
       "No acknowledged commit to a logged table is lost.",
     ],
     price: { change: "switchover", members: to },
-    objection: isFit
+    objection: isEligible
       ? undefined
       : to === undefined
         ? "No standby can take over now."
         : `${to} cannot take over now.`,
-    words: ["switchover", ...(to === undefined ? [] : [to]), ...(interrupt ? ["--interrupt"] : [])],
+    commandArguments: [
+      "switchover",
+      ...(to === undefined ? [] : [to]),
+      ...(interrupt ? ["--interrupt"] : []),
+    ],
     write: { route: "POST /v1/switchover", parts: { body: { to, interrupt: interrupt || undefined } } },
   };
 }
 
-function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
+function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): ActionPlan {
   const restarted = cluster.members.filter(
     ({ kind, stopped, pendingRestart }) =>
       kind === "data" && stopped === null && (!onlyIfPending || pendingRestart.length > 0),
@@ -209,14 +217,14 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
     objection:
       restarted.length === 0
         ? "No restart is pending."
-        : (whyUnheard(
+        : (whyUnreachable(
             cluster,
             restarted.map(({ name }) => name),
           ) ??
           restarted
-            .map(({ name }) => (name === primary ? undefined : whyNotSpared(cluster, name)))
+            .map(({ name }) => (name === primary ? undefined : whyMemberIsNeeded(cluster, name)))
             .find(Boolean)),
-    words: ["restart", ...(onlyIfPending ? ["--pending-only"] : [])],
+    commandArguments: ["restart", ...(onlyIfPending ? ["--pending-only"] : [])],
     write: {
       route: "POST /v1/restart",
       parts: { body: { strategy: "auto", onlyIfPending: onlyIfPending || undefined } },
@@ -228,7 +236,7 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
  * The request includes the role that the dialog showed, so that a last-second failover cannot turn a
  * standby's restart into a restart of the primary.
  */
-function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
+function planMemberRestart(cluster: ClusterDocument, name: string): ActionPlan {
   const ifRole = cluster.reign?.primary === name ? "primary" : "standby";
   return {
     title: `Restart PostgreSQL on ${name}`,
@@ -240,13 +248,14 @@ function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
     ],
     price: { change: "restart", members: name, strategy: "in-place" },
     objection:
-      whyUnheard(cluster, [name]) ?? (ifRole === "primary" ? undefined : whyNotSpared(cluster, name)),
-    words: ["member", "restart", name, "--if-role", ifRole],
+      whyUnreachable(cluster, [name]) ??
+      (ifRole === "primary" ? undefined : whyMemberIsNeeded(cluster, name)),
+    commandArguments: ["member", "restart", name, "--if-role", ifRole],
     write: { route: "POST /v1/members/:name/restart", parts: { params: { name }, body: { ifRole } } },
   };
 }
 
-function planMaintenance(cluster: ClusterDocument, name: string, reason: string): Plan {
+function planMaintenance(cluster: ClusterDocument, name: string, reason: string): ActionPlan {
   const isPrimary = cluster.reign?.primary === name;
   const ifRole = isPrimary ? "primary" : "standby";
   return {
@@ -257,8 +266,15 @@ function planMaintenance(cluster: ClusterDocument, name: string, reason: string)
       `PostgreSQL on ${name} stops once no commit relies on it. It stays stopped, also across reboots, until the maintenance is ended.`,
     ],
     price: { change: "stop", members: name },
-    objection: whyNotSpared(cluster, name),
-    words: ["maintenance", "on", name, "--if-role", ifRole, ...(reason === "" ? [] : ["--reason", reason])],
+    objection: whyMemberIsNeeded(cluster, name),
+    commandArguments: [
+      "maintenance",
+      "on",
+      name,
+      "--if-role",
+      ifRole,
+      ...(reason === "" ? [] : ["--reason", reason]),
+    ],
     write: {
       route: "POST /v1/members/:name/stop",
       parts: { params: { name }, body: { isHostAway: true, ifRole, reason: reason || undefined } },
@@ -266,26 +282,28 @@ function planMaintenance(cluster: ClusterDocument, name: string, reason: string)
   };
 }
 
-function whyUnheard({ members }: ClusterDocument, names: readonly string[]): string | undefined {
-  const unheard = members.find(
+function whyUnreachable({ members }: ClusterDocument, names: readonly string[]): string | undefined {
+  const unreachableMember = members.find(
     ({ name, state }) => names.includes(name) && ["unreachable", "unknown"].includes(state),
   );
-  return unheard === undefined ? undefined : `${unheard.name} does not answer.`;
+  return unreachableMember === undefined ? undefined : `${unreachableMember.name} does not answer.`;
 }
 
 /**
  * Returns why the cluster cannot do without this member now, or undefined if it can. The API would refuse the
  * request in these cases too.
  */
-function whyNotSpared(cluster: ClusterDocument, name: string): string | undefined {
+function whyMemberIsNeeded(cluster: ClusterDocument, name: string): string | undefined {
   const { reign, durability, members } = cluster;
   const isPrimary = reign?.primary === name;
   if (isPrimary && candidatesOf(cluster).length === 0) return "No standby can take over now.";
   if (reign === null || durability.mode === "async" || durability.onQuorumLoss === "degrade")
     return undefined;
-  const counting = members.filter(({ isInCohort, state }) => isInCohort && state === "streaming");
-  const isCounted = isPrimary || counting.some((each) => each.name === name);
-  return isCounted && counting.length <= reign.cohort.k
+  const streamingSyncStandbys = members.filter(
+    ({ isInCohort, state }) => isInCohort && state === "streaming",
+  );
+  const reducesSyncStandbys = isPrimary || streamingSyncStandbys.some((each) => each.name === name);
+  return reducesSyncStandbys && streamingSyncStandbys.length <= reign.cohort.k
     ? `Without ${name} too few standbys are left, and commits would wait.`
     : undefined;
 }

@@ -1,7 +1,7 @@
 import type { BackupsDocument } from "../../api/backup/backup-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { ActButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/act-button.tsx";
 import { useRead } from "../client/use-read.ts";
 import { Bar, Card, Loaded, Note, Status, Tile } from "../parts/blocks.tsx";
 import { Advice, Command } from "../parts/command.tsx";
@@ -19,12 +19,12 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
   // warnings or the running operations change.
   const warnings = cluster.warnings.filter(({ code }) => /^(archive|backup|rehearsal)/.test(code));
   const version = JSON.stringify([runningOperations, warnings.map(({ code }) => code)]);
-  const rhythm = { everyMs: runningOperations.length > 0 ? 3_000 : 30_000, version };
+  const polling = { everyMs: runningOperations.length > 0 ? 3_000 : 30_000, version };
   const isInDoubt = warnings.length > 0 || !cluster.members.some(({ state }) => state === "running");
-  const read = useRead("GET /v1/backups", {}, rhythm);
+  const read = useRead("GET /v1/backups", {}, polling);
   return (
     <>
-      <Loaded read={read}>{(backups) => <Restorable backups={backups} isInDoubt={isInDoubt} />}</Loaded>
+      <Loaded read={read}>{(backups) => <RecoveryWindow backups={backups} isInDoubt={isInDoubt} />}</Loaded>
       <Warnings warnings={warnings} />
       <dl class="tiles">
         <JobTile label="Last backup" job={cluster.backup} />
@@ -54,9 +54,9 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
       </dl>
       <Card
         title="Backups"
-        tools={cluster.reign !== null && <ActButton act={{ kind: "backup" }}>Back up now</ActButton>}
+        tools={cluster.reign !== null && <ActionButton act={{ kind: "backup" }}>Back up now</ActionButton>}
       >
-        <Loaded read={read}>{(backups) => <List backups={backups} />}</Loaded>
+        <Loaded read={read}>{(backups) => <BackupList backups={backups} />}</Loaded>
         <p class="quiet">
           Point-in-time recovery (PITR) is done in the terminal: <Command text="guacamole restore --help" />
         </p>
@@ -65,7 +65,7 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
   );
 }
 
-function Restorable({
+function RecoveryWindow({
   backups: { restorable, restorableNote },
   isInDoubt,
 }: {
@@ -100,7 +100,7 @@ function Restorable({
   );
 }
 
-function List({ backups: { backups, running, problems } }: { readonly backups: BackupsDocument }) {
+function BackupList({ backups: { backups, running, problems } }: { readonly backups: BackupsDocument }) {
   return (
     <>
       {running.map(({ member, name, doneBytes, totalBytes, percent }) => {

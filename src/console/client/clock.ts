@@ -9,7 +9,7 @@ import { signal } from "@preact/signals";
  */
 const SKEW_MS_MIN = 3_000;
 
-let aheadMs = 0;
+let memberAheadMs = 0;
 
 /**
  * The member's current time, in milliseconds since 1970. It is updated each second while the tab is visible.
@@ -17,36 +17,36 @@ let aheadMs = 0;
 export const wallMs = signal(Date.now());
 
 /** Updates the clock skew from the `Date` header of a response. */
-export function learnTime(date: string | null): void {
+export function updateClockSkew(date: string | null): void {
   const skewMs = Date.parse(date ?? "") - Date.now();
-  if (Number.isFinite(skewMs)) aheadMs = Math.abs(skewMs) < SKEW_MS_MIN ? 0 : skewMs;
+  if (Number.isFinite(skewMs)) memberAheadMs = Math.abs(skewMs) < SKEW_MS_MIN ? 0 : skewMs;
 }
 
 /** A point in time, recorded so that its age can be computed later. */
-export interface Stamp {
-  readonly steadyMs: number;
+export interface Timestamp {
+  readonly monotonicMs: number;
   readonly browserMs: number;
   /** The time on the member's clock, in ISO 8601. */
   readonly at: string;
 }
 
 /** Returns the current point in time. */
-export function stamp(): Stamp {
+export function timestampNow(): Timestamp {
   const browserMs = Date.now();
-  return { steadyMs: performance.now(), browserMs, at: new Date(browserMs + aheadMs).toISOString() };
+  return { monotonicMs: performance.now(), browserMs, at: new Date(browserMs + memberAheadMs).toISOString() };
 }
 
 /**
  * Returns the larger of the ages on the two clocks, because the monotonic clock stops while a laptop sleeps,
  * and the wall clock can be set back.
  */
-export function ageMs({ steadyMs, browserMs }: Stamp): number {
+export function ageMs({ monotonicMs: steadyMs, browserMs }: Timestamp): number {
   return Math.max(performance.now() - steadyMs, Date.now() - browserMs);
 }
 
-function advance(): void {
-  if (!document.hidden) wallMs.value = Date.now() + aheadMs;
+function updateWallClock(): void {
+  if (!document.hidden) wallMs.value = Date.now() + memberAheadMs;
 }
 
-setInterval(advance, 1_000);
-document.addEventListener("visibilitychange", advance);
+setInterval(updateWallClock, 1_000);
+document.addEventListener("visibilitychange", updateWallClock);

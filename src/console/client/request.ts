@@ -8,7 +8,7 @@ import type { Contracts } from "../../api/server/endpoints.ts";
 import { type AnyParts, type RequestParts, targetOf } from "../../api/server/typed-request.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { learnTime } from "./clock.ts";
+import { updateClockSkew } from "./clock.ts";
 
 type SignInRoute = "POST /v1/console/sessions" | "POST /v1/console/links/redeem";
 
@@ -19,7 +19,7 @@ export type Answer<R extends Route> = Contracts[R]["answer"];
 export type Parts<R extends Route> = R extends Route ? RequestParts<Contracts[R]> : never;
 
 /** Why a request has failed. */
-export interface Failure {
+export interface RequestFailure {
   /**
    * The member's problem document. Null if no answer came from the member itself, in which case a write may
    * still have been made.
@@ -28,7 +28,7 @@ export interface Failure {
   readonly text: string;
 }
 
-export interface Sending {
+export interface RequestOptions {
   readonly bearer?: string | undefined;
   /** The Idempotency-Key of a write. */
   readonly key?: string;
@@ -42,19 +42,19 @@ const DEADLINE_MS = 30_000;
 export async function request<R extends Route>(
   route: R,
   parts: Parts<R>,
-  { bearer, key, deadlineMs = DEADLINE_MS }: Sending,
-): Promise<Result<Answer<R>, Failure>> {
+  { bearer, key, deadlineMs = DEADLINE_MS }: RequestOptions,
+): Promise<Result<Answer<R>, RequestFailure>> {
   const [method = "", path = ""] = route.split(" ");
-  const sent = parts as AnyParts;
+  const untypedParts = parts as AnyParts;
   const headers = {
     ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
     ...(key === undefined ? {} : { "idempotency-key": key }),
     ...(method === "POST" ? { "content-type": "application/json" } : {}),
   };
-  const body = method === "POST" ? JSON.stringify(sent.body ?? {}) : null;
+  const body = method === "POST" ? JSON.stringify(untypedParts.body ?? {}) : null;
   const signal = AbortSignal.timeout(deadlineMs);
   try {
-    const response = await fetch(targetOf(path, sent), { method, headers, body, signal });
+    const response = await fetch(targetOf(path, untypedParts), { method, headers, body, signal });
     const text = await response.text();
     const type = response.headers.get("content-type") ?? "";
     if (type.startsWith("application/problem+json")) {
@@ -67,7 +67,7 @@ export async function request<R extends Route>(
         problem: null,
         text: `Something other than the member has answered (HTTP ${response.status}).`,
       });
-    learnTime(response.headers.get("date"));
+    updateClockSkew(response.headers.get("date"));
     return ok(parseJson(text) as Answer<R>);
   } catch {
     // Browsers do not reveal to a page why a connection has failed.

@@ -6,16 +6,23 @@ import { signal } from "@preact/signals";
 import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { Result } from "../../base/result.ts";
 import { receiveTicket } from "./hand-over.ts";
-import { type Answer, type Failure, type Parts, type Route, request, type Sending } from "./request.ts";
+import {
+  type Answer,
+  type Parts,
+  type RequestFailure,
+  type RequestOptions,
+  type Route,
+  request,
+} from "./request.ts";
 
-const STORED = "guacamole-ticket";
+const TICKET_STORAGE_KEY = "guacamole-ticket";
 /**
  * The interval is much shorter than a ticket's lifetime, so that many renewals can fail before the ticket
  * expires.
  */
-const RENEW_MS = 60_000;
+const RENEW_INTERVAL_MS = 60_000;
 const RETRY_MS = 2_000;
-const SIGN_IN_MS = 10_000;
+const SIGN_IN_DEADLINE_MS = 10_000;
 
 /** The current session, or null if nobody is signed in. */
 export const session = signal<SessionDocument | null>(null);
@@ -29,12 +36,12 @@ export const notice = signal<string | null>(null);
  */
 export function signIn(): void {
   const hasCode = redeemCodeOf(location.hash);
-  if (!hasCode && sessionStorage.getItem(STORED) === null)
-    receiveTicket((ticket) => void begin(renewal(ticket)));
+  if (!hasCode && sessionStorage.getItem(TICKET_STORAGE_KEY) === null)
+    receiveTicket((ticket) => void completeSignIn(requestRenewal(ticket)));
   else if (!hasCode) void renew();
   // Pasting a link into this tab's address bar only changes the URL's fragment, and does not reload the page.
   addEventListener("hashchange", () => redeemCodeOf(location.hash));
-  setInterval(() => void renew(), RENEW_MS);
+  setInterval(() => void renew(), RENEW_INTERVAL_MS);
 }
 
 /**
@@ -45,12 +52,14 @@ function redeemCodeOf(link: string): boolean {
   const code = new URLSearchParams(link.split("#")[1]).get("code");
   if (code === null) return false;
   history.replaceState(null, "", location.pathname);
-  void begin(request("POST /v1/console/links/redeem", { body: { code } }, { deadlineMs: SIGN_IN_MS }));
+  void completeSignIn(
+    request("POST /v1/console/links/redeem", { body: { code } }, { deadlineMs: SIGN_IN_DEADLINE_MS }),
+  );
   return true;
 }
 
-function renewal(bearer: string) {
-  return request("GET /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_MS });
+function requestRenewal(bearer: string) {
+  return request("GET /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_DEADLINE_MS });
 }
 
 /** Exchanges an API token for a ticket. A pasted sign-in link is accepted too. */
@@ -58,7 +67,9 @@ export async function signInWithToken(pasted: string): Promise<void> {
   const bearer = pasted.trim();
   if (redeemCodeOf(bearer)) return;
   if (/^[\x21-\x7e]+$/.test(bearer))
-    await begin(request("POST /v1/console/sessions", {}, { bearer, deadlineMs: SIGN_IN_MS }));
+    await completeSignIn(
+      request("POST /v1/console/sessions", {}, { bearer, deadlineMs: SIGN_IN_DEADLINE_MS }),
+    );
   else notice.value = "That is not a token. Paste it alone, without spaces or quotes.";
 }
 
@@ -66,19 +77,25 @@ export async function signInWithToken(pasted: string): Promise<void> {
  * Waits for a sign-in request. A new session replaces the tab's former session, which is signed out. If the
  * request fails, the former session continues.
  */
-async function begin(asked: Promise<Result<SessionDocument, Failure>>): Promise<void> {
+async function completeSignIn(
+  signInRequest: Promise<Result<SessionDocument, RequestFailure>>,
+): Promise<void> {
   isSigningIn.value = true;
-  const answer = await asked;
+  const answer = await signInRequest;
   isSigningIn.value = false;
-  const former = sessionStorage.getItem(STORED);
-  if (answer.ok) keep(answer.value);
+  const formerTicket = sessionStorage.getItem(TICKET_STORAGE_KEY);
+  if (answer.ok) storeSession(answer.value);
   else notice.value = reasonOf(answer.error);
-  if (former === null) return;
+  if (formerTicket === null) return;
   if (!answer.ok) await renew(notice.value);
   else {
-    const ended = await request("DELETE /v1/console/session", {}, { bearer: former, deadlineMs: SIGN_IN_MS });
-    if (!ended.ok && ended.error.problem?.status !== 401)
-      notice.value = `This tab's former session was not signed out: ${ended.error.text}`;
+    const signOutAnswer = await request(
+      "DELETE /v1/console/session",
+      {},
+      { bearer: formerTicket, deadlineMs: SIGN_IN_DEADLINE_MS },
+    );
+    if (!signOutAnswer.ok && signOutAnswer.error.problem?.status !== 401)
+      notice.value = `This tab's former session was not signed out: ${signOutAnswer.error.text}`;
   }
 }
 
@@ -87,15 +104,15 @@ async function begin(asked: Promise<Result<SessionDocument, Failure>>): Promise<
  * session yet, the request is retried soon. The argument is a notice that stays on the screen after a
  * successful renewal.
  */
-async function renew(told: string | null = null): Promise<void> {
-  const ticket = sessionStorage.getItem(STORED);
+async function renew(retainedNotice: string | null = null): Promise<void> {
+  const ticket = sessionStorage.getItem(TICKET_STORAGE_KEY);
   if (ticket === null) return;
   isSigningIn.value = session.value === null;
-  const answer = await renewal(ticket);
+  const answer = await requestRenewal(ticket);
   isSigningIn.value = false;
-  if (sessionStorage.getItem(STORED) !== ticket) return;
-  if (answer.ok) keep(answer.value, told);
-  else if (isRefusal(answer.error)) end(reasonOf(answer.error));
+  if (sessionStorage.getItem(TICKET_STORAGE_KEY) !== ticket) return;
+  if (answer.ok) storeSession(answer.value, retainedNotice);
+  else if (isRefusal(answer.error)) endSession(reasonOf(answer.error));
   else if (session.value === null) {
     notice.value = `${answer.error.text} This page tries again.`;
     setTimeout(() => session.value === null && void renew(), RETRY_MS);
@@ -106,7 +123,7 @@ async function renew(told: string | null = null): Promise<void> {
  * Checks whether the member has refused the ticket. After several wrong tokens from one address, a refusal
  * has the status 429 instead of 401.
  */
-function isRefusal({ problem }: Failure): boolean {
+function isRefusal({ problem }: RequestFailure): boolean {
   return problem?.status === 401 || problem?.status === 429;
 }
 
@@ -116,38 +133,38 @@ function isRefusal({ problem }: Failure): boolean {
  */
 export async function signOut(): Promise<void> {
   const bearer = session.value?.ticket;
-  end("Signing out…");
-  const answer = await request("DELETE /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_MS });
+  endSession("Signing out…");
+  const answer = await request("DELETE /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_DEADLINE_MS });
   if (answer.ok && answer.value.isKnownToAll) notice.value = "You are signed out.";
   else
     notice.value = `This tab is signed out, but ${answer.ok ? "only this member knows" : "no member has confirmed"} that the session has ended.`;
 }
 
 /** Sends a request with the session's ticket. If the ticket is refused, the session ends. */
-export async function ask<R extends Route>(
+export async function requestInSession<R extends Route>(
   route: R,
   parts: Parts<R>,
-  sending: Omit<Sending, "bearer"> = {},
-): Promise<Result<Answer<R>, Failure>> {
+  requestOptions: Omit<RequestOptions, "bearer"> = {},
+): Promise<Result<Answer<R>, RequestFailure>> {
   const bearer = session.value?.ticket;
-  const answer = await request(route, parts, { ...sending, bearer });
+  const answer = await request(route, parts, { ...requestOptions, bearer });
   if (!answer.ok && isRefusal(answer.error) && bearer !== undefined && session.value?.ticket === bearer)
-    end(reasonOf(answer.error));
+    endSession(reasonOf(answer.error));
   return answer;
 }
 
-function keep(begun: SessionDocument, told: string | null = null): void {
-  sessionStorage.setItem(STORED, begun.ticket);
-  session.value = begun;
-  notice.value = told;
+function storeSession(newSession: SessionDocument, retainedNotice: string | null = null): void {
+  sessionStorage.setItem(TICKET_STORAGE_KEY, newSession.ticket);
+  session.value = newSession;
+  notice.value = retainedNotice;
 }
 
-function end(why: string): void {
-  sessionStorage.removeItem(STORED);
+function endSession(why: string): void {
+  sessionStorage.removeItem(TICKET_STORAGE_KEY);
   session.value = null;
   notice.value = why;
 }
 
-function reasonOf({ text, problem }: Failure): string {
+function reasonOf({ text, problem }: RequestFailure): string {
   return problem?.hint === undefined ? text : `${text} ${problem.hint}`;
 }

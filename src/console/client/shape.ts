@@ -4,7 +4,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
  * Returns a string that changes whenever the answer of `GET /v1/explain` may change. That route opens a
  * session in every database, so the console reads it again when this string changes instead of every second.
  */
-export function shapeOf({
+export function clusterFingerprintOf({
   members,
   reign,
   pauses,

@@ -1,51 +1,51 @@
 /** A hook that polls a route of the API while its component is shown and the tab is visible. */
 import { useComputed, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
-import { ageMs, type Stamp, stamp, wallMs } from "./clock.ts";
-import type { Answer, Failure, Parts, Route } from "./request.ts";
-import { ask } from "./session.ts";
+import { ageMs, type Timestamp, timestampNow, wallMs } from "./clock.ts";
+import type { Answer, Parts, RequestFailure, Route } from "./request.ts";
+import { requestInSession } from "./session.ts";
 
 /** The latest answer of a polled route, and whether it is still current. */
 export interface Read<Value> {
   /** The latest successful answer, or null if there has been none. */
   readonly value: Value | null;
   /** When the request for `value` was sent. */
-  readonly asked: Stamp | null;
+  readonly asked: Timestamp | null;
   /** Why the latest request has failed, or null if it has not. */
-  readonly failure: Failure | null;
+  readonly failure: RequestFailure | null;
   /** Whether the next answer is overdue. */
   readonly isStale: boolean;
 }
 
-interface Rhythm {
+interface PollOptions {
   readonly everyMs: number;
   /** When this value changes, the route is read again immediately. */
   readonly version?: string | number;
   readonly deadlineMs?: number;
 }
 
-interface Kept<Value> extends Omit<Read<Value>, "isStale"> {
+interface CachedRead<Value> extends Omit<Read<Value>, "isStale"> {
   /** The route and the parameters that `value` belongs to, as JSON. */
   readonly target: string;
   /** The value becomes stale `afterMs` after `from`. */
-  readonly due: { readonly from: Stamp; readonly afterMs: number } | null;
+  readonly due: { readonly from: Timestamp; readonly afterMs: number } | null;
 }
 
 /** How late an answer may be before the previous value is stale. */
 const GRACE_MS = 2_500;
 const RETRY_MS = 2_000;
-const NOTHING = { value: null, asked: null, failure: null, due: null } as const;
+const EMPTY_READ = { value: null, asked: null, failure: null, due: null } as const;
 
 /** Polls a route. Only one request is in flight at a time, and none is sent while the tab is hidden. */
 export function useRead<R extends Route>(
   route: R,
   parts: Parts<R>,
-  { everyMs, version = "", deadlineMs }: Rhythm,
+  { everyMs, version = "", deadlineMs }: PollOptions,
 ): Read<Answer<R>> {
   const target = JSON.stringify([route, parts]);
-  const kept = useSignal<Kept<Answer<R>>>({ ...NOTHING, target });
+  const cached = useSignal<CachedRead<Answer<R>>>({ ...EMPTY_READ, target });
   const isStale = useComputed(() => {
-    const { due } = kept.value;
+    const { due } = cached.value;
     // The clock signal is read only so that this value is recomputed each second.
     return wallMs.value > 0 && due !== null && ageMs(due.from) > due.afterMs;
   });
@@ -53,22 +53,22 @@ export function useRead<R extends Route>(
   useEffect(() => {
     const stopped = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let isAsking = false;
+    let isInFlight = false;
     const read = async () => {
       clearTimeout(timer);
-      if (isAsking || document.hidden) return;
-      isAsking = true;
-      const asked = stamp();
-      const answer = await ask(route, parts, deadlineMs === undefined ? {} : { deadlineMs });
-      isAsking = false;
+      if (isInFlight || document.hidden) return;
+      isInFlight = true;
+      const asked = timestampNow();
+      const answer = await requestInSession(route, parts, deadlineMs === undefined ? {} : { deadlineMs });
+      isInFlight = false;
       if (stopped.signal.aborted) return;
       // The allowance includes this request's duration, because a slow route will probably be slow the next
       // time too.
       const due = { from: asked, afterMs: everyMs + GRACE_MS + 2 * Math.min(ageMs(asked), everyMs) };
-      const before = kept.peek().target === target ? kept.peek() : NOTHING;
-      kept.value = answer.ok
+      const previous = cached.peek().target === target ? cached.peek() : EMPTY_READ;
+      cached.value = answer.ok
         ? { target, value: answer.value, asked, failure: null, due }
-        : { ...before, target, failure: answer.error };
+        : { ...previous, target, failure: answer.error };
       timer = setTimeout(() => void read(), answer.ok ? everyMs : Math.min(everyMs, RETRY_MS));
     };
     document.addEventListener("visibilitychange", () => void read(), { signal: stopped.signal });
@@ -79,7 +79,7 @@ export function useRead<R extends Route>(
     };
   }, [target, version, everyMs]);
 
-  return kept.value.target === target
-    ? { ...kept.value, isStale: isStale.value }
-    : { ...NOTHING, isStale: false };
+  return cached.value.target === target
+    ? { ...cached.value, isStale: isStale.value }
+    : { ...EMPTY_READ, isStale: false };
 }

@@ -1,14 +1,14 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { Acting } from "../acting/act-button.tsx";
-import { ActDialog } from "../acting/act-dialog.tsx";
+import { ActionPermission } from "../acting/act-button.tsx";
+import { ActionDialog } from "../acting/act-dialog.tsx";
 import { whyNoAction } from "../acting/plans.ts";
-import { type Stamp, wallMs } from "../client/clock.ts";
-import { openAt } from "../client/hand-over.ts";
+import { type Timestamp, wallMs } from "../client/clock.ts";
+import { openConsoleAt } from "../client/hand-over.ts";
 import { notice, signOut } from "../client/session.ts";
 import { useRead } from "../client/use-read.ts";
-import { writesOf } from "../now/verdict.ts";
+import { writeAvailabilityOf } from "../now/verdict.ts";
 import { Loaded, Note, Status } from "../parts/blocks.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Moment, Since } from "../parts/time.tsx";
@@ -23,24 +23,24 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
   const read = useRead("GET /v1/cluster", {}, { everyMs: 1_000, deadlineMs: 4_000 });
   const { value: cluster, asked, isStale } = read;
   const { id, title, View } = screen.value;
-  const verdict = cluster === null ? null : writesOf(cluster, isStale);
+  const verdict = cluster === null ? null : writeAvailabilityOf(cluster, isStale);
   const heading = useRef<HTMLHeadingElement>(null);
   const shownId = useRef(id);
 
   useEffect(() => {
-    const trouble = verdict === null || verdict.tone === "good" ? [] : [verdict.headline];
-    document.title = [...trouble, title, cluster?.name ?? "guacamole"].join(" · ");
+    const titlePrefix = verdict === null || verdict.tone === "good" ? [] : [verdict.headline];
+    document.title = [...titlePrefix, title, cluster?.name ?? "guacamole"].join(" · ");
     // When the screen changes, the focus moves to the heading, as it would after a link to another page.
     if (shownId.current !== id) heading.current?.focus();
     shownId.current = id;
   }, [id, verdict?.headline, cluster?.name]);
 
-  const acting = {
+  const permission = {
     mayAct: session.scope === "operator",
     whyNot: cluster === null ? null : whyNoAction(cluster, isStale),
   };
   return (
-    <Acting value={acting}>
+    <ActionPermission value={permission}>
       <div class="frame">
         <header>
           <button type="button" class="button skip" onClick={() => heading.current?.focus()}>
@@ -86,18 +86,18 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
             <Loaded read={read}>{() => null}</Loaded>
           ) : (
             <>
-              {isStale && <Silence cluster={cluster} asked={asked} session={session} />}
+              {isStale && <StaleBanner cluster={cluster} asked={asked} session={session} />}
               <div class={isStale ? "stack screen stale" : "stack screen"}>
                 <View cluster={cluster} isStale={isStale} />
               </div>
-              <ActDialog cluster={cluster} />
+              <ActionDialog cluster={cluster} />
             </>
           )}
         </main>
         <footer>
           <p>
             <bdi>{session.name ?? session.by}</bdi>
-            <span class="quiet">{acting.mayAct ? "may operate" : "may only read"}</span>
+            <span class="quiet">{permission.mayAct ? "may operate" : "may only read"}</span>
           </p>
           <ThemeButton />
           <button type="button" class="button bare" onClick={() => void signOut()}>
@@ -105,13 +105,13 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
           </button>
         </footer>
       </div>
-    </Acting>
+    </ActionPermission>
   );
 }
 
-interface SilenceProps {
+interface StaleBannerProps {
   readonly cluster: ClusterDocument;
-  readonly asked: Stamp;
+  readonly asked: Timestamp;
   readonly session: SessionDocument;
 }
 
@@ -119,7 +119,7 @@ interface SilenceProps {
  * Warns that the screen shows stale data, and offers to open the console on the other members, which may have
  * current data.
  */
-function Silence({ cluster, asked, session }: SilenceProps) {
+function StaleBanner({ cluster, asked, session }: StaleBannerProps) {
   const { answeredBy } = cluster.freshness;
   return (
     <div class="silence">
@@ -142,7 +142,7 @@ function Silence({ cluster, asked, session }: SilenceProps) {
                 key={name}
                 type="button"
                 class="button"
-                onClick={() => openAt(apiAddress, session.ticket)}
+                onClick={() => openConsoleAt(apiAddress, session.ticket)}
               >
                 Open on {name}
               </button>

@@ -19,10 +19,10 @@ export const SCREENS = [
   { id: "parameters", title: "Parameters", View: ParametersScreen },
 ] as const;
 
-const named = () => SCREENS.find(({ id }) => location.hash === `#/${id}`) ?? SCREENS[0];
+const screenInUrl = () => SCREENS.find(({ id }) => location.hash === `#/${id}`) ?? SCREENS[0];
 
-export const screen = signal(named());
+export const screen = signal(screenInUrl());
 
 addEventListener("hashchange", () => {
-  screen.value = named();
+  screen.value = screenInUrl();
 });

@@ -1,10 +1,10 @@
 import { effect, signal } from "@preact/signals";
 import { Icon } from "../parts/icon.tsx";
 
-const STORED = "guacamole-theme";
+const THEME_STORAGE_KEY = "guacamole-theme";
 const THEMES = ["auto", "light", "dark"] as const;
 
-const theme = signal(THEMES.find((each) => each === localStorage.getItem(STORED)) ?? "auto");
+const theme = signal(THEMES.find((each) => each === localStorage.getItem(THEME_STORAGE_KEY)) ?? "auto");
 
 effect(() => {
   document.documentElement.dataset["theme"] = theme.value;
@@ -12,12 +12,12 @@ effect(() => {
 
 /** A button that cycles through the themes: the system's, light and dark. */
 export function ThemeButton() {
-  const next = () => {
+  const selectNextTheme = () => {
     theme.value = THEMES[THEMES.indexOf(theme.value) + 1] ?? "auto";
-    localStorage.setItem(STORED, theme.value);
+    localStorage.setItem(THEME_STORAGE_KEY, theme.value);
   };
   return (
-    <button type="button" class="button bare" onClick={next}>
+    <button type="button" class="button bare" onClick={selectNextTheme}>
       <Icon name="theme" />
       Theme: {theme.value}
     </button>

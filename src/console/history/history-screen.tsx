@@ -1,7 +1,12 @@
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
-import { kindsOfLoss, renderLost, renderPause, sinceFirstSign } from "../../api/failover/failover-steps.ts";
+import {
+  elapsedMsAtPhaseEnd,
+  kindsOfLoss,
+  renderDowntime,
+  renderOtherLosses,
+} from "../../api/failover/failover-steps.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded } from "../parts/blocks.tsx";
@@ -10,7 +15,7 @@ import { Icon, type IconName } from "../parts/icon.tsx";
 import { dayOf, Moment } from "../parts/time.tsx";
 import { sentence, type Tone } from "../parts/words.ts";
 import { FailoverView } from "./failover-view.tsx";
-import { type Entry, lineOfTime } from "./line-of-time.ts";
+import { type HistoryEntry, mergeHistory } from "./line-of-time.ts";
 import { OPERATION_TONES, OperationLog, OperationProgress, titleOf } from "./operation-view.tsx";
 import { SpecDifference } from "./spec-difference.tsx";
 
@@ -26,15 +31,15 @@ const FILTERS = [
  */
 export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const filter = useSignal<(typeof FILTERS)[number][0]>("all");
-  const rhythm = { everyMs: 30_000, version: cluster.freshness.index };
-  const failovers = useRead("GET /v1/history", {}, rhythm);
+  const polling = { everyMs: 30_000, version: cluster.freshness.index };
+  const failovers = useRead("GET /v1/history", {}, polling);
   const operations = useRead(
     "GET /v1/operations",
     {},
-    cluster.runningOperations.length > 0 ? { ...rhythm, everyMs: 1_000 } : rhythm,
+    cluster.runningOperations.length > 0 ? { ...polling, everyMs: 1_000 } : polling,
   );
-  const spec = useRead("GET /v1/spec/history", {}, { ...rhythm, version: cluster.generation });
-  const entries = lineOfTime(
+  const spec = useRead("GET /v1/spec/history", {}, { ...polling, version: cluster.generation });
+  const entries = mergeHistory(
     failovers.value ?? [],
     operations.value ?? [],
     spec.value?.versions ?? [],
@@ -44,7 +49,7 @@ export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }
       filter.value === entry.kind ||
       (filter.value === "operation" && "operation" in entry && entry.operation !== null),
   );
-  const missing = [failovers, operations, spec].find(
+  const incompleteRead = [failovers, operations, spec].find(
     ({ value, failure, isStale }) => value === null || failure !== null || isStale,
   );
   const days = [...new Set(entries.map(({ at }) => dayOf(at)))];
@@ -64,8 +69,8 @@ export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }
           </label>
         ))}
       </fieldset>
-      {missing !== undefined && <Loaded<unknown> read={missing}>{() => null}</Loaded>}
-      {missing === undefined && entries.length === 0 && (
+      {incompleteRead !== undefined && <Loaded<unknown> read={incompleteRead}>{() => null}</Loaded>}
+      {incompleteRead === undefined && entries.length === 0 && (
         <p class="quiet">Nothing of this kind is recorded.</p>
       )}
       {days.map((day) => (
@@ -87,7 +92,7 @@ export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }
   );
 }
 
-interface Told {
+interface EntryDescription {
   readonly tone: Tone;
   readonly icon: IconName;
   readonly title: string;
@@ -95,8 +100,8 @@ interface Told {
   readonly details: ComponentChildren;
 }
 
-function EntryView({ entry }: { readonly entry: Entry }) {
-  const { tone, icon, title, summary, details } = tell(entry);
+function EntryView({ entry }: { readonly entry: HistoryEntry }) {
+  const { tone, icon, title, summary, details } = describeEntry(entry);
   // A running operation is expanded initially. After that, only the user expands or collapses the entry.
   const isOpen = useSignal(tone === "busy");
   return (
@@ -119,7 +124,7 @@ function EntryView({ entry }: { readonly entry: Entry }) {
   );
 }
 
-function tell(entry: Entry): Told {
+function describeEntry(entry: HistoryEntry): EntryDescription {
   switch (entry.kind) {
     case "failover": {
       const { failover, operation } = entry;
@@ -129,7 +134,7 @@ function tell(entry: Entry): Told {
           {operation !== null && <OperationLog operation={operation} />}
         </>
       );
-      return { ...tellFailover(failover), details };
+      return { ...describeFailoverEntry(failover), details };
     }
     case "operation": {
       const { operation } = entry;
@@ -170,23 +175,23 @@ function tell(entry: Entry): Told {
   }
 }
 
-function tellFailover(failover: FailoverDocument): Omit<Told, "details"> {
+function describeFailoverEntry(failover: FailoverDocument): Omit<EntryDescription, "details"> {
   const { kind, from, to, loss, by, byName = by } = failover;
-  const isOver = sinceFirstSign(failover, "writable") !== null;
+  const haveWritesResumed = elapsedMsAtPhaseEnd(failover, "writable") !== null;
   const name = { automatic: "Failover", manual: "Manual failover", switchover: "Switchover" }[kind];
   const tone =
     loss !== null
       ? "bad"
-      : isOver && kind === "switchover" && kindsOfLoss(failover).length === 0
+      : haveWritesResumed && kind === "switchover" && kindsOfLoss(failover).length === 0
         ? "good"
         : "warn";
   const summary = (
     <>
-      {isOver
-        ? `Downtime: ${renderPause(failover)}. `
+      {haveWritesResumed
+        ? `Downtime: ${renderDowntime(failover)}. `
         : "It is unknown when writes resumed, or whether they did. "}
       {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No synchronous commit was lost. "}
-      {isOver && renderLost(failover).map((sentence) => `${sentence} `)}
+      {haveWritesResumed && renderOtherLosses(failover).map((sentence) => `${sentence} `)}
       {by !== "leader" && (
         <>
           By <bdi>{byName}</bdi>.

@@ -3,7 +3,7 @@ import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { SpecVersionDocument } from "../../api/spec/spec-documents.ts";
 
 /** One entry of the history screen: a change of primary, an operation or a version of the spec. */
-export type Entry = { readonly key: string; readonly at: string } & (
+export type HistoryEntry = { readonly key: string; readonly at: string } & (
   | {
       readonly kind: "failover";
       readonly failover: FailoverDocument;
@@ -17,39 +17,39 @@ export type Entry = { readonly key: string; readonly at: string } & (
  * Merges failovers, operations and versions of the spec into one list, newest first. A successful switchover
  * is both a change of primary and an operation, but appears only once.
  */
-export function lineOfTime(
+export function mergeHistory(
   failovers: readonly FailoverDocument[],
   operations: readonly OperationDocument[],
   versions: readonly SpecVersionDocument[],
-): readonly Entry[] {
-  const changes = failovers.map((failover) => ({
+): readonly HistoryEntry[] {
+  const failoverEntries = failovers.map((failover) => ({
     kind: "failover" as const,
     key: `failover ${failover.number}`,
     at: failover.at,
     failover,
-    operation: operations.find((operation) => hasMade(operation, failover)) ?? null,
+    operation: operations.find((operation) => isCauseOf(operation, failover)) ?? null,
   }));
-  const others = operations
-    .filter((operation) => !changes.some((change) => change.operation === operation))
+  const operationEntries = operations
+    .filter((operation) => !failoverEntries.some((change) => change.operation === operation))
     .map((operation) => ({
       kind: "operation" as const,
       key: operation.id,
       at: operation.startedAt,
       operation,
     }));
-  const specs = versions.map((version) => ({
+  const specEntries = versions.map((version) => ({
     kind: "spec" as const,
     key: `spec ${version.generation}`,
     at: version.at,
     version,
   }));
-  return [...changes, ...others, ...specs].toSorted(
+  return [...failoverEntries, ...operationEntries, ...specEntries].toSorted(
     (one, other) => Date.parse(other.at) - Date.parse(one.at),
   );
 }
 
 /** Checks whether the operation is the successful switchover that caused this change of primary. */
-function hasMade(
+function isCauseOf(
   { kind, status, member, startedAt, finishedAt }: OperationDocument,
   failover: FailoverDocument,
 ): boolean {

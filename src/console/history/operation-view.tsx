@@ -1,7 +1,7 @@
 /** Shows a long-running operation: its title, its progress and its log. */
 import { nameOfOperation, renderProgress } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import { ActButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/act-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
 import { Moment } from "../parts/time.tsx";
 import type { Tone } from "../parts/words.ts";
@@ -21,13 +21,13 @@ const RESTART_TONES = { waiting: "plain", restarting: "busy", restarted: "good" 
  * The kinds of operation whose title names no member, because their `member` is only one of several, or the
  * one that started the operation.
  */
-const OF_CLUSTER: readonly string[] = ["restart", "authority-change", "initialize"];
+const CLUSTER_WIDE_KINDS: readonly string[] = ["restart", "authority-change", "initialize"];
 
 /** Returns an operation's title, such as `Switchover to m2` or `Backup on m3`. */
 export function titleOf(operation: OperationDocument): string {
   const { kind, member } = operation;
   const name = nameOfOperation(operation).replace(/^./, (first) => first.toUpperCase());
-  if (OF_CLUSTER.includes(kind)) return name;
+  if (CLUSTER_WIDE_KINDS.includes(kind)) return name;
   return `${name} ${kind === "switchover" ? "to" : kind === "backup" || kind === "rehearsal" ? "on" : "of"} ${member}`;
 }
 
@@ -63,13 +63,16 @@ export function OperationProgress({
       {hasControls && (kind === "restart" || kind === "backup") && (
         <div class="tools">
           {restart !== undefined && (
-            <ActButton act={{ kind: "operation", verb: restart.isPaused ? "resume" : "pause", id }} isSmall>
+            <ActionButton
+              act={{ kind: "operation", verb: restart.isPaused ? "resume" : "pause", id }}
+              isSmall
+            >
               {restart.isPaused ? "Resume it" : "Pause it"}
-            </ActButton>
+            </ActionButton>
           )}
-          <ActButton act={{ kind: "operation", verb: "cancel", id }} isSmall>
+          <ActionButton act={{ kind: "operation", verb: "cancel", id }} isSmall>
             Cancel it
-          </ActButton>
+          </ActionButton>
         </div>
       )}
     </>

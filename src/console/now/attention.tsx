@@ -1,5 +1,5 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/act-button.tsx";
 import { useRead } from "../client/use-read.ts";
 import { OperationProgress, titleOf } from "../history/operation-view.tsx";
 import { Note } from "../parts/blocks.tsx";
@@ -19,9 +19,9 @@ export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
           <p>
             <strong>Automatic failover is paused:</strong> <bdi>{reason}</bdi>
           </p>
-          <ActButton act={{ kind: "resume", reason }} isSmall>
+          <ActionButton act={{ kind: "resume", reason }} isSmall>
             Resume
-          </ActButton>
+          </ActionButton>
         </Note>
       ))}
       {scheduled !== null && (
@@ -30,19 +30,19 @@ export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
             A switchover from {scheduled.from} to {scheduled.to ?? "the best standby"} is scheduled for{" "}
             <Moment at={scheduled.at} />.
           </p>
-          <ActButton act={{ kind: "unschedule" }} isSmall>
+          <ActionButton act={{ kind: "unschedule" }} isSmall>
             Cancel it
-          </ActButton>
+          </ActionButton>
         </Note>
       )}
       {runningOperations.map((id) => (
-        <Running key={id} id={id} />
+        <RunningOperation key={id} id={id} />
       ))}
     </section>
   );
 }
 
-function Running({ id }: { readonly id: string }) {
+function RunningOperation({ id }: { readonly id: string }) {
   const { value: operation } = useRead("GET /v1/operations/:id", { params: { id } }, { everyMs: 1_000 });
   if (operation?.status !== "running") return null;
   return (

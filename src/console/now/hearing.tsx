@@ -4,7 +4,7 @@ import { Status } from "../parts/blocks.tsx";
 import { listed } from "../parts/words.ts";
 
 /** Shows a table of which member reaches which, based on what each host reports of its own connections. */
-export function Hearing({
+export function Connectivity({
   cluster,
   hosts,
 }: {
@@ -37,7 +37,7 @@ export function Hearing({
                 {names.map((name) => (
                   <td key={name}>
                     {name !== member && (
-                      <Link isHeard={links.find((link) => link.member === name)?.isHeard} />
+                      <LinkStatus isHeard={links.find((link) => link.member === name)?.isHeard} />
                     )}
                   </td>
                 ))}
@@ -58,7 +58,7 @@ export function Hearing({
   );
 }
 
-function Link({ isHeard }: { readonly isHeard: boolean | undefined }) {
+function LinkStatus({ isHeard }: { readonly isHeard: boolean | undefined }) {
   if (isHeard === undefined) return <Status tone="unknown">unknown</Status>;
   return isHeard ? <Status tone="good">yes</Status> : <Status tone="bad">no</Status>;
 }

@@ -3,7 +3,7 @@ import { renderProgress } from "../../api/history/operation-words.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { HostDocument, UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { ActButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/act-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
 import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { toneOf } from "../parts/member-tone.ts";
@@ -20,7 +20,7 @@ interface Props {
 /** The card of one member in the diagram of the cluster. */
 export function MemberCard({ member, source, disks, usage }: Props) {
   const { name, role, state, tags, stopped, work, pooler, pendingRestart, seenAgoMs } = member;
-  const isHeard = state !== "unreachable" && state !== "unknown";
+  const isReachable = state !== "unreachable" && state !== "unknown";
   return (
     <div class={`member ${role} is-${toneOf(member)}`}>
       <div class="member-head">
@@ -36,10 +36,10 @@ export function MemberCard({ member, source, disks, usage }: Props) {
             {source}, {member.isInCohort ? "synchronously" : "asynchronously"}
           </Fact>
         )}
-        {role === "standby" && isHeard && stopped === null && (
+        {role === "standby" && isReachable && stopped === null && (
           <Fact label="Replay lag">{renderReplayLag(member)}</Fact>
         )}
-        {member.kind === "data" && isHeard && stopped === null && (
+        {member.kind === "data" && isReachable && stopped === null && (
           <>
             <Fact label="PostgreSQL">{member.postgresVersion ?? "unknown"}</Fact>
             <Fact label="Connections">
@@ -48,17 +48,17 @@ export function MemberCard({ member, source, disks, usage }: Props) {
             <Fact label="Size">{renderLag(usage?.sizeBytes ?? null)}</Fact>
           </>
         )}
-        {!isHeard && (
+        {!isReachable && (
           <Fact label="Last contact">{seenAgoMs === null ? "not yet" : `${renderSpan(seenAgoMs)} ago`}</Fact>
         )}
-        {isHeard &&
+        {isReachable &&
           toneOf(member) !== "good" &&
           stopped === null &&
           work === null &&
           member.reason !== null && (
             <Fact label="Reason">{[member.reason, member.detail].filter(Boolean).join(": ")}</Fact>
           )}
-        {isHeard && work !== null && (
+        {isReachable && work !== null && (
           <Fact label="Work">
             {work.kind} {work.phase} {renderProgress(work)}
           </Fact>
@@ -73,7 +73,7 @@ export function MemberCard({ member, source, disks, usage }: Props) {
             )}
           </Fact>
         )}
-        {isHeard && pendingRestart.length > 0 && (
+        {isReachable && pendingRestart.length > 0 && (
           <Fact label="Restart">
             <Status tone="warn">pending for {counted(pendingRestart.length, "parameter")}</Status>
           </Fact>
@@ -86,7 +86,7 @@ export function MemberCard({ member, source, disks, usage }: Props) {
         )}
         {disks.map((disk) => (
           <Fact key={disk.path} label="Disk">
-            <Disk disk={disk} isAlone={disks.length === 1} />
+            <Disk disk={disk} isOnlyDisk={disks.length === 1} />
           </Fact>
         ))}
       </dl>
@@ -94,17 +94,17 @@ export function MemberCard({ member, source, disks, usage }: Props) {
         <div class="tools">
           {stopped === null ? (
             <>
-              <ActButton act={{ kind: "restart-member", member: name }} of={name} isSmall>
+              <ActionButton act={{ kind: "restart-member", member: name }} of={name} isSmall>
                 Restart
-              </ActButton>
-              <ActButton act={{ kind: "maintenance", member: name, reason: "" }} of={name} isSmall>
+              </ActionButton>
+              <ActionButton act={{ kind: "maintenance", member: name, reason: "" }} of={name} isSmall>
                 Maintenance
-              </ActButton>
+              </ActionButton>
             </>
           ) : (
-            <ActButton act={{ kind: "start", member: name }} of={name} isSmall>
+            <ActionButton act={{ kind: "start", member: name }} of={name} isSmall>
               {stopped.isHostAway ? "End maintenance" : "Start"}
-            </ActButton>
+            </ActionButton>
           )}
         </div>
       )}
@@ -123,23 +123,29 @@ export function Fact({ label, children }: { readonly label: string; readonly chi
 }
 
 /** The labels for the kinds of files that a disk holds. */
-const PLACES: Readonly<Record<string, string>> = { wal: "WAL", state: "guacamole", member: "guacamole" };
+const DISK_USE_LABELS: Readonly<Record<string, string>> = {
+  wal: "WAL",
+  state: "guacamole",
+  member: "guacamole",
+};
 
 function Disk({
   disk,
-  isAlone,
+  isOnlyDisk,
 }: {
   readonly disk: HostDocument["disks"][number];
-  readonly isAlone: boolean;
+  readonly isOnlyDisk: boolean;
 }) {
   const { path, places, freeBytes, usedBytes, room } = disk;
   const tone = room === "enough" ? "plain" : room === "low" ? "warn" : "bad";
   const free = `${renderBytes(freeBytes)} free`;
-  const use = isAlone ? "" : ` for ${listed([...new Set(places.map((place) => PLACES[place] ?? place))])}`;
+  const purpose = isOnlyDisk
+    ? ""
+    : ` for ${listed([...new Set(places.map((diskUse) => DISK_USE_LABELS[diskUse] ?? diskUse))])}`;
   return (
     <span class="disk" title={path}>
       <Bar share={usedBytes / (usedBytes + freeBytes)} tone={tone} />
-      {room === "enough" ? `${free}${use}` : <Status tone={tone}>{`${room}: ${free}${use}`}</Status>}
+      {room === "enough" ? `${free}${purpose}` : <Status tone={tone}>{`${room}: ${free}${purpose}`}</Status>}
     </span>
   );
 }

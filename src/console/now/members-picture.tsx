@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import type { HostDocument, UsageDocument } from "../../api/status/host-documents.ts";
 import { SiteCard } from "../site/site-card.tsx";
-import { OTHER_SITE, withSite } from "../site/with-site.ts";
+import { membersWithOtherSite, OTHER_SITE } from "../site/with-site.ts";
 import { MemberCard } from "./member-card.tsx";
 import { placeMembers } from "./place-members.ts";
 
@@ -20,7 +20,7 @@ interface Box {
   readonly height: number;
 }
 
-interface Measures {
+interface MeasuredLayout {
   readonly width: number;
   /** The position and size of each card, by the member's name. */
   readonly boxes: Readonly<Record<string, Box>>;
@@ -31,27 +31,27 @@ interface Measures {
  * list.
  */
 const COLUMN_PX_MIN = 310;
-const MOVE = { duration: 500, easing: "ease-in-out" } as const;
+const MOVE_ANIMATION = { duration: 500, easing: "ease-in-out" } as const;
 
 /**
  * The diagram of the replication topology. The browser lays out the cards, and the connecting lines are then
  * drawn from their measured positions.
  */
-export function MembersPicture({ cluster, hosts, usage }: Props) {
-  const places = placeMembers(withSite(cluster));
+export function MembersDiagram({ cluster, hosts, usage }: Props) {
+  const placements = placeMembers(membersWithOtherSite(cluster));
   const list = useRef<HTMLUListElement>(null);
-  const measures = useSignal<Measures>({ width: 0, boxes: {} });
-  const order = JSON.stringify(places.map(({ member, column, row }) => [member.name, column, row]));
+  const layout = useSignal<MeasuredLayout>({ width: 0, boxes: {} });
+  const order = JSON.stringify(placements.map(({ member, column, row }) => [member.name, column, row]));
   const shownOrder = useRef(order);
 
   const measure = () => {
     const cards = [...(list.current?.querySelectorAll<HTMLElement>("[data-member]") ?? [])];
     const boxes = Object.fromEntries(cards.map((card) => [card.dataset["member"], boxOf(card)]));
     if (shownOrder.current !== order)
-      for (const card of cards) move(card, measures.peek().boxes[card.dataset["member"] ?? ""]);
+      for (const card of cards) animateMove(card, layout.peek().boxes[card.dataset["member"] ?? ""]);
     shownOrder.current = order;
-    const found = { width: list.current?.offsetWidth ?? 0, boxes };
-    if (JSON.stringify(found) !== JSON.stringify(measures.peek())) measures.value = found;
+    const newLayout = { width: list.current?.offsetWidth ?? 0, boxes };
+    if (JSON.stringify(newLayout) !== JSON.stringify(layout.peek())) layout.value = newLayout;
   };
   useLayoutEffect(() => {
     measure();
@@ -59,16 +59,16 @@ export function MembersPicture({ cluster, hosts, usage }: Props) {
     return () => removeEventListener("resize", measure);
   });
 
-  const { width, boxes } = measures.value;
-  const columns = 1 + Math.max(0, ...places.map(({ column }) => column));
+  const { width, boxes } = layout.value;
+  const columns = 1 + Math.max(0, ...placements.map(({ column }) => column));
   const isTree = width >= columns * COLUMN_PX_MIN;
   return (
     <div class={isTree ? "picture tree" : "picture"} style={{ "--columns": String(columns) }}>
       <svg key={order} class="lines" aria-hidden="true">
-        {places.map(({ member: { name, isInCohort }, source }) => {
+        {placements.map(({ member: { name, isInCohort }, source }) => {
           const [from, to] = [boxes[source ?? ""], boxes[name]];
           if (source === null || from === undefined || to === undefined) return null;
-          const { line, arrow } = connect(from, to, isTree);
+          const { line, arrow } = connectorPaths(from, to, isTree);
           return (
             <g key={name}>
               <path class={isInCohort ? "" : "dashed"} d={line} />
@@ -78,7 +78,7 @@ export function MembersPicture({ cluster, hosts, usage }: Props) {
         })}
       </svg>
       <ul ref={list}>
-        {places.map(({ member, source, column, row, rows }) => (
+        {placements.map(({ member, source, column, row, rows }) => (
           <li
             key={member.name}
             data-member={member.name}
@@ -106,15 +106,19 @@ function boxOf({ offsetLeft, offsetTop, offsetWidth, offsetHeight }: HTMLElement
   return { left: offsetLeft, top: offsetTop, width: offsetWidth, height: offsetHeight };
 }
 
-function move(card: HTMLElement, from: Box | undefined): void {
+function animateMove(card: HTMLElement, from: Box | undefined): void {
   if (from === undefined || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
   card.animate(
     { translate: [`${from.left - card.offsetLeft}px ${from.top - card.offsetTop}px`, "0 0"] },
-    MOVE,
+    MOVE_ANIMATION,
   );
 }
 
-function connect(from: Box, to: Box, isTree: boolean): { readonly line: string; readonly arrow: string } {
+function connectorPaths(
+  from: Box,
+  to: Box,
+  isTree: boolean,
+): { readonly line: string; readonly arrow: string } {
   const [x, y] = [to.left - 2, to.top + (isTree ? to.height / 2 : 28)];
   const arrow = `M${x - 6} ${y - 5}l6 5-6 5`;
   if (!isTree) return { line: `M${from.left + 12} ${from.top + from.height}V${y - 8}q0 8 8 8H${x}`, arrow };

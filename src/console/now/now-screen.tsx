@@ -1,8 +1,8 @@
 import { useContext, useRef } from "preact/hooks";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActButton, Acting } from "../acting/act-button.tsx";
+import { ActionButton, ActionPermission } from "../acting/act-button.tsx";
 import { wallMs } from "../client/clock.ts";
-import { shapeOf } from "../client/shape.ts";
+import { clusterFingerprintOf } from "../client/shape.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Status } from "../parts/blocks.tsx";
 import { Advice } from "../parts/command.tsx";
@@ -11,8 +11,8 @@ import { Moment, Since } from "../parts/time.tsx";
 import { Warnings } from "../parts/warnings.tsx";
 import { counted } from "../parts/words.ts";
 import { Attention } from "./attention.tsx";
-import { Hearing } from "./hearing.tsx";
-import { MembersPicture } from "./members-picture.tsx";
+import { Connectivity } from "./hearing.tsx";
+import { MembersDiagram } from "./members-picture.tsx";
 import { Safety } from "./safety.tsx";
 import { verdictOf } from "./verdict.ts";
 
@@ -27,18 +27,24 @@ export function NowScreen({
   readonly cluster: ClusterDocument;
   readonly isStale: boolean;
 }) {
-  const hosts = useRead("GET /v1/hosts", {}, { everyMs: 3_000, version: shapeOf(cluster) });
-  const usage = useRead("GET /v1/postgres/usage", {}, { everyMs: 15_000, version: shapeOf(cluster) });
-  const { mayAct, whyNot } = useContext(Acting);
+  const hosts = useRead("GET /v1/hosts", {}, { everyMs: 3_000, version: clusterFingerprintOf(cluster) });
+  const usage = useRead(
+    "GET /v1/postgres/usage",
+    {},
+    { everyMs: 15_000, version: clusterFingerprintOf(cluster) },
+  );
+  const { mayAct, whyNot } = useContext(ActionPermission);
   const { tone, headline, reason, since } = verdictOf(cluster, isStale);
-  const warnings = useRef<HTMLElement>(null);
+  const warningsSection = useRef<HTMLElement>(null);
   const tools = cluster.isInitialized && (
     <>
       {cluster.reign !== null && (
-        <ActButton act={{ kind: "switchover", to: null, interrupt: false }}>Switch over</ActButton>
+        <ActionButton act={{ kind: "switchover", to: null, interrupt: false }}>Switch over</ActionButton>
       )}
-      <ActButton act={{ kind: "restart", onlyIfPending: false }}>Rolling restart</ActButton>
-      {cluster.reign !== null && <ActButton act={{ kind: "pause", reason: "" }}>Pause failover</ActButton>}
+      <ActionButton act={{ kind: "restart", onlyIfPending: false }}>Rolling restart</ActionButton>
+      {cluster.reign !== null && (
+        <ActionButton act={{ kind: "pause", reason: "" }}>Pause failover</ActionButton>
+      )}
     </>
   );
   return (
@@ -66,11 +72,11 @@ export function NowScreen({
             </p>
           )}
           {!cluster.isWritable && cluster.isInitialized && tone !== "good" && !isStale && (
-            <WayOut cluster={cluster} />
+            <Remedy cluster={cluster} />
           )}
         </div>
         {cluster.warnings.length > 0 && (
-          <button type="button" class="button" onClick={() => warnings.current?.focus()}>
+          <button type="button" class="button" onClick={() => warningsSection.current?.focus()}>
             <Status tone="warn">{counted(cluster.warnings.length, "warning")}</Status>
           </button>
         )}
@@ -79,20 +85,20 @@ export function NowScreen({
       {cluster.reign !== null && <Safety cluster={cluster} primary={cluster.reign.primary} />}
       <Card title="Members" tools={tools}>
         {mayAct && whyNot !== null && <p class="quiet">{whyNot}</p>}
-        <MembersPicture
+        <MembersDiagram
           cluster={cluster}
           hosts={(hosts.isStale && !isStale ? null : hosts.value) ?? []}
           usage={(usage.isStale ? null : usage.value) ?? []}
         />
       </Card>
       {cluster.warnings.length > 0 && (
-        <section class="attention" aria-label="Warnings" ref={warnings} tabIndex={-1}>
+        <section class="attention" aria-label="Warnings" ref={warningsSection} tabIndex={-1}>
           <Warnings warnings={cluster.warnings} />
         </section>
       )}
       {cluster.members.length > 1 && (
         <Card title="Connectivity">
-          <Loaded read={hosts}>{(value) => <Hearing cluster={cluster} hosts={value} />}</Loaded>
+          <Loaded read={hosts}>{(value) => <Connectivity cluster={cluster} hosts={value} />}</Loaded>
         </Card>
       )}
       {cluster.advice.length > 0 && (
@@ -121,21 +127,26 @@ const ADVICE_AFTER_MS = 5_000;
  * Shows what the Raft leader is waiting for, and what a person can do. Without a leader, the explanation
  * comes from the member that serves the page.
  */
-function WayOut({ cluster }: { readonly cluster: ClusterDocument }) {
+function Remedy({ cluster }: { readonly cluster: ClusterDocument }) {
   const { decision } = cluster;
-  const { value: explained } = useRead("GET /v1/explain", {}, { everyMs: 10_000, version: shapeOf(cluster) });
+  const { value: explanation } = useRead(
+    "GET /v1/explain",
+    {},
+    { everyMs: 10_000, version: clusterFingerprintOf(cluster) },
+  );
   const { at, isExact = false } = cluster.unwritableSince ?? {};
-  const isYoung = isExact && wallMs.value - Date.parse(at ?? "") < ADVICE_AFTER_MS;
-  const wayOut = decision?.wayOut ?? (isYoung ? null : explained?.wayOut) ?? null;
-  const waitsFor = decision !== null && decision.reason !== "steady" ? decision.text : explained?.reasonText;
+  const isRecentOutage = isExact && wallMs.value - Date.parse(at ?? "") < ADVICE_AFTER_MS;
+  const remedy = decision?.wayOut ?? (isRecentOutage ? null : explanation?.wayOut) ?? null;
+  const waitsFor =
+    decision !== null && decision.reason !== "steady" ? decision.text : explanation?.reasonText;
   return (
     <>
       {waitsFor != null && <p>{waitsFor}</p>}
-      {wayOut !== null && (
+      {remedy !== null && (
         <div class="way-out">
           <h3>How to fix it</h3>
           <p>
-            <Advice text={wayOut} />
+            <Advice text={remedy} />
           </p>
         </div>
       )}

@@ -1,13 +1,13 @@
-import { renderPause, sinceFirstSign } from "../../api/failover/failover-steps.ts";
+import { elapsedMsAtPhaseEnd, renderDowntime } from "../../api/failover/failover-steps.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { JobTile } from "../backup/job-tile.tsx";
-import { shapeOf } from "../client/shape.ts";
+import { clusterFingerprintOf } from "../client/shape.ts";
 import { useRead } from "../client/use-read.ts";
 import { Status, Tile } from "../parts/blocks.tsx";
 import { durabilityOf } from "../parts/durability.ts";
 import { Since } from "../parts/time.tsx";
 import { sentence } from "../parts/words.ts";
-import { outcomeOf } from "../what-if/outcomes.ts";
+import { summarizeOutcome } from "../what-if/outcomes.ts";
 
 interface Props {
   readonly cluster: ClusterDocument;
@@ -19,30 +19,30 @@ export function Safety({ cluster, primary }: Props) {
   const { short, long } = durabilityOf(cluster);
   return (
     <dl class="tiles">
-      {cluster.isWritable && <IfLost cluster={cluster} primary={primary} />}
+      {cluster.isWritable && <PrimaryLossTile cluster={cluster} primary={primary} />}
       <Tile
         label="Commits"
         value={cluster.isWritable ? short : cluster.isCutOff ? "Unknown" : "Not possible now"}
       >
         {long}
       </Tile>
-      <LastChange version={cluster.freshness.index} />
+      <LastPrimaryChangeTile version={cluster.freshness.index} />
       <JobTile label="Last backup" job={cluster.backup} />
     </dl>
   );
 }
 
-function IfLost({ cluster, primary }: Props) {
+function PrimaryLossTile({ cluster, primary }: Props) {
   const read = useRead(
     "GET /v1/explain",
     { query: { lost: primary } },
-    { everyMs: 60_000, version: shapeOf(cluster) },
+    { everyMs: 60_000, version: clusterFingerprintOf(cluster) },
   );
   const label = `If ${primary} is lost`;
   if (read.failure !== null) return <Tile label={label} value={<Status tone="unknown">Unknown</Status>} />;
   if (read.value === null) return <Tile label={label} value="…" />;
   const { outcome, writableAfterMs, loss, reasonText } = read.value;
-  const { tone, words } = outcomeOf(read.value);
+  const { tone, summary: words } = summarizeOutcome(read.value);
   return (
     <Tile label={label} value={<Status tone={tone}>{words}</Status>}>
       {outcome === "failover" && writableAfterMs !== null
@@ -52,13 +52,13 @@ function IfLost({ cluster, primary }: Props) {
   );
 }
 
-function LastChange({ version }: { readonly version: number }) {
+function LastPrimaryChangeTile({ version }: { readonly version: number }) {
   const { value, failure } = useRead("GET /v1/history", {}, { everyMs: 60_000, version });
   const label = "Last change of primary";
   if (value === null) return <Tile label={label} value={failure === null ? "…" : "Unknown"} />;
   const [last] = value;
   if (last === undefined) return <Tile label={label} value="None yet" />;
-  const isOver = sinceFirstSign(last, "writable") !== null;
+  const haveWritesResumed = elapsedMsAtPhaseEnd(last, "writable") !== null;
   return (
     <Tile
       label={label}
@@ -70,7 +70,9 @@ function LastChange({ version }: { readonly version: number }) {
     >
       {last.kind === "switchover" ? "Switchover" : "Failover"} from {last.from}
       {last.to === null ? "" : ` to ${last.to}`}.{" "}
-      {isOver ? `Downtime: ${renderPause(last)}.` : "It is unknown when writes resumed, or whether they did."}
+      {haveWritesResumed
+        ? `Downtime: ${renderDowntime(last)}.`
+        : "It is unknown when writes resumed, or whether they did."}
     </Tile>
   );
 }

@@ -22,7 +22,7 @@ export interface Verdict {
  * to be), or else the worst warning.
  */
 export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
-  const writes = writesOf(cluster, isStale);
+  const writes = writeAvailabilityOf(cluster, isStale);
   const worst = worstWarning(cluster);
   if (worst === null || (writes.tone !== "good" && writes.tone !== "warn")) return writes;
   const tone = worst.severity === "critical" ? "bad" : "warn";
@@ -33,7 +33,7 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
  * Describes whether writes are accepted. The result says neither yes nor no if the answering member cannot
  * know.
  */
-export function writesOf(cluster: ClusterDocument, isStale: boolean): Verdict {
+export function writeAvailabilityOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   const { isWritable, members, freshness, raft, reign } = cluster;
   const member = freshness.answeredBy;
   const reason = sentence(
@@ -42,14 +42,14 @@ export function writesOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   );
   const since = null;
   if (isStale) {
-    const last = `Writes were ${isWritable ? "" : "not "}accepted when ${member} last answered.`;
-    return { tone: "unknown", headline: `No answer from ${member}`, reason: last, since };
+    const lastKnown = `Writes were ${isWritable ? "" : "not "}accepted when ${member} last answered.`;
+    return { tone: "unknown", headline: `No answer from ${member}`, reason: lastKnown, since };
   }
   const { site } = cluster;
   if (site?.role === "standby" && !cluster.isCutOff) {
-    const isWell = site.problem === null && members.every((each) => toneOf(each) === "good");
+    const isHealthy = site.problem === null && members.every((each) => toneOf(each) === "good");
     return {
-      tone: isWell ? "good" : "warn",
+      tone: isHealthy ? "good" : "warn",
       headline: `Read-only: standby cluster of ${site.other ?? "a remote primary"}`,
       reason: site.text,
       since,
@@ -57,8 +57,8 @@ export function writesOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   }
   if (isWritable) {
     if (cluster.isReadOnlyByDefault === true) {
-      const refused = `default_transaction_read_only is on for ${reign?.primary}: it refuses writes, unless a session turns that off.`;
-      return { tone: "bad", headline: "Writes are refused by default", reason: refused, since };
+      const readOnlyReason = `default_transaction_read_only is on for ${reign?.primary}: it refuses writes, unless a session turns that off.`;
+      return { tone: "bad", headline: "Writes are refused by default", reason: readOnlyReason, since };
     }
     const headline = "Writes are accepted";
     if (raft.leader === null)

@@ -1,7 +1,7 @@
 import { useSignal } from "@preact/signals";
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/act-button.tsx";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
@@ -24,15 +24,15 @@ export function ParametersScreen({ cluster }: { readonly cluster: ClusterDocumen
     <Loaded read={read}>
       {(value) => (
         <>
-          <Troubles document={value} members={cluster.members} />
-          <List parameters={value.parameters} />
+          <ParameterProblems document={value} members={cluster.members} />
+          <ParameterList parameters={value.parameters} />
         </>
       )}
     </Loaded>
   );
 }
 
-function Troubles({
+function ParameterProblems({
   document,
   members,
 }: { readonly document: ParametersDocument } & Pick<ClusterDocument, "members">) {
@@ -52,9 +52,9 @@ function Troubles({
             <strong>A restart is pending</strong> on {listed(pendingRestart.map(({ member }) => member))}, for{" "}
             {listed(names)}. {restartWindow?.text}
           </p>
-          <ActButton act={{ kind: "restart", onlyIfPending: true }} isSmall>
+          <ActionButton act={{ kind: "restart", onlyIfPending: true }} isSmall>
             Restart these members
-          </ActButton>
+          </ActionButton>
         </Note>
       )}
       {names.length === 0 && unseen.length + sentences.length === 0 && (
@@ -77,20 +77,20 @@ function Troubles({
   );
 }
 
-function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
-  const sought = useSignal("");
+function ParameterList({ parameters }: { readonly parameters: readonly Parameter[] }) {
+  const searchInput = useSignal("");
   const showsAll = useSignal(false);
-  const words = sought.value.trim().toLowerCase();
+  const searchText = searchInput.value.trim().toLowerCase();
   const rank = ({ members }: Parameter) =>
     members.some(({ pendingRestart, isDrifting }) => pendingRestart || isDrifting)
       ? 0
       : members.some(({ desired, source }) => desired !== null || source === "alter-system")
         ? 1
         : 2;
-  const isWhole = showsAll.value || words !== "";
+  const isListingAll = showsAll.value || searchText !== "";
   const rows = parameters
     .filter((each) =>
-      isWhole ? `${each.name} ${each.description}`.toLowerCase().includes(words) : rank(each) < 2,
+      isListingAll ? `${each.name} ${each.description}`.toLowerCase().includes(searchText) : rank(each) < 2,
     )
     .toSorted((one, other) => rank(one) - rank(other));
   const search = (
@@ -99,18 +99,18 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
       aria-label="Find a parameter"
       placeholder="Find a parameter"
       maxLength={100}
-      value={sought.value}
-      onInput={({ currentTarget }) => (sought.value = currentTarget.value)}
+      value={searchInput.value}
+      onInput={({ currentTarget }) => (searchInput.value = currentTarget.value)}
     />
   );
   return (
-    <Card title={isWhole ? "Configured, or other than the default" : "Configured"} tools={search}>
+    <Card title={isListingAll ? "Configured, or other than the default" : "Configured"} tools={search}>
       <Table
         rows={rows}
         empty={
           parameters.length === 0
             ? "No server has reported a parameter."
-            : isWhole
+            : isListingAll
               ? "None of them matches."
               : "None is configured."
         }
@@ -124,7 +124,7 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
               </>
             ),
           ],
-          ["In effect", (parameter) => <Values parameter={parameter} />],
+          ["In effect", (parameter) => <ParameterValues parameter={parameter} />],
           [
             "Set by",
             ({ members }) =>
@@ -148,25 +148,27 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
 }
 
 /** Shows a parameter's values, with one line for each group of members that agree. */
-function Values({ parameter: { members, overrides } }: { readonly parameter: Parameter }) {
+function ParameterValues({ parameter: { members, overrides } }: { readonly parameter: Parameter }) {
   const keyOf = ({ effective, desired, pendingRestart, isDrifting }: Parameter["members"][number]) =>
     JSON.stringify([effective, pendingRestart, isDrifting, pendingRestart || isDrifting ? desired : null]);
-  const kinds = members.filter((one, at) => members.findIndex((other) => keyOf(other) === keyOf(one)) === at);
+  const variants = members.filter(
+    (one, at) => members.findIndex((other) => keyOf(other) === keyOf(one)) === at,
+  );
   return (
     <>
-      {kinds.map((kind) => {
-        const { effective, desired, pendingRestart, isDrifting } = kind;
-        const names = members.filter((each) => keyOf(each) === keyOf(kind)).map(({ member }) => member);
+      {variants.map((variant) => {
+        const { effective, desired, pendingRestart, isDrifting } = variant;
+        const names = members.filter((each) => keyOf(each) === keyOf(variant)).map(({ member }) => member);
         return (
-          <p key={keyOf(kind)}>
+          <p key={keyOf(variant)}>
             {effective === null || effective === "" ? (
               <span class="quiet">{effective === null ? "unknown" : "empty"}</span>
             ) : (
               <code>{effective}</code>
             )}
-            {kinds.length > 1 && <span class="quiet"> on {listed(names)}</span>}{" "}
+            {variants.length > 1 && <span class="quiet"> on {listed(names)}</span>}{" "}
             {pendingRestart && <Status tone="warn">{desired ?? "another value"} after a restart</Status>}
-            {kind.source === "guacamole" && desired !== null && (
+            {variant.source === "guacamole" && desired !== null && (
               <span class="quiet">guacamole uses the configured {desired} itself</span>
             )}
             {isDrifting && <Status tone="warn">not the configured {desired}</Status>}

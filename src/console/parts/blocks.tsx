@@ -6,12 +6,12 @@ import { Icon } from "./icon.tsx";
 import { Moment } from "./time.tsx";
 import type { Tone } from "./words.ts";
 
-interface Holding {
+interface WithChildren {
   readonly children: ComponentChildren;
 }
 
 /** Shows a state as a short text, with the icon and the colour of its tone. */
-export function Status({ tone, children }: Holding & { readonly tone: Tone }) {
+export function Status({ tone, children }: WithChildren & { readonly tone: Tone }) {
   return (
     <span class={`status ${tone}`}>
       <Icon name={tone} />
@@ -25,7 +25,7 @@ export function Card({
   title,
   tools,
   children,
-}: Holding & { readonly title: string; readonly tools?: ComponentChildren }) {
+}: WithChildren & { readonly title: string; readonly tools?: ComponentChildren }) {
   const id = useId();
   return (
     <section class="card" aria-labelledby={id}>
@@ -39,7 +39,7 @@ export function Card({
 }
 
 /** A highlighted message that the user should read. */
-export function Note({ tone, children }: Holding & { readonly tone: Tone }) {
+export function Note({ tone, children }: WithChildren & { readonly tone: Tone }) {
   return (
     <div class={`note ${tone}`}>
       <Icon name={tone} />
@@ -53,7 +53,7 @@ export function Tile({
   label,
   value,
   children,
-}: Partial<Holding> & { readonly label: string; readonly value: ComponentChildren }) {
+}: Partial<WithChildren> & { readonly label: string; readonly value: ComponentChildren }) {
   return (
     <div class="tile">
       <dt>{label}</dt>
@@ -97,10 +97,10 @@ export function Loaded<Value>({
 }) {
   const { value, asked, failure, isStale } = read;
   if (value === null && failure === null) return <p class="quiet asking">Asking…</p>;
-  const isOld = failure !== null || isStale;
+  const isOutdated = failure !== null || isStale;
   return (
     <>
-      {isOld && (
+      {isOutdated && (
         <div class="overdue">
           <Note tone="unknown">
             {failure?.text ?? "The member has not answered yet."}
@@ -113,7 +113,7 @@ export function Loaded<Value>({
           </Note>
         </div>
       )}
-      {value !== null && <div class={isOld ? "stack stale" : "stack"}>{children(value)}</div>}
+      {value !== null && <div class={isOutdated ? "stack stale" : "stack"}>{children(value)}</div>}
     </>
   );
 }

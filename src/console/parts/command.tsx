@@ -3,28 +3,28 @@ import { useSignal } from "@preact/signals";
 import { Icon } from "./icon.tsx";
 import { splitAdvice } from "./words.ts";
 
-const TOLD_MS = 2_000;
+const FEEDBACK_DURATION_MS = 2_000;
 
 /** Shows one command line with its copy button. */
 export function Command({ text, isBlock = false }: { readonly text: string; readonly isBlock?: boolean }) {
-  const told = useSignal("");
-  const tell = (words: string) => {
-    told.value = words;
-    setTimeout(() => (told.value = ""), TOLD_MS);
+  const feedback = useSignal("");
+  const showFeedback = (message: string) => {
+    feedback.value = message;
+    setTimeout(() => (feedback.value = ""), FEEDBACK_DURATION_MS);
   };
   const copy = () =>
     navigator.clipboard.writeText(text).then(
-      () => tell("Copied"),
-      () => tell("Not copied: select it"),
+      () => showFeedback("Copied"),
+      () => showFeedback("Not copied: select it"),
     );
   return (
     <span class={isBlock ? "command block" : "command"}>
       <code>{text}</code>
       <button type="button" aria-label={`Copy ${text}`} onClick={() => void copy()}>
-        <Icon name={told.value === "Copied" ? "copied" : "copy"} />
+        <Icon name={feedback.value === "Copied" ? "copied" : "copy"} />
       </button>
-      <span class={told.value === "Copied" ? "unseen" : ""} aria-live="polite">
-        {told.value}
+      <span class={feedback.value === "Copied" ? "unseen" : ""} aria-live="polite">
+        {feedback.value}
       </span>
     </span>
   );

@@ -11,24 +11,27 @@ export function durabilityOf({ reign, durability, warnings }: ClusterDocument): 
 } {
   if (reign === null) return { short: "None yet", long: "This cluster has no primary." };
   const { k } = reign.cohort;
-  const changing = reign.pendingCohort === null ? "" : " The synchronous standbys are changing.";
+  const changingNotice = reign.pendingCohort === null ? "" : " The synchronous standbys are changing.";
   if (k === 0) {
     const short = durability.mode === "async" ? "Asynchronous" : "On one host";
-    return { short, long: `A commit waits for no standby, and can be lost with the primary.${changing}` };
+    return {
+      short,
+      long: `A commit waits for no standby, and can be lost with the primary.${changingNotice}`,
+    };
   }
   if (warnings.some(({ code }) => code === "commits-unguarded"))
     return {
       short: "Some on one host",
-      long: `Commits wait for ${awaitedOf(reign.cohort)}, but not where synchronous_commit is lowered.${changing}`,
+      long: `Commits wait for ${formatAwaitedStandbys(reign.cohort)}, but not where synchronous_commit is lowered.${changingNotice}`,
     };
   return {
     short: `On ${counted(k + 1, "host")}`,
-    long: `Each commit waits for ${awaitedOf(reign.cohort)}.${changing}`,
+    long: `Each commit waits for ${formatAwaitedStandbys(reign.cohort)}.${changingNotice}`,
   };
 }
 
 /** Formats the standbys that a commit waits for, such as `m2 or m3` or `2 of m2, m3 and m4`. */
-export function awaitedOf({
+export function formatAwaitedStandbys({
   k,
   standbys,
 }: {

@@ -4,7 +4,7 @@ const CIRCLE = "M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z";
  * The SVG path of each icon, on a 20 by 20 grid. Each tone has its own shape, so that no meaning depends on
  * colour alone.
  */
-const STROKES = {
+const ICON_PATHS = {
   good: `${CIRCLE}M6.8 10.2l2.2 2.2 4.2-4.6`,
   warn: "M10 3l7.8 13.6H2.2zM10 8.4v3.6M10 14.3v.1",
   bad: "M7 2.5h6L17.5 7v6L13 17.5H7L2.5 13V7zM7.5 7.5l5 5M12.5 7.5l-5 5",
@@ -23,13 +23,13 @@ const STROKES = {
   open: "M7.5 5l5 5-5 5",
 } as const;
 
-export type IconName = keyof typeof STROKES;
+export type IconName = keyof typeof ICON_PATHS;
 
 /** An icon always appears beside a text, so it is hidden from screen readers. */
 export function Icon({ name }: { readonly name: IconName }) {
   return (
     <svg class={`icon icon-${name}`} viewBox="0 0 20 20" aria-hidden="true">
-      <path d={STROKES[name]} />
+      <path d={ICON_PATHS[name]} />
     </svg>
   );
 }

@@ -1,7 +1,7 @@
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { Tone } from "./words.ts";
 
-const STATES: readonly (readonly [Tone, readonly string[]])[] = [
+const STATES_BY_TONE: readonly (readonly [Tone, readonly string[]])[] = [
   ["good", ["running", "streaming", "voting", "delayed"]],
   ["busy", ["promoting", "starting", "initializing", "cloning", "rewinding", "stopping"]],
   ["bad", ["unreachable", "unresponsive", "foreign-data", "stopped"]],
@@ -15,5 +15,5 @@ const STATES: readonly (readonly [Tone, readonly string[]])[] = [
  */
 export function toneOf({ state, stopped }: MemberDocument): Tone {
   if (stopped !== null && (state === "stopped" || stopped.isHostAway)) return "plain";
-  return STATES.find(([, states]) => states.includes(state))?.[0] ?? "warn";
+  return STATES_BY_TONE.find(([, states]) => states.includes(state))?.[0] ?? "warn";
 }

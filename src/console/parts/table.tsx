@@ -12,31 +12,31 @@ interface Props<Row> {
   readonly empty?: ComponentChildren;
 }
 
-const ROWS_AT_FIRST = 100;
+const INITIAL_ROWS_MAX = 100;
 
 /** On a narrow screen each row becomes a block, with the column headings as labels. */
 export function Table<Row>({ rows, columns, empty }: Props<Row>) {
-  const isWhole = useSignal(false);
+  const showsAllRows = useSignal(false);
   if (rows.length === 0) return empty === undefined ? null : <p class="quiet">{empty}</p>;
-  const shown = isWhole.value ? rows : rows.slice(0, ROWS_AT_FIRST);
+  const shownRows = showsAllRows.value ? rows : rows.slice(0, INITIAL_ROWS_MAX);
   return (
     <>
       <table class="list">
         <thead>
           <tr>
-            {columns.map(([head]) => (
-              <th scope="col">{head}</th>
+            {columns.map(([heading]) => (
+              <th scope="col">{heading}</th>
             ))}
           </tr>
         </thead>
         <tbody>
-          {shown.map((row) => (
+          {shownRows.map((row) => (
             <tr>
-              {columns.map(([head, cell], at) =>
+              {columns.map(([heading, cell], at) =>
                 at === 0 ? (
                   <th scope="row">{cell(row)}</th>
                 ) : (
-                  <td data-head={head}>
+                  <td data-head={heading}>
                     <div>{cell(row)}</div>
                   </td>
                 ),
@@ -45,8 +45,8 @@ export function Table<Row>({ rows, columns, empty }: Props<Row>) {
           ))}
         </tbody>
       </table>
-      {shown.length < rows.length && (
-        <button type="button" class="button" onClick={() => (isWhole.value = true)}>
+      {shownRows.length < rows.length && (
+        <button type="button" class="button" onClick={() => (showsAllRows.value = true)}>
           Show all {rows.length}
         </button>
       )}

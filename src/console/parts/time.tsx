@@ -3,16 +3,16 @@ import { toLocalTime } from "../../api/http/instant.ts";
 import { wallMs } from "../client/clock.ts";
 import { renderSpan } from "./words.ts";
 
-const DAY = new Intl.DateTimeFormat("en-GB", { dateStyle: "full" });
+const DAY_FORMAT = new Intl.DateTimeFormat("en-GB", { dateStyle: "full" });
 
-interface At {
+interface TimeProps {
   readonly at: string;
 }
 
 /**
  * Shows a time like `2026-12-27 03:12:04 +01:00`, which can be pasted into `guacamole restore begin --to`.
  */
-export function Moment({ at }: At) {
+export function Moment({ at }: TimeProps) {
   return (
     <time dateTime={at} title={at}>
       {toLocalTime(Date.parse(at))}
@@ -21,7 +21,7 @@ export function Moment({ at }: At) {
 }
 
 /** Shows the duration between now and a past or future time, and updates it each second. */
-export function Since({ at }: At) {
+export function Since({ at }: TimeProps) {
   return (
     <time dateTime={at} title={at}>
       {renderSpan(Math.abs(wallMs.value - Date.parse(at)))}
@@ -31,5 +31,5 @@ export function Since({ at }: At) {
 
 /** Formats the day of a timestamp, such as `Sunday 27 December 2026`. */
 export function dayOf(at: string): string {
-  return DAY.format(new Date(at));
+  return DAY_FORMAT.format(new Date(at));
 }

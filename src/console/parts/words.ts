@@ -17,9 +17,9 @@ const UNITS = [
 export function renderSpan(durationMs: number): string {
   const at = UNITS.findIndex(([, unitMs]) => durationMs >= unitMs);
   const [unit, unitMs] = UNITS[at] ?? ["s", 1_000];
-  const whole = Math.max(0, Math.floor(durationMs / unitMs));
-  const first = unit === "day" ? counted(whole, unit) : `${whole} ${unit}`;
-  const next = at < 0 || whole >= 10 ? undefined : UNITS[at + 1];
+  const unitCount = Math.max(0, Math.floor(durationMs / unitMs));
+  const first = unit === "day" ? counted(unitCount, unit) : `${unitCount} ${unit}`;
+  const next = at < 0 || unitCount >= 10 ? undefined : UNITS[at + 1];
   const rest = next === undefined ? 0 : Math.floor((durationMs % unitMs) / next[1]);
   return rest === 0 ? first : `${first} ${rest} ${next?.[0]}`;
 }
@@ -42,18 +42,18 @@ export function listed(
  * from `names` keeps its case.
  */
 export function sentence(clause: string, names: readonly string[] = []): string {
-  const isName = names.includes(clause.split(/[ :,]/, 1)[0] ?? "");
-  const begun = isName ? clause : `${clause.charAt(0).toUpperCase()}${clause.slice(1)}`;
-  return /[.!?]$/.test(begun) ? begun : `${begun}.`;
+  const startsWithName = names.includes(clause.split(/[ :,]/, 1)[0] ?? "");
+  const capitalized = startsWithName ? clause : `${clause.charAt(0).toUpperCase()}${clause.slice(1)}`;
+  return /[.!?]$/.test(capitalized) ? capitalized : `${capitalized}.`;
 }
 
 /**
  * Matches a command in a text from the API, which puts commands in single quotes. An argument in double
  * quotes may itself contain single quotes.
  */
-const COMMAND = /'((?:guacamole|systemctl|journalctl|pg_ctl) (?:[^'"]|"(?:[^"\\]|\\.)*")*)'/;
+const QUOTED_COMMAND = /'((?:guacamole|systemctl|journalctl|pg_ctl) (?:[^'"]|"(?:[^"\\]|\\.)*")*)'/;
 
 /** Splits a text into prose and commands, which alternate. The first element is prose. */
 export function splitAdvice(advice: string): readonly string[] {
-  return advice.split(COMMAND);
+  return advice.split(QUOTED_COMMAND);
 }

@@ -6,12 +6,12 @@ import { Table } from "../parts/table.tsx";
 import { counted } from "../parts/words.ts";
 
 /** Shows logical replication: the publications, their consumers, and the subscriptions. */
-export function Logical({ version }: { readonly version: number }) {
+export function LogicalReplication({ version }: { readonly version: number }) {
   // The interval is long because, for each read, the primary asks every subscription's publisher.
-  const rhythm = { everyMs: 10_000, version };
-  const publications = useRead("GET /v1/replication/publications", {}, rhythm);
-  const consumers = useRead("GET /v1/replication/consumers", {}, rhythm);
-  const subscriptions = useRead("GET /v1/replication/subscriptions", {}, rhythm);
+  const polling = { everyMs: 10_000, version };
+  const publications = useRead("GET /v1/replication/publications", {}, polling);
+  const consumers = useRead("GET /v1/replication/consumers", {}, polling);
+  const subscriptions = useRead("GET /v1/replication/subscriptions", {}, polling);
   return (
     <Card title="Logical replication">
       <h3>Publications</h3>
@@ -23,7 +23,7 @@ export function Logical({ version }: { readonly version: number }) {
             columns={[
               ["Name", ({ name }) => name],
               ["Database", ({ database }) => database],
-              ["State", (row) => <Declared row={row} />],
+              ["State", (row) => <DeclaredStatus row={row} />],
             ]}
           />
         )}
@@ -64,7 +64,7 @@ export function Logical({ version }: { readonly version: number }) {
             columns={[
               ["Name", ({ name }) => name],
               ["Database", ({ database }) => database],
-              ["State", (row) => <Subscription row={row} />],
+              ["State", (row) => <SubscriptionStatus row={row} />],
               ["Lag", ({ now }) => renderLag(now?.behindBytes ?? null)],
               ["Errors", ({ now }) => now?.errors ?? "unknown"],
               ["Conflicts", ({ now }) => now?.conflicts ?? "unknown"],
@@ -84,7 +84,7 @@ const TONES = {
   unknown: "unknown",
 } as const;
 
-function Declared({
+function DeclaredStatus({
   row: { state, reason },
 }: {
   readonly row: Pick<PublicationDocument, "state" | "reason">;
@@ -101,10 +101,10 @@ function Declared({
  * Shows a subscription's state. A subscription that matches its declaration may still receive nothing, so its
  * live status is checked too.
  */
-function Subscription({ row }: { readonly row: SubscriptionDocument }) {
+function SubscriptionStatus({ row }: { readonly row: SubscriptionDocument }) {
   const { state, now, wish, isPausedByRestore } = row;
   if (isPausedByRestore === true) return <Status tone="warn">paused by a restore</Status>;
-  if (state !== "in-force") return <Declared row={row} />;
+  if (state !== "in-force") return <DeclaredStatus row={row} />;
   if (now === null) return <Status tone="unknown">unknown</Status>;
   if (wish?.isEnabled === false) return <Status tone="plain">disabled</Status>;
   if (now.stall !== undefined) return <Status tone="bad">stalled: {now.stall}</Status>;

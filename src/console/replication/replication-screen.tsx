@@ -7,7 +7,7 @@ import { durabilityOf } from "../parts/durability.ts";
 import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
 import { listed, renderSpan } from "../parts/words.ts";
-import { Logical } from "./logical.tsx";
+import { LogicalReplication } from "./logical.tsx";
 
 interface Props {
   readonly cluster: ClusterDocument;
@@ -21,7 +21,7 @@ export function ReplicationScreen({ cluster }: Props) {
       {cluster.reign !== null && (
         <>
           <Slots cluster={cluster} />
-          <Logical version={cluster.generation} />
+          <LogicalReplication version={cluster.generation} />
         </>
       )}
       {cluster.members.some(({ pooler }) => pooler !== undefined) && <Poolers />}
@@ -92,8 +92,8 @@ function Slots({ cluster }: Props) {
               [
                 "Retained WAL",
                 ({ members }) => {
-                  const known = members.flatMap(({ keptBytes }) => keptBytes ?? []);
-                  return renderLag(known.length === 0 ? null : Math.max(...known));
+                  const retainedBytes = members.flatMap(({ keptBytes }) => keptBytes ?? []);
+                  return renderLag(retainedBytes.length === 0 ? null : Math.max(...retainedBytes));
                 },
               ],
               [
@@ -115,12 +115,14 @@ function Slots({ cluster }: Props) {
 }
 
 function describeModes({ mode, isModeChosen, roles = {} }: PoolerDocument["settings"]): string {
-  const others = Object.entries(roles).flatMap(([role, own]) => ((own.mode ?? mode) === mode ? [] : [role]));
-  const but =
-    others.length === 0
+  const rolesWithOtherMode = Object.entries(roles).flatMap(([role, roleSettings]) =>
+    (roleSettings.mode ?? mode) === mode ? [] : [role],
+  );
+  const exceptions =
+    rolesWithOtherMode.length === 0
       ? ""
-      : `, but ${mode === "session" ? "transaction" : "session"} for ${listed(others)}`;
-  return `Pool mode: ${mode}${isModeChosen === false ? " (not chosen)" : ""}${but}.`;
+      : `, but ${mode === "session" ? "transaction" : "session"} for ${listed(rolesWithOtherMode)}`;
+  return `Pool mode: ${mode}${isModeChosen === false ? " (not chosen)" : ""}${exceptions}.`;
 }
 
 function Poolers() {

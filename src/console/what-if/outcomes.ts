@@ -1,12 +1,12 @@
 /** Turns an answer of `GET /v1/explain`, which predicts the effect of losing members, into text. */
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
-import type { PriceDocument } from "../../api/http/price-document.ts";
-import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
-import { awaitedOf } from "../parts/durability.ts";
+import type { ImpactDocument } from "../../api/http/price-document.ts";
+import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/price.ts";
+import { formatAwaitedStandbys } from "../parts/durability.ts";
 import type { Tone } from "../parts/words.ts";
 
 /** Summarizes the predicted outcome of losing members in a few words. */
-export function outcomeOf({
+export function summarizeOutcome({
   outcome,
   successor,
   loss,
@@ -14,34 +14,39 @@ export function outcomeOf({
   writableAfterMs,
 }: ExplanationDocument): {
   readonly tone: Tone;
-  readonly words: string;
+  readonly summary: string;
 } {
   switch (outcome) {
     case "failover":
       if (writableAfterMs === null)
-        return { tone: "bad", words: `${successor} takes over, but commits wait` };
-      return { tone: loss === null ? "good" : "warn", words: `${successor ?? "Another member"} takes over` };
+        return { tone: "bad", summary: `${successor} takes over, but commits wait` };
+      return {
+        tone: loss === null ? "good" : "warn",
+        summary: `${successor ?? "Another member"} takes over`,
+      };
     case "goes-on":
-      return { tone: isMajorityLeft ? "good" : "warn", words: "Writes continue" };
+      return { tone: isMajorityLeft ? "good" : "warn", summary: "Writes continue" };
     case "commits-weaker":
-      return { tone: "warn", words: "Writes continue, with fewer copies" };
+      return { tone: "warn", summary: "Writes continue, with fewer copies" };
     case "commits-wait":
-      return { tone: "bad", words: "Commits wait" };
+      return { tone: "bad", summary: "Commits wait" };
     case "held":
-      return { tone: "bad", words: "No failover" };
+      return { tone: "bad", summary: "No failover" };
     case "no-primary":
-      return { tone: "plain", words: "There is no primary yet" };
+      return { tone: "plain", summary: "There is no primary yet" };
   }
 }
 
 /** Returns the further consequences of losing the members, with one sentence for each. */
-export function consequencesOf(explained: ExplanationDocument): readonly string[] {
-  const { lost, successor, cohort, passedOver, isMajorityLeft, price } = explained;
+export function consequencesOf(explanation: ExplanationDocument): readonly string[] {
+  const { lost, successor, cohort, passedOver, isMajorityLeft, price } = explanation;
   return [
     ...(isMajorityLeft
       ? []
       : ["Too few voters are left for a majority: no failover, and no change of settings."]),
-    ...(successor === null || cohort === null ? [] : [`Commits then wait for ${awaitedOf(cohort)}.`]),
+    ...(successor === null || cohort === null
+      ? []
+      : [`Commits then wait for ${formatAwaitedStandbys(cohort)}.`]),
     ...passedOver
       .filter(({ member }) => !lost.includes(member))
       .map(({ member, reason }) => `${member} is not chosen (${whyPassedOver(reason)}).`),
@@ -49,9 +54,9 @@ export function consequencesOf(explained: ExplanationDocument): readonly string[
   ];
 }
 
-function lossesOn(price: PriceDocument, successor: string): readonly string[] {
-  const slots = price.slots.filter(({ lostOn }) => lostOn.length === 0 || lostOn.includes(successor));
-  return [...wordLosses({ ...price, slots }), ...wordUnknown(price)];
+function lossesOn(impact: ImpactDocument, successor: string): readonly string[] {
+  const slots = impact.slots.filter(({ lostOn }) => lostOn.length === 0 || lostOn.includes(successor));
+  return [...describeKnownLosses({ ...impact, slots }), ...describeUnknownLosses(impact)];
 }
 
 /**

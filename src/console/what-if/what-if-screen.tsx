@@ -1,7 +1,7 @@
 import { useSignal } from "@preact/signals";
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { shapeOf } from "../client/shape.ts";
+import { clusterFingerprintOf } from "../client/shape.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded } from "../parts/blocks.tsx";
 import { Advice, Command } from "../parts/command.tsx";
@@ -9,7 +9,7 @@ import { Icon } from "../parts/icon.tsx";
 import { MemberState } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
 import { listed } from "../parts/words.ts";
-import { consequencesOf, outcomeOf } from "./outcomes.ts";
+import { consequencesOf, summarizeOutcome } from "./outcomes.ts";
 
 /**
  * The screen on which the user selects members to lose. The prediction comes from the same code that would
@@ -17,13 +17,17 @@ import { consequencesOf, outcomeOf } from "./outcomes.ts";
  */
 export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const { members } = cluster;
-  const chosen = useSignal<readonly string[]>([]);
-  const lost = members.map(({ name }) => name).filter((name) => chosen.value.includes(name));
+  const selectedNames = useSignal<readonly string[]>([]);
+  const lost = members.map(({ name }) => name).filter((name) => selectedNames.value.includes(name));
   const query = { lost: lost.length === 0 ? undefined : lost.join() };
-  const read = useRead("GET /v1/explain", { query }, { everyMs: 30_000, version: shapeOf(cluster) });
+  const read = useRead(
+    "GET /v1/explain",
+    { query },
+    { everyMs: 30_000, version: clusterFingerprintOf(cluster) },
+  );
   const zones = [...new Set(members.flatMap(({ tags }) => tags.zone ?? []))].toSorted();
   const toggle = (name: string) => {
-    chosen.value = lost.includes(name) ? lost.filter((each) => each !== name) : [...lost, name];
+    selectedNames.value = lost.includes(name) ? lost.filter((each) => each !== name) : [...lost, name];
   };
   const tools = zones.map((zone) => (
     <button
@@ -31,7 +35,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
       type="button"
       class="button"
       onClick={() =>
-        (chosen.value = members.filter(({ tags }) => tags.zone === zone).map(({ name }) => name))
+        (selectedNames.value = members.filter(({ tags }) => tags.zone === zone).map(({ name }) => name))
       }
     >
       Zone {zone}
@@ -63,7 +67,11 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
       <div class="stack" aria-live="polite">
         <Loaded read={read}>
           {(explained) =>
-            lost.length === 0 ? <EachAlone explained={explained} /> : <Outcome explained={explained} />
+            lost.length === 0 ? (
+              <SingleLossTable explained={explained} />
+            ) : (
+              <PredictedOutcome explained={explained} />
+            )
           }
         </Loaded>
       </div>
@@ -71,7 +79,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
   );
 }
 
-function EachAlone({ explained }: { readonly explained: ExplanationDocument }) {
+function SingleLossTable({ explained }: { readonly explained: ExplanationDocument }) {
   return (
     <Card title="If one member is lost">
       <Table
@@ -85,9 +93,9 @@ function EachAlone({ explained }: { readonly explained: ExplanationDocument }) {
   );
 }
 
-function Outcome({ explained }: { readonly explained: ExplanationDocument }) {
+function PredictedOutcome({ explained }: { readonly explained: ExplanationDocument }) {
   const { lost, sentence, wayOut } = explained;
-  const { tone, words } = outcomeOf(explained);
+  const { tone, summary: words } = summarizeOutcome(explained);
   return (
     <>
       <section class={`verdict ${tone}`} aria-labelledby="outcome">

@@ -5,13 +5,13 @@
 
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import { memberById, type Reign } from "../../cluster/state.ts";
+import { type EpochState, memberById } from "../../cluster/state.ts";
 import { upstreamOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
 /** Checks whether the existing PostgreSQL on this host is to become the cluster's first primary. */
-export function isTakingOver({ state, selfId }: MemberView): boolean {
+export function isAdoptingPrimary({ state, selfId }: MemberView): boolean {
   const { initialization, systemIdentifier } = state;
   return (
     initialization?.options.isExisting === true &&
@@ -24,7 +24,7 @@ export function isTakingOver({ state, selfId }: MemberView): boolean {
  * Plans the adoption of this host's server as the first primary. Its data already has the cluster's marker
  * file, or is about to get it.
  */
-export function decideTakeover({ state, postgres }: MemberView): Plan {
+export function decidePrimaryAdoption({ state, postgres }: MemberView): Plan {
   if (postgres.kind === "absent") return wait("data-directory-missing");
   const inSpec = Object.keys(state.spec.postgres?.parameters?.cluster ?? {});
   return postgres.kind === "stopped"
@@ -40,25 +40,25 @@ export function decideTakeover({ state, postgres }: MemberView): Plan {
 export function decideForeign(
   view: MemberView,
   { detail, existing }: Extract<PostgresStatus, { kind: "foreign" }>,
-  isPrimaryReady: (view: MemberView, reign: Reign) => boolean,
+  isPrimaryReady: (view: MemberView, reign: EpochState) => boolean,
 ): Plan {
   const { state, selfId } = view;
   const { reign, systemIdentifier } = state;
-  const isAwaited = memberById(state, selfId)?.data === "none" && reign?.primaryId !== selfId;
-  if (existing === undefined || !isAwaited || existing.systemIdentifier !== systemIdentifier)
+  const isAwaitingData = memberById(state, selfId)?.data === "none" && reign?.primaryId !== selfId;
+  if (existing === undefined || !isAwaitingData || existing.systemIdentifier !== systemIdentifier)
     return wait("data-directory-foreign", detail);
   if (existing.serves === "primary")
     return wait("data-directory-foreign", "its PostgreSQL runs as a primary, so guacamole leaves it alone");
   if (reign === null || reign.fence !== null || reign.lineage === null || !isPrimaryReady(view, reign))
     return wait("waiting-for-primary");
-  if (isOtherFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");
+  if (isOtherStandbyFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");
   const { epoch, timelines, lineage } = reign;
   const source = upstreamOf(state, reign.primaryId);
   const staleSlots = (state.initialization?.options.formerSlots ?? [])
     .filter(({ isCopy, memberIds }) => isCopy === true && memberIds.includes(selfId))
     .map(({ name }) => name);
-  const stale = staleSlots.length === 0 ? {} : { staleSlots };
-  const asStandby = { systemIdentifier, epoch, timelines, ...lineage, source, ...stale };
+  const staleSlotsField = staleSlots.length === 0 ? {} : { staleSlots };
+  const asStandby = { systemIdentifier, epoch, timelines, ...lineage, source, ...staleSlotsField };
   return act("taking-over", { kind: "take-over", clusterId: state.clusterId, asStandby });
 }
 
@@ -66,11 +66,11 @@ export function decideForeign(
  * Checks whether a member with a lower id has a standby to adopt first. Standbys are adopted one after the
  * other, so that readers always have one. A member that is disconnected or reports a problem delays no other.
  */
-function isOtherFirst({ state, selfId, observations }: MemberView, systemIdentifier: string): boolean {
+function isOtherStandbyFirst({ state, selfId, observations }: MemberView, systemIdentifier: string): boolean {
   return state.members.some(({ id }) => {
-    const seen = id < selfId ? observations.get(id) : undefined;
-    if (seen?.isConnected !== true || seen.status.detail !== null) return false;
-    return existingOf(seen.status.postgres)?.systemIdentifier === systemIdentifier;
+    const observation = id < selfId ? observations.get(id) : undefined;
+    if (observation?.isConnected !== true || observation.status.detail !== null) return false;
+    return existingOf(observation.status.postgres)?.systemIdentifier === systemIdentifier;
   });
 }
 

@@ -3,13 +3,13 @@
  * member streams, and otherwise fails with the reason of each member that does not.
  */
 
-import { KEPT_AS_IT_IS, TO_HAVE_IT_CLONED } from "../../cluster/adopt/existing-data.ts";
+import { CLONE_INSTEAD_REMEDY, DATA_UNCHANGED_PHRASE } from "../../cluster/adopt/existing-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, finish, progress } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../cluster-view.ts";
-import { memberSays, STILL_MS_MAX } from "../members/decide-overdue.ts";
+import { type ClusterView, dataMembers, recentStatusOf, silentMs } from "../cluster-view.ts";
+import { describeMemberReason, OPERATION_STALL_MS_MAX } from "../members/decide-overdue.ts";
 import { waitedMs } from "../members/waits-seen.ts";
 
 /** A member's problem or silence that lasts this long is not expected to resolve by itself. */
@@ -20,35 +20,37 @@ const FAILING_MS_MAX = 60_000;
  * @param streams checks whether a member receives the primary's WAL at present.
  * @param isProtected whether commits wait for the standbys as the spec requires.
  */
-export function decideTakeoverEnd(
+export function decideAdoptionOutcome(
   view: ClusterView,
   operation: Operation,
-  streams: (member: Member) => boolean,
+  isStreaming: (member: Member) => boolean,
   isProtected: boolean,
 ): ClusterDecision | null {
   const operationId = operation.id;
   const primaryId = view.state.reign?.primaryId ?? operation.memberId;
   const others = dataMembers(view.state).filter(({ id }) => id !== primaryId);
-  const waiting = others.filter((member) => member.data !== "ready" || !streams(member));
-  const following = others.filter((member) => !waiting.includes(member));
-  const serves = `${memberName(view.state, primaryId)} accepts writes`;
-  const late = following.filter(({ name }) => delayOf(view.state.spec, name) !== null);
-  const streaming = following.filter((member) => !late.includes(member));
-  const done = [
-    serves,
-    streaming.length === 0 ? "" : `, and streams to ${namesOf(streaming)}`,
-    late.length === 0 ? "" : `; delayed standbys, replaying from the archive: ${namesOf(late)}`,
+  const pendingMembers = others.filter((member) => member.data !== "ready" || !isStreaming(member));
+  const readyMembers = others.filter((member) => !pendingMembers.includes(member));
+  const primaryText = `${memberName(view.state, primaryId)} accepts writes`;
+  const delayedMembers = readyMembers.filter(({ name }) => delayOf(view.state.spec, name) !== null);
+  const streamingMembers = readyMembers.filter((member) => !delayedMembers.includes(member));
+  const summary = [
+    primaryText,
+    streamingMembers.length === 0 ? "" : `, and streams to ${namesOf(streamingMembers)}`,
+    delayedMembers.length === 0
+      ? ""
+      : `; delayed standbys, replaying from the archive: ${namesOf(delayedMembers)}`,
   ].join("");
-  if (waiting.length === 0) return isProtected ? finish(operationId, "succeeded", done) : null;
-  const reasons = waiting.map((member) => whyLeft(view, member, waitedMs(view, operationId)));
+  if (pendingMembers.length === 0) return isProtected ? finish(operationId, "succeeded", summary) : null;
+  const reasons = pendingMembers.map((member) => whyNotAdopted(view, member, waitedMs(view, operationId)));
   if (reasons.every((why) => why !== null))
     return finish(
       operationId,
       "failed",
-      `${done}, but ${namesOf(waiting)} ${waiting.length === 1 ? "is" : "are"} not taken over. ${reasons.join(" ")} guacamole keeps trying: do not run 'guacamole adopt' again.`,
+      `${summary}, but ${namesOf(pendingMembers)} ${pendingMembers.length === 1 ? "is" : "are"} not taken over. ${reasons.join(" ")} guacamole keeps trying: do not run 'guacamole adopt' again.`,
     );
   if (operation.phase === "cloning") return null;
-  const message = `${serves}; waiting until it streams to ${namesOf(waiting)}`;
+  const message = `${primaryText}; waiting until it streams to ${namesOf(pendingMembers)}`;
   return progress(operationId, "cloning", message);
 }
 
@@ -59,17 +61,20 @@ function namesOf(members: readonly Member[]): string {
 /**
  * Returns why a member is not adopted. Returns null if the member may still become a standby without help.
  */
-function whyLeft(view: ClusterView, { id, name }: Member, passedMs: number): string | null {
-  const status = statusIfHeard(view, id);
-  if (status === undefined) return silentMs(view, id) >= FAILING_MS_MAX ? memberSays(view, id) : null;
+function whyNotAdopted(view: ClusterView, { id, name }: Member, elapsedMs: number): string | null {
+  const status = recentStatusOf(view, id);
+  if (status === undefined)
+    return silentMs(view, id) >= FAILING_MS_MAX ? describeMemberReason(view, id) : null;
   const { postgres, detail, work } = status;
   if (postgres.kind === "foreign") {
-    if (detail?.includes(KEPT_AS_IT_IS) === true) return `${name}: ${detail}.`;
+    if (detail?.includes(DATA_UNCHANGED_PHRASE) === true) return `${name}: ${detail}.`;
     const { existing } = postgres;
     if (existing?.systemIdentifier !== view.state.systemIdentifier || existing.serves === "primary")
-      return `${name}: its data ${KEPT_AS_IT_IS}: it is not a standby of the primary. ${TO_HAVE_IT_CLONED}.`;
+      return `${name}: its data ${DATA_UNCHANGED_PHRASE}: it is not a standby of the primary. ${CLONE_INSTEAD_REMEDY}.`;
   }
   // A clone or rewind, and the WAL replay after it, may show no progress for a long time.
   if (work !== null || postgres.kind === "starting") return null;
-  return passedMs >= (detail === null ? STILL_MS_MAX : FAILING_MS_MAX) ? memberSays(view, id) : null;
+  return elapsedMs >= (detail === null ? OPERATION_STALL_MS_MAX : FAILING_MS_MAX)
+    ? describeMemberReason(view, id)
+    : null;
 }

@@ -12,13 +12,13 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Position } from "../../base/lsn.ts";
 import { parseWalSegment } from "../../base/wal-names.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
-import type { CheckedWal, NeededFile, WalMark } from "../../cluster/backup/checked-wal.ts";
+import type { CheckedWal, NeededFile, TimedWalPosition } from "../../cluster/backup/checked-wal.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Lineage } from "../../cluster/state.ts";
 
 /** A backup with its position on the current timeline history. */
-export interface PlacedBackup {
+export interface PositionedBackup {
   readonly name: string;
   readonly endedAtMs: number;
   /** The start of the segment in which the backup's recovery starts. */
@@ -33,7 +33,7 @@ export interface CheckView {
   readonly history: Lineage;
   readonly segmentBytes: number;
   /** The backups on the current timeline history, oldest first. */
-  readonly backups: readonly PlacedBackup[];
+  readonly backups: readonly PositionedBackup[];
   /**
    * The end of the archive's WAL, as the primary reports it. Null if the archive is not known to have WAL of
    * this history.
@@ -45,7 +45,7 @@ export interface CheckView {
  * The last fetches of this process, with times by its monotonic clock. A field is null until there has been a
  * fetch of its kind.
  */
-export interface Looks {
+export interface LastFetches {
   /** The last fetch of the first file of the restorable period. */
   readonly first: { readonly lsn: number; readonly atMs: number } | null;
   /**
@@ -64,13 +64,13 @@ export interface CheckStep {
   readonly why: "lacking" | "first" | "other";
 }
 
-const AGAIN_MS = 60_000;
-const RETRY_MS = 10_000;
+const REFETCH_INTERVAL_MS = 60_000;
+const MISSING_FILE_RETRY_MS = 10_000;
 /**
  * How long a newly archived segment may exist only in the page cache. By default, Linux starts to write a
  * file to disk after 30 to 35 seconds.
  */
-const YOUNG_MS = 60_000;
+const WRITEBACK_DELAY_MS = 60_000;
 
 /**
  * Chooses the member that runs the check. A standby is preferred to the primary, and then the member with the
@@ -78,20 +78,26 @@ const YOUNG_MS = 60_000;
  * @returns null if no member can run the check.
  */
 export function chooseChecker(statuses: readonly MemberStatus[]): MemberId | null {
-  const able = statuses.flatMap(({ memberId, postgres: { kind }, archive }) => {
+  const candidates = statuses.flatMap(({ memberId, postgres: { kind }, archive }) => {
     const { newestBackupAtMs: atMs = null, isUnable = false } = archive?.check ?? {};
-    const runs = kind === "standby" || kind === "primary";
-    return atMs === null || isUnable || !runs ? [] : [{ memberId, atMs, load: Number(kind === "primary") }];
+    const isRunning = kind === "standby" || kind === "primary";
+    return atMs === null || isUnable || !isRunning
+      ? []
+      : [{ memberId, atMs, load: Number(kind === "primary") }];
   });
-  able.sort((a, b) => a.load - b.load || b.atMs - a.atMs || (a.memberId < b.memberId ? -1 : 1));
-  return able[0]?.memberId ?? null;
+  candidates.sort((a, b) => a.load - b.load || b.atMs - a.atMs || (a.memberId < b.memberId ? -1 : 1));
+  return candidates[0]?.memberId ?? null;
 }
 
 /**
  * Returns a backup's position on a timeline history, as a list of one element. The list is empty if the
  * backup belongs to another history, or cannot be recovered to the present.
  */
-export function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
+export function positionOnHistory(
+  backup: Backup,
+  history: Lineage,
+  segmentBytes: number,
+): readonly PositionedBackup[] {
   const segment = parseWalSegment(backup.startWal, segmentBytes);
   if (segment === null || backup.lacksTablespace === true) return [];
   const start = { timeline: segment.timeline, lsn: segment.startLsn };
@@ -105,34 +111,37 @@ export function place(backup: Backup, history: Lineage, segmentBytes: number): r
  * Returns the part of a check's record that remains valid for the given `restore_command` and timeline
  * history.
  */
-export function carriedOver(
+export function carryOverRecord(
   checked: CheckedWal | null,
   commandMark: string,
   { history, segmentBytes }: Pick<CheckView, "history" | "segmentBytes">,
 ): CheckedWal {
   const { timeline, ancestors } = history;
-  const none = { ranges: [], youngFromLsn: 0, histories: [], reached: null, goal: null, missing: null };
-  const empty = { count: checked?.count ?? 0, commandMark, timeline, ...none };
-  if (checked?.commandMark !== commandMark) return empty;
+  const noProgress = { ranges: [], youngFromLsn: 0, histories: [], reached: null, goal: null, missing: null };
+  const emptyRecord = { count: checked?.count ?? 0, commandMark, timeline, ...noProgress };
+  if (checked?.commandMark !== commandMark) return emptyRecord;
   if (checked.timeline === timeline) return checked;
-  const at = ancestors.findIndex((each) => each.timeline === checked.timeline);
-  if (at < 0) return empty;
+  const ancestorIndex = ancestors.findIndex((each) => each.timeline === checked.timeline);
+  if (ancestorIndex < 0) return emptyRecord;
   // The segment in which the new timeline branches off has a different name on that timeline, so it must be
   // fetched again.
-  const fork = Math.min(...ancestors.slice(at).map(({ endLsn }) => endLsn - (endLsn % segmentBytes)));
+  const branchSegmentLsn = Math.min(
+    ...ancestors.slice(ancestorIndex).map(({ endLsn }) => endLsn - (endLsn % segmentBytes)),
+  );
   const { ranges, histories, reached, missing } = checked;
   return {
-    ...empty,
-    ranges: without(ranges, fork, Number.POSITIVE_INFINITY),
-    youngFromLsn: Math.min(fork, checked.youngFromLsn ?? fork),
+    ...emptyRecord,
+    ranges: withoutRange(ranges, branchSegmentLsn, Number.POSITIVE_INFINITY),
+    youngFromLsn: Math.min(branchSegmentLsn, checked.youngFromLsn ?? branchSegmentLsn),
     histories,
-    reached: reached !== null && reached.lsn <= fork ? reached : null,
-    missing: missing !== null && "lsn" in missing.file && missing.file.lsn >= fork ? null : missing,
+    reached: reached !== null && reached.lsn <= branchSegmentLsn ? reached : null,
+    missing:
+      missing !== null && "lsn" in missing.file && missing.file.lsn >= branchSegmentLsn ? null : missing,
   };
 }
 
 /** The end of the returned segments at one moment, by the monotonic clock of this process. */
-export interface Ageing {
+export interface SegmentAgeing {
   readonly lsn: number;
   readonly sinceMs: number;
 }
@@ -147,15 +156,15 @@ export interface Ageing {
  *
  * @param ageing null if this process is just taking over the check.
  */
-export function aged(
+export function ageSegments(
   checked: CheckedWal,
-  ageing: Ageing | null,
+  ageing: SegmentAgeing | null,
   nowMs: number,
-): { readonly checked: CheckedWal; readonly ageing: Ageing } {
-  const top = checked.ranges.at(-1)?.to ?? 0;
-  const { youngFromLsn = top } = checked;
+): { readonly checked: CheckedWal; readonly ageing: SegmentAgeing } {
+  const returnedEndLsn = checked.ranges.at(-1)?.to ?? 0;
+  const { youngFromLsn = returnedEndLsn } = checked;
   if (ageing === null) {
-    const ranges = without(checked.ranges, youngFromLsn, Number.POSITIVE_INFINITY);
+    const ranges = withoutRange(checked.ranges, youngFromLsn, Number.POSITIVE_INFINITY);
     // The current timeline's history file is fetched again too. It is archived just before the first segment
     // of its timeline, and costs next to nothing to fetch.
     const histories = checked.histories.filter((each) => each !== checked.timeline);
@@ -164,11 +173,11 @@ export function aged(
       ageing: { lsn: youngFromLsn, sinceMs: nowMs },
     };
   }
-  const isWaiting = ageing.lsn > youngFromLsn && ageing.lsn <= top;
-  if (isWaiting && nowMs - ageing.sinceMs < YOUNG_MS) return { checked, ageing };
+  const isWaiting = ageing.lsn > youngFromLsn && ageing.lsn <= returnedEndLsn;
+  if (isWaiting && nowMs - ageing.sinceMs < WRITEBACK_DELAY_MS) return { checked, ageing };
   return {
     checked: isWaiting ? { ...checked, youngFromLsn: ageing.lsn } : checked,
-    ageing: { lsn: top, sinceMs: nowMs },
+    ageing: { lsn: returnedEndLsn, sinceMs: nowMs },
   };
 }
 
@@ -176,36 +185,45 @@ export function aged(
  * Returns the record with `reached` and `goal` advanced. `latest` is the end of the archive, or null if its
  * time is unknown.
  */
-export function withMarks(view: CheckView, latest: WalMark | null): CheckedWal {
+export function withGoalAdvanced(view: CheckView, latest: TimedWalPosition | null): CheckedWal {
   const { checked, backups } = view;
-  const from = backups.at(-1)?.start.lsn ?? 0;
+  const newestBackupLsn = backups.at(-1)?.start.lsn ?? 0;
   let { reached } = checked;
-  let goal: WalMark | null = null;
-  for (const mark of [checked.goal, latest]) {
-    if (mark === null || mark.atMs < (reached?.atMs ?? 0) || mark.lsn <= (reached?.lsn ?? 0)) continue;
-    const lacks = firstGap(checked, Math.min(from, mark.lsn - view.segmentBytes)) < mark.lsn;
-    if (!lacks) reached = mark;
+  let goal: TimedWalPosition | null = null;
+  for (const point of [checked.goal, latest]) {
+    if (point === null || point.atMs < (reached?.atMs ?? 0) || point.lsn <= (reached?.lsn ?? 0)) continue;
+    const hasGap = firstGap(checked, Math.min(newestBackupLsn, point.lsn - view.segmentBytes)) < point.lsn;
+    if (!hasGap) reached = point;
     // A goal that is not after the newest backup's start is replaced, because no earlier WAL is fetched while
     // that backup still lacks a file.
-    goal = lacks ? (goal !== null && goal.lsn > from ? goal : mark) : null;
+    goal = hasGap ? (goal !== null && goal.lsn > newestBackupLsn ? goal : point) : null;
   }
   return { ...checked, reached, goal };
 }
 
 /** Decides which file to fetch from the archive next. @returns null if no fetch is due. */
-export function decideCheck(view: CheckView, looks: Looks, nowMs: number): CheckStep | null {
+export function decideCheck(view: CheckView, lastFetches: LastFetches, nowMs: number): CheckStep | null {
   const isDue = (atMs: number | null | undefined, everyMs: number) => atMs == null || nowMs - atMs >= everyMs;
   const oldest = oldestRestorable(view);
-  const first = oldest?.start.lsn;
+  const firstLsn = oldest?.start.lsn;
   // The first file is fetched again regularly. It is the first to disappear when old WAL is removed, and it
   // also disappears when the archive is unavailable.
-  if (first !== undefined && (looks.first?.lsn !== first || isDue(looks.first.atMs, AGAIN_MS)))
-    return { file: { lsn: first }, why: "first" };
+  if (
+    firstLsn !== undefined &&
+    (lastFetches.first?.lsn !== firstLsn || isDue(lastFetches.first.atMs, REFETCH_INTERVAL_MS))
+  )
+    return { file: { lsn: firstLsn }, why: "first" };
   const [file = null] = lackingFiles(view);
-  if (file !== null && (!isSameJson(file, view.checked.missing?.file) || isDue(looks.failedAtMs, RETRY_MS)))
+  if (
+    file !== null &&
+    (!isSameJson(file, view.checked.missing?.file) || isDue(lastFetches.failedAtMs, MISSING_FILE_RETRY_MS))
+  )
     return { file, why: "lacking" };
-  if (oldest === null || !isDue(looks.other?.atMs, AGAIN_MS)) return null;
-  return { file: following(view, oldest, looks.other?.file ?? { lsn: oldest.start.lsn }), why: "other" };
+  if (oldest === null || !isDue(lastFetches.other?.atMs, REFETCH_INTERVAL_MS)) return null;
+  return {
+    file: nextInRotation(view, oldest, lastFetches.other?.file ?? { lsn: oldest.start.lsn }),
+    why: "other",
+  };
 }
 
 /** Returns the record after a file was fetched. `problem` is null if the archive returned the right file. */
@@ -214,20 +232,22 @@ export function afterCheck(
   file: NeededFile,
   problem: { readonly member: string; readonly why: string } | null,
 ): CheckedWal {
-  const other = isSameJson(file, checked.missing?.file) ? null : checked.missing;
-  const missing = problem === null ? other : { file, ...problem };
+  const otherMissing = isSameJson(file, checked.missing?.file) ? null : checked.missing;
+  const missing = problem === null ? otherMissing : { file, ...problem };
   if ("history" in file) {
     const others = checked.histories.filter((each) => each !== file.history);
     return { ...checked, missing, histories: problem === null ? [...others, file.history] : others };
   }
   const [from, to] = [file.lsn, file.lsn + segmentBytes];
-  const others = without(checked.ranges, from, to);
+  const others = withoutRange(checked.ranges, from, to);
   if (problem !== null) return { ...checked, missing, ranges: others };
-  const joined = {
+  const mergedRange = {
     from: others.find((each) => each.to === from)?.from ?? from,
     to: others.find((each) => each.from === to)?.to ?? to,
   };
-  const ranges = [...without(others, joined.from, joined.to), joined].sort((a, b) => a.from - b.from);
+  const ranges = [...withoutRange(others, mergedRange.from, mergedRange.to), mergedRange].sort(
+    (a, b) => a.from - b.from,
+  );
   return { ...checked, missing, ranges };
 }
 
@@ -235,22 +255,22 @@ export function afterCheck(
  * Returns the oldest backup from which every moment up to `reached` can be restored, or null if there is
  * none.
  */
-export function oldestRestorable(view: CheckView): PlacedBackup | null {
+export function oldestRestorable(view: CheckView): PositionedBackup | null {
   const { checked, backups } = view;
   const { reached, missing } = checked;
   if (reached === null) return null;
   // The time of `reached` has whole seconds, so a file that follows the backup's last file may seem older
   // than the backup. On an idle server no further file would follow to correct that.
-  const isBeforeMark = ({ endedAtMs, endLsn }: PlacedBackup) =>
+  const isBeforeReached = ({ endedAtMs, endLsn }: PositionedBackup) =>
     endedAtMs <= reached.atMs ||
     (endedAtMs < reached.atMs + 1_000 && endLsn <= reached.lsn - view.segmentBytes);
-  const isRestorable = (backup: PlacedBackup) =>
-    isBeforeMark(backup) &&
+  const isRestorable = (backup: PositionedBackup) =>
+    isBeforeReached(backup) &&
     backup.endLsn <= reached.lsn &&
-    lackingOf(view, backup, reached) === null &&
+    firstLackingFileOf(view, backup, reached) === null &&
     // A missing file matters even beyond `reached`, because a recovery ends at the first commit after its
     // target, and that commit may be in the missing file.
-    (missing === null || !needs(backup, missing.file));
+    (missing === null || !needsFile(backup, missing.file));
   return backups.find(isRestorable) ?? null;
 }
 
@@ -259,8 +279,10 @@ export function oldestRestorable(view: CheckView): PlacedBackup | null {
  * newer one needs, so the first file of the list is fetched next.
  */
 export function lackingFiles(view: CheckView): readonly NeededFile[] {
-  const end = endOf(view);
-  return end === null ? [] : view.backups.toReversed().flatMap((each) => lackingOf(view, each, end) ?? []);
+  const end = archiveEndOf(view);
+  return end === null
+    ? []
+    : view.backups.toReversed().flatMap((each) => firstLackingFileOf(view, each, end) ?? []);
 }
 
 /** Counts the files that the backups need, and how many of them the archive has returned. */
@@ -269,12 +291,12 @@ export function progressOf(view: CheckView): {
   readonly returnedCount: number;
 } {
   const { checked, backups, segmentBytes } = view;
-  const end = endOf(view);
+  const end = archiveEndOf(view);
   const [oldest] = backups.toSorted((a, b) => a.start.lsn - b.start.lsn);
   if (end === null || oldest === undefined) return { neededCount: 0, returnedCount: 0 };
   const bytesOf = ({ from, to }: Ranges[number]) =>
     Math.max(0, Math.min(to, end.lsn) - Math.max(from, oldest.start.lsn));
-  const histories = historiesOf(view, oldest, end);
+  const histories = neededHistoriesOf(view, oldest, end);
   const returnedBytes = checked.ranges.reduce((sum, range) => sum + bytesOf(range), 0);
   return {
     neededCount: histories.length + bytesOf({ from: 0, to: end.lsn }) / segmentBytes,
@@ -288,8 +310,8 @@ export function progressOf(view: CheckView): {
  * started before the segment's end.
  */
 export function timelineOfSegment({ timeline, ancestors }: Lineage, lsn: number, segmentBytes: number) {
-  const parent = ancestors.findLastIndex(({ endLsn }) => endLsn < lsn + segmentBytes);
-  return ancestors[parent + 1]?.timeline ?? timeline;
+  const parentIndex = ancestors.findLastIndex(({ endLsn }) => endLsn < lsn + segmentBytes);
+  return ancestors[parentIndex + 1]?.timeline ?? timeline;
 }
 
 type Ranges = CheckedWal["ranges"];
@@ -298,11 +320,11 @@ type Ranges = CheckedWal["ranges"];
  * Returns the end of the archive. The check's own progress is used if it is further, because a primary that
  * has just started knows less of the archive than was already checked.
  */
-function endOf({ end, checked: { reached } }: CheckView): Position | null {
+function archiveEndOf({ end, checked: { reached } }: CheckView): Position | null {
   return (reached?.lsn ?? 0) > (end?.lsn ?? 0) ? reached : end;
 }
 
-function needs({ start }: PlacedBackup, file: NeededFile): boolean {
+function needsFile({ start }: PositionedBackup, file: NeededFile): boolean {
   return "lsn" in file ? file.lsn >= start.lsn : file.history > start.timeline;
 }
 
@@ -310,14 +332,18 @@ function needs({ start }: PlacedBackup, file: NeededFile): boolean {
  * Lists the timelines whose history files a backup needs. The backup already contains the history file of its
  * own timeline.
  */
-function historiesOf({ history }: CheckView, backup: PlacedBackup, end: Position): readonly TimelineId[] {
+function neededHistoriesOf(
+  { history }: CheckView,
+  backup: PositionedBackup,
+  end: Position,
+): readonly TimelineId[] {
   return [...history.ancestors, history]
     .map(({ timeline }) => timeline)
-    .filter((timeline) => needs(backup, { history: timeline }) && timeline <= end.timeline);
+    .filter((timeline) => needsFile(backup, { history: timeline }) && timeline <= end.timeline);
 }
 
-function lackingOf(view: CheckView, backup: PlacedBackup, end: Position): NeededFile | null {
-  const history = historiesOf(view, backup, end).find((each) => !view.checked.histories.includes(each));
+function firstLackingFileOf(view: CheckView, backup: PositionedBackup, end: Position): NeededFile | null {
+  const history = neededHistoriesOf(view, backup, end).find((each) => !view.checked.histories.includes(each));
   if (history !== undefined) return { history };
   const lsn = firstGap(view.checked, backup.start.lsn);
   return lsn < end.lsn ? { lsn } : null;
@@ -332,16 +358,16 @@ function firstGap({ ranges }: CheckedWal, lsn: number): number {
  * Returns the file after `file` in an endless rotation through the segments that a backup needs, and then its
  * timeline history files.
  */
-function following(view: CheckView, backup: PlacedBackup, file: NeededFile): NeededFile {
+function nextInRotation(view: CheckView, backup: PositionedBackup, file: NeededFile): NeededFile {
   const { start } = backup;
   const end = view.checked.reached ?? start;
   const lsn = "lsn" in file ? Math.max(file.lsn + view.segmentBytes, start.lsn) : end.lsn;
   if (lsn < end.lsn) return { lsn };
-  const history = historiesOf(view, backup, end).find((each) => "lsn" in file || each > file.history);
+  const history = neededHistoriesOf(view, backup, end).find((each) => "lsn" in file || each > file.history);
   return history === undefined ? { lsn: start.lsn } : { history };
 }
 
-function without(ranges: Ranges, from: number, to: number): Ranges {
+function withoutRange(ranges: Ranges, from: number, to: number): Ranges {
   return ranges
     .flatMap((each) => [
       { from: each.from, to: Math.min(each.to, from) },

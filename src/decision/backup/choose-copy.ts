@@ -7,41 +7,41 @@ import {
   type Backup,
   type BackupReport,
   isBackupOf,
-  isLastMade,
+  isLastSuccessfulBackup,
   restoreSourceOf,
 } from "../../cluster/backup/backup.ts";
-import { standingsOf, TRUSTS, type Trust } from "../../cluster/backup/faults.ts";
-import { laterThan } from "../../cluster/backup/histories.ts";
+import { assessBackups, TRUST_LEVELS, type Trust } from "../../cluster/backup/faults.ts";
+import { backupsAfterTimeline } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
-import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
+import { chooseBackup, expectationOf, type ParsedTarget } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import type { ClusterState, Reign } from "../../cluster/state.ts";
+import type { ClusterState, EpochState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
 import { type Decided, refused } from "../refused.ts";
 
 /** A host's answer to the request for its list of backups. */
-export interface Listing {
+export interface BackupListing {
   readonly member: Member;
   readonly answer: Result<BackupReport | null, string>;
 }
 
 /** A backup, together with a member whose host can read it. */
-export interface Copy {
+export interface BackupOnHost {
   readonly member: Member;
   readonly backup: Backup;
   readonly source: RestoreRequest["source"];
 }
 
-export const LATEST = { kind: "latest", value: "" } as const;
+export const LATEST_TARGET = { kind: "latest", value: "" } as const;
 
 /**
  * Lists the backups of all listings, oldest first. If several hosts list the same backup, they keep the order
  * of the listings.
  */
-export function copiesIn(listings: readonly Listing[]): readonly Copy[] {
+export function backupsInListings(listings: readonly BackupListing[]): readonly BackupOnHost[] {
   return listings
     .flatMap(({ member, answer }) => {
       const report = answer.ok ? answer.value : null;
@@ -56,7 +56,7 @@ export function copiesIn(listings: readonly Listing[]): readonly Copy[] {
  * Refuses if some host has failed to list its backups and no host has returned a list. Storage that cannot be
  * read must not be mistaken for empty storage.
  */
-export function checkListed(listings: readonly Listing[]): Decided<null> {
+export function checkListed(listings: readonly BackupListing[]): Decided<null> {
   const errors = listings.flatMap(({ member, answer }) =>
     answer.ok ? [] : `${member.name}: ${answer.error}`,
   );
@@ -84,7 +84,7 @@ export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
  * Refuses if a backup is being removed. Call it after the operation that reads the backup is in the Raft log.
  * No removal can start from then on, but one may have started since the backup was chosen.
  */
-export function checkNotExpiring({ expiry }: ClusterState, { value }: Copy["source"]): Decided<null> {
+export function checkNotExpiring({ expiry }: ClusterState, { value }: BackupOnHost["source"]): Decided<null> {
   const words = value.split(/[^\w.-]+/);
   const name = expiry?.backups?.find((each) => words.includes(each));
   if (name === undefined) return ok(null);
@@ -98,7 +98,7 @@ export function checkNotExpiring({ expiry }: ClusterState, { value }: Copy["sour
 // ---- a restore --------------------------------------------------------------------------------------------------------
 
 /** Lists the standbys on which a backup could be restored, and which could then become the primary. */
-export function restorableStandbys(snapshot: ClusterSnapshot, { primaryId }: Reign): readonly Member[] {
+export function restorableStandbys(snapshot: ClusterSnapshot, { primaryId }: EpochState): readonly Member[] {
   return stayingDataMembers(snapshot.state).filter(
     (member) =>
       member.id !== primaryId &&
@@ -115,10 +115,13 @@ export function rankForRestore(
   snapshot: ClusterSnapshot,
   standbys: readonly { readonly member: Member; readonly isFree: boolean }[],
 ): readonly Member[] {
-  const isCurrent = ({ id }: Member) => Number((statusOf(snapshot, id)?.featureLevel ?? 0) >= 6);
+  const verifiesRestores = ({ id }: Member) => Number((statusOf(snapshot, id)?.featureLevel ?? 0) >= 6);
   return standbys
     .toReversed()
-    .sort((a, b) => Number(b.isFree) - Number(a.isFree) || isCurrent(b.member) - isCurrent(a.member))
+    .sort(
+      (a, b) =>
+        Number(b.isFree) - Number(a.isFree) || verifiesRestores(b.member) - verifiesRestores(a.member),
+    )
     .map(({ member }) => member);
 }
 
@@ -129,15 +132,20 @@ export function rankForRestore(
  */
 export function chooseForRestore(
   state: ClusterState,
-  copies: readonly Copy[],
-  { aim, expected }: { readonly aim: Aim; readonly expected: RestoreExpectation },
+  copies: readonly BackupOnHost[],
+  { aim, expected }: { readonly aim: ParsedTarget; readonly expected: RestoreExpectation },
   fromWal: string | null,
-): (Copy & { readonly trust: Trust }) | null {
-  const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(state, each));
-  const standings = standingsOf(state, all);
-  for (const trust of TRUSTS) {
-    const backups = standings.flatMap((each) => (each.trust === trust ? [each.backup] : []));
-    const chosen = chooseBackup(laterThan(expected.givenUpTimeline, backups), aim, expected.history, fromWal);
+): (BackupOnHost & { readonly trust: Trust }) | null {
+  const clusterBackups = copies.map(({ backup }) => backup).filter((each) => isBackupOf(state, each));
+  const assessments = assessBackups(state, clusterBackups);
+  for (const trust of TRUST_LEVELS) {
+    const backups = assessments.flatMap((each) => (each.trust === trust ? [each.backup] : []));
+    const chosen = chooseBackup(
+      backupsAfterTimeline(expected.givenUpTimeline, backups),
+      aim,
+      expected.history,
+      fromWal,
+    );
     const copy = copies.find(({ backup }) => backup.name === chosen?.name);
     if (copy !== undefined) return { ...copy, trust };
   }
@@ -150,52 +158,59 @@ export function chooseForRestore(
  * Lists the members that can run a restore test, best first. A member only provides its host, and none of its
  * data is read. The primary is used only if it is the only member with data.
  */
-export function rehearsalHosts(snapshot: ClusterSnapshot): readonly Member[] {
-  const all = stayingDataMembers(snapshot.state);
-  if (all.length === 1) return all;
+export function restoreTestHosts(snapshot: ClusterSnapshot): readonly Member[] {
+  const dataMembers = stayingDataMembers(snapshot.state);
+  if (dataMembers.length === 1) return dataMembers;
   const isDelayed = (member: Member) => Number(delayOf(snapshot.state.spec, member.name) !== null);
-  return all
+  return dataMembers
     .filter(({ id }) => !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.postgres.kind === "standby")
     .toReversed()
     .sort((one, other) => isDelayed(one) - isDelayed(other));
 }
 
 /**
- * Chooses the backup for a restore test: the one named `wanted`, or else the newest one that can be recovered
+ * Chooses the backup for a restore test: the one named `requestedName`, or else the newest one that can be recovered
  * to the present.
  */
-export function chooseForRehearsal(
+export function chooseForRestoreTest(
   state: ClusterState,
-  listings: readonly Listing[],
-  wanted?: string,
-): Decided<Copy> {
-  const damaged = listings
+  listings: readonly BackupListing[],
+  requestedName?: string,
+): Decided<BackupOnHost> {
+  const damagedEntry = listings
     .flatMap(({ answer }) => (answer.ok ? (answer.value?.damaged ?? []) : []))
-    .find(({ name }) => (wanted === undefined ? isLastMade(state, name) : name === wanted));
-  if (damaged !== undefined)
+    .find(({ name }) =>
+      requestedName === undefined ? isLastSuccessfulBackup(state, name) : name === requestedName,
+    );
+  if (damagedEntry !== undefined)
     return refused(
       "rehearsal-refused",
-      `The backup ${damaged.name} is damaged: ${damaged.why}.`,
+      `The backup ${damagedEntry.name} is damaged: ${damagedEntry.why}.`,
       "Check its storage, and make a new one with 'guacamole backup create'. --backup names another.",
     );
-  const copies = copiesIn(listings);
-  const fitting = copies
+  const copies = backupsInListings(listings);
+  const candidates = copies
     .map(({ backup }) => backup)
-    .filter((backup) => isBackupOf(state, backup) && backup.name === (wanted ?? backup.name));
-  const { history, givenUpTimeline } = expectationOf(state, LATEST, null);
-  const chosen = chooseBackup(laterThan(givenUpTimeline, fitting), LATEST, history, null);
-  const found = copies.find(({ backup }) => backup.name === chosen?.name);
-  if (found !== undefined) return ok(found);
+    .filter((backup) => isBackupOf(state, backup) && backup.name === (requestedName ?? backup.name));
+  const { history, givenUpTimeline } = expectationOf(state, LATEST_TARGET, null);
+  const chosen = chooseBackup(
+    backupsAfterTimeline(givenUpTimeline, candidates),
+    LATEST_TARGET,
+    history,
+    null,
+  );
+  const chosenCopy = copies.find(({ backup }) => backup.name === chosen?.name);
+  if (chosenCopy !== undefined) return ok(chosenCopy);
   const errors = listings.flatMap(({ member, answer }) => {
     const problem = answer.ok ? (answer.value?.problem ?? null) : answer.error;
     return problem === null ? [] : [` (${member.name}: ${problem})`];
   });
-  const what = wanted === undefined ? "backup" : `backup '${wanted}'`;
+  const backupText = requestedName === undefined ? "backup" : `backup '${requestedName}'`;
   return refused(
     "backup-unknown",
-    fitting.length > 0
-      ? `No ${what} leads to the cluster's current data: a restore, or a failover with data loss, has abandoned its timeline.`
-      : `No ${what} of this cluster was found on ${listings.map(({ member }) => member.name).join(" or ")}${errors.join("")}.`,
+    candidates.length > 0
+      ? `No ${backupText} leads to the cluster's current data: a restore, or a failover with data loss, has abandoned its timeline.`
+      : `No ${backupText} of this cluster was found on ${listings.map(({ member }) => member.name).join(" or ")}${errors.join("")}.`,
     "'guacamole backup list' shows the backups, and 'guacamole backup create' makes one.",
   );
 }

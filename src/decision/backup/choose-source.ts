@@ -4,7 +4,7 @@ import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
-import { type Decided, noPrimary, refused } from "../refused.ts";
+import { type Decided, refused, refusedWithoutPrimary } from "../refused.ts";
 
 export interface SourceRequest {
   /** If set, this member takes the backup, and no other is considered. */
@@ -32,40 +32,49 @@ export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest):
       "They would mix with the live cluster's backups.",
     );
   const { avoid, prefersPrimary } = request;
-  const heard = members.flatMap((member) => {
+  const reachable = members.flatMap((member) => {
     const status = isUnreachable(snapshot, member.id) ? null : statusOf(snapshot, member.id);
     return status === null || member.isLeaving === true ? [] : [{ member, ...status }];
   });
-  const standbys = heard.filter(
+  const standbys = reachable.filter(
     ({ member, postgres, backupTool = "pg_basebackup" }) =>
       postgres.kind === "standby" && delayOf(spec, member.name) === null && backupTool === "pg_basebackup",
   );
-  const primary = heard.filter(
+  const primary = reachable.filter(
     ({ member, postgres }) => member.id === reign?.primaryId && postgres.kind === "primary",
   );
-  const able = primary.filter(({ backupTool }) => backupTool !== "none");
-  const current = standbys
+  const primaryWithTool = primary.filter(({ backupTool }) => backupTool !== "none");
+  const upToDateStandbys = standbys
     .filter(({ postgres }) => postgres.kind === "standby" && keepsUp(postgres))
     .toReversed();
-  const fit = prefersPrimary === true ? [...able, ...current] : [...current, ...able];
-  const best = fit.find(({ member }) => member.name !== avoid) ?? fit[0];
+  const candidates =
+    prefersPrimary === true
+      ? [...primaryWithTool, ...upToDateStandbys]
+      : [...upToDateStandbys, ...primaryWithTool];
+  const best = candidates.find(({ member }) => member.name !== avoid) ?? candidates[0];
   const source = request.member ?? (best ?? (primary.length === 0 ? standbys.at(-1) : undefined))?.member;
-  const withoutPrimary = following == null ? null : noPrimary(snapshot, "for pgBackRest to back up");
+  const noPrimaryRefusal =
+    following == null ? null : refusedWithoutPrimary(snapshot, "for pgBackRest to back up");
   if (source !== undefined)
-    return (statusOf(snapshot, source.id)?.backupTool === "pgbackrest" ? withoutPrimary : null) ?? ok(source);
-  const without = heard.filter(({ backupTool }) => backupTool === "none").map(({ member }) => member.name);
+    return (
+      (statusOf(snapshot, source.id)?.backupTool === "pgbackrest" ? noPrimaryRefusal : null) ?? ok(source)
+    );
+  const namesWithoutTool = reachable
+    .filter(({ backupTool }) => backupTool === "none")
+    .map(({ member }) => member.name);
   // The code must stay `backup-refused`, because released versions return it for a cluster without
   // `backup-dir`.
-  if (without.length > 0)
+  if (namesWithoutTool.length > 0)
     return refused(
       "backup-refused",
-      `No member can make a backup now: guacamole.toml names no directory for backups (postgres.backup-dir) and no other tool (backup.tool) on ${without.join(", ")}.`,
+      `No member can make a backup now: guacamole.toml names no directory for backups (postgres.backup-dir) and no other tool (backup.tool) on ${namesWithoutTool.join(", ")}.`,
       "Set one of them on each host, and restart guacamole there.",
     );
-  const none = (detail: string) => refused("member-unsuitable", detail, "'guacamole status' shows why.");
-  return heard.some(({ backupTool }) => backupTool === "pgbackrest")
-    ? (withoutPrimary ?? none("pgBackRest needs the primary, and no primary is running."))
-    : none("No PostgreSQL server is running that could be backed up.");
+  const unsuitable = (detail: string) =>
+    refused("member-unsuitable", detail, "'guacamole status' shows why.");
+  return reachable.some(({ backupTool }) => backupTool === "pgbackrest")
+    ? (noPrimaryRefusal ?? unsuitable("pgBackRest needs the primary, and no primary is running."))
+    : unsuitable("No PostgreSQL server is running that could be backed up.");
 }
 
 function keepsUp({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {

@@ -13,7 +13,7 @@
 import type { ArchiveAnswer, ArchiverReport, InheritedFile } from "../../cluster/backup/archive.ts";
 
 /** What is remembered about an inherited file until it is known to be archived. */
-export interface ArchiveTrial {
+export interface InheritedFileState {
   /**
    * The archiver's failure count at the time when the file was offered. Only a later failure can concern this
    * offer.
@@ -27,12 +27,12 @@ export interface ArchiveTrial {
   readonly asked?: { readonly answer: ArchiveAnswer; readonly atMs: number };
 }
 
-export type ArchiveTrials = ReadonlyMap<string, ArchiveTrial>;
+export type InheritedFileStates = ReadonlyMap<string, InheritedFileState>;
 
 export interface ArchiveView {
   readonly files: readonly InheritedFile[];
   readonly archiver: ArchiverReport;
-  readonly trials: ArchiveTrials;
+  readonly trials: InheritedFileStates;
   /** The archive has this WAL file and all files before it. Null if no file is known to be in the archive. */
   readonly lastWal: string | null;
   /** True if there is a `restore_command` with which files can be fetched from the archive. */
@@ -54,13 +54,13 @@ export interface ArchiveStep {
  * The interval at which a file is fetched again, if the archive was unreachable or has a different file of
  * that name.
  */
-const AGAIN_MS = 10_000;
+const REFETCH_INTERVAL_MS = 10_000;
 /**
  * How long a file stays aside at most. The limit is needed because an idle primary archives nothing that
  * could show whether the archive works.
  */
 const ASIDE_MS_MAX = 60_000;
-const REFUSALS_ENOUGH = 2;
+const REFUSALS_AS_PROOF = 2;
 
 /**
  * Returns the next steps, in the order of the files. The list is empty while PostgreSQL's archiver is
@@ -71,15 +71,15 @@ export function decideArchive(view: ArchiveView): readonly ArchiveStep[] {
 }
 
 function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView): ArchiveStep | null {
-  const { archiver, canAsk, nowMs, lastWal } = view;
+  const { archiver, canAsk: hasRestoreCommand, nowMs, lastWal } = view;
   // A member that was the primary before still has archive status files for WAL that its successor has
   // archived.
-  if (isDoubted !== true && isUpTo(wal, lastWal))
+  if (isDoubted !== true && isCoveredBy(wal, lastWal))
     return { wal, what: "count-as-archived", why: "the archive has all WAL up to it" };
-  const trial = view.trials.get(wal) ?? { refusals: 0 };
+  const fileState = view.trials.get(wal) ?? { refusals: 0 };
   // Two sites may have used the same timeline number. The abandoned history keeps its file in the archive,
   // and so stays restorable.
-  if (isDoubted === true && trial.asked?.answer === "other")
+  if (isDoubted === true && fileState.asked?.answer === "other")
     return {
       wal,
       what: "count-as-archived",
@@ -87,14 +87,14 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
       ...(wal.endsWith(".history") ? {} : { leavesGap: true }),
     };
   const isRefused =
-    isOffered && archiver.failedWal === wal && archiver.failedCount > (trial.offeredAtFailure ?? 0);
-  if (canAsk) return askFirst(wal, isOffered, isRefused, trial, nowMs);
+    isOffered && archiver.failedWal === wal && archiver.failedCount > (fileState.offeredAtFailure ?? 0);
+  if (hasRestoreCommand) return stepWithRestoreCommand(wal, isOffered, isRefused, fileState, nowMs);
   if (isRefused) return { wal, what: "put-aside", why: "archiving fails for this file" };
   if (isOffered) return null;
-  const { aside, refusals } = trial;
+  const { aside, refusals } = fileState;
   if (aside === undefined) return { wal, what: "offer", why: "it may not be in the archive" };
-  if (hasTakenOthers(trial, archiver))
-    return refusals >= REFUSALS_ENOUGH
+  if (hasArchivedOthers(fileState, archiver))
+    return refusals >= REFUSALS_AS_PROOF
       ? {
           wal,
           what: "count-as-archived",
@@ -110,20 +110,20 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
  * Checks whether a file is archived if `lastWal` is. PostgreSQL archives in the order of names, and archives
  * a timeline's history file before its segments.
  */
-function isUpTo(wal: string, lastWal: string | null): boolean {
+function isCoveredBy(wal: string, lastWal: string | null): boolean {
   if (lastWal === null || wal.endsWith(".partial")) return false;
   return wal.endsWith(".history") ? wal.slice(0, 8) <= lastWal.slice(0, 8) : wal <= lastWal;
 }
 
-function hasTakenOthers({ aside }: ArchiveTrial, { takenCount }: ArchiverReport): boolean {
+function hasArchivedOthers({ aside }: InheritedFileState, { takenCount }: ArchiverReport): boolean {
   return aside !== undefined && takenCount > aside.takenCount;
 }
 
-function askFirst(
+function stepWithRestoreCommand(
   wal: string,
   isOffered: boolean,
   isRefused: boolean,
-  { asked }: ArchiveTrial,
+  { asked }: InheritedFileState,
   nowMs: number,
 ): ArchiveStep | null {
   if (isOffered && !isRefused) return null;
@@ -132,7 +132,7 @@ function askFirst(
     return { wal, what: "offer", why: "the archive does not have it" };
   if (isOffered && asked?.answer === "other")
     return { wal, what: "put-aside", why: "the archive has another file of that name" };
-  const isRecent = asked !== undefined && nowMs - asked.atMs < AGAIN_MS;
+  const isRecent = asked !== undefined && nowMs - asked.atMs < REFETCH_INTERVAL_MS;
   const why = isOffered ? "archiving fails for this file" : "it may be in the archive";
   return isRecent ? null : { wal, what: "ask", why };
 }
@@ -140,29 +140,29 @@ function askFirst(
 /** Returns what is remembered about a file after a step. */
 export function afterStep(
   { what, wal }: ArchiveStep,
-  { trials, archiver, nowMs }: ArchiveView,
+  { trials: fileStates, archiver, nowMs }: ArchiveView,
   answer?: ArchiveAnswer,
-): ArchiveTrial {
-  const trial = trials.get(wal) ?? { refusals: 0 };
-  const { aside: _aside, ...others } = trial;
+): InheritedFileState {
+  const fileState = fileStates.get(wal) ?? { refusals: 0 };
+  const { aside: _aside, ...withoutAside } = fileState;
   switch (what) {
     case "ask":
-      return { ...trial, ...(answer === undefined ? {} : { asked: { answer, atMs: nowMs } }) };
+      return { ...fileState, ...(answer === undefined ? {} : { asked: { answer, atMs: nowMs } }) };
     case "offer":
       return {
-        ...others,
+        ...withoutAside,
         // The count restarts if no other file was archived meanwhile, because then the refusal says nothing
         // about this file.
-        refusals: hasTakenOthers(trial, archiver) ? trial.refusals : 0,
+        refusals: hasArchivedOthers(fileState, archiver) ? fileState.refusals : 0,
         offeredAtFailure: archiver.failedCount,
       };
     case "put-aside":
       return {
-        ...others,
-        refusals: trial.refusals + 1,
+        ...withoutAside,
+        refusals: fileState.refusals + 1,
         aside: { sinceMs: nowMs, takenCount: archiver.takenCount },
       };
     case "count-as-archived":
-      return trial;
+      return fileState;
   }
 }

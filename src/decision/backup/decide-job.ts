@@ -6,17 +6,17 @@
 import { lastDue } from "../../base/schedule.ts";
 import { archiveSettingOf } from "../../cluster/backup/archive-setting.ts";
 import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.ts";
-import { type JobSchedule, nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
-import { type CheckStatus, commandMarkOf } from "../../cluster/backup/checked-wal.ts";
+import { type JobSchedule, nextDueOfAny, schedulesOf } from "../../cluster/backup/backups-spec.ts";
+import { type CheckStatus, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
 import { openFaults } from "../../cluster/backup/faults.ts";
 import {
   type DueRun,
   type Job,
   type JobRecord,
   retryAtMs,
-  type Turn,
+  type StartedRun,
 } from "../../cluster/backup/job-records.ts";
-import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
+import { ONLY_COPY_PHASE } from "../../cluster/history/operation-table.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
@@ -37,9 +37,9 @@ export type JobDecision =
   | { readonly kind: "begin"; readonly run: DueRun }
   /** `untilMs` is the time at which the next run is due, unless some event makes a run due earlier. */
   | { readonly kind: "hold"; readonly reason: "not-due"; readonly untilMs: number }
-  | { readonly kind: "hold"; readonly reason: Hindrance };
+  | { readonly kind: "hold"; readonly reason: JobHoldReason };
 
-type Hindrance =
+type JobHoldReason =
   | "running"
   | "no-primary"
   | "restoring"
@@ -52,27 +52,32 @@ type Hindrance =
  * A time in the cluster state that is further in the future than this comes from a wrong clock. Such a time
  * is ignored, so that it does not postpone backups until then.
  */
-const AHEAD_MS_MAX = 3_600_000;
+const CLOCK_AHEAD_MS_MAX = 3_600_000;
 
-type Due = Omit<DueRun, "number">;
+type UnnumberedRun = Omit<DueRun, "number">;
 
 export function decideJob(view: JobView, job: Job): JobDecision {
   const { state, nowWallMs } = view;
   const schedules = schedulesOf(state.spec.backups, job);
   const record = state.jobs?.[job] ?? {};
-  const isWanted = schedules.length > 0 || isOwed(view, job);
-  const due = !isWanted ? null : dueOf(view, job, schedules);
+  const isEnabled = schedules.length > 0 || isJobPending(view, job);
+  const due = !isEnabled ? null : dueRunOf(view, job, schedules);
   if (due === null) {
-    const untilMs = Math.min(nextOf(schedules, nowWallMs), isWanted ? retryAtMs(job, record) : Infinity);
+    const untilMs = Math.min(
+      nextDueOfAny(schedules, nowWallMs),
+      isEnabled ? retryAtMs(job, record) : Infinity,
+    );
     return { kind: "hold", reason: "not-due", untilMs };
   }
   const reason = whyNotNow(view, job);
   if (reason !== null) return { kind: "hold", reason };
   // A run at a scheduled time waits neither for the archive nor for the cluster's set-up. If the run fails,
   // its failure alerts somebody.
-  const isOnTime = schedules.some((each) => lastDue(each, servedMs(record, nowWallMs), nowWallMs) !== null);
-  if (!isOnTime && isArchiveComing(view)) return { kind: "hold", reason: "archive-first" };
-  if (!isOnTime && due.cause === "first" && isBeingSetUp(view, job))
+  const isScheduledTime = schedules.some(
+    (each) => lastDue(each, coveredUntilMs(record, nowWallMs), nowWallMs) !== null,
+  );
+  if (!isScheduledTime && isArchivePending(view)) return { kind: "hold", reason: "archive-first" };
+  if (!isScheduledTime && due.cause === "first" && isBeingSetUp(view, job))
     return { kind: "hold", reason: "set-up-first" };
   return { kind: "begin", run: { ...due, number: (record.turn?.number ?? 0) + 1 } };
 }
@@ -81,38 +86,39 @@ export function decideJob(view: JobView, job: Job): JobDecision {
  * Checks whether a job must run even without a schedule. That needs a host with a backup tool. A member whose
  * release does not report its tool is assumed to have one.
  */
-export function isOwed({ state, statuses }: Pick<JobView, "state" | "statuses">, job: Job): boolean {
+export function isJobPending({ state, statuses }: Pick<JobView, "state" | "statuses">, job: Job): boolean {
   const record = state.jobs?.[job];
   if (record?.isOwed !== true) return false;
   // If guacamole cannot take the backup, as with a repository on another host, then a backup that somebody
   // else has taken is enough.
-  if (job === "backup" && record.turn?.failure !== undefined && leadsToPresent(state, statuses)) return false;
+  if (job === "backup" && record.turn?.failure !== undefined && isRestorableToPresent(state, statuses))
+    return false;
   return statuses.some(({ postgres, backupTool }) => postgres.kind !== "witness" && backupTool !== "none");
 }
 
 /** Checks whether the archive has returned all WAL from some backup up to the primary's timeline. */
-function leadsToPresent(state: ClusterState, statuses: readonly MemberStatus[]): boolean {
+function isRestorableToPresent(state: ClusterState, statuses: readonly MemberStatus[]): boolean {
   return statuses.some(({ archive }) => {
     const { verdict, checked } = archive?.check ?? {};
     if (verdict?.restorable == null || verdict.missing !== null || checked?.reached == null) return false;
     return (
-      verdict.commandMark === commandMarkOf(state) &&
+      verdict.commandMark === restoreCommandHashOf(state) &&
       checked.reached.timeline === state.reign?.lineage?.timeline
     );
   });
 }
 
 /** Returns the time up to which the scheduled times need no further run. */
-function servedMs({ turn, sinceMs }: JobRecord, nowWallMs: number): number {
+function coveredUntilMs({ turn, sinceMs }: JobRecord, nowWallMs: number): number {
   const since = sinceMs ?? nowWallMs;
-  return Math.max(...[since, turn?.servesMs ?? since].filter((ms) => !isAhead(ms, nowWallMs)), 0);
+  return Math.max(...[since, turn?.servesMs ?? since].filter((ms) => !isTooFarAhead(ms, nowWallMs)), 0);
 }
 
 /**
  * Checks whether the spec's archive still waits for a restart of PostgreSQL or for its stanza. An earlier
  * backup would fail, or could not be recovered.
  */
-function isArchiveComing({ state, statuses }: JobView): boolean {
+function isArchivePending({ state, statuses }: JobView): boolean {
   const { archive, stanza } = statuses.find(({ memberId }) => memberId === state.reign?.primaryId) ?? {};
   if (stanza !== undefined && stanza.state !== "ready") return true;
   return archive === undefined && archiveSettingOf(state.spec) !== null;
@@ -124,70 +130,76 @@ function isArchiveComing({ state, statuses }: JobView): boolean {
  * restore test.
  */
 function isBeingSetUp({ state, statuses }: JobView, job: Job): boolean {
-  if (state.restart != null || (job === "rehearsal" && isOwed({ state, statuses }, "backup"))) return true;
+  if (state.restart != null || (job === "rehearsal" && isJobPending({ state, statuses }, "backup")))
+    return true;
   const hasStandby = statuses.some(({ postgres }) => postgres.kind === "standby");
   return job === "rehearsal" && !hasStandby && stayingDataMembers(state).length > 1;
 }
 
-function dueOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): Due | null {
+function dueRunOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): UnnumberedRun | null {
   const { state, nowWallMs } = view;
   const record = state.jobs?.[job] ?? {};
   const { turn } = record;
-  const afterMs = servedMs(record, nowWallMs);
+  const afterMs = coveredUntilMs(record, nowWallMs);
   // All missed times are made up for by one run, which has the largest backup type among them.
-  const missed = schedules.find((each) => lastDue(each, afterMs, nowWallMs) !== null);
+  const missedSchedule = schedules.find((each) => lastDue(each, afterMs, nowWallMs) !== null);
   const servesMs = Math.max(afterMs, nowWallMs);
-  const unfinished = turn?.failure === undefined ? null : turn;
-  const cause = job === "backup" ? causeBesideSchedule(view, record) : null;
-  const first = { ...marksOf(turn), servesMs, attempt: 1 };
+  const failedRun = turn?.failure === undefined ? null : turn;
+  const cause = job === "backup" ? unscheduledCauseOf(view, record) : null;
+  const firstAttempt = { ...handledCausesOf(turn), servesMs, attempt: 1 };
   if (job === "rehearsal" && record.isOwed === true && turn === undefined)
-    return { ...first, cause: "first" };
+    return { ...firstAttempt, cause: "first" };
   // A backup that failed after the site's previous promotion does not delay the backup after this promotion.
-  const isNew = cause?.cause !== unfinished?.cause || cause?.cause === "promotion";
-  if (cause !== null && isNew) return { ...first, type: "full", ...cause };
-  if (missed !== undefined) {
+  const isNewCause = cause?.cause !== failedRun?.cause || cause?.cause === "promotion";
+  if (cause !== null && isNewCause) return { ...firstAttempt, type: "full", ...cause };
+  if (missedSchedule !== undefined) {
     const types = [
-      missed.type,
-      unfinished?.type,
+      missedSchedule.type,
+      failedRun?.type,
       (cause ?? record.outdatedBut) === undefined ? undefined : "full",
     ] as const;
-    return { ...first, cause: "schedule", ...cause, ...largestOf(types) };
+    return { ...firstAttempt, cause: "schedule", ...cause, ...largestTypeOf(types) };
   }
-  if (unfinished === null) return null;
+  if (failedRun === null) return null;
   const retryMs = retryAtMs(job, record);
   const isWaiting =
-    nowWallMs < retryMs && !(retryMs < Infinity && isAhead(unfinished.failure?.atMs ?? 0, nowWallMs));
-  return isWaiting ? null : again(unfinished, servesMs);
+    nowWallMs < retryMs && !(retryMs < Infinity && isTooFarAhead(failedRun.failure?.atMs ?? 0, nowWallMs));
+  return isWaiting ? null : retryOf(failedRun, servesMs);
 }
 
-function marksOf(turn: Turn | undefined): Pick<Due, "gap" | "tablespaceMark" | "rehearsalId"> {
+function handledCausesOf(
+  turn: StartedRun | undefined,
+): Pick<UnnumberedRun, "gap" | "tablespaceMark" | "rehearsalId"> {
   const { gap, tablespaceMark, rehearsalId } = turn ?? {};
   return Object.fromEntries(
-    Object.entries({ gap, tablespaceMark, rehearsalId }).filter(([, mark]) => mark !== undefined),
+    Object.entries({ gap, tablespaceMark, rehearsalId }).filter(([, value]) => value !== undefined),
   );
 }
 
-function isAhead(atMs: number, nowWallMs: number): boolean {
-  return atMs > nowWallMs + AHEAD_MS_MAX;
+function isTooFarAhead(atMs: number, nowWallMs: number): boolean {
+  return atMs > nowWallMs + CLOCK_AHEAD_MS_MAX;
 }
 
-function largestOf(types: readonly (BackupType | undefined)[]): Pick<Due, "type"> {
+function largestTypeOf(types: readonly (BackupType | undefined)[]): Pick<UnnumberedRun, "type"> {
   const type = BACKUP_TYPES.find((each) => types.includes(each));
   return type === undefined ? {} : { type };
 }
 
-function again({ number, operationId, failure, attempt, ...same }: Turn, servesMs: number): Due {
-  return { ...same, servesMs, attempt: attempt + 1 };
+function retryOf(
+  { number, operationId, failure, attempt, ...unchangedFields }: StartedRun,
+  servesMs: number,
+): UnnumberedRun {
+  return { ...unchangedFields, servesMs, attempt: attempt + 1 };
 }
 
 /**
  * Returns a reason other than the schedule for which a backup is due. Each reason is acted on once, so that a
  * backup that does not help, or that an operator has cancelled, is not repeated endlessly.
  */
-function causeBesideSchedule(
+function unscheduledCauseOf(
   view: JobView,
   record: JobRecord,
-): Pick<Due, "cause" | "gap" | "tablespaceMark" | "rehearsalId"> | null {
+): Pick<UnnumberedRun, "cause" | "gap" | "tablespaceMark" | "rehearsalId"> | null {
   const { turn, outdatedBut } = record;
   if (outdatedBut !== undefined && (turn === undefined || outdatedBut.includes(turn.operationId))) {
     if (record.isOwed === true) return { cause: record.isOwedToPromotion === true ? "promotion" : "major" };
@@ -197,13 +209,13 @@ function causeBesideSchedule(
   const gap = view.lastingGap;
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
   const fault = openFaults(view.state).at(-1);
-  const isNewest = fault !== undefined && fault.atMs > (record.succeeded?.startedAtMs ?? 0);
-  if (isNewest && fault.kind !== "contents" && fault.operationId !== turn?.rehearsalId)
+  const concernsNewestBackup = fault !== undefined && fault.atMs > (record.succeeded?.startedAtMs ?? 0);
+  if (concernsNewestBackup && fault.kind !== "contents" && fault.operationId !== turn?.rehearsalId)
     return { cause: "rehearsal", rehearsalId: fault.operationId };
-  const primary = view.statuses.find(({ memberId }) => memberId === view.state.reign?.primaryId)?.archive
+  const primaryCheck = view.statuses.find(({ memberId }) => memberId === view.state.reign?.primaryId)?.archive
     ?.check;
-  if (primary?.lacksTablespace !== true || !isUpToDate(primary, record)) return null;
-  const { tablespaceMark = "" } = primary;
+  if (primaryCheck?.lacksTablespace !== true || !hasListedLastBackup(primaryCheck, record)) return null;
+  const { tablespaceMark = "" } = primaryCheck;
   return tablespaceMark === turn?.tablespaceMark ? null : { cause: "tablespace", tablespaceMark };
 }
 
@@ -218,7 +230,7 @@ function hasBackup({ state, statuses }: JobView): boolean {
  * Checks whether a member's list of backups includes the last successful backup. A member lists the backups
  * only at intervals.
  */
-function isUpToDate({ newestBackupAtMs }: CheckStatus, { succeeded }: JobRecord): boolean {
+function hasListedLastBackup({ newestBackupAtMs }: CheckStatus, { succeeded }: JobRecord): boolean {
   return newestBackupAtMs === null || newestBackupAtMs >= (succeeded?.startedAtMs ?? 0);
 }
 
@@ -230,38 +242,39 @@ function isUpToDate({ newestBackupAtMs }: CheckStatus, { succeeded }: JobRecord)
 export function gapOf({ state, statuses }: Pick<JobView, "state" | "statuses">): string | null {
   const record = state.jobs?.backup ?? {};
   const checks = statuses.flatMap(({ archive }) => archive?.check ?? []);
-  const missing = checks.find((check) => check.verdict !== null && isUpToDate(check, record))?.verdict
-    ?.missing;
+  const missing = checks.find((check) => check.verdict !== null && hasListedLastBackup(check, record))
+    ?.verdict?.missing;
   return missing?.isGap === true ? missing.wal : null;
 }
 
-function whyNotNow(view: JobView, job: Job): Hindrance | null {
+function whyNotNow(view: JobView, job: Job): JobHoldReason | null {
   const { state, statuses } = view;
   const { reign, operations } = state;
-  const runs = (kind: string) => operations.filter((each) => each.kind === kind && each.status === "running");
-  if (runs(job).length > 0) return "running";
-  const isAdopting = runs("restore-adopt").some(({ phase }) => phase !== ONLY_COPY);
-  if (isAdopting || (job === "rehearsal" && runs("restore").length > 0)) return "restoring";
+  const runningOfKind = (kind: string) =>
+    operations.filter((each) => each.kind === kind && each.status === "running");
+  if (runningOfKind(job).length > 0) return "running";
+  const isAdopting = runningOfKind("restore-adopt").some(({ phase }) => phase !== ONLY_COPY_PHASE);
+  if (isAdopting || (job === "rehearsal" && runningOfKind("restore").length > 0)) return "restoring";
   // A major upgrade stops every server, and pgBackRest accepts the other major version only at the end of the
   // upgrade.
   if (state.upgrade?.goal === "upgrade" || state.upgrade?.goal === "rollback") return "upgrading";
   // The job waits for a settled primary. A change of the primary would break the run, and after a restore the
   // standbys still have the old data.
   const primary = statuses.find(({ memberId }) => memberId === reign?.primaryId);
-  const isSettled = reign?.fence === null && reign.lineage !== null && state.switchover === null;
-  if (!isSettled || primary?.postgres.kind !== "primary") return "no-primary";
+  const isPrimarySettled = reign?.fence === null && reign.lineage !== null && state.switchover === null;
+  if (!isPrimarySettled || primary?.postgres.kind !== "primary") return "no-primary";
   if (job === "backup") return null;
   // A restore test waits for a backup that is scheduled for the same time, because that is the backup to
   // test. It does not wait for a later backup, or a busy backup schedule would never let it run.
   const record = state.jobs?.rehearsal ?? {};
-  const dueMs = nextOf(
+  const dueMs = nextDueOfAny(
     schedulesOf(state.spec.backups, job),
     Math.max(record.sinceMs ?? 0, record.turn?.servesMs ?? 0),
   );
   const { succeeded, failed } = state.jobs?.backup ?? {};
-  const isSameTime =
-    runs("backup").length > 0 && dueMs < Infinity && ((failed ?? succeeded)?.endedAtMs ?? 0) < dueMs;
-  const isComing = state.spec.backups?.schedule !== undefined || isOwed(view, "backup");
-  const isFirstAwaited = !hasBackup(view) && isComing;
-  return isSameTime || isFirstAwaited ? "backup-first" : null;
+  const isBackupOfSameTimeRunning =
+    runningOfKind("backup").length > 0 && dueMs < Infinity && ((failed ?? succeeded)?.endedAtMs ?? 0) < dueMs;
+  const isBackupExpected = state.spec.backups?.schedule !== undefined || isJobPending(view, "backup");
+  const isFirstBackupAwaited = !hasBackup(view) && isBackupExpected;
+  return isBackupOfSameTimeRunning || isFirstBackupAwaited ? "backup-first" : null;
 }

@@ -9,30 +9,36 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { CheckView } from "./check-archive.ts";
 
 /** A file that the archive does not return, and what is wrong with the result of `restore_command`. */
-export interface MissedFile {
+export interface MissingFile {
   readonly wal: string;
   readonly why: string;
 }
 
 /** The last round of offers, with its most informative result. */
-export interface OfferRound extends MissedFile {
+export interface OfferRound extends MissingFile {
   readonly result: OfferResult;
   readonly memberId: MemberId | null;
   /** The time at which the round finished. */
   readonly atMs: number;
 }
 
-const AGAIN_MS = 60_000;
+const ROUND_INTERVAL_MS = 60_000;
 
 /** Returns the reason to start a new round of offers, or null if no round is due. */
-export function whyOffer({ wal, why }: MissedFile, last: OfferRound | null, nowMs: number): string | null {
-  if (last === null) return "the archive does not return it";
-  if (nowMs - last.atMs >= AGAIN_MS) return "the last attempt to archive it was a minute ago";
+export function whyOffer(
+  { wal, why }: MissingFile,
+  lastRound: OfferRound | null,
+  nowMs: number,
+): string | null {
+  if (lastRound === null) return "the archive does not return it";
+  if (nowMs - lastRound.atMs >= ROUND_INTERVAL_MS) return "the last attempt to archive it was a minute ago";
   // An unavailable archive seems to lack one file after another, so a different missing file starts no new
   // round.
-  if (last.result === "away") return null;
-  if (last.wal !== wal) return "the archive does not return it";
-  return last.why !== why && last.result !== "same" ? "restore_command now fails in a different way" : null;
+  if (lastRound.result === "away") return null;
+  if (lastRound.wal !== wal) return "the archive does not return it";
+  return lastRound.why !== why && lastRound.result !== "same"
+    ? "restore_command now fails in a different way"
+    : null;
 }
 
 /**
@@ -64,16 +70,23 @@ export function holdersOf(
  */
 export function probesFor(file: NeededFile, { checked, end, segmentBytes }: CheckView): readonly number[] {
   const ends = [end?.lsn ?? [], checked.ranges.at(-1)?.to ?? []].flat();
-  const own = "lsn" in file ? file.lsn : null;
+  const missingLsn = "lsn" in file ? file.lsn : null;
   // If such a segment is itself the missing file, the segment before it is used.
-  const starts = ends.map((lsn) => lsn - segmentBytes * (lsn - segmentBytes === own ? 2 : 1));
+  const starts = ends.map((lsn) => lsn - segmentBytes * (lsn - segmentBytes === missingLsn ? 2 : 1));
   return [...new Set(starts)].filter((lsn) => lsn >= 0);
 }
 
 /** The results of an offer, from the least to the most informative. */
-const TELLING: readonly OfferResult[] = ["not-here", "away", "refused", "cut-short", "other", "same"];
+const RESULTS_BY_INFORMATION: readonly OfferResult[] = [
+  "not-here",
+  "away",
+  "refused",
+  "cut-short",
+  "other",
+  "same",
+];
 
 /** Checks whether the first result is more informative than the second. */
-export function saysMore(one: OfferResult, other: OfferResult): boolean {
-  return TELLING.indexOf(one) > TELLING.indexOf(other);
+export function isMoreInformative(one: OfferResult, other: OfferResult): boolean {
+  return RESULTS_BY_INFORMATION.indexOf(one) > RESULTS_BY_INFORMATION.indexOf(other);
 }

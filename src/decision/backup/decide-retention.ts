@@ -10,28 +10,28 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
-import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
+import { type Backup, backupSetsOf } from "../../cluster/backup/backup.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
-import { type CheckedWal, commandMarkOf } from "../../cluster/backup/checked-wal.ts";
+import { type CheckedWal, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
 import {
-  type Hindrance,
   type HostStorage,
   type JudgedBackup,
   type KeepReason,
-  readingOperation,
+  operationReadingBackups,
+  type RetentionProblem,
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
-import { standingsOf } from "../../cluster/backup/faults.ts";
+import { assessBackups } from "../../cluster/backup/faults.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
 import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, type Lineage, memberName, type ReplacedHistory } from "../../cluster/state.ts";
-import { carriedOver, oldestRestorable, place, timelineOfSegment } from "./check-archive.ts";
+import { carryOverRecord, oldestRestorable, positionOnHistory, timelineOfSegment } from "./check-archive.ts";
 import { withoutUnseenJump } from "./steady-clock.ts";
 
-interface NeedView {
+interface NeededBackupsView {
   readonly retention: Retention;
   /** The cluster's backups, oldest first. */
   readonly backups: readonly Backup[];
@@ -42,7 +42,7 @@ interface NeedView {
   readonly nowMs: number;
 }
 
-interface Needs {
+interface NeededBackups {
   /** The reason why each needed backup is retained, by the backup's name. */
   readonly reasons: ReadonlyMap<string, KeepReason>;
   /**
@@ -77,7 +77,7 @@ export interface HostView {
 }
 
 /** A problem that retains backups or WAL which the retention policy would let expire. */
-export interface Hold extends Hindrance {
+export interface RetentionHold extends RetentionProblem {
   /**
    * The oldest backup or WAL file that this hold retains. While this value stays the same, the removal makes
    * no progress.
@@ -94,8 +94,8 @@ export interface RetentionDecision {
    */
   readonly cut: WalCut | null;
   /** The reason why nothing may be removed at present. Null if removal is allowed. */
-  readonly obstacle: Hindrance | null;
-  readonly holds: readonly Hold[];
+  readonly obstacle: RetentionProblem | null;
+  readonly holds: readonly RetentionHold[];
   /** The time at which the next backup leaves the recovery window. Null if none will. */
   readonly dueAtMs: number | null;
 }
@@ -104,14 +104,14 @@ export interface RetentionDecision {
  * The limit for the backups of one removal, whose names form one entry of the Raft log. The backup set that
  * reaches this number is still included.
  */
-const NAMES_MAX = 200;
+const BACKUPS_PER_REMOVAL_MAX = 200;
 /**
  * How long the existing backups are retained after the retention was set or shortened. The change may be a
  * mistake, and a removal cannot be undone.
  */
-const GRACE_MS = 24 * 3_600_000;
+const GRACE_PERIOD_MS = 24 * 3_600_000;
 
-const WHY: Readonly<Record<KeepReason, string>> = {
+const KEEP_REASON_TEXTS: Readonly<Record<KeepReason, string>> = {
   window: "it ended within the recovery window",
   cover: "it is needed for the start of the recovery window",
   count: "it is one of the newest full backups",
@@ -127,45 +127,53 @@ const WHY: Readonly<Record<KeepReason, string>> = {
 
 /**
  * Decides which backups and which WAL are retained.
- * @param doubt a further obstacle, which the caller has found by checking the storage.
+ * @param storageObstacle a further obstacle, which the caller has found by checking the storage.
  */
-export function decideRetention(view: RetentionView, doubt: Hindrance | null = null): RetentionDecision {
+export function decideRetention(
+  view: RetentionView,
+  storageObstacle: RetentionProblem | null = null,
+): RetentionDecision {
   const { state, retention, hosts, nowMs } = view;
-  const answers = hosts.flatMap(({ storage }) => (storage.ok ? [storage.value] : []));
-  const listed = answers.flatMap(({ store }) => store?.backups ?? []);
+  const storageReports = hosts.flatMap(({ storage }) => (storage.ok ? [storage.value] : []));
+  const listed = storageReports.flatMap(({ store }) => store?.backups ?? []);
   // Duplicates are dropped, because hosts that share their storage list the same backups.
-  const all = [...new Map(listed.map((each) => [each.name, each])).values()].sort(
+  const allBackups = [...new Map(listed.map((each) => [each.name, each])).values()].sort(
     (one, other) => one.endedAtMs - other.endedAtMs,
   );
-  const ours = all.filter(({ systemIdentifier }) => systemIdentifier === state.systemIdentifier);
+  const clusterBackups = allBackups.filter(
+    ({ systemIdentifier }) => systemIdentifier === state.systemIdentifier,
+  );
   const history = state.reign?.lineage ?? null;
-  const segmentBytes = answers.find(({ data }) => data !== null)?.data?.segmentBytes;
-  const obstacle = obstacleOf(view) ?? doubt;
-  const kept = new Keeping(ours);
+  const segmentBytes = storageReports.find(({ data }) => data !== null)?.data?.segmentBytes;
+  const obstacle = obstacleOf(view) ?? storageObstacle;
+  const retained = new RetainedBackups(clusterBackups);
   let cut: WalCut | null = null;
-  if (history === null || segmentBytes === undefined) kept.hold("held", ours, obstacle ?? NO_PRIMARY);
+  if (history === null || segmentBytes === undefined)
+    retained.hold("held", clusterBackups, obstacle ?? NO_PRIMARY_HOLD);
   else {
-    cut = keepNeeded(view, { ours, answers, history, segmentBytes }, kept);
-    if (obstacle !== null) kept.hold("held", ours, obstacle);
+    cut = keepNeeded(view, { clusterBackups, answers: storageReports, history, segmentBytes }, retained);
+    if (obstacle !== null) retained.hold("held", clusterBackups, obstacle);
   }
-  const backups = all.map((each): JudgedBackup => {
+  const backups = allBackups.map((each): JudgedBackup => {
     const { name, type = "full", endedAtMs } = each;
     const isOurs = each.systemIdentifier === state.systemIdentifier;
-    const stays = isOurs ? kept.stays.get(name) : { reason: "foreign" as const, why: WHY.foreign };
+    const stays = isOurs
+      ? retained.stays.get(name)
+      : { reason: "foreign" as const, why: KEEP_REASON_TEXTS.foreign };
     return { name, type, endedAtMs, stays: stays ?? null };
   });
   const { windowMs = Number.NEGATIVE_INFINITY } = retention;
-  const ends = [
-    ...ours.map(({ endedAtMs }) => endedAtMs),
+  const endTimesMs = [
+    ...clusterBackups.map(({ endedAtMs }) => endedAtMs),
     ...(state.replacedHistories ?? []).map(({ untilMs }) => untilMs),
   ];
-  const later = ends.map((atMs) => atMs + windowMs).filter((atMs) => atMs > nowMs);
+  const dueTimesMs = endTimesMs.map((atMs) => atMs + windowMs).filter((atMs) => atMs > nowMs);
   return {
     backups,
     cut: obstacle === null ? cut : null,
     obstacle,
-    holds: kept.holds,
-    dueAtMs: later.length === 0 ? null : later.reduce((one, other) => Math.min(one, other)),
+    holds: retained.holds,
+    dueAtMs: dueTimesMs.length === 0 ? null : dueTimesMs.reduce((one, other) => Math.min(one, other)),
   };
 }
 
@@ -173,34 +181,34 @@ export function decideRetention(view: RetentionView, doubt: Hindrance | null = n
  * Collects the reasons to retain backups. The first reason that is given for a backup is the one that is
  * reported.
  */
-class Keeping {
+class RetainedBackups {
   readonly stays = new Map<string, NonNullable<JudgedBackup["stays"]>>();
-  readonly holds: Hold[] = [];
-  readonly #ours: readonly Backup[];
+  readonly holds: RetentionHold[] = [];
+  readonly #clusterBackups: readonly Backup[];
 
-  constructor(ours: readonly Backup[]) {
-    this.#ours = ours;
+  constructor(clusterBackups: readonly Backup[]) {
+    this.#clusterBackups = clusterBackups;
   }
 
   get kept(): readonly Backup[] {
-    return this.#ours.filter(({ name }) => this.stays.has(name));
+    return this.#clusterBackups.filter(({ name }) => this.stays.has(name));
   }
 
-  keep(reason: KeepReason, names: Iterable<string>, why = WHY[reason]): void {
+  keep(reason: KeepReason, names: Iterable<string>, why = KEEP_REASON_TEXTS[reason]): void {
     for (const name of names) if (!this.stays.has(name)) this.stays.set(name, { reason, why });
   }
 
   /** Retains backups that the retention policy would let expire, and records the problem as a hold. */
-  hold(reason: KeepReason, backups: readonly Backup[], hindrance: Hindrance): void {
+  hold(reason: KeepReason, backups: readonly Backup[], hindrance: RetentionProblem): void {
     const names = backups.map(({ name }) => name).filter((name) => !this.stays.has(name));
     if (names[0] !== undefined) this.holds.push({ ...hindrance, kept: names[0] });
     this.keep(reason, names, hindrance.why);
   }
 }
 
-interface Known {
+interface StorageFacts {
   /** The backups of this cluster, oldest first. */
-  readonly ours: readonly Backup[];
+  readonly clusterBackups: readonly Backup[];
   readonly answers: readonly HostStorage[];
   readonly history: Lineage;
   readonly segmentBytes: number;
@@ -210,133 +218,146 @@ interface Known {
  * Retains the backups that the retention policy needs, and then more backups for each doubt.
  * @returns the boundary below which WAL may be removed, or null if all WAL is retained.
  */
-function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut | null {
+function keepNeeded(view: RetentionView, facts: StorageFacts, retained: RetainedBackups): WalCut | null {
   const { state, retention, nowMs } = view;
-  const { ours, answers, history, segmentBytes } = known;
-  const flaws = flawsOf(view, known);
+  const { clusterBackups, answers: storageReports, history, segmentBytes } = facts;
+  const flaws = flawsOf(view, facts);
   const isSound = ({ name }: Backup) => !flaws.has(name);
-  const base = { retention, backups: ours, history, replaced: state.replacedHistories ?? [] };
-  const wanted = neededBackups({ ...base, isSound: () => true, nowMs });
-  for (const [name, reason] of wanted.reasons) keeping.keep(reason, [name]);
-  const proven = neededBackups({ ...base, isSound, nowMs });
-  const flaw = ours.flatMap(({ name }) => (wanted.reasons.has(name) ? (flaws.get(name) ?? []) : []))[0];
-  keeping.hold(
+  const commonView = { retention, backups: clusterBackups, history, replaced: state.replacedHistories ?? [] };
+  const neededByPolicy = neededBackups({ ...commonView, isSound: () => true, nowMs });
+  for (const [name, reason] of neededByPolicy.reasons) retained.keep(reason, [name]);
+  const neededWithoutFlawed = neededBackups({ ...commonView, isSound, nowMs });
+  const flaw = clusterBackups.flatMap(({ name }) =>
+    neededByPolicy.reasons.has(name) ? (flaws.get(name) ?? []) : [],
+  )[0];
+  retained.hold(
     "unproven",
-    ours.filter(({ name }) => proven.reasons.has(name)),
-    flaw ?? { why: WHY.unproven, remedy: NEW_BACKUP },
+    clusterBackups.filter(({ name }) => neededWithoutFlawed.reasons.has(name)),
+    flaw ?? { why: KEEP_REASON_TEXTS.unproven, remedy: NEW_BACKUP_REMEDY },
   );
-  const steadyMs = steadyTime(view, known);
-  const steady = neededBackups({ ...base, isSound, nowMs: steadyMs });
-  keeping.hold(
+  const steadyMs = steadyTime(view, facts);
+  const neededBySteadyClock = neededBackups({ ...commonView, isSound, nowMs: steadyMs });
+  retained.hold(
     "clock",
-    ours.filter(({ name }) => steady.reasons.has(name)),
-    CLOCK,
+    clusterBackups.filter(({ name }) => neededBySteadyClock.reasons.has(name)),
+    CLOCK_JUMP_HOLD,
   );
   // The reason is `newest`, because `backup expire` does not fail for that reason. This hold may last until
   // next week's restore test.
-  keeping.hold("newest", lastPassedSet(state, ours), LAST_PASSED);
+  retained.hold("newest", lastPassedSet(state, clusterBackups), LAST_PASSED_HOLD);
   const { shortenedAtMs = Number.NEGATIVE_INFINITY } = view;
-  if (nowMs < shortenedAtMs + GRACE_MS) {
-    const earlier = setsOf(ours).filter((set) => set.some(({ startedAtMs }) => startedAtMs <= shortenedAtMs));
-    keeping.hold("held", earlier.flat(), GRACE);
+  if (nowMs < shortenedAtMs + GRACE_PERIOD_MS) {
+    const setsBeforeShortening = backupSetsOf(clusterBackups).filter((set) =>
+      set.some(({ startedAtMs }) => startedAtMs <= shortenedAtMs),
+    );
+    retained.hold("held", setsBeforeShortening.flat(), GRACE_PERIOD_HOLD);
   }
 
   const startOf = ({ startWal }: Backup) => parseWalSegment(startWal, segmentBytes)?.startLsn ?? 0;
-  const firstKept = () => keeping.kept.reduce((lsn, each) => Math.min(lsn, startOf(each)), Infinity);
-  const nameAt = (lsn: number) =>
+  const oldestRetainedLsn = () => retained.kept.reduce((lsn, each) => Math.min(lsn, startOf(each)), Infinity);
+  const segmentNameAt = (lsn: number) =>
     segmentName(timelineOfSegment(history, lsn, segmentBytes), lsn as Lsn, segmentBytes);
-  const standby = neediestStandby(view, segmentBytes);
-  const isBehind = standby !== null && standby.lsn < firstKept();
-  for (const { store } of answers) {
+  const standby = standbyNeedingOldestWal(view, segmentBytes);
+  const isStandbyBehind = standby !== null && standby.lsn < oldestRetainedLsn();
+  for (const { store } of storageReports) {
     const sets =
       store?.tool === "pgbackrest"
-        ? setsOf(store.backups.filter((each) => each.systemIdentifier === state.systemIdentifier))
+        ? backupSetsOf(store.backups.filter((each) => each.systemIdentifier === state.systemIdentifier))
         : [];
     const names = (from: number) => sets.slice(from).flatMap((set) => set.map(({ name }) => name));
     // pgBackRest refuses to remove the last full backup of a repository, and removes WAL only up to the start
     // of a full backup.
-    keeping.keep("newest", names(-1));
-    if (!isBehind) continue;
+    retained.keep("newest", names(-1));
+    if (!isStandbyBehind) continue;
     const from = sets.findLastIndex(
       ([full]) => full !== undefined && isFull(full) && startOf(full) <= standby.lsn,
     );
-    keeping.keep("standby", names(Math.max(0, from)));
+    retained.keep("standby", names(Math.max(0, from)));
   }
   let count = 0;
-  for (const set of setsOf(ours.filter(({ name }) => !keeping.stays.has(name)))) {
-    if (count >= NAMES_MAX)
-      keeping.keep(
+  for (const set of backupSetsOf(clusterBackups.filter(({ name }) => !retained.stays.has(name)))) {
+    if (count >= BACKUPS_PER_REMOVAL_MAX)
+      retained.keep(
         "held",
         set.map(({ name }) => name),
       );
     count += set.length;
   }
 
-  const evidence = keeping.kept.find((each) => isSound(each) && steady.reasons.has(each.name))?.startWal;
-  if (!steady.isFulfilled || evidence === undefined || restoreCommandOf(state.spec) === "") return null;
-  if (isBehind) keeping.holds.push({ ...standby.hindrance, kept: nameAt(standby.lsn) });
-  const lsn = Math.min(firstKept(), standby?.lsn ?? Infinity);
-  return lsn === 0 ? null : { before: nameAt(lsn), timeline: history.timeline, evidence };
+  const evidence = retained.kept.find(
+    (each) => isSound(each) && neededBySteadyClock.reasons.has(each.name),
+  )?.startWal;
+  if (!neededBySteadyClock.isFulfilled || evidence === undefined || restoreCommandOf(state.spec) === "")
+    return null;
+  if (isStandbyBehind) retained.holds.push({ ...standby.hindrance, kept: segmentNameAt(standby.lsn) });
+  const lsn = Math.min(oldestRetainedLsn(), standby?.lsn ?? Infinity);
+  return lsn === 0 ? null : { before: segmentNameAt(lsn), timeline: history.timeline, evidence };
 }
 
 /**
  * Returns the backup set of the last backup that has passed a restore test. The result is empty if restore
  * tests have no schedule, because then no other backup would ever replace this one.
  */
-function lastPassedSet({ spec, jobs }: ClusterState, ours: readonly Backup[]): readonly Backup[] {
+function lastPassedSet({ spec, jobs }: ClusterState, clusterBackups: readonly Backup[]): readonly Backup[] {
   if (spec.backups?.rehearsal?.schedule === undefined) return [];
   const hasPassed = ({ endedAtMs }: Backup) => endedAtMs === jobs?.rehearsal?.passedAtMs;
-  return setsOf(ours).find((set) => set.some(hasPassed)) ?? [];
+  return backupSetsOf(clusterBackups).find((set) => set.some(hasPassed)) ?? [];
 }
 
 /**
  * Returns the current time, without the forward clock jumps that any host has seen, or that all hosts may
  * have missed.
  */
-function steadyTime({ retention: { windowMs = 0 }, nowMs }: RetentionView, { ours, answers }: Known): number {
-  const watchedMs = Math.max(...answers.map((each) => each.watchedMs ?? Number.POSITIVE_INFINITY));
-  const endsMs = ours.map(({ endedAtMs }) => endedAtMs);
+function steadyTime(
+  { retention: { windowMs = 0 }, nowMs }: RetentionView,
+  { clusterBackups, answers: storageReports }: StorageFacts,
+): number {
+  const watchedMs = Math.max(...storageReports.map((each) => each.watchedMs ?? Number.POSITIVE_INFINITY));
+  const endsMs = clusterBackups.map(({ endedAtMs }) => endedAtMs);
   return Math.min(
     withoutUnseenJump(nowMs, endsMs, watchedMs, windowMs),
-    ...answers.map((each) => each.steadyMs),
+    ...storageReports.map((each) => each.steadyMs),
   );
 }
 
-const LAST_PASSED: Hindrance = {
+const LAST_PASSED_HOLD: RetentionProblem = {
   why: "no newer backup has passed a restore test",
   remedy:
     "The old backup is removed once one has. Run 'guacamole backup rehearse', schedule restore tests more often, or keep backups longer.",
 };
-const GRACE: Hindrance = {
+const GRACE_PERIOD_HOLD: RetentionProblem = {
   why: "the retention was set or shortened less than a day ago",
   remedy:
     "Expired backups are removed after that day, or now with 'guacamole backup expire'. To keep them, make the retention longer.",
 };
-const NEW_BACKUP = "'guacamole backup create' makes a new one.";
-const NO_PRIMARY: Hindrance = {
+const NEW_BACKUP_REMEDY = "'guacamole backup create' makes a new one.";
+const NO_PRIMARY_HOLD: RetentionProblem = {
   why: "the primary's timeline history is not known",
   remedy: "'guacamole status' shows why.",
 };
-const CLOCK: Hindrance = {
-  why: WHY.clock,
+const CLOCK_JUMP_HOLD: RetentionProblem = {
+  why: KEEP_REASON_TEXTS.clock,
   remedy:
     "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host. After a clock jump, or a long outage of all hosts, removal resumes once one recovery window has passed.",
 };
 
 /** Returns the reasons why backups cannot replace older ones, by the backup's name. */
-function flawsOf({ state, retention, checked }: RetentionView, known: Known): ReadonlyMap<string, Hindrance> {
-  const { ours, history, segmentBytes } = known;
-  const along = { history, segmentBytes, end: null };
-  const record = carriedOver(checked, commandMarkOf(state), along);
+function flawsOf(
+  { state, retention, checked }: RetentionView,
+  facts: StorageFacts,
+): ReadonlyMap<string, RetentionProblem> {
+  const { clusterBackups, history, segmentBytes } = facts;
+  const historyView = { history, segmentBytes, end: null };
+  const record = carryOverRecord(checked, restoreCommandHashOf(state), historyView);
   const hasCommand = restoreCommandOf(state.spec) !== "";
-  const flaws = new Map<string, Hindrance>();
+  const flaws = new Map<string, RetentionProblem>();
   const unverified = new Set<string | undefined>();
-  for (const { backup, flaw } of standingsOf(state, ours)) {
+  for (const { backup, flaw } of assessBackups(state, clusterBackups)) {
     const { name, prior, command } = backup;
     if (!backup.isVerified || unverified.has(prior)) unverified.add(name);
     // `lacksTablespace` is ignored, because an older backup lacks a later tablespace too.
-    const { lacksTablespace: _, ...whole } = backup;
-    const backups = place(whole, history, segmentBytes);
+    const { lacksTablespace: _, ...withoutTablespaceFlag } = backup;
+    const backups = positionOnHistory(withoutTablespaceFlag, history, segmentBytes);
     // Otherwise the backup needs no archive, because a backup of `pg_basebackup` contains the WAL that makes
     // it consistent.
     const needsArchive = hasCommand || retention.windowMs !== undefined || command !== undefined;
@@ -348,11 +369,11 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
     else if (unverified.has(name))
       flaws.set(name, {
         why: `the newer backup ${name} is not verified`,
-        remedy: `Install pg_verifybackup. ${NEW_BACKUP}`,
+        remedy: `Install pg_verifybackup. ${NEW_BACKUP_REMEDY}`,
       });
     else if (
       backups.length === 0 ||
-      (needsArchive && oldestRestorable({ ...along, checked: record, backups }) === null)
+      (needsArchive && oldestRestorable({ ...historyView, checked: record, backups }) === null)
     )
       flaws.set(name, {
         why: `the archived WAL of the newer backup ${name} is not verified`,
@@ -367,7 +388,7 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
  * archive. Any other standby, even a stopped one, reads from there what the primary has already removed. The
  * LSN is 0 if the standby's position is unknown.
  */
-function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) {
+function standbyNeedingOldestWal({ state, hosts }: RetentionView, segmentBytes: number) {
   const needs = hosts.flatMap(({ name, storage, postgres }) => {
     // A standby that is being cloned needs no old WAL, because its data is being replaced, and nothing is
     // removed meanwhile.
@@ -377,10 +398,12 @@ function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) 
     const isPrimary = state.reign !== null && name === memberName(state, state.reign.primaryId);
     const lsn = !isDelayed && postgres?.kind === "standby" ? postgres.receivedLsn : (redoLsn ?? 0);
     if (isPrimary || (!isDelayed && postgres?.kind !== "standby" && redoLsn === undefined)) return [];
-    const who = `the ${isDelayed ? "delayed " : ""}standby ${name}`;
+    const standbyText = `the ${isDelayed ? "delayed " : ""}standby ${name}`;
     const hindrance = {
       why:
-        lsn === 0 ? `it is not known which WAL ${who} needs` : `${who} needs older WAL than the backups do`,
+        lsn === 0
+          ? `it is not known which WAL ${standbyText} needs`
+          : `${standbyText} needs older WAL than the backups do`,
       remedy: `That WAL is removed once ${name} has replayed it. 'guacamole status' shows how far ${name} is, and whether it runs.`,
     };
     return [{ lsn: lsn - (lsn % segmentBytes), hindrance }];
@@ -388,7 +411,7 @@ function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) 
   return needs.sort((one, other) => one.lsn - other.lsn)[0] ?? null;
 }
 
-function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
+function obstacleOf({ state, hosts }: RetentionView): RetentionProblem | null {
   if (isUnconfirmed(state, "recovered-retention"))
     return {
       why: "the retention is paused since the recovery from a backup",
@@ -400,13 +423,13 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
         why: `it is not known which backups ${name} has, and which WAL it needs (${storage.error})`,
         remedy: `Start guacamole on ${name}, and mount its storage for backups. If the host is gone for good, run 'guacamole member remove ${name}'.`,
       };
-  const places = hosts.flatMap(({ name, storage }) =>
+  const locations = hosts.flatMap(({ name, storage }) =>
     storage.ok && storage.value.store?.place !== undefined ? [{ name, ...storage.value.store.place }] : [],
   );
   // The hosts' mount points are compared, because a host on which the shared storage was never mounted cannot
   // know that it is missing.
-  for (const { name, directory, mountPoint } of places) {
-    const other = places.find(
+  for (const { name, directory, mountPoint } of locations) {
+    const other = locations.find(
       (each) => each.directory === directory && each.mountPoint.length > mountPoint.length,
     );
     if (other !== undefined)
@@ -415,57 +438,61 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
         remedy: `Mount it on ${name}. If that host has storage of its own, give its backup-dir another path.`,
       };
   }
-  const busy = (name: string, work: string) => ({
+  const busyObstacle = (name: string, work: string) => ({
     why: `a ${work === "rehearsal" ? "restore test" : work} is running on ${name}`,
     remedy:
       "The removal continues when that has finished. 'guacamole operation list' and 'guacamole status' show how far it is.",
   });
-  const operation = readingOperation(state.operations);
+  const operation = operationReadingBackups(state.operations);
   if (operation !== undefined)
-    return busy(
+    return busyObstacle(
       memberName(state, operation.memberId),
       operation.kind === "rehearsal" ? "rehearsal" : "restore",
     );
   for (const { name, storage } of hosts) {
     const { work = null, isRemoving = false } = storage.ok ? storage.value : {};
-    if (work !== null || isRemoving) return busy(name, work ?? "removal");
+    if (work !== null || isRemoving) return busyObstacle(name, work ?? "removal");
   }
-  return state.reign?.lineage == null || state.reign.fence !== null ? NO_PRIMARY : null;
+  return state.reign?.lineage == null || state.reign.fence !== null ? NO_PRIMARY_HOLD : null;
 }
 
 // Determines which of a cluster's backups a retention policy needs, and why.
 
-function neededBackups(view: NeedView): Needs {
+function neededBackups(view: NeededBackupsView): NeededBackups {
   const { retention, backups, history, replaced, isSound, nowMs } = view;
   const reasons = new Map<string, KeepReason>();
-  const keep = (reason: KeepReason, kept: readonly Backup[]) => {
-    for (const { name } of kept) if (!reasons.has(name)) reasons.set(name, reason);
+  const keep = (reason: KeepReason, neededSet: readonly Backup[]) => {
+    for (const { name } of neededSet) if (!reasons.has(name)) reasons.set(name, reason);
   };
-  const present = backups.filter((each) => isOn(each, history));
+  const currentHistoryBackups = backups.filter((each) => isBackupOnHistory(each, history));
   let isCovered = true;
   if (retention.windowMs !== undefined) {
     const startMs = nowMs - retention.windowMs;
-    const coverAt = present.findLastIndex((each) => each.endedAtMs <= startMs && isSound(each));
+    const coverIndex = currentHistoryBackups.findLastIndex(
+      (each) => each.endedAtMs <= startMs && isSound(each),
+    );
     // The archive check does not cover the WAL of a replaced history, so none of that history's backups can
     // replace another.
-    const reaching = replaced.filter(({ untilMs }) => untilMs > startMs);
-    isCovered = coverAt >= 0 && reaching.length === 0;
+    const replacedWithinWindow = replaced.filter(({ untilMs }) => untilMs > startMs);
+    isCovered = coverIndex >= 0 && replacedWithinWindow.length === 0;
     keep(
       "window",
       backups.filter(({ endedAtMs }) => endedAtMs > startMs),
     );
-    keep("cover", present.slice(Math.max(0, coverAt)));
+    keep("cover", currentHistoryBackups.slice(Math.max(0, coverIndex)));
     keep(
       "replaced-history",
-      backups.filter((each) => reaching.some((old) => isOn(each, old))),
+      backups.filter((each) => replacedWithinWindow.some((old) => isBackupOnHistory(each, old))),
     );
   }
-  const wanted = retention.fullBackups ?? 1;
-  const counted = present.filter((each) => isFull(each) && isSound(each)).slice(-wanted);
-  const [oldest] = counted.length === wanted ? counted : [];
-  keep(retention.fullBackups === undefined ? "newest" : "count", counted);
+  const fullBackupCount = retention.fullBackups ?? 1;
+  const newestFullBackups = currentHistoryBackups
+    .filter((each) => isFull(each) && isSound(each))
+    .slice(-fullBackupCount);
+  const [oldest] = newestFullBackups.length === fullBackupCount ? newestFullBackups : [];
+  keep(retention.fullBackups === undefined ? "newest" : "count", newestFullBackups);
   keep("newest", backups.slice(oldest === undefined ? 0 : backups.indexOf(oldest)).filter(isFull));
-  for (const set of setsOf(backups)) if (set.some(({ name }) => reasons.has(name))) keep("chain", set);
+  for (const set of backupSetsOf(backups)) if (set.some(({ name }) => reasons.has(name))) keep("chain", set);
   return { reasons, isFulfilled: isCovered && oldest !== undefined };
 }
 
@@ -477,6 +504,6 @@ function isFull({ type = "full" }: Backup): boolean {
 /**
  * Checks whether a backup is on a timeline history, by the same rule that a restore uses (`chooseBackup`).
  */
-function isOn({ end, startWal }: Backup, history: Lineage): boolean {
+function isBackupOnHistory({ end, startWal }: Backup, history: Lineage): boolean {
   return isOnHistory(end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn }, history);
 }

@@ -8,10 +8,10 @@ import { hasInheritedArchive } from "../../cluster/backup/apply-stanza.ts";
 import { stanzaToolIn, toolInUse } from "../../cluster/backup/archive-setting.ts";
 import { completeMessage } from "../../cluster/backup/backup.ts";
 import {
+  describeStanzaLocation,
   type HostTool,
-  type NotedStanza,
   type PgBackRest,
-  placeOfStanza,
+  type RecordedStanza,
   type RepositoryStanza,
   type StanzaStatus,
   type StanzaStep,
@@ -19,7 +19,7 @@ import {
 import type { ClusterState } from "../../cluster/state.ts";
 
 /** Checks whether the cluster state records stanzas, which it does from feature level 7 on. */
-export function remembersStanzas({ featureLevel }: ClusterState): boolean {
+export function canRecordStanzas({ featureLevel }: ClusterState): boolean {
   return featureLevel >= 7;
 }
 
@@ -40,7 +40,7 @@ export type StanzaDecision =
    * The stanza is ready. `note` is the record that the cluster state still lacks, or null if this member has
    * nothing to record.
    */
-  | { readonly kind: "ready"; readonly note: NotedStanza | null }
+  | { readonly kind: "ready"; readonly note: RecordedStanza | null }
   /** This member waits for the member in charge to create or upgrade the stanza. */
   | { readonly kind: "wait" }
   | {
@@ -59,15 +59,15 @@ export function neededStanza(state: ClusterState, hostTool: HostTool | null): Pg
   if (tool?.kind !== "pgbackrest") return stanzaToolIn(state.spec);
   // If the spec has no `archive_command`, PostgreSQL's own configuration files may have one. The stanza then
   // exists already, and only a change of the major version needs a step.
-  const archives = Boolean(state.spec.postgres?.parameters?.cluster?.["archive_command"]);
-  return archives || state.formerSystems !== undefined ? tool : null;
+  const hasArchiveCommand = Boolean(state.spec.postgres?.parameters?.cluster?.["archive_command"]);
+  return hasArchiveCommand || state.formerSystems !== undefined ? tool : null;
 }
 
 /**
  * Returns the cluster state's record of a stanza.
  * @returns undefined if no member has seen the stanza with this cluster's data.
  */
-export function notedStanza({ jobs }: ClusterState, name: string): NotedStanza | undefined {
+export function recordedStanza({ jobs }: ClusterState, name: string): RecordedStanza | undefined {
   return jobs?.backup?.stanzas?.find((each) => each.name === name);
 }
 
@@ -76,41 +76,47 @@ export function notedStanza({ jobs }: ClusterState, name: string): NotedStanza |
  * repository, so neither runs while one repository is unreadable or belongs to another cluster.
  */
 export function decideStanza({ state, tool, isInCharge, repositories }: StanzaView): StanzaDecision {
-  const { systemIdentifier: present, formerSystems = [] } = state;
+  const { systemIdentifier: currentSystem, formerSystems = [] } = state;
   const name = tool.stanza;
-  const noted = notedStanza(state, name);
-  const ours = [present, noted?.system, ...formerSystems];
+  const recorded = recordedStanza(state, name);
+  const clusterSystems = [currentSystem, recorded?.system, ...formerSystems];
   const refuse = (reason: NonNullable<StanzaStatus["reason"]>, problem: string) =>
     ({ kind: "refuse", reason, problem }) as const;
   for (const { key, problem, system } of repositories) {
     if (problem !== undefined) return refuse("failed", problem);
-    if (system !== null && !ours.includes(system))
+    if (system !== null && !clusterSystems.includes(system))
       return refuse(
         "foreign",
         `in repository ${key} it belongs to another cluster (system identifier ${system})`,
       );
   }
-  const unfit = repositories.filter(({ system }) => system !== present);
-  const [first] = unfit;
+  const unreadyRepositories = repositories.filter(({ system }) => system !== currentSystem);
+  const [first] = unreadyRepositories;
   if (first === undefined) {
     // A repository stays in the record once pgBackRest's configuration file has named it.
-    const keys = new Set([...(noted?.repositories ?? []), ...repositories.map(({ key }) => key)]);
-    const note = { name, system: present ?? "", repositories: [...keys] };
-    const isNews = isInCharge && remembersStanzas(state) && !isSameJson(note, noted ?? null);
-    return { kind: "ready", note: isNews ? note : null };
+    const keys = new Set([...(recorded?.repositories ?? []), ...repositories.map(({ key }) => key)]);
+    const newRecord = { name, system: currentSystem ?? "", repositories: [...keys] };
+    const shouldRecord = isInCharge && canRecordStanzas(state) && !isSameJson(newRecord, recorded ?? null);
+    return { kind: "ready", note: shouldRecord ? newRecord : null };
   }
-  const missing = unfit.filter(({ system }) => system === null);
-  const lost = missing.find(({ key }) => noted?.repositories.includes(key) ?? hasBackupIn(state, name));
-  if (lost !== undefined) return refuse("missing", `repository ${lost.key} no longer has this stanza`);
-  if (missing.length > 0 && (!remembersStanzas(state) || (noted === undefined && hasInheritedArchive(state))))
+  const withoutStanza = unreadyRepositories.filter(({ system }) => system === null);
+  const lostRepository = withoutStanza.find(
+    ({ key }) => recorded?.repositories.includes(key) ?? hasBackupIn(state, name),
+  );
+  if (lostRepository !== undefined)
+    return refuse("missing", `repository ${lostRepository.key} no longer has this stanza`);
+  if (
+    withoutStanza.length > 0 &&
+    (!canRecordStanzas(state) || (recorded === undefined && hasInheritedArchive(state)))
+  )
     return isInCharge
       ? refuse("missing", "it may have existed under an earlier release of guacamole, and is missing now")
       : { kind: "wait" };
   if (!isInCharge)
-    return noted?.system === present
+    return recorded?.system === currentSystem
       ? refuse("missing", `repository ${first.key} is not the same repository that another member uses`)
       : { kind: "wait" };
-  return { kind: "run", step: missing.length === 0 ? "stanza-upgrade" : "stanza-create" };
+  return { kind: "run", step: withoutStanza.length === 0 ? "stanza-upgrade" : "stanza-create" };
 }
 
 /**
@@ -119,6 +125,6 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
  */
 function hasBackupIn({ jobs }: ClusterState, stanza: string): boolean {
   const message = jobs?.backup?.succeeded?.line.message ?? "";
-  const [, rest] = message.split(completeMessage("", placeOfStanza(stanza)));
+  const [, rest] = message.split(completeMessage("", describeStanzaLocation(stanza)));
   return rest !== undefined && /^\.?(?: |$)/.test(rest);
 }

@@ -24,7 +24,7 @@ export interface UnarchivedStep {
   readonly why: string;
 }
 
-const AGAIN_MS = 10_000;
+const RETRY_INTERVAL_MS = 10_000;
 
 /**
  * Returns the next steps, in the order of the files. The list is empty while the current primary is still
@@ -34,19 +34,20 @@ export function decideUnarchived(view: UnarchivedView): readonly UnarchivedStep[
   const steps = view.files.flatMap((file) => stepFor(file, view) ?? []);
   // While one file waits for its retry, no file is archived, because the files after a gap in the archive are
   // of no use.
-  const isHeld = steps.some(
+  const isWaitingForRetry = steps.some(
     ({ wal, what }) =>
-      what === "archive" && view.nowMs - (view.triedAtMs.get(wal) ?? Number.NEGATIVE_INFINITY) < AGAIN_MS,
+      what === "archive" &&
+      view.nowMs - (view.triedAtMs.get(wal) ?? Number.NEGATIVE_INFINITY) < RETRY_INTERVAL_MS,
   );
-  return isHeld ? steps.filter(({ what }) => what !== "archive") : steps;
+  return isWaitingForRetry ? steps.filter(({ what }) => what !== "archive") : steps;
 }
 
 function stepFor(
   { wal, timeline, endLsn }: UnarchivedWal["files"][number],
   { lineage, archive }: UnarchivedView,
 ): UnarchivedStep | null {
-  const left = lineage.ancestors.find((ancestor) => ancestor.timeline === timeline);
-  if (timeline !== lineage.timeline && (left === undefined || left.endLsn < endLsn))
+  const fileTimeline = lineage.ancestors.find((ancestor) => ancestor.timeline === timeline);
+  if (timeline !== lineage.timeline && (fileTimeline === undefined || fileTimeline.endLsn < endLsn))
     return { wal, what: "forget", why: "it holds diverged WAL" };
   const { lastWal, fromWal = null } = archive;
   if (lastWal === null || wal > lastWal) return null;

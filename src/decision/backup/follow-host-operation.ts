@@ -5,12 +5,12 @@
 import { assert } from "../../base/assert.ts";
 import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
-import type { LookBackReport } from "../../cluster/backup/look-back.ts";
-import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
+import type { RestoreTestReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Change } from "../../cluster/command.ts";
 import { type HostOperationKind, isHostOperation } from "../../cluster/history/operation-kind.ts";
-import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
+import { ONLY_COPY_PHASE } from "../../cluster/history/operation-table.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 
 export interface HostOperationView {
@@ -23,55 +23,56 @@ export interface HostOperationView {
    */
   readonly backups: BackupReport | null;
   readonly restore: RestoreReport | null;
-  readonly rehearsal?: RehearsalReport | null;
-  readonly lookBack?: LookBackReport | null;
+  readonly rehearsal?: RestoreTestReport | null;
+  readonly lookBack?: SearchOrCopyReport | null;
   /** How long this member has known of the operation. */
   readonly seenForMs: number;
   /** The time since this member last added a line to the operation's log. */
   readonly silentForMs: number;
 }
 
-type Step = Extract<Change, { kind: "progress-operation" | "finish-operation" }>;
+type OperationCommand = Extract<Change, { kind: "progress-operation" | "finish-operation" }>;
 type OperationUpdate =
-  | Pick<Extract<Step, { kind: "finish-operation" }>, "status" | "message" | "rehearsed">
+  | Pick<Extract<OperationCommand, { kind: "finish-operation" }>, "status" | "message" | "rehearsed">
   | { readonly phase: string; readonly message: string };
 
 /**
  * How long a new operation may be unknown to the supervisor. It is longer than the member that received the
  * request needs to forward it.
  */
-const PASSED_ON_MS = 120_000;
+const FORWARD_TIMEOUT_MS = 120_000;
 /**
  * The same limit for the operations `restore-adopt` and `restore-forget`. It is longer than the member that
  * received the request needs to finish an adoption.
  */
-const ADOPTED_MS = 600_000;
-const PROGRESS_MS_MIN = 10_000;
+const ADOPTION_TIMEOUT_MS = 600_000;
+const PROGRESS_INTERVAL_MS_MIN = 10_000;
 const MEGABYTE = 2 ** 20;
 
 /**
  * Returns the command that updates or finishes the operation, or null if the operation's record is up to
  * date.
  */
-export function followHostOperation(view: HostOperationView): Step | null {
+export function followHostOperation(view: HostOperationView): OperationCommand | null {
   const { operation, seenForMs, silentForMs } = view;
   const operationId = operation.id;
-  const update = updateOf(view) ?? unheardOf(view);
+  const update = updateOf(view) ?? updateWithoutReport(view);
   if (update === null) return null;
   if ("status" in update) return { kind: "finish-operation", operationId, ...update };
   // No progress is recorded after a cancellation, nor for an open temporary copy, which has nothing new to
   // report until it is closed.
   if (operation.cancelledBy !== undefined || operation.phase === "open") return null;
   // Progress is recorded at growing intervals, so that the log of a long operation stays within its limit.
-  const isDue = update.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
+  const isDue =
+    update.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_INTERVAL_MS_MIN, seenForMs / 4);
   return isDue ? { kind: "progress-operation", operationId, ...update } : null;
 }
 
 function updateOf(view: HostOperationView): OperationUpdate | null {
   const { operation, reign, featureLevel, backups, restore, rehearsal, lookBack } = view;
-  if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun);
-  if (restore?.operationId === operation.id) return ofRestore(restore);
-  if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign, featureLevel);
+  if (backups?.begun?.operationId === operation.id) return updateFromBackup(backups, backups.begun);
+  if (restore?.operationId === operation.id) return updateFromRestore(restore);
+  if (rehearsal?.operationId === operation.id) return updateFromRestoreTest(rehearsal, reign, featureLevel);
   if (lookBack?.operationId === operation.id) {
     const { phase, message } = lookBack;
     return phase === "succeeded" || phase === "failed" ? { status: phase, message } : { phase, message };
@@ -82,13 +83,13 @@ function updateOf(view: HostOperationView): OperationUpdate | null {
   // operation succeeds at once, because the leader may run a release that would never finish it.
   return reign.tookOverAt?.isRestored === true
     ? {
-        phase: ONLY_COPY,
+        phase: ONLY_COPY_PHASE,
         message: "the new primary has the only copy of the restored data until a standby is cloned",
       }
     : { status: "succeeded", message: "the new primary has the restored data; standbys are cloned from it" };
 }
 
-function ofBackup(
+function updateFromBackup(
   { running, problem, directory }: BackupReport,
   { name, isComplete, remarks }: NonNullable<BackupReport["begun"]>,
 ): OperationUpdate {
@@ -110,35 +111,38 @@ function ofBackup(
     : { status: "failed", message: problem ?? `${name} is not in ${directory}` };
 }
 
-function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport): OperationUpdate {
+function updateFromRestore({ phase, progress, problem, reached, missing }: RestoreReport): OperationUpdate {
   if (phase === "copying" || phase === "recovering") return { phase, message: progress ?? phase };
   if (phase === "failed") return { status: "failed", message: problem ?? phase };
-  const lack = missing === undefined ? "" : `; accepted as missing: ${missing}`;
-  return { status: "succeeded", message: `the backup is recovered, but not in use: ${reached}${lack}` };
+  const missingText = missing === undefined ? "" : `; accepted as missing: ${missing}`;
+  return {
+    status: "succeeded",
+    message: `the backup is recovered, but not in use: ${reached}${missingText}`,
+  };
 }
 
 /**
  * Derives the update from the report of a restore test. A successful test is inconclusive if its copy has WAL
  * that the cluster has lost since, because such a copy says nothing about a restore of the cluster's data.
  */
-function ofRehearsal(
-  report: RehearsalReport,
+function updateFromRestoreTest(
+  report: RestoreTestReport,
   reign: ClusterState["reign"],
   featureLevel: number,
 ): OperationUpdate {
   const { phase, message, point, backup, backupAtMs, fault, isProven } = report;
-  const proof = isProven === true && featureLevel >= 7 ? { isProven } : {};
+  const provenField = isProven === true && featureLevel >= 7 ? { isProven } : {};
   if (phase === "failed")
     return {
       status: phase,
       message,
-      ...(fault === undefined ? {} : { rehearsed: { backup, backupAtMs, fault, ...proof } }),
+      ...(fault === undefined ? {} : { rehearsed: { backup, backupAtMs, fault, ...provenField } }),
     };
   if (phase !== "succeeded") return { phase, message };
   const history = reign === null ? null : historyOf(reign);
-  const appointed = reign?.lineage === null ? reign.appointedAt : null;
-  const isLost = appointed?.timeline === point.timeline && appointed.lsn < point.lsn;
-  if (history !== null && isOnHistory(point, history) && !isLost)
+  const successorPosition = reign?.lineage === null ? reign.appointedAt : null;
+  const isPointLost = successorPosition?.timeline === point.timeline && successorPosition.lsn < point.lsn;
+  if (history !== null && isOnHistory(point, history) && !isPointLost)
     return { status: phase, message, rehearsed: { backup, backupAtMs } };
   return {
     status: "failed",
@@ -147,35 +151,35 @@ function ofRehearsal(
   };
 }
 
-const unreported = (command: string) =>
+const unreportedMessage = (command: string) =>
   `no member has reported the result; check with 'guacamole ${command}'`;
 
 /**
  * For each kind of operation: how long the supervisor may know nothing of it, and the message with which it
  * fails after that time.
  */
-const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, message: string]>> = {
-  backup: [PASSED_ON_MS, unreported("backup list")],
-  restore: [PASSED_ON_MS, unreported("restore status")],
-  "restore-adopt": [ADOPTED_MS, unreported("restore status")],
-  "restore-forget": [ADOPTED_MS, unreported("restore status")],
-  rehearsal: [PASSED_ON_MS, "the request to start it never reached its host"],
-  "restore-find": [PASSED_ON_MS, "the request to start it never reached its host"],
-  "restore-open": [PASSED_ON_MS, unreported("restore status")],
+const NO_REPORT_TIMEOUTS: Readonly<Record<HostOperationKind, readonly [waitMs: number, message: string]>> = {
+  backup: [FORWARD_TIMEOUT_MS, unreportedMessage("backup list")],
+  restore: [FORWARD_TIMEOUT_MS, unreportedMessage("restore status")],
+  "restore-adopt": [ADOPTION_TIMEOUT_MS, unreportedMessage("restore status")],
+  "restore-forget": [ADOPTION_TIMEOUT_MS, unreportedMessage("restore status")],
+  rehearsal: [FORWARD_TIMEOUT_MS, "the request to start it never reached its host"],
+  "restore-find": [FORWARD_TIMEOUT_MS, "the request to start it never reached its host"],
+  "restore-open": [FORWARD_TIMEOUT_MS, unreportedMessage("restore status")],
 };
 
 /**
  * Decides about an operation of which the supervisor has no report.
  * @returns null while the operation may keep running.
  */
-function unheardOf({ operation, seenForMs }: HostOperationView): OperationUpdate | null {
+function updateWithoutReport({ operation, seenForMs }: HostOperationView): OperationUpdate | null {
   const { kind, phase, cancelledBy } = operation;
   assert(isHostOperation(kind), "only work on a host is followed here");
   const failed = (message: string) => ({ status: "failed", message }) as const;
   if (cancelledBy !== undefined) return failed("it was cancelled");
-  if (kind === "restore-adopt" && phase === ONLY_COPY) return null;
+  if (kind === "restore-adopt" && phase === ONLY_COPY_PHASE) return null;
   if (phase !== "starting")
     return failed(`${kind === "restore" ? "it was discarded, or " : ""}the supervisor was restarted`);
-  const [waitMs, message] = UNHEARD[kind];
+  const [waitMs, message] = NO_REPORT_TIMEOUTS[kind];
   return seenForMs < waitMs ? null : failed(message);
 }

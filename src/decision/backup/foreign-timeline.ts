@@ -18,7 +18,7 @@ import {
 } from "../../cluster/backup/archive.ts";
 
 /** The last file that was fetched from the archive for comparison, with the result and the time. */
-export interface AskedFile {
+export interface FetchedFile {
   readonly wal: string;
   readonly answer: ArchiveAnswer;
   readonly atMs: number;
@@ -28,30 +28,35 @@ export interface AskedFile {
  * The interval between fetches while the archive has a foreign file. It is short, because somebody may be
  * fixing the problem.
  */
-const TROUBLE_MS = 10_000;
+const CONFLICT_INTERVAL_MS = 10_000;
 /**
  * The interval between fetches while no foreign file is known. It is long, because each fetch runs
  * `restore_command`, and the archive may be far away.
  */
-const CALM_MS = 60_000;
+const NORMAL_INTERVAL_MS = 60_000;
 
 /**
  * Returns the file that the primary should fetch from the archive. That is a file of its own timeline that
  * the archive refuses, or else the history file of the next timeline, which must not exist.
  * @returns null if no fetch is due.
  */
-export function fileToAsk(
+export function fileToFetch(
   timeline: TimelineId,
   { failedWal, waiting }: Pick<ArchiverReport, "failedWal" | "waiting">,
-  asked: AskedFile | null,
+  lastFetch: FetchedFile | null,
   nowMs: number,
 ): string | null {
   // `pg_stat_archiver` shows its last failure until another file is archived, even if that failure has been
   // resolved.
-  const isSettled = waiting === 0 || (asked?.wal === failedWal && asked.answer === "same");
+  const isFailureResolved = waiting === 0 || (lastFetch?.wal === failedWal && lastFetch.answer === "same");
   const isRefused =
-    failedWal !== null && WAL_FILE.test(failedWal) && timelineOfWal(failedWal) === timeline && !isSettled;
+    failedWal !== null &&
+    WAL_FILE.test(failedWal) &&
+    timelineOfWal(failedWal) === timeline &&
+    !isFailureResolved;
   const wal = isRefused ? failedWal : historyFileName((timeline + 1) as TimelineId);
-  if (asked?.wal !== wal) return wal;
-  return nowMs - asked.atMs >= (asked.answer === "other" ? TROUBLE_MS : CALM_MS) ? wal : null;
+  if (lastFetch?.wal !== wal) return wal;
+  return nowMs - lastFetch.atMs >= (lastFetch.answer === "other" ? CONFLICT_INTERVAL_MS : NORMAL_INTERVAL_MS)
+    ? wal
+    : null;
 }

@@ -29,8 +29,8 @@ export function afterReading(
 ): SteadyClock {
   const offsetMs = wallMs - nowMs;
   if (offsetMs <= clock.offsetMs + JITTER_MS) return { offsetMs, ahead: null };
-  const isFurther = clock.ahead === null || offsetMs > clock.ahead.offsetMs + JITTER_MS;
-  const ahead = isFurther ? { offsetMs, sinceMs: nowMs } : (clock.ahead as NonNullable<SteadyClock["ahead"]>);
+  const isNewJump = clock.ahead === null || offsetMs > clock.ahead.offsetMs + JITTER_MS;
+  const ahead = isNewJump ? { offsetMs, sinceMs: nowMs } : (clock.ahead as NonNullable<SteadyClock["ahead"]>);
   return nowMs - ahead.sinceMs >= windowMs ? { offsetMs, ahead: null } : { offsetMs: clock.offsetMs, ahead };
 }
 
@@ -49,7 +49,9 @@ export function withoutUnseenJump(
   watchedMs: number,
   windowMs: number,
 ): number {
-  const startMs = nowMs - watchedMs;
-  const lastMs = endsMs.findLast((endMs) => endMs <= startMs) ?? startMs;
-  return watchedMs < windowMs && startMs - lastMs > windowMs ? lastMs + watchedMs : nowMs;
+  const watchStartMs = nowMs - watchedMs;
+  const lastBackupEndMs = endsMs.findLast((endMs) => endMs <= watchStartMs) ?? watchStartMs;
+  return watchedMs < windowMs && watchStartMs - lastBackupEndMs > windowMs
+    ? lastBackupEndMs + watchedMs
+    : nowMs;
 }

@@ -1,9 +1,9 @@
 /** Describes a candidate for promotion, and explains why each other member was passed over. */
 import type { MemberId } from "../../base/ids.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Preference } from "../../cluster/failover/preference.ts";
 import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/failover/timelines.ts";
-import { type ClusterView, dataMembers, heardStandby, isHeard } from "../cluster-view.ts";
+import { type ClusterView, dataMembers, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 
 /** A pledged member whose WAL is completely known, and cannot grow in the old epoch. */
 export interface Candidate extends Preference {
@@ -38,37 +38,37 @@ export interface Candidate extends Preference {
 export const ZONE_REPLAY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Returns, for each other member with PostgreSQL, why it was passed over. */
-export function whyNot(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
+export function describePassedOver(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
   const others = dataMembers(view.state).filter(({ id }) => id !== chosen.memberId);
   return others.map(({ id }) => {
     const candidate = candidates.find(({ memberId }) => memberId === id);
     return {
       memberId: id,
-      reason: candidate === undefined ? whyAbsent(view, id) : whyLess(chosen, candidate),
+      reason: candidate === undefined ? whyNotCandidate(view, id) : whyRankedLower(chosen, candidate),
     };
   });
 }
 
-function whyAbsent(view: ClusterView, id: MemberId): string {
-  if (!isHeard(view, id)) return "not responding";
-  const doubt = doubtOfMember(view, id);
-  if (doubt !== null) return `its data is unknown: ${doubt.why}`;
-  if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying its local WAL";
+function whyNotCandidate(view: ClusterView, id: MemberId): string {
+  if (!hasRecentContact(view, id)) return "not responding";
+  const unknownData = whyMemberDataUnknown(view, id);
+  if (unknownData !== null) return `its data is unknown: ${unknownData.why}`;
+  if (responsiveStandbyOf(view, id)?.isReplayingOwnWal === true) return "still replaying its local WAL";
   const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
   return `not ready for promotion (PostgreSQL's state: ${kind})`;
 }
 
-function whyLess(chosen: Candidate, other: Candidate): string {
-  const behind = compareWal(chosen.position, other.position);
+function whyRankedLower(chosen: Candidate, other: Candidate): string {
+  const walOrder = compareWal(chosen.position, other.position);
   if (other.whyUnfit !== null && !chosen.isUnfit) return other.whyUnfit;
   if (chosen.position.epoch > other.position.epoch) return "its WAL is from an earlier primary";
-  if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
+  if (walOrder > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
   if (!other.isEligible) return "tagged no-failover";
   if (other.isLeaving) return "being removed or stopped";
   if (chosen.isPreferred) return "not the switchover's target";
   if (other.isDamaged && !chosen.isDamaged) return "has a damaged page";
   if (other.isUnresolved && !chosen.isUnresolved) return "has a host name that does not resolve";
-  if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
+  if (other.hasOtherCollation && !chosen.hasOtherCollation) return "has another version of a collation";
   if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
   if (
     other.replayLeftBytes > Math.max(ZONE_REPLAY_BYTES_MAX, chosen.replayLeftBytes) &&
@@ -77,5 +77,7 @@ function whyLess(chosen: Candidate, other: Candidate): string {
     return `has ${other.replayLeftBytes} bytes left to replay`;
   if (chosen.isInPreferredZone && !other.isInPreferredZone) return "not in the preferred zone";
   if (other.priority < chosen.priority) return `has a lower failover priority (${other.priority})`;
-  return other.isShut && !chosen.isShut ? "accepts no connections yet" : "an equally good candidate";
+  return other.admitsNoSessions && !chosen.admitsNoSessions
+    ? "accepts no connections yet"
+    : "an equally good candidate";
 }

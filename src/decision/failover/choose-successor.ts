@@ -18,12 +18,12 @@
 import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
+import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
 import { isLossAccepted } from "../../cluster/failover/apply-policy.ts";
-import { followingEpoch } from "../../cluster/failover/following-epoch.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { nextUnusedEpoch } from "../../cluster/failover/following-epoch.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import {
@@ -36,19 +36,30 @@ import {
 import { shouldRun } from "../../cluster/member.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { hasTakeoverPoint, isRecoveredWith } from "../../cluster/site/takeover-point.ts";
+import { hasPromotionPoint, isRecoveredFromMember } from "../../cluster/site/takeover-point.ts";
 import {
   failoverOf,
   isLeased as isLeasedSpec,
   mayDegrade,
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
-import { type Cohort, isNamedByReign, memberById, type Reign, rulesOf } from "../../cluster/state.ts";
+import {
+  commitRulesOf,
+  type EpochState,
+  isNeededByEpoch,
+  memberById,
+  type SyncStandbys,
+} from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
-import { type ClusterView, heardStandby, isHeard, stayingDataMembers } from "../cluster-view.ts";
-import { type Candidate, whyNot, ZONE_REPLAY_BYTES_MAX } from "./candidate.ts";
-import { type Relation, relate } from "./lineage.ts";
-import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
+import {
+  type ClusterView,
+  hasRecentContact,
+  responsiveStandbyOf,
+  stayingDataMembers,
+} from "../cluster-view.ts";
+import { type Candidate, describePassedOver, ZONE_REPLAY_BYTES_MAX } from "./candidate.ts";
+import { relateToHistory, type WalRelation } from "./lineage.ts";
+import { areEnoughPledged, isLeasedEpoch, mayLackCommits, needsLease } from "./quorum.ts";
 import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
 import { isRestartFirst } from "./restart-first.ts";
 
@@ -108,7 +119,7 @@ export type Succession =
       readonly memberId: MemberId;
       readonly position: EpochPosition;
       readonly timelines: readonly TimelineEpoch[];
-      readonly cohort: Cohort;
+      readonly cohort: SyncStandbys;
       readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
       /** A description of what may be lost. Null if no acknowledged commit is lost. */
       readonly loss: string | null;
@@ -133,78 +144,102 @@ export interface LossOffer {
  * - It has as much WAL as the old primary itself, which has stopped and pledged.
  * - The epoch had a lease, or an operator accepted a loss, and `loss` describes what may be lost.
  *
- * This also holds for a target that is not a synchronous standby (`namedOutsider`). It is considered only if
+ * This also holds for a target that is not a synchronous standby (`namedNonParticipant`). It is considered only if
  * it has the old primary's last record, or all WAL of the most advanced pledged member.
  */
-export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
+export function chooseSuccessor(view: ClusterView, reign: EpochState): Succession {
   assert(reign.fence !== null, "a successor is chosen for a fenced reign only");
   const restored = acceptedRestore(view, reign);
-  if (restored !== null) return succeedRestored(view, reign, restored);
-  const asked = participants(view, reign);
-  const inside = [...pledgedCandidates(view, reign, asked), ...fromBefore(view, reign, asked)];
-  const pledged = new Set(inside.map(({ memberId }) => memberId));
-  const last = cleanEnd(view, reign);
-  const hasEnd = (candidate: Candidate) => last !== null && covers(candidate, last);
-  const outsider =
-    preferredOf(view, reign) === null ? outsiderInZone(view, reign, inside) : namedOutsider(view, reign);
-  const isCounted = outsider === null || pledged.has(outsider.memberId);
-  const mayWin = !isCounted && (hasEnd(outsider) || hasAllOf(outsider, inside));
-  const candidates = mayWin ? [...inside, outsider] : inside;
+  if (restored !== null) return chooseRestored(view, reign, restored);
+  const participantIds = participants(view, reign);
+  const quorumCandidates = [
+    ...pledgedCandidates(view, reign, participantIds),
+    ...nonParticipantsWithStartWal(view, reign, participantIds),
+  ];
+  const pledgedIds = new Set(quorumCandidates.map(({ memberId }) => memberId));
+  const shutdownPosition = cleanShutdownPosition(view, reign);
+  const hasShutdownRecord = (candidate: Candidate) =>
+    shutdownPosition !== null && covers(candidate, shutdownPosition);
+  const nonParticipant =
+    preferredIdOf(view, reign) === null
+      ? nonParticipantInPreferredZone(view, reign, quorumCandidates)
+      : namedNonParticipant(view, reign);
+  const isAlreadyIncluded = nonParticipant === null || pledgedIds.has(nonParticipant.memberId);
+  const canNonParticipantWin =
+    !isAlreadyIncluded &&
+    (hasShutdownRecord(nonParticipant) || hasAllWalOf(nonParticipant, quorumCandidates));
+  const candidates = canNonParticipantWin ? [...quorumCandidates, nonParticipant] : quorumCandidates;
   const ranked = [...candidates].sort(byMerit);
   // If none of the ranked members can be offered, an operator can still promote another pledged member by
   // accepting the loss of what it lacks.
-  const spare =
-    offerOf(ranked) !== null ? [] : [...pledgedCandidates(view, reign, outsiders(view, asked))].sort(byMerit);
-  const offered = [...ranked, ...spare];
-  const taken = offered.find(
+  const fallbackCandidates =
+    lossOfferOf(ranked) !== null
+      ? []
+      : [...pledgedCandidates(view, reign, nonParticipants(view, participantIds))].sort(byMerit);
+  const offerableCandidates = [...ranked, ...fallbackCandidates];
+  const acceptedCandidate = offerableCandidates.find(
     (candidate) => candidate.isEligible && isLossAccepted(view.state, candidate, view.nowWallMs),
   );
-  const isLeased = isLeasedReign(reign);
+  const isLeased = isLeasedEpoch(reign);
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
-  const [furthest] = ranked;
-  const hasSuccessorWithEnd = ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
+  const [mostAdvanced] = ranked;
+  const hasEligibleWithShutdownRecord = ranked.some(
+    (candidate) => hasShutdownRecord(candidate) && candidate.isEligible,
+  );
   // If every rule is a lease, no commit was guaranteed to survive. Any other rule guarantees its commits, and
   // must be satisfied.
-  const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
+  const areCommitsGuaranteed = commitRulesOf(reign).some((rule) => rule.isLeased !== true);
   const doubtedLsn = reign.doubtedLsn ?? 0;
-  const isUnchecked = ({ position, replayLeftBytes }: Candidate) =>
+  const hasUnverifiedWal = ({ position, replayLeftBytes }: Candidate) =>
     position.lsn - replayLeftBytes < doubtedLsn;
-  const isChecking = (each: Candidate) => isUnchecked(each) && each.position.lsn >= doubtedLsn;
+  const isVerifyingWal = (each: Candidate) => hasUnverifiedWal(each) && each.position.lsn >= doubtedLsn;
   // Standbys may have received zeros in place of the WAL before `doubtedLsn`, and a restart makes a standby
   // forget all WAL beyond such damage. So until a standby has replayed up to that LSN, its pledge does not
   // show what it has acknowledged.
-  const forgetful = isPromised ? inside.filter(isUnchecked) : [];
-  const telling = pledged.difference(new Set(forgetful.map(({ memberId }) => memberId)));
-  const isShownByStandbys =
+  const unverifiedCandidates = areCommitsGuaranteed ? quorumCandidates.filter(hasUnverifiedWal) : [];
+  const reliablePledgeIds = pledgedIds.difference(
+    new Set(unverifiedCandidates.map(({ memberId }) => memberId)),
+  );
+  const isProvenByStandbys =
     areEnoughPledged(
       reign,
-      telling,
+      reliablePledgeIds,
       isLeaseOver,
-      inside.some((each) => hasBeginning(reign, each)),
-    ) || hasSuccessorWithEnd;
-  const hasInherited = ({ memberId, position }: Candidate) =>
-    hasTakeoverPoint(reign, position) || isRecoveredWith(view.state, memberId);
-  const damaged = isPromised && furthest !== undefined ? withUnreadWal(reign, inside, furthest) : undefined;
-  const isDiscovered =
-    furthest !== undefined &&
-    damaged === undefined &&
-    ranked.some(hasInherited) &&
-    (isShownByStandbys || telling.has(reign.primaryId));
-  if (!isDiscovered) {
+      quorumCandidates.some((each) => hasEpochStartWal(reign, each)),
+    ) || hasEligibleWithShutdownRecord;
+  const hasRequiredHistory = ({ memberId, position }: Candidate) =>
+    hasPromotionPoint(reign, position) || isRecoveredFromMember(view.state, memberId);
+  const damagedCandidate =
+    areCommitsGuaranteed && mostAdvanced !== undefined
+      ? findWithUnreplayableWal(reign, quorumCandidates, mostAdvanced)
+      : undefined;
+  const areAllCommitsFound =
+    mostAdvanced !== undefined &&
+    damagedCandidate === undefined &&
+    ranked.some(hasRequiredHistory) &&
+    (isProvenByStandbys || reliablePledgeIds.has(reign.primaryId));
+  if (!areAllCommitsFound) {
     // Even an accepted loss must wait for the lease. The operator accepted the loss that was shown, not the
     // commits and reads that the old primary would still serve meanwhile (F6).
-    const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
-    if (isWaitedFor && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
-    if (taken !== undefined) return choose(view, reign, taken, offered, ACCEPTED_LOSS);
-    const missing = asked.filter((id) => !pledged.has(id));
-    const offer = offerOf(offered);
-    if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
+    const mustAwaitLease = isLeased || (acceptedCandidate !== undefined && needsLease(view.state));
+    if (mustAwaitLease && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
+    if (acceptedCandidate !== undefined)
+      return choose(view, reign, acceptedCandidate, offerableCandidates, ACCEPTED_LOSS);
+    const missing = participantIds.filter((id) => !pledgedIds.has(id));
+    const offer = lossOfferOf(offerableCandidates);
+    if (
+      reign.tookOverAt?.isRestored === true &&
+      offerableCandidates.length > 0 &&
+      !offerableCandidates.some(hasRequiredHistory)
+    )
       return { kind: "unrestored", offer };
-    const checking = damaged === undefined ? forgetful.find(isChecking) : undefined;
-    if (checking !== undefined) return { kind: "checking", memberId: checking.memberId, offer };
-    const doubted = damaged ?? forgetful[0];
-    if (doubted !== undefined) return { kind: "damaged", byId: doubted.memberId, offer };
-    const [excluded] = offered.filter(({ isEligible }) => !isEligible);
+    const verifyingCandidate =
+      damagedCandidate === undefined ? unverifiedCandidates.find(isVerifyingWal) : undefined;
+    if (verifyingCandidate !== undefined)
+      return { kind: "checking", memberId: verifyingCandidate.memberId, offer };
+    const suspectCandidate = damagedCandidate ?? unverifiedCandidates[0];
+    if (suspectCandidate !== undefined) return { kind: "damaged", byId: suspectCandidate.memberId, offer };
+    const [excluded] = offerableCandidates.filter(({ isEligible }) => !isEligible);
     if (offer === null && excluded !== undefined)
       return { kind: "excluded", byId: excluded.memberId, missing };
     return { kind: "waiting", missing, offer };
@@ -212,78 +247,85 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   // The old primary's commits are safe, but until its lease expires it could serve stale reads beside the new
   // primary.
   if (needsLease(view.state) && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
-  const patience =
-    givePatience(view, reign, pledged, isLeased) ??
-    (isShownByStandbys ? null : awaitStandbys(view, reign)) ??
-    (hasSuccessorWithEnd ? null : awaitPrimary(view, reign, offerOf(offered)));
-  if (patience !== null && taken === undefined) return patience;
+  const gracePeriod =
+    decideGracePeriod(view, reign, pledgedIds, isLeased) ??
+    (isProvenByStandbys ? null : awaitRecoveringStandbys(view, reign)) ??
+    (hasEligibleWithShutdownRecord ? null : awaitOldPrimary(view, reign, lossOfferOf(offerableCandidates)));
+  if (gracePeriod !== null && acceptedCandidate === undefined) return gracePeriod;
 
-  const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
-  const able = ranked.filter(
+  const hasMostWal = ({ position }: Candidate) => compareWal(position, mostAdvanced.position) === 0;
+  const promotableCandidates = ranked.filter(
     (each) =>
       each.isEligible &&
-      hasInherited(each) &&
-      (isPromised ? holdsEverything(each) || hasEnd(each) : relationOf(view, reign, each).kind !== "alien"),
+      hasRequiredHistory(each) &&
+      (areCommitsGuaranteed
+        ? hasMostWal(each) || hasShutdownRecord(each)
+        : relationOf(view, reign, each).kind !== "alien"),
   );
   // Passing over a member with a defect must not cost commits, even if none were guaranteed. So only members
   // as advanced as the first promotable one remain.
-  const isAsGood = (each: Candidate) =>
-    hasEnd(each) || compareWal(each.position, (able[0] ?? each).position) === 0;
-  const best = able.filter(isAsGood);
+  const isEquallyAdvanced = (each: Candidate) =>
+    hasShutdownRecord(each) || compareWal(each.position, (promotableCandidates[0] ?? each).position) === 0;
+  const best = promotableCandidates.filter(isEquallyAdvanced);
   // A member that the fence names as its target is acceptable despite its known defects.
-  const isWanted = (each: Candidate) =>
+  const isAcceptable = (each: Candidate) =>
     each.memberId === reign.fence?.preferredId || !(each.isUnfit || each.refusesAll);
-  const chosen = taken ?? best.find(isWanted) ?? best[0];
+  const chosen = acceptedCandidate ?? best.find(isAcceptable) ?? best[0];
   if (chosen === undefined) {
-    const offer = offerOf(offered);
-    return furthest.isEligible && offer !== null
+    const offer = lossOfferOf(offerableCandidates);
+    return mostAdvanced.isEligible && offer !== null
       ? { kind: "diverged", offer }
-      : { kind: "blocked", byId: furthest.memberId, offer };
+      : { kind: "blocked", byId: mostAdvanced.memberId, offer };
   }
-  const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
-  if (forFit !== null) return forFit;
+  const waitForFitMember =
+    chosen === acceptedCandidate || isAcceptable(chosen)
+      ? null
+      : awaitFitMember(view, chosen, pledgedIds, participantIds);
+  if (waitForFitMember !== null) return waitForFitMember;
   // The chosen member must first replay the WAL that may be damaged. A promotion would silently stop at a
   // damaged record, and the old primary, which has the WAL after that record, would be rewound.
-  if (isChecking(chosen) && chosen !== taken)
-    return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
-  if (chosen === taken && !holdsEverything(chosen))
-    return choose(view, reign, chosen, offered, ACCEPTED_LOSS);
-  const endsAsPrimary = inside.some(
+  if (isVerifyingWal(chosen) && chosen !== acceptedCandidate)
+    return { kind: "checking", memberId: chosen.memberId, offer: lossOfferOf(offerableCandidates) };
+  if (chosen === acceptedCandidate && !hasMostWal(chosen))
+    return choose(view, reign, chosen, offerableCandidates, ACCEPTED_LOSS);
+  const hasOldPrimaryPosition = quorumCandidates.some(
     ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
   );
-  if (endsAsPrimary || hasEnd(chosen)) return choose(view, reign, chosen, candidates, null);
-  const lastSeen = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
-  if (!mayLackCommits(reign)) return choose(view, reign, chosen, candidates, unguardedLoss(lastSeen));
-  const lacksBytes = lackOf(view, reign, chosen);
+  if (hasOldPrimaryPosition || hasShutdownRecord(chosen))
+    return choose(view, reign, chosen, candidates, null);
+  const lastPrimaryStatus = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
+  if (!mayLackCommits(reign))
+    return choose(view, reign, chosen, candidates, describeAsyncCommitLoss(lastPrimaryStatus));
+  const lacksBytes = missingWalBytesOf(view, reign, chosen);
   // If the old primary came back from a snapshot, that snapshot is rewound after the promotion. So only an
   // operator may choose a standby that has less WAL than the snapshot.
   const isBehindSnapshot = chosen.position.lsn <= snapshotLsnOf(reign);
-  if ((lacksBytes > lackAllowed(view) || isBehindSnapshot) && chosen !== taken)
+  if ((lacksBytes > missingWalBytesMax(view) || isBehindSnapshot) && chosen !== acceptedCandidate)
     return {
       kind: "too-far-behind",
       lacksBytes,
       offer: { memberId: chosen.memberId, position: chosen.position },
     };
-  return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
+  return choose(view, reign, chosen, candidates, describeLeaseLoss(lacksBytes));
 }
 
 /**
  * Returns a pledged member that has acknowledged WAL which not even the most advanced member can replay.
  * Undefined if there is none.
  */
-function withUnreadWal(
-  reign: Reign,
+function findWithUnreplayableWal(
+  reign: EpochState,
   pledged: readonly Candidate[],
-  furthest: Candidate,
+  mostAdvanced: Candidate,
 ): Candidate | undefined {
-  const former = pledged.find(
+  const oldPrimary = pledged.find(
     ({ memberId, position }) => memberId === reign.primaryId && position.lsn >= (reign.doubtedLsn ?? 0),
   );
   return pledged.find(({ confirmed, position }) => {
     // If the old primary has pledged with a position beyond the standby's damage, its own WAL is intact.
     // Whatever the standby has beyond that position is only part of a torn record.
-    const isPassed = former !== undefined && compareWal(former.position, position) > 0;
-    return confirmed !== null && !isPassed && compareWal(confirmed, furthest.position) > 0;
+    const isPrimaryBeyondDamage = oldPrimary !== undefined && compareWal(oldPrimary.position, position) > 0;
+    return confirmed !== null && !isPrimaryBeyondDamage && compareWal(confirmed, mostAdvanced.position) > 0;
   });
 }
 
@@ -291,24 +333,24 @@ function withUnreadWal(
  * How long a failover waits for a fit member to pledge. Meanwhile all databases are without a primary,
  * perhaps for the sake of just one. A crashed primary is back within this time.
  */
-export const FIT_MS_MAX = 5_000;
+export const FIT_MEMBER_WAIT_MS_MAX = 5_000;
 
 /**
  * Returns the wait for a fit member to pledge. Null if the unfit member should be appointed, because all
  * members that were asked have pledged or the time is over.
  */
-function awaitFit(
+function awaitFitMember(
   view: ClusterView,
   { memberId, whyUnfit: why }: Candidate,
-  pledged: ReadonlySet<MemberId>,
-  asked: readonly MemberId[],
+  pledgedIds: ReadonlySet<MemberId>,
+  participantIds: readonly MemberId[],
 ): Succession | null {
-  const untilMs = (view.fenceSinceMs ?? view.nowMs) + FIT_MS_MAX;
-  const mayCome = view.nowMs < untilMs && asked.some((id) => !pledged.has(id));
-  return mayCome && why !== null ? { kind: "unfit", memberId, why, untilMs } : null;
+  const untilMs = (view.fenceSinceMs ?? view.nowMs) + FIT_MEMBER_WAIT_MS_MAX;
+  const canAnotherPledge = view.nowMs < untilMs && participantIds.some((id) => !pledgedIds.has(id));
+  return canAnotherPledge && why !== null ? { kind: "unfit", memberId, why, untilMs } : null;
 }
 
-function isPlanned({ fence }: Reign): boolean {
+function isSwitchover({ fence }: EpochState): boolean {
   return fence?.reason === "switchover";
 }
 
@@ -316,7 +358,7 @@ function isPlanned({ fence }: Reign): boolean {
  * Returns the wait for standbys that are still recovering, or null if there is no reason to wait any longer.
  * It applies if the choice would otherwise rely on the old primary's position alone.
  */
-function awaitStandbys(view: ClusterView, reign: Reign): Succession | null {
+function awaitRecoveringStandbys(view: ClusterView, reign: EpochState): Succession | null {
   const untilMs = standbysAwaitedUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "patience", reason: "standbys-recovering", untilMs } : null;
 }
@@ -325,8 +367,8 @@ function awaitStandbys(view: ClusterView, reign: Reign): Succession | null {
  * Returns the wait for the old primary to come back, or null. It applies to a switchover under a lease, if no
  * eligible standby has the old primary's last record. That primary has not failed, so nothing has to be lost.
  */
-function awaitPrimary(view: ClusterView, reign: Reign, offer: LossOffer | null): Succession | null {
-  if (!isPlanned(reign) || !mayLackCommits(reign) || offer === null) return null;
+function awaitOldPrimary(view: ClusterView, reign: EpochState, offer: LossOffer | null): Succession | null {
+  if (!isSwitchover(reign) || !mayLackCommits(reign) || offer === null) return null;
   const untilMs = primaryAwaitedUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
 }
@@ -335,7 +377,7 @@ function awaitPrimary(view: ClusterView, reign: Reign, offer: LossOffer | null):
  * Returns the pledged member whose restored, older data an operator has accepted as the cluster's data. Null
  * if there is none.
  */
-function acceptedRestore(view: ClusterView, reign: Reign): Candidate | null {
+function acceptedRestore(view: ClusterView, reign: EpochState): Candidate | null {
   const memberId = view.state.acceptedLoss?.memberId;
   if (memberId === undefined || view.observations.get(memberId)?.status.isRestored !== true) return null;
   const [candidate = null] = pledgedMembers(view, reign, [memberId]);
@@ -346,17 +388,22 @@ function acceptedRestore(view: ClusterView, reign: Reign): Candidate | null {
  * Chooses the member with the restored data. The other members first get a short time to pledge, because
  * whatever the old primary still acknowledges is lost too.
  */
-function succeedRestored(view: ClusterView, reign: Reign, restored: Candidate): Succession {
+function chooseRestored(view: ClusterView, reign: EpochState, restored: Candidate): Succession {
   const others = pledgedCandidates(view, reign, participants(view, reign));
-  const isOver =
+  const isOldPrimaryStopped =
     hasPrimaryStopped(view, reign) || others.some(({ memberId }) => memberId === reign.primaryId);
-  if (!isOver && (isLeasedReign(reign) || needsLease(view.state)) && view.nowMs < view.leaseUntilMs)
+  if (
+    !isOldPrimaryStopped &&
+    (isLeasedEpoch(reign) || needsLease(view.state)) &&
+    view.nowMs < view.leaseUntilMs
+  )
     return { kind: "lease", untilMs: view.leaseUntilMs };
-  const untilMs = (view.fenceSinceMs ?? view.nowMs) + PLEDGE_MS_MAX;
-  if (!isOver && view.nowMs < untilMs) return { kind: "patience", reason: "standbys-pledging", untilMs };
+  const untilMs = (view.fenceSinceMs ?? view.nowMs) + PLEDGE_WAIT_MS_MAX;
+  if (!isOldPrimaryStopped && view.nowMs < untilMs)
+    return { kind: "patience", reason: "standbys-pledging", untilMs };
   // The restored member is passed as the only candidate. All others have to be cloned first, and become
   // synchronous standbys once they stream.
-  return choose(view, reign, adopted(view, reign, restored), [restored], RESTORED_LOSS);
+  return choose(view, reign, withTimelineOfNewEpoch(view, reign, restored), [restored], RESTORE_LOSS_TEXT);
 }
 
 /**
@@ -364,16 +411,16 @@ function succeedRestored(view: ClusterView, reign: Reign, restored: Candidate): 
  * with the same number in another host's restored backup, which an operator has accepted before or will
  * accept later.
  */
-function adopted(view: ClusterView, reign: Reign, restored: Candidate): Candidate {
+function withTimelineOfNewEpoch(view: ClusterView, reign: EpochState, restored: Candidate): Candidate {
   const { timeline } = restored.position;
-  const epoch = followingEpoch(view.state, reign.epoch);
-  const before = restored.timelines.filter((each) => each.timeline !== timeline);
-  return { ...restored, timelines: [...before, { timeline, epoch }] };
+  const epoch = nextUnusedEpoch(view.state, reign.epoch);
+  const otherTimelines = restored.timelines.filter((each) => each.timeline !== timeline);
+  return { ...restored, timelines: [...otherTimelines, { timeline, epoch }] };
 }
 
 function choose(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   chosen: Candidate,
   candidates: readonly Candidate[],
   loss: string | null,
@@ -383,8 +430,8 @@ function choose(
     memberId: chosen.memberId,
     position: chosen.position,
     timelines: chosen.timelines,
-    cohort: nextCohort(view, reign, chosen, candidates),
-    passedOver: whyNot(view, chosen, candidates),
+    cohort: nextSyncStandbys(view, reign, chosen, candidates),
+    passedOver: describePassedOver(view, chosen, candidates),
     loss,
   };
 }
@@ -393,7 +440,7 @@ function choose(
  * Returns the member that an operator could appoint by accepting a loss: the most advanced one that may be
  * promoted and is not being removed or stopped.
  */
-function offerOf(ranked: readonly Candidate[]): LossOffer | null {
+function lossOfferOf(ranked: readonly Candidate[]): LossOffer | null {
   const best = ranked.find(({ isEligible, isLeaving }) => isEligible && !isLeaving);
   return best === undefined ? null : { memberId: best.memberId, position: best.position };
 }
@@ -402,7 +449,7 @@ function offerOf(ranked: readonly Candidate[]): LossOffer | null {
  * Checks whether the old primary has stopped and pledged. Its supervisor then refuses to promote it in this
  * epoch, so nobody has to wait for its lease.
  */
-export function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
+export function hasPrimaryStopped(view: ClusterView, reign: EpochState): boolean {
   const observation = view.observations.get(reign.primaryId);
   if (observation === undefined || observation.status.promises.pledgedEpoch < reign.epoch) return false;
   const { kind } = observation.status.postgres;
@@ -414,12 +461,12 @@ export function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
  * stopped cleanly and pledged. It has written nothing after that record. So a standby on the same timeline
  * that has reached this position has every commit (F1), and no further commit can be acknowledged (F5).
  */
-export function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null {
+export function cleanShutdownPosition(view: ClusterView, reign: EpochState): EpochPosition | null {
   const status = view.observations.get(reign.primaryId)?.status;
   // The server must have shut down as a primary. A stopped standby's control file names an older checkpoint,
   // after which there is more WAL.
   if (status?.postgres.kind !== "stopped" || status.postgres.isFinal !== true) return null;
-  if (doubtOfMember(view, reign.primaryId) !== null) return null;
+  if (whyMemberDataUnknown(view, reign.primaryId) !== null) return null;
   const { promises, postgres } = status;
   // The shutdown must have ended this epoch, not an earlier one.
   if (promises.pledgedEpoch < reign.epoch || promises.walEpoch !== reign.epoch) return null;
@@ -430,52 +477,56 @@ export function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null 
 /**
  * How long to wait for the pledge of a responsive standby, when that pledge is not needed to end the epoch.
  */
-const PLEDGE_MS_MAX = 4_000;
+const PLEDGE_WAIT_MS_MAX = 4_000;
 
 /**
  * How long to wait for the pledges of the standbys that are to acknowledge the next primary's commits.
  * Without their pledges, that primary would accept no writes until they have become its synchronous standbys,
  * which takes about as long.
  */
-const COHORT_PLEDGE_MS_MAX = 150;
+const SYNC_STANDBY_PLEDGE_WAIT_MS_MAX = 150;
 
 /**
  * Returns a grace period before the appointment, or null. Even if all commits are safe already, or none was
  * guaranteed, a short wait for more pledges helps: for the old primary, which has all WAL, for the named
  * target, for the most advanced standby, and for enough standbys to acknowledge commits immediately.
  */
-function givePatience(
+function decideGracePeriod(
   view: ClusterView,
-  reign: Reign,
-  pledged: ReadonlySet<MemberId>,
+  reign: EpochState,
+  pledgedIds: ReadonlySet<MemberId>,
   isLeased: boolean,
 ): Extract<Succession, { kind: "patience" }> | null {
-  const sinceMs = view.fenceSinceMs ?? view.nowMs;
-  const restartUntilMs = sinceMs + failoverOf(view.state.spec).restartMsMax;
-  if (isToComeBack(view, reign) && !pledged.has(reign.primaryId) && view.nowMs < restartUntilMs)
+  const fencedAtMs = view.fenceSinceMs ?? view.nowMs;
+  const restartUntilMs = fencedAtMs + failoverOf(view.state.spec).restartMsMax;
+  if (
+    shouldRestartPrimaryFirst(view, reign) &&
+    !pledgedIds.has(reign.primaryId) &&
+    view.nowMs < restartUntilMs
+  )
     return { kind: "patience", reason: "primary-restarting", untilMs: restartUntilMs };
   const targetId = reign.fence?.preferredId;
   // The target gets the whole heartbeat timeout. A pause that the cluster tolerates must not disqualify it,
   // because appointing another member would require a second switchover.
-  const targetUntilMs = sinceMs + patienceOf(view.state.spec).hostMs;
+  const targetUntilMs = fencedAtMs + failureTimeoutsOf(view.state.spec).hostMs;
   const isTargetAwaited =
     targetId != null &&
     // A primary that is to be restarted first has had its own grace period above.
-    !(targetId === reign.primaryId && isToComeBack(view, reign)) &&
-    (isFollowingOutsider(view, reign, targetId)
-      ? isOutsiderAboutToPledge(view, reign, targetId)
-      : participants(view, reign).includes(targetId) && isAboutToPledge(view, targetId, pledged)) &&
+    !(targetId === reign.primaryId && shouldRestartPrimaryFirst(view, reign)) &&
+    (isNonParticipantInEpoch(view, reign, targetId)
+      ? isNonParticipantAboutToPledge(view, reign, targetId)
+      : participants(view, reign).includes(targetId) && isAboutToPledge(view, targetId, pledgedIds)) &&
     view.observations.get(targetId)?.isConnected !== false;
   if (isTargetAwaited && view.nowMs < targetUntilMs)
     return { kind: "patience", reason: "standbys-pledging", untilMs: targetUntilMs };
-  const late = participants(view, reign).filter(
-    (id) => id !== reign.primaryId && isAboutToPledge(view, id, pledged),
+  const aboutToPledgeIds = participants(view, reign).filter(
+    (id) => id !== reign.primaryId && isAboutToPledge(view, id, pledgedIds),
   );
-  const isWorthIt = isLeased
-    ? late.length > 0 && !pledged.has(reign.primaryId)
-    : isCohortLate(view, reign, pledged, late);
-  const untilMs = sinceMs + (isLeased ? PLEDGE_MS_MAX : COHORT_PLEDGE_MS_MAX);
-  return isWorthIt && view.nowMs < untilMs
+  const isWaitUseful = isLeased
+    ? aboutToPledgeIds.length > 0 && !pledgedIds.has(reign.primaryId)
+    : isSyncStandbyPledgePending(view, reign, pledgedIds, aboutToPledgeIds);
+  const untilMs = fencedAtMs + (isLeased ? PLEDGE_WAIT_MS_MAX : SYNC_STANDBY_PLEDGE_WAIT_MS_MAX);
+  return isWaitUseful && view.nowMs < untilMs
     ? { kind: "patience", reason: "standbys-pledging", untilMs }
     : null;
 }
@@ -484,24 +535,27 @@ function givePatience(
  * Checks whether fewer standbys have pledged than the next primary's commits will wait for, while another
  * standby is about to pledge.
  */
-function isCohortLate(
+function isSyncStandbyPledgePending(
   view: ClusterView,
-  reign: Reign,
-  pledged: ReadonlySet<MemberId>,
-  late: readonly MemberId[],
+  reign: EpochState,
+  pledgedIds: ReadonlySet<MemberId>,
+  aboutToPledgeIds: readonly MemberId[],
 ): boolean {
-  const standbys = [...pledged].filter((id) => id !== reign.primaryId);
+  const standbys = [...pledgedIds].filter((id) => id !== reign.primaryId);
   // More than k standbys are needed, because one of them is promoted.
-  const isThere = standbys.length > nextK(view, reign);
-  return !isThere && late.some((id) => heardStandby(view, id)?.isReplayingOwnWal !== true);
+  const hasEnoughStandbys = standbys.length > nextRequiredStandbyCount(view, reign);
+  return (
+    !hasEnoughStandbys &&
+    aboutToPledgeIds.some((id) => responsiveStandbyOf(view, id)?.isReplayingOwnWal !== true)
+  );
 }
 
-function isAboutToPledge(view: ClusterView, id: MemberId, pledged: ReadonlySet<MemberId>): boolean {
-  return !pledged.has(id) && heardStandby(view, id) !== null;
+function isAboutToPledge(view: ClusterView, id: MemberId, pledgedIds: ReadonlySet<MemberId>): boolean {
+  return !pledgedIds.has(id) && responsiveStandbyOf(view, id) !== null;
 }
 
-function isOutsiderAboutToPledge(view: ClusterView, reign: Reign, id: MemberId): boolean {
-  const standby = heardStandby(view, id);
+function isNonParticipantAboutToPledge(view: ClusterView, reign: EpochState, id: MemberId): boolean {
+  const standby = responsiveStandbyOf(view, id);
   const pledgedEpoch = view.observations.get(id)?.status.promises.pledgedEpoch ?? 0;
   return standby !== null && (pledgedEpoch < reign.epoch || standby.walReceiver !== null);
 }
@@ -510,9 +564,10 @@ function isOutsiderAboutToPledge(view: ClusterView, reign: Reign, id: MemberId):
  * Checks whether the old primary should get the chance to restart first. The policy must ask for that, and
  * either its member is responsive or the fence names it as preferred.
  */
-function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
+function shouldRestartPrimaryFirst(view: ClusterView, { primaryId, fence }: EpochState): boolean {
   return (
-    isRestartFirst(view.state.spec, fence) && (isHeard(view, primaryId) || fence?.preferredId === primaryId)
+    isRestartFirst(view.state.spec, fence) &&
+    (hasRecentContact(view, primaryId) || fence?.preferredId === primaryId)
   );
 }
 
@@ -521,7 +576,7 @@ function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
  * If their histories have diverged, the bytes are counted from the point of divergence. Returns 0 if no
  * position of the primary is known.
  */
-function lackOf(view: ClusterView, reign: Reign, candidate: Candidate): number {
+function missingWalBytesOf(view: ClusterView, reign: EpochState, candidate: Candidate): number {
   const relation = relationOf(view, reign, candidate);
   const { lsn } = candidate.position;
   const sharedLsn = relation.kind === "forked" ? Math.min(lsn, relation.atLsn) : lsn;
@@ -532,7 +587,7 @@ function lackOf(view: ClusterView, reign: Reign, candidate: Candidate): number {
  * Returns the LSN of the primary's last clean shutdown, if the epoch was fenced because the primary's data is
  * a snapshot. Otherwise returns -1, which is before all WAL.
  */
-function snapshotLsnOf({ fence, resume }: Reign): number {
+function snapshotLsnOf({ fence, resume }: EpochState): number {
   return fence?.reason === "primary-set-back" ? (resume?.fromLsn ?? -1) : -1;
 }
 
@@ -541,13 +596,13 @@ function snapshotLsnOf({ fence, resume }: Reign): number {
  * WAL may be promoted. But a member whose timelines only have the same numbers lacks everything since the
  * histories diverged, however high its LSN is.
  */
-function relationOf(view: ClusterView, reign: Reign, { memberId, position }: Candidate): Relation {
+function relationOf(view: ClusterView, reign: EpochState, { memberId, position }: Candidate): WalRelation {
   const promises = view.observations.get(memberId)?.status.promises;
   if (promises === undefined) return { kind: "unknown" };
-  return relate({ timeline: position.timeline, replayedLsn: position.lsn, promises }, reign);
+  return relateToHistory({ timeline: position.timeline, replayedLsn: position.lsn, promises }, reign);
 }
 
-function lackAllowed({ state: { spec } }: ClusterView): number {
+function missingWalBytesMax({ state: { spec } }: ClusterView): number {
   return spec.durability.mode === "async" ? spec.durability.maxLagBytes : Number.POSITIVE_INFINITY;
 }
 
@@ -555,7 +610,7 @@ function lackAllowed({ state: { spec } }: ClusterView): number {
  * Describes the possible loss of commits that waited for no standby because `synchronous_commit` was lowered.
  * Pledges prove nothing about those commits. Null if the primary was not seen to have such settings.
  */
-export function unguardedLoss(primary: PostgresStatus | null | undefined): string | null {
+export function describeAsyncCommitLoss(primary: PostgresStatus | null | undefined): string | null {
   const { unguarded = [] } = primary?.kind === "primary" ? primary : {};
   return unguarded.length === 0
     ? null
@@ -564,7 +619,7 @@ export function unguardedLoss(primary: PostgresStatus | null | undefined): strin
 
 const ACCEPTED_LOSS = "an operator accepted the loss of commits that the new primary lacks";
 
-function leaseLoss(lacksBytes: number): string {
+function describeLeaseLoss(lacksBytes: number): string {
   return lacksBytes === 0
     ? "asynchronous replication: the old primary's latest commits may be lost"
     : `asynchronous replication: at least ${lacksBytes} bytes of the old primary's WAL are lost`;
@@ -574,9 +629,9 @@ function leaseLoss(lacksBytes: number): string {
  * Returns the members whose pledges the choice asks for: the old primary, and all standbys that may have
  * acknowledged commits. Under a lease, every member with PostgreSQL that is not being removed is included.
  */
-function participants(view: ClusterView, reign: Reign): readonly MemberId[] {
-  const acknowledging = rulesOf(reign).flatMap(({ standbyIds }) => standbyIds);
-  const others = isLeasedReign(reign) ? stayingDataMembers(view.state).map(({ id }) => id) : [];
+function participants(view: ClusterView, reign: EpochState): readonly MemberId[] {
+  const acknowledging = commitRulesOf(reign).flatMap(({ standbyIds }) => standbyIds);
+  const others = isLeasedEpoch(reign) ? stayingDataMembers(view.state).map(({ id }) => id) : [];
   return [...new Set([reign.primaryId, ...acknowledging, ...others])];
 }
 
@@ -585,9 +640,9 @@ function participants(view: ClusterView, reign: Reign): readonly MemberId[] {
  * standbys), has recorded this epoch on its disk, has pledged, and may be promoted. Its pledge is not among
  * those that end the epoch, but it can still be chosen if it has all WAL (`covers`).
  */
-function namedOutsider(view: ClusterView, reign: Reign): Candidate | null {
+function namedNonParticipant(view: ClusterView, reign: EpochState): Candidate | null {
   const targetId = reign.fence?.preferredId ?? null;
-  if (targetId === null || !isFollowingOutsider(view, reign, targetId)) return null;
+  if (targetId === null || !isNonParticipantInEpoch(view, reign, targetId)) return null;
   const [candidate = null] = pledgedCandidates(view, reign, [targetId]);
   return candidate?.isEligible === true && !candidate.isLeaving ? candidate : null;
 }
@@ -597,22 +652,26 @@ function namedOutsider(view: ClusterView, reign: Reign): Candidate | null {
  * `acrossZones`, the standbys in that zone are not synchronous while the primary is there. The choice does
  * not wait for their pledges.
  */
-function outsiderInZone(view: ClusterView, reign: Reign, inside: readonly Candidate[]): Candidate | null {
+function nonParticipantInPreferredZone(
+  view: ClusterView,
+  reign: EpochState,
+  quorumCandidates: readonly Candidate[],
+): Candidate | null {
   const ids = stayingDataMembers(view.state)
     .filter(
-      (member) => !isNeverSynchronous(view.state, member) && isFollowingOutsider(view, reign, member.id),
+      (member) => !isNeverSynchronous(view.state, member) && isNonParticipantInEpoch(view, reign, member.id),
     )
     .map(({ id }) => id);
   // This standby may win by its WAL position alone, so it must have no known defect.
   const [best = null] = pledgedCandidates(view, reign, ids)
     .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && !each.isUnfit)
     .filter((each) => !each.isDamaged && !each.isUnresolved)
-    .filter((each) => !each.sortsOtherwise && !each.lacksSocket && hasAllOf(each, inside))
+    .filter((each) => !each.hasOtherCollation && !each.lacksSocket && hasAllWalOf(each, quorumCandidates))
     .toSorted(byMerit);
   return best;
 }
 
-function isFollowingOutsider(view: ClusterView, reign: Reign, id: MemberId): boolean {
+function isNonParticipantInEpoch(view: ClusterView, reign: EpochState, id: MemberId): boolean {
   // The member must have recorded this epoch. WAL that it receives with the settings of an earlier epoch is
   // taken for older than it is, so its position would prove nothing.
   const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
@@ -633,12 +692,12 @@ function covers(
   history: readonly TimelineEpoch[] = [],
 ): boolean {
   const isSameTimeline = position.epoch === epoch && position.timeline === timeline;
-  return isSameTimeline && position.lsn >= lsn && agree(timelines, history);
+  return isSameTimeline && position.lsn >= lsn && areHistoriesConsistent(timelines, history);
 }
 
-function hasAllOf(candidate: Candidate, others: readonly Candidate[]): boolean {
-  const [furthest] = [...others].sort(byMerit);
-  return furthest !== undefined && covers(candidate, furthest.position, furthest.timelines);
+function hasAllWalOf(candidate: Candidate, others: readonly Candidate[]): boolean {
+  const [mostAdvanced] = [...others].sort(byMerit);
+  return mostAdvanced !== undefined && covers(candidate, mostAdvanced.position, mostAdvanced.timelines);
 }
 
 /**
@@ -646,11 +705,11 @@ function hasAllOf(candidate: Candidate, others: readonly Candidate[]): boolean {
  * reached that position, either on the same timeline as written in the same epoch, or on the timeline that
  * branched off it. The previous primary has that WAL, unless it has lost data since.
  */
-function hasBeginning({ epoch, appointedAt, timelines }: Reign, candidate: Candidate): boolean {
+function hasEpochStartWal({ epoch, appointedAt, timelines }: EpochState, candidate: Candidate): boolean {
   if (appointedAt === null) return false;
-  const before = { ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? epoch };
-  const grownOut = { ...appointedAt, epoch, timeline: candidate.position.timeline };
-  return [before, grownOut].some((point) => covers(candidate, point, timelines));
+  const onParentTimeline = { ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? epoch };
+  const onChildTimeline = { ...appointedAt, epoch, timeline: candidate.position.timeline };
+  return [onParentTimeline, onChildTimeline].some((point) => covers(candidate, point, timelines));
 }
 
 /**
@@ -658,25 +717,31 @@ function hasBeginning({ epoch, appointedAt, timelines }: Reign, candidate: Candi
  * with. They matter only while rules of an earlier epoch still apply. Usually this is the previous primary,
  * which may come back before the new synchronous standbys have caught up.
  */
-function fromBefore(view: ClusterView, reign: Reign, asked: readonly MemberId[]): readonly Candidate[] {
+function nonParticipantsWithStartWal(
+  view: ClusterView,
+  reign: EpochState,
+  participantIds: readonly MemberId[],
+): readonly Candidate[] {
   if (!reign.inheritedRules.some(({ isOfBefore }) => isOfBefore === true)) return [];
-  return pledgedCandidates(view, reign, outsiders(view, asked)).filter((each) => hasBeginning(reign, each));
+  return pledgedCandidates(view, reign, nonParticipants(view, participantIds)).filter((each) =>
+    hasEpochStartWal(reign, each),
+  );
 }
 
-function outsiders(view: ClusterView, asked: readonly MemberId[]): readonly MemberId[] {
+function nonParticipants(view: ClusterView, participantIds: readonly MemberId[]): readonly MemberId[] {
   return stayingDataMembers(view.state)
     .map(({ id }) => id)
-    .filter((id) => !asked.includes(id));
+    .filter((id) => !participantIds.includes(id));
 }
 
 /**
  * Checks that two lists never name different epochs for the same timeline. Lists that do belong to different
  * histories.
  */
-function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): boolean {
+function areHistoriesConsistent(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): boolean {
   return one.every(({ timeline, epoch }) => {
-    const theirs = other.find((each) => each.timeline === timeline);
-    return theirs === undefined || theirs.epoch === epoch;
+    const otherEntry = other.find((each) => each.timeline === timeline);
+    return otherEntry === undefined || otherEntry.epoch === epoch;
   });
 }
 
@@ -686,21 +751,23 @@ function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): 
  */
 export function pledgedCandidates(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   ids: readonly MemberId[],
 ): readonly Candidate[] {
-  return pledgedMembers(view, reign, ids).filter(({ memberId }) => doubtOfMember(view, memberId) === null);
+  return pledgedMembers(view, reign, ids).filter(
+    ({ memberId }) => whyMemberDataUnknown(view, memberId) === null,
+  );
 }
 
 function pledgedMembers(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   memberIds: readonly MemberId[],
 ): readonly Candidate[] {
   return memberIds.flatMap((memberId) => {
     const observation = view.observations.get(memberId);
     const member = memberById(view.state, memberId);
-    if (observation === undefined || member === undefined || !isHeard(view, memberId)) return [];
+    if (observation === undefined || member === undefined || !hasRecentContact(view, memberId)) return [];
     const { postgres, promises } = observation.status;
     if (promises.pledgedEpoch < reign.epoch) return [];
     // A position is usable only if it is the end of that server's WAL: the server has replayed all WAL that
@@ -725,12 +792,12 @@ function pledgedMembers(
           whyNeverPrimary(view.state.spec, member) === null ||
           // A switchover that would lose commits is undone by appointing the old primary again, whatever tags
           // that primary has.
-          (isPlanned(reign) && memberId === reign.primaryId) ||
+          (isSwitchover(reign) && memberId === reign.primaryId) ||
           // A standby with a configured delay is still eligible while a rule names it: the delay is not in
           // effect yet, and a commit may depend on that standby.
-          (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
+          (!member.tags.isNoFailover && isNeededByEpoch(view.state, memberId)),
         whyUnfit: whyUnfit(view, observation.status),
-        isPreferred: preferredOf(view, reign) === memberId,
+        isPreferred: preferredIdOf(view, reign) === memberId,
         isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
         isLeaving: !shouldRun(member),
       },
@@ -742,8 +809,8 @@ function pledgedMembers(
  * Returns the member that is preferred among those with every commit: the named target, or an old primary
  * that is to be restarted first.
  */
-function preferredOf(view: ClusterView, reign: Reign): MemberId | null {
-  return reign.fence?.preferredId ?? (isToComeBack(view, reign) ? reign.primaryId : null);
+function preferredIdOf(view: ClusterView, reign: EpochState): MemberId | null {
+  return reign.fence?.preferredId ?? (shouldRestartPrimaryFirst(view, reign) ? reign.primaryId : null);
 }
 
 /** Sorts the best successor first. */
@@ -763,15 +830,15 @@ export function byMerit(a: Candidate, b: Candidate): number {
  * The rule for asynchronous replication: there are no synchronous standbys, and the primary acknowledges
  * commits by itself while it holds a lease.
  */
-export const LEASED_COHORT: Cohort = { standbyIds: [], k: 0, isLeased: true };
+export const LEASED_SYNC_STANDBYS: SyncStandbys = { standbyIds: [], k: 0, isLeased: true };
 
 /**
  * Returns for how many standbys the next primary's commits wait at first. That is the smallest k of the
  * epoch's rules and the spec. A rule with a lease has no k, and is ignored.
  */
-function nextK({ state: { spec } }: ClusterView, reign: Reign): number {
-  const before = rulesOf(reign).filter(({ isLeased }) => isLeased !== true);
-  return Math.min(synchronousStandbysOf(spec), ...before.map((rule) => rule.k));
+function nextRequiredStandbyCount({ state: { spec } }: ClusterView, reign: EpochState): number {
+  const synchronousRules = commitRulesOf(reign).filter(({ isLeased }) => isLeased !== true);
+  return Math.min(synchronousStandbysOf(spec), ...synchronousRules.map((rule) => rule.k));
 }
 
 /**
@@ -779,27 +846,30 @@ function nextK({ state: { spec } }: ClusterView, reign: Reign): number {
  * are known to be running. An appointment never increases k. If there are too few members, commits wait with
  * `onQuorumLoss: block`, and k is reduced with `degrade`.
  */
-function nextCohort(
+function nextSyncStandbys(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   chosen: Candidate,
   candidates: readonly Candidate[],
-): Cohort {
+): SyncStandbys {
   const { spec } = view.state;
-  if (isLeasedSpec(spec)) return LEASED_COHORT;
+  if (isLeasedSpec(spec)) return LEASED_SYNC_STANDBYS;
   const isOther = (id: MemberId) => id !== chosen.memberId;
-  const k = nextK(view, reign);
+  const k = nextRequiredStandbyCount(view, reign);
   const others = candidates.filter(({ memberId }) => isOther(memberId));
   const staying = others.filter(({ isLeaving }) => !isLeaving);
   // A member that is being removed still becomes a synchronous standby if too few others are available. Its
   // removal then has to wait, but commits do not.
-  const inside = (staying.length >= k ? staying : others).map(({ memberId }) => memberId);
-  const present = inside.length >= k ? inside : [...inside, ...followers(view, reign, chosen)];
-  if (present.length >= k) return { standbyIds: present.sort(), k };
+  const acknowledgingIds = (staying.length >= k ? staying : others).map(({ memberId }) => memberId);
+  const availableIds =
+    acknowledgingIds.length >= k
+      ? acknowledgingIds
+      : [...acknowledgingIds, ...extraSyncStandbyIds(view, reign, chosen)];
+  if (availableIds.length >= k) return { standbyIds: availableIds.sort(), k };
   // Members that have not pledged are never included. A standby whose member is cut off may still receive WAL
   // with old settings, and would acknowledge commits for an epoch that it does not know. If k is larger than
   // the set, commits wait until standbys that know the epoch have joined it.
-  return { standbyIds: present.sort(), k: mayDegrade(spec) ? present.length : k };
+  return { standbyIds: availableIds.sort(), k: mayDegrade(spec) ? availableIds.length : k };
 }
 
 /**
@@ -807,13 +877,15 @@ function nextCohort(
  * a cascaded standby. They can acknowledge the next primary's commits immediately, when those commits would
  * otherwise have too few standbys to wait for.
  */
-function followers(view: ClusterView, reign: Reign, chosen: Candidate): readonly MemberId[] {
+function extraSyncStandbyIds(view: ClusterView, reign: EpochState, chosen: Candidate): readonly MemberId[] {
   const { state } = view;
-  const able = outsiders(view, participants(view, reign)).filter((id) => {
+  const followerIds = nonParticipants(view, participants(view, reign)).filter((id) => {
     const member = memberById(state, id);
-    return member !== undefined && !isNeverSynchronous(state, member) && isFollowingOutsider(view, reign, id);
+    return (
+      member !== undefined && !isNeverSynchronous(state, member) && isNonParticipantInEpoch(view, reign, id)
+    );
   });
-  return pledgedCandidates(view, reign, able)
+  return pledgedCandidates(view, reign, followerIds)
     .filter(({ memberId, isLeaving }) => memberId !== chosen.memberId && !isLeaving)
     .map(({ memberId }) => memberId);
 }

@@ -7,28 +7,28 @@
  */
 
 import { comparePositions } from "../../base/lsn.ts";
-import { wantedSwitchover } from "../../cluster/failover/apply-switchover.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
-import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import { switchoverRequestOf } from "../../cluster/failover/apply-switchover.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
+import { whyNotSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
-import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
+import { describeForecast, forecastReplay } from "../../cluster/failover/replay-forecast.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import { risksOf } from "../../cluster/failover/risks.ts";
-import { isInCohort, isSpare } from "../../cluster/failover/spare.ts";
-import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
-import { type Member, openDamageOf, shouldRun } from "../../cluster/member.ts";
+import { isExcludedOnlyAsUnfit, isInSyncStandbys } from "../../cluster/failover/spare.ts";
+import { describeBlockingOperation, holderOf } from "../../cluster/history/admit.ts";
+import { type Member, shouldRun, unconfirmedDamageOf } from "../../cluster/member.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import type { ClusterState, Reign } from "../../cluster/state.ts";
-import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
+import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
-import { type ClusterView, dataMembers, heardStandby } from "../cluster-view.ts";
+import { type ClusterView, dataMembers, responsiveStandbyOf } from "../cluster-view.ts";
 
 /**
  * Why the primary would change. A defect that affects only part of a member, such as one unusable database,
  * merely lowers that member's rank. It excludes the member only if the present primary can just as well stay.
  */
-export type Occasion =
+export type SwitchoverOccasion =
   /**
    * An operator names the target of a switchover that is scheduled for a later time. The target's health is
    * checked when that time comes.
@@ -58,7 +58,7 @@ export type Occasion =
   | "return";
 
 export interface TargetRequest {
-  readonly occasion: Occasion;
+  readonly occasion: SwitchoverOccasion;
   /**
    * The members to choose from. If absent, all members with PostgreSQL other than the primary are considered.
    */
@@ -70,7 +70,7 @@ export interface TargetRequest {
   readonly id?: string;
 }
 
-export interface Choice {
+export interface TargetChoice {
   /** The chosen member, or null if no member can take over now. */
   readonly target: Member | null;
   /** Lists each member that cannot take over, with its name and the reason. */
@@ -99,38 +99,39 @@ interface Objection {
  */
 export function chooseTarget(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   { occasion, among, id }: TargetRequest,
-): Choice {
+): TargetChoice {
   const { state, handOver } = view;
   const members = among ?? dataMembers(state).filter((member) => member.id !== reign.primaryId);
-  const looked = members.map((member) => ({
+  const assessed = members.map((member) => ({
     member,
-    ...(heldBy(state, member, occasion, id) ?? objectionTo(view, reign, member, occasion)),
+    ...(operationObjection(state, member, occasion, id) ?? objectionTo(view, reign, member, occasion)),
   }));
-  const isSlow = (member: Member) => Number(heardStandby(view, member.id)?.pace?.isSlow === true);
-  const isDamaged = (member: Member) => Number(openDamageOf(member) !== null);
-  const able = looked
+  const isSlow = (member: Member) => Number(responsiveStandbyOf(view, member.id)?.pace?.isSlow === true);
+  const isDamaged = (member: Member) => Number(unconfirmedDamageOf(member) !== null);
+  const eligible = assessed
     .flatMap(({ member, why }) => (why === undefined ? [member] : []))
     .toSorted(
       (a, b) =>
         isDamaged(a) - isDamaged(b) ||
         isSlow(a) - isSlow(b) ||
         byPreference(preferenceOf(view, a), preferenceOf(view, b)) ||
-        byProgress(view, b, a),
+        byWalPosition(view, b, a),
     );
-  const askedId = handOver?.question.scheduleId === id ? handOver?.question.targetId : null;
-  const target = able.find((member) => member.id === askedId) ?? able[0] ?? null;
-  const wished = ({ tags }: Member) => preferenceByTags(state.spec.placement?.preferredZone, tags);
+  const hookTargetId = handOver?.question.scheduleId === id ? handOver?.question.targetId : null;
+  const target = eligible.find((member) => member.id === hookTargetId) ?? eligible[0] ?? null;
+  const taggedPreference = ({ tags }: Member) => preferenceByTags(state.spec.placement?.preferredZone, tags);
   const isBetter = (member: Member) =>
     target === null ||
-    ((isDamaged(member) - isDamaged(target) || byPreference(wished(member), wished(target))) < 0 &&
-      whyOutside(state, reign.primaryId, member) === null);
-  const whys = looked.flatMap(({ member, why }) => (why === undefined ? [] : [`${member.name} ${why}`]));
+    ((isDamaged(member) - isDamaged(target) ||
+      byPreference(taggedPreference(member), taggedPreference(target))) < 0 &&
+      whyNotSynchronous(state, reign.primaryId, member) === null);
+  const reasons = assessed.flatMap(({ member, why }) => (why === undefined ? [] : [`${member.name} ${why}`]));
   return {
     target,
-    why: members.length === 0 ? "there is no other member with PostgreSQL" : whys.join("; "),
-    mayImprove: looked.some(({ member, mayPass }) => mayPass === true && isBetter(member)),
+    why: members.length === 0 ? "there is no other member with PostgreSQL" : reasons.join("; "),
+    mayImprove: assessed.some(({ member, mayPass }) => mayPass === true && isBetter(member)),
   };
 }
 
@@ -138,15 +139,22 @@ export function chooseTarget(
  * Returns an objection if a running operation excludes a switchover to this member now. A failover is never
  * blocked by an operation.
  */
-function heldBy(state: ClusterState, member: Member, occasion: Occasion, id = ""): Objection | null {
+function operationObjection(
+  state: ClusterState,
+  member: Member,
+  occasion: SwitchoverOccasion,
+  id = "",
+): Objection | null {
   if (occasion === "failover" || occasion === "later" || !shouldRun(member)) return null;
-  const holder = holderOf(state, wantedSwitchover(id, member.id));
-  return holder === null ? null : { why: `must wait while ${holderRuns(holder)}`, mayPass: true };
+  const holder = holderOf(state, switchoverRequestOf(id, member.id));
+  return holder === null
+    ? null
+    : { why: `must wait while ${describeBlockingOperation(holder)}`, mayPass: true };
 }
 
-function byProgress(view: ClusterView, a: Member, b: Member): number {
+function byWalPosition(view: ClusterView, a: Member, b: Member): number {
   const [one, other] = [a, b].map(({ id }) => {
-    const postgres = heardStandby(view, id);
+    const postgres = responsiveStandbyOf(view, id);
     return postgres === null ? null : positionOf(postgres);
   });
   return one == null || other == null ? 0 : comparePositions(one, other);
@@ -155,13 +163,13 @@ function byProgress(view: ClusterView, a: Member, b: Member): number {
 /** Returns the reason why the member cannot take over, or null if it can. */
 export function objectionTo(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   member: Member,
-  occasion: Occasion,
+  occasion: SwitchoverOccasion,
 ): Objection | null {
-  const lasting =
+  const permanentReason =
     member.id === reign.primaryId ? "is the primary already" : whyExcluded(view.state, member, occasion);
-  if (lasting !== null) return { why: lasting, mayPass: false };
+  if (permanentReason !== null) return { why: permanentReason, mayPass: false };
   if (occasion === "later") return null;
   const defect = whyDefective(view, member, occasion);
   if (defect !== null) return { why: defect, mayPass: false };
@@ -173,17 +181,21 @@ export function objectionTo(
  * Returns the reason why the cluster state alone excludes the member, whatever the member reports. Returns
  * null if there is no such reason.
  */
-export function whyExcluded({ spec }: ClusterState, member: Member, occasion: Occasion): string | null {
+export function whyExcluded(
+  { spec }: ClusterState,
+  member: Member,
+  occasion: SwitchoverOccasion,
+): string | null {
   if (member.kind === "witness") return "has no PostgreSQL";
   if (member.isLeaving) return "is being removed";
   if (member.stopped !== undefined && occasion !== "later") return "was stopped by an operator";
   return whyNeverPrimary(spec, member);
 }
 
-function whyDefective(view: ClusterView, member: Member, occasion: Occasion): string | null {
+function whyDefective(view: ClusterView, member: Member, occasion: SwitchoverOccasion): string | null {
   const status = view.observations.get(member.id)?.status;
   if (status?.ending !== undefined) return "is shutting down";
-  const [useless, unfit] = [whyUseless(view, status), whyUnfit(view, status)];
+  const [useless, unfit] = [whyUnfitForAll(view, status), whyUnfit(view, status)];
   if (useless !== null) return useless;
   if (occasion === "optional") return unfit === null ? null : `${unfit}, and takes over only if you name it`;
   if (occasion !== "return") return null;
@@ -192,21 +204,27 @@ function whyDefective(view: ClusterView, member: Member, occasion: Occasion): st
   return preferenceOf(view, member).lacksSocket ? "has lost its Unix socket" : unfit;
 }
 
-function whyNotReady(view: ClusterView, reign: Reign, member: Member, occasion: Occasion): string | null {
+function whyNotReady(
+  view: ClusterView,
+  reign: EpochState,
+  member: Member,
+  occasion: SwitchoverOccasion,
+): string | null {
   const { id } = member;
-  const mayBeOutside = occasion === "failover" || (occasion === "named" && isSpare(view, reign, id));
-  if (!isInCohort(reign, id) && !mayBeOutside)
-    return whyOutside(view.state, reign.primaryId, member) ?? "is not a synchronous standby";
+  const mayBeOutside =
+    occasion === "failover" || (occasion === "named" && isExcludedOnlyAsUnfit(view, reign, id));
+  if (!isInSyncStandbys(reign, id) && !mayBeOutside)
+    return whyNotSynchronous(view.state, reign.primaryId, member) ?? "is not a synchronous standby";
   if (isUnreachable(view, id)) return "cannot be reached";
-  const doubt = doubtOfMember(view, id);
+  const doubt = whyMemberDataUnknown(view, id);
   if (doubt !== null) return `has unknown data (${doubt.why})`;
   // A member without a recent status is acceptable for a failover. A Raft follower gets the other members'
   // statuses through the leader, which may have failed together with the primary.
   if (occasion === "failover") return null;
-  const standby = heardStandby(view, id);
+  const standby = responsiveStandbyOf(view, id);
   if (standby === null) return "does not answer as a standby";
   if (standby.walReceiver?.status !== "streaming") return "is not streaming";
   return occasion === "return" && standby.pace?.isSlow === true
-    ? wordForecast(forecastReplay(standby))
+    ? describeForecast(forecastReplay(standby))
     : replayObjection(standby);
 }

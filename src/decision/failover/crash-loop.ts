@@ -13,9 +13,9 @@ import type { FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterView } from "../cluster-view.ts";
 
 const HOLD_SHARE = 0.1;
-const LONGEST_HOLD_MS = 300_000;
+const HOLD_MS_MAX = 300_000;
 
-interface Loop {
+interface FailureSeries {
   /** How many primaries have failed in a row, including the present one. */
   readonly count: number;
   /** How long the next failover is held, counted from the start of the present epoch. */
@@ -29,7 +29,7 @@ interface Loop {
  */
 export function crashLoop(view: ClusterView): { readonly count: number; readonly untilMs: number } | null {
   const policy = failoverOf(view.state.spec);
-  const { count, holdMs } = latestLoop(view.state.failovers ?? [], policy);
+  const { count, holdMs } = latestFailureSeries(view.state.failovers ?? [], policy);
   return count < policy.crashLoopCount ? null : { count, untilMs: view.reignSinceMs + holdMs };
 }
 
@@ -37,19 +37,19 @@ export function crashLoop(view: ClusterView): { readonly count: number; readonly
  * Measures the latest series of automatic failovers in which each came within `crashLoopMs` of the previous
  * one. The time of a hold does not count towards `crashLoopMs`.
  */
-function latestLoop(
+function latestFailureSeries(
   failovers: readonly FailoverRecord[],
   { crashLoopMs, crashLoopCount }: FailoverSpec,
-): Loop {
-  let [count, loopedMs, holdMs] = [1, 0, 0];
-  for (const [at, record] of failovers.entries()) {
-    const previous = failovers[at - 1];
+): FailureSeries {
+  let [count, seriesMs, holdMs] = [1, 0, 0];
+  for (const [index, record] of failovers.entries()) {
+    const previous = failovers[index - 1];
     // If the wall clock was changed between two failovers, the loop may go unnoticed, and then no failover is
     // held.
     const lastedMs = previous === undefined ? -1 : record.atMs - previous.atMs;
     const isShort = record.kind === "automatic" && lastedMs >= 0 && lastedMs <= crashLoopMs + holdMs;
-    [count, loopedMs] = isShort ? [count + 1, loopedMs + lastedMs] : [1, 0];
-    holdMs = count < crashLoopCount ? 0 : Math.min(LONGEST_HOLD_MS, loopedMs * HOLD_SHARE);
+    [count, seriesMs] = isShort ? [count + 1, seriesMs + lastedMs] : [1, 0];
+    holdMs = count < crashLoopCount ? 0 : Math.min(HOLD_MS_MAX, seriesMs * HOLD_SHARE);
   }
   return { count, holdMs };
 }

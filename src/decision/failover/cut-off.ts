@@ -15,10 +15,14 @@
  * New sessions are made read-only instead of being refused. With `target_session_attrs=read-write`, libpq
  * tries its next host after a read-only session, but not after a refusal by `pg_hba.conf`.
  */
-import { patienceOf, quorumMsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf, quorumTimeoutMsOf } from "../../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { FENCE_MARK, FENCE_MARK_FEATURE_LEVEL, READ_ONLY } from "../../cluster/status/read-only.ts";
+import {
+  CUT_OFF_PARAMETER,
+  CUT_OFF_PARAMETER_FEATURE_LEVEL,
+  READ_ONLY,
+} from "../../cluster/status/read-only.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Plan } from "../plan.ts";
 import { needsLease } from "./quorum.ts";
@@ -35,7 +39,7 @@ const LEADERLESS_MS_MAX = 4_000;
  * commit then becomes visible, although the successor may not have it. So load balancers first learn that
  * this server is no longer the primary, and get this time to send readers elsewhere.
  */
-const ANNOUNCED_MS = 1_000;
+const DISCONNECT_GRACE_MS = 1_000;
 
 /**
  * Returns the primary's settings, made read-only if the primary is cut off.
@@ -44,9 +48,10 @@ const ANNOUNCED_MS = 1_000;
  */
 export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): ManagedSettings {
   const { leaderlessMs = null, unwitnessedMs = null, state } = view;
-  if (leaderlessMs === null || unwitnessedMs === null || mayAcknowledge(state)) return settings;
-  const mark = state.featureLevel >= FENCE_MARK_FEATURE_LEVEL ? { [FENCE_MARK]: "on" } : {};
-  const parameters = { ...settings.parameters, [READ_ONLY]: "on", ...mark };
+  if (leaderlessMs === null || unwitnessedMs === null || mayStayWritable(state)) return settings;
+  const cutOffParameter =
+    state.featureLevel >= CUT_OFF_PARAMETER_FEATURE_LEVEL ? { [CUT_OFF_PARAMETER]: "on" } : {};
+  const parameters = { ...settings.parameters, [READ_ONLY]: "on", ...cutOffParameter };
   const readOnly: ManagedSettings = { ...settings, parameters };
   // A member process that has just started does not know how long the partition has lasted. If the previous
   // process made PostgreSQL read-only, it stays so.
@@ -61,16 +66,16 @@ export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): M
 function cutOffMs(view: MemberView): number {
   const { state, leaderlessMs, unwitnessedMs } = view;
   const electionsMs = Math.min(2 * state.spec.timing.electionMsMax, LEADERLESS_MS_MAX);
-  const patience = patienceOf(state.spec);
+  const timeouts = failureTimeoutsOf(state.spec);
   // A primary whose member is the Raft leader has already been without a quorum for a while when it steps
   // down. That time is deducted from the heartbeat timeout.
-  const ledAloneMs = quorumMsOf(state.spec.timing) - state.spec.timing.electionMsMin;
+  const ledWithoutQuorumMs = quorumTimeoutMsOf(state.spec.timing) - state.spec.timing.electionMsMin;
   return Math.min(
-    (leaderlessMs ?? 0) - Math.max(electionsMs, patience.hostMs - ledAloneMs),
-    (unwitnessedMs ?? 0) - patience.cutOffMs,
+    (leaderlessMs ?? 0) - Math.max(electionsMs, timeouts.hostMs - ledWithoutQuorumMs),
+    (unwitnessedMs ?? 0) - timeouts.cutOffMs,
     // When voters come back, their ports open a while before they have elected a leader. So the timeout
     // starts only when refused connections stop proving that a failover is impossible.
-    takeoverPossibleMs(view) - patience.cutOffMs,
+    failoverPossibleMs(view) - timeouts.cutOffMs,
   );
 }
 
@@ -78,7 +83,7 @@ function cutOffMs(view: MemberView): number {
  * Returns the time since refused connections last showed that too few other voters run to form a majority.
  * Returns infinity if they never showed that.
  */
-function takeoverPossibleMs({ otherVoters = [] }: MemberView): number {
+function failoverPossibleMs({ otherVoters = [] }: MemberView): number {
   const majority = Math.floor((otherVoters.length + 1) / 2) + 1;
   const refusalsNeeded = Math.max(1, otherVoters.length - majority + 1);
   const agesMs = otherVoters.flatMap(({ refusedAgoMs }) => refusedAgoMs ?? []);
@@ -92,13 +97,13 @@ function takeoverPossibleMs({ otherVoters = [] }: MemberView): number {
  *   standby is back.
  * - It needs a lease, whose expiry stops PostgreSQL anyway.
  */
-function mayAcknowledge(state: ClusterState): boolean {
+function mayStayWritable(state: ClusterState): boolean {
   const { reign, pauses = [] } = state;
   if (reign === null || pauses.length > 0 || needsLease(state)) return true;
   return reign.cohort.k === 0 || reign.pendingCohort?.k === 0;
 }
 
 /** Checks whether the clients that use this primary must be disconnected now. */
-export function mustSendClientsAway(view: MemberView, { reason }: Plan): boolean {
-  return reason === "cut-off" && cutOffMs(view) >= ANNOUNCED_MS;
+export function shouldDisconnectClients(view: MemberView, { reason }: Plan): boolean {
+  return reason === "cut-off" && cutOffMs(view) >= DISCONNECT_GRACE_MS;
 }

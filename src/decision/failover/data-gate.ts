@@ -7,21 +7,21 @@
  */
 
 import { LSN_ZERO, type Position } from "../../base/lsn.ts";
-import { type Doubt, doubtOf } from "../../cluster/failover/known-data.ts";
+import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { isLeased } from "../../cluster/spec/spec.ts";
-import { memberById, type Reign } from "../../cluster/state.ts";
-import { delayInForce } from "../desired-settings.ts";
+import { type EpochState, memberById } from "../../cluster/state.ts";
+import { effectiveDelayOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 import { whyOtherTimeline } from "../site/follow-source.ts";
-import { keepFollowedData } from "../site/keep-followed-data.ts";
-import { beganWithRestored, relate } from "./lineage.ts";
+import { keepStandbyClusterData } from "../site/keep-followed-data.ts";
+import { beganWithRestoredData, relateToHistory } from "./lineage.ts";
 import { mayLackCommits } from "./quorum.ts";
 
 /** Applies the test of `known-data.ts` to this member's own data. Returns null if the data is known. */
-export function ownDoubt(view: MemberView): Doubt | null {
-  return doubtOf(view, { ...view, memberId: view.selfId });
+export function doubtOfOwnData(view: MemberView): UnknownDataReason | null {
+  return whyDataUnknown(view, { ...view, memberId: view.selfId });
 }
 
 /**
@@ -30,14 +30,14 @@ export function ownDoubt(view: MemberView): Doubt | null {
  *
  * @param need the reason why the data would be replaced.
  */
-export function keepData(view: MemberView, reign: Reign, need: string): Plan | null {
-  if (ownDoubt(view) !== null) return awaitOperator(view, reign);
+export function planToKeepData(view: MemberView, reign: EpochState, need: string): Plan | null {
+  if (doubtOfOwnData(view) !== null) return awaitOperator(view, reign);
   // The primary has every commit of a delayed standby, but not the older state of the data that the standby
   // exists to preserve.
-  const isOlder = delayInForce(view) !== null && view.needsClone === null;
-  return isOlder
+  const hasDelayedData = effectiveDelayOf(view) !== null && view.needsClone === null;
+  return hasDelayedData
     ? wait("delayed-data-kept", need)
-    : keepFollowedData(view, reign, need, forkToKeep(view, reign));
+    : keepStandbyClusterData(view, reign, need, divergedWalToSave(view, reign));
 }
 
 /**
@@ -47,13 +47,13 @@ export function keepData(view: MemberView, reign: Reign, need: string): Plan | n
  * Data that guacamole itself restored can be restored again from the backup. So it waits only if the member
  * has pledged for the present epoch, which is then meant to end in favour of that data.
  */
-export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
-  const doubt = ownDoubt(view);
+export function awaitOperator(view: MemberView, reign: EpochState): Plan | null {
+  const doubt = doubtOfOwnData(view);
   if (doubt === null) return null;
   const isDecided =
     doubt.kind === "restored"
       ? view.promises.pledgedEpoch < reign.epoch
-      : isGivenUp(view, reign) || isAdopted(view, reign);
+      : isGivenUp(view, reign) || isAppointedData(view, reign);
   return isDecided ? null : wait("restored", view.foundRestore?.problem ?? doubt.why);
 }
 
@@ -61,13 +61,17 @@ export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
  * Returns the position from which a clone must save the member's WAL, as a rewind does. Under a lease the
  * member may have acknowledged commits that the primary lacks. Returns null if there is no such WAL to save.
  */
-export function forkToKeep(view: MemberView, reign: Reign): Position | null {
-  const end = positionOf(view.postgres) ?? view.reach;
-  const isLossy = hasOtherSite(view) || isLeased(view.state.spec) || mayLackCommits(reign);
-  if (!isLossy || end === undefined || ownDoubt(view) !== null || isGivenUp(view, reign)) return null;
-  const relation = relate({ timeline: end.timeline, replayedLsn: end.lsn, promises: view.promises }, reign);
-  if (relation.kind === "alien" || whyOtherTimeline(view, end.timeline) !== null)
-    return sharedEnd(view, reign, end) ?? { timeline: end.timeline, lsn: LSN_ZERO };
+export function divergedWalToSave(view: MemberView, reign: EpochState): Position | null {
+  const walEnd = positionOf(view.postgres) ?? view.reach;
+  const mayLoseCommits = hasOtherSite(view) || isLeased(view.state.spec) || mayLackCommits(reign);
+  if (!mayLoseCommits || walEnd === undefined || doubtOfOwnData(view) !== null || isGivenUp(view, reign))
+    return null;
+  const relation = relateToHistory(
+    { timeline: walEnd.timeline, replayedLsn: walEnd.lsn, promises: view.promises },
+    reign,
+  );
+  if (relation.kind === "alien" || whyOtherTimeline(view, walEnd.timeline) !== null)
+    return endOfSharedHistory(view, reign, walEnd) ?? { timeline: walEnd.timeline, lsn: LSN_ZERO };
   return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
 }
 
@@ -84,22 +88,23 @@ function hasOtherSite({ state }: MemberView): boolean {
  * A site may have acknowledged commits on each of the member's later timelines. Returns null if there is no
  * other site, or no earlier timeline.
  */
-function sharedEnd(view: MemberView, reign: Reign, end: Position): Position | null {
+function endOfSharedHistory(view: MemberView, reign: EpochState, walEnd: Position): Position | null {
   if (!hasOtherSite(view)) return null;
   const { promises } = view;
-  const earlier = reign.lineage?.ancestors.filter(({ timeline }) => timeline < end.timeline) ?? [];
+  const earlierTimelines =
+    reign.lineage?.ancestors.filter(({ timeline }) => timeline < walEnd.timeline) ?? [];
   const isShared = ({ timeline }: Pick<Position, "timeline">) =>
-    relate({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien";
+    relateToHistory({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien";
   // If no timeline is known to be shared, the oldest one is taken, so that all WAL after it is saved.
-  const shared = earlier.findLast(isShared) ?? earlier[0];
-  return shared === undefined ? null : { timeline: shared.timeline, lsn: shared.endLsn };
+  const lastShared = earlierTimelines.findLast(isShared) ?? earlierTimelines[0];
+  return lastShared === undefined ? null : { timeline: lastShared.timeline, lsn: lastShared.endLsn };
 }
 
 /**
  * Checks whether an operator has asked for this member's data to be replaced, and the member is not the
  * primary.
  */
-function isGivenUp({ state, selfId }: MemberView, reign: Reign): boolean {
+function isGivenUp({ state, selfId }: MemberView, reign: EpochState): boolean {
   return reign.primaryId !== selfId && memberById(state, selfId)?.data === "replace";
 }
 
@@ -108,8 +113,9 @@ function isGivenUp({ state, selfId }: MemberView, reign: Reign): boolean {
  * position is compared because somebody may have restored other data since the appointment, or the same data
  * again after the promotion.
  */
-function isAdopted({ selfId, postgres, promises }: MemberView, reign: Reign): boolean {
-  if (reign.primaryId !== selfId || !beganWithRestored(reign) || postgres.kind !== "standby") return false;
+function isAppointedData({ selfId, postgres, promises }: MemberView, reign: EpochState): boolean {
+  if (reign.primaryId !== selfId || !beganWithRestoredData(reign) || postgres.kind !== "standby")
+    return false;
   if (promises.walEpoch === reign.epoch) return false;
   return reign.appointedAt?.timeline === postgres.timeline && reign.appointedAt.lsn === postgres.receivedLsn;
 }

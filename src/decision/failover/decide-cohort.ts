@@ -15,46 +15,49 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { isCascaded, isInOtherZone, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { beatSlackMsOf } from "../../cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf } from "../../cluster/failover/patience.ts";
 import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus, StandbyConnection } from "../../cluster/observation.ts";
 import { isAcrossZones, isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import {
   type ClusterState,
-  type Cohort,
+  type EpochState,
   memberById,
-  newestCohort,
-  type Reign,
+  newestSyncStandbysId,
+  type SyncStandbys,
   standbyNameOf,
 } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
-import { cohortNames } from "../../cluster/status/writable.ts";
+import { formatSyncStandbys } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   couldPledge,
   dataMembers,
-  heardStandby,
+  hasRecentContact,
   isAboutToBeReplaced,
-  isHeard,
+  responsiveStandbyOf,
   runningDataMembers,
   silentMs,
   stayingDataMembers,
 } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
-import { LEASED_COHORT } from "./choose-successor.ts";
+import { LEASED_SYNC_STANDBYS } from "./choose-successor.ts";
 
 /** Returns the leader's next decision about the synchronous standbys, or null if they need no change. */
-export function decideCohort(
+export function decideSyncStandbys(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   primary: PrimaryStatus,
 ): ClusterDecision | null {
   const isUnsettled = reign.pendingCohort !== null || reign.inheritedRules.length > 0;
   if (isUnsettled) {
-    const announced = reign.pendingCohort ?? reign.cohort;
-    return retreat(view, reign, primary, announced) ?? settle(view, reign, primary, announced);
+    const unsettledRule = reign.pendingCohort ?? reign.cohort;
+    return (
+      replaceUnsettledRule(view, reign, primary, unsettledRule) ??
+      settleRule(view, reign, primary, unsettledRule)
+    );
   }
   const step = nextStep(view, reign, primary);
   if (step === null) return null;
@@ -67,8 +70,8 @@ export function decideCohort(
  * its standby. The setting itself is no evidence, because the session that reads it may have reloaded it
  * before the WAL senders did.
  */
-function isKnownToSenders(view: ClusterView, primary: PrimaryStatus, pending: Cohort): boolean {
-  const names = cohortNames(view.state, pending);
+function isUsedByWalSenders(view: ClusterView, primary: PrimaryStatus, pendingRule: SyncStandbys): boolean {
+  const names = formatSyncStandbys(view.state, pendingRule);
   return primary.standbys.every(
     ({ name, state, syncState }) =>
       state !== "streaming" || (syncState === "quorum") === isNamedIn(names, name),
@@ -79,22 +82,33 @@ function isKnownToSenders(view: ClusterView, primary: PrimaryStatus, pending: Co
  * Settles the pending rule once it is in effect on the primary, and k of its standbys have flushed all WAL
  * from before that moment. Holds until then.
  */
-function settle(view: ClusterView, reign: Reign, primary: PrimaryStatus, pending: Cohort): ClusterDecision {
-  const isShown = primary.synchronous.names === cohortNames(view.state, pending);
-  const isInEffect = isShown && isSeenOf(view, reign) && isKnownToSenders(view, primary, pending);
-  const since = primary.synchronous.sinceLsn;
-  const holders = pending.standbyIds.filter((id) => {
+function settleRule(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+  pendingRule: SyncStandbys,
+): ClusterDecision {
+  const isSettingShown = primary.synchronous.names === formatSyncStandbys(view.state, pendingRule);
+  const isInEffect =
+    isSettingShown && knowsNewestRule(view, reign) && isUsedByWalSenders(view, primary, pendingRule);
+  const sinceLsn = primary.synchronous.sinceLsn;
+  const caughtUpIds = pendingRule.standbyIds.filter((id) => {
     const connection = connectionOf(view, primary, id);
     return (
-      connection?.flushedLsn !== undefined && connection.flushedLsn !== null && connection.flushedLsn >= since
+      connection?.flushedLsn !== undefined &&
+      connection.flushedLsn !== null &&
+      connection.flushedLsn >= sinceLsn
     );
   });
   // The primary's supervisor must hold a lease before the primary acknowledges commits without standbys (F6).
   const lease = view.observations.get(reign.primaryId)?.status.lease;
-  const lacksLease = pending.isLeased === true && lease?.epoch !== reign.epoch;
-  if (!isInEffect || lacksLease || holders.length < pending.k) return hold("cohort-settling");
-  const { number } = newestCohort(reign);
-  return propose({ kind: "settle-cohort", epoch: reign.epoch, cohort: pending, number }, "cohort-settled");
+  const lacksLease = pendingRule.isLeased === true && lease?.epoch !== reign.epoch;
+  if (!isInEffect || lacksLease || caughtUpIds.length < pendingRule.k) return hold("cohort-settling");
+  const { number } = newestSyncStandbysId(reign);
+  return propose(
+    { kind: "settle-cohort", epoch: reign.epoch, cohort: pendingRule, number },
+    "cohort-settled",
+  );
 }
 
 /**
@@ -102,115 +116,120 @@ function settle(view: ClusterView, reign: Reign, primary: PrimaryStatus, pending
  * an equal rule before, and a delayed status about that earlier rule says nothing about the newest one.
  * (Found by the simulation, seed 155.)
  */
-function isSeenOf(view: ClusterView, reign: Reign): boolean {
-  const known = view.observations.get(reign.primaryId)?.status.cohortKnown;
-  const newest = newestCohort(reign);
-  return known?.epoch === newest.epoch && known.number === newest.number;
+function knowsNewestRule(view: ClusterView, reign: EpochState): boolean {
+  const knownRule = view.observations.get(reign.primaryId)?.status.cohortKnown;
+  const newest = newestSyncStandbysId(reign);
+  return knownRule?.epoch === newest.epoch && knownRule.number === newest.number;
 }
 
 /** One change of the synchronous standbys. If `cohort` is null, the leader holds with `reason` instead. */
 interface Step {
-  readonly cohort: Cohort | null;
+  readonly cohort: SyncStandbys | null;
   readonly reason: Reason;
 }
 
-function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step | null {
+function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus): Step | null {
   const synchronousStandbys = synchronousStandbysOf(view.state.spec);
   const { standbyIds, k } = reign.cohort;
-  const shared = standbyIds.filter((id) => connectionsOf(view, primary, id).some(hasRivals));
-  if (shared.length > 0) {
+  const sharedNameIds = standbyIds.filter((id) => connectionsOf(view, primary, id).some(hasRivals));
+  if (sharedNameIds.length > 0) {
     // Another connection uses this standby's name, so any server could acknowledge commits under that name.
     // The standby is removed even if commits then have to wait.
-    const left = standbyIds.filter((id) => !shared.includes(id));
-    const least = mayDegrade(view.state.spec) ? Math.min(k, left.length) : k;
-    return { cohort: { standbyIds: left, k: least }, reason: "cohort-name-shared" };
+    const remainingIds = standbyIds.filter((id) => !sharedNameIds.includes(id));
+    const reducedK = mayDegrade(view.state.spec) ? Math.min(k, remainingIds.length) : k;
+    return { cohort: { standbyIds: remainingIds, k: reducedK }, reason: "cohort-name-shared" };
   }
-  const streams = ({ id }: Member) =>
-    connectionOf(view, primary, id)?.state === "streaming" && isHeard(view, id);
-  const keepsUp = (member: Member) => streams(member) && !isStuck(view, primary, member.id);
+  const isStreaming = ({ id }: Member) =>
+    connectionOf(view, primary, id)?.state === "streaming" && hasRecentContact(view, id);
+  const keepsUp = (member: Member) => isStreaming(member) && !isStuck(view, primary, member.id);
   // If k may be reduced, a stalled standby counts as missing at once, so that commits do not wait until its
   // heartbeat timeout expires.
-  const isThere = isStalled(view, primary) ? keepsUp : streams;
-  const streaming = dataMembers(view.state)
-    .filter(isThere)
+  const isAvailable = areCommitsStalled(view, primary) ? keepsUp : isStreaming;
+  const streamingIds = dataMembers(view.state)
+    .filter(isAvailable)
     .map(({ id }) => id);
-  const eligible = runningDataMembers(view.state)
+  const eligibleIds = runningDataMembers(view.state)
     .filter(
       (member) =>
-        keepsUp(member) && !isNeverSynchronous(view.state, member) && knowsOf(view, reign, member.id),
+        keepsUp(member) &&
+        !isNeverSynchronous(view.state, member) &&
+        hasRecordedEpoch(view, reign, member.id),
     )
     // A standby that is about to be cloned does not join. Its clone's source may be a standby that lacks the
     // commits that it would acknowledge from now on (F1).
     .filter(({ id }) => standbyIds.includes(id) || !isAboutToBeReplaced(view, id))
     .map(({ id }) => id);
-  const able = eligible.filter((id) => isAble(view, id));
-  const elsewhere = able.filter((id) => {
+  const pledgeableIds = eligibleIds.filter((id) => canHelpFailover(view, id));
+  const otherZoneIds = pledgeableIds.filter((id) => {
     const member = memberById(view.state, id);
     return member !== undefined && isInOtherZone(view.state, reign.primaryId, member);
   });
-  const direct = (ids: readonly MemberId[]) => ids.filter((id) => !followsOther(view, reign, id));
+  const withoutCascaded = (ids: readonly MemberId[]) =>
+    ids.filter((id) => !isCascadedStandby(view, reign, id));
   // Some standbys are used only if there are too few others, since each is still better than none:
   // - A standby that could not pledge would delay the next failover.
   // - An unfit standby would win that failover if it alone had the last commits.
   // - A standby in the primary's zone may be lost together with the primary.
   // - A standby that should stream from another standby would load a slow network link.
-  const zones = isAcrossZones(view.state.spec) ? [elsewhere, able] : [able];
+  const setsByZone = isAcrossZones(view.state.spec) ? [otherZoneIds, pledgeableIds] : [pledgeableIds];
   const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
-  const sets = needsAll(view.state) ? zones : zones.flatMap((ids) => [ids.filter(isFit), ids]);
-  const preferred = sets.flatMap((ids) => [direct(ids), ids]);
-  const staying = preferred.find(({ length }) => length >= synchronousStandbys) ?? eligible;
-  const leased = leaseStep(view, reign, staying);
-  if (leased !== "as-it-is") return leased;
+  const setsByFitness = needsUnfitStandbys(view.state)
+    ? setsByZone
+    : setsByZone.flatMap((ids) => [ids.filter(isFit), ids]);
+  const setsByPreference = setsByFitness.flatMap((ids) => [withoutCascaded(ids), ids]);
+  const wantedIds = setsByPreference.find(({ length }) => length >= synchronousStandbys) ?? eligibleIds;
+  const leaseChange = leaseStep(view, reign, wantedIds);
+  if (leaseChange !== "as-it-is") return leaseChange;
 
-  const added = staying.find((id) => !standbyIds.includes(id));
+  const added = wantedIds.find((id) => !standbyIds.includes(id));
   if (added !== undefined)
     return { cohort: { standbyIds: [...standbyIds, added].sort(), k }, reason: "cohort-growing" };
 
   // k grows only as far as standbys are streaming, because only those can acknowledge. A larger k would undo
   // the reduction that `degrade` has just allowed.
-  const present = standbyIds.filter((id) => staying.includes(id));
+  const presentIds = standbyIds.filter((id) => wantedIds.includes(id));
   // With `degrade`, a slow standby does not raise k either, even while it advances. The next commit would
   // only reduce k again.
-  const reliable = present.filter(
+  const reliableIds = presentIds.filter(
     (id) => !mayDegrade(view.state.spec) || connectionOf(view, primary, id)?.isSlow !== true,
   );
-  if (k < Math.min(synchronousStandbys, reliable.length))
+  if (k < Math.min(synchronousStandbys, reliableIds.length))
     return { cohort: { standbyIds, k: k + 1 }, reason: "cohort-strengthening" };
   if (k > synchronousStandbys) return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-easing" };
 
-  const unable = standbyIds.find((id) => eligible.includes(id) && !staying.includes(id));
-  if (unable !== undefined && k > 0 && present.length >= k)
+  const unwantedId = standbyIds.find((id) => eligibleIds.includes(id) && !wantedIds.includes(id));
+  if (unwantedId !== undefined && k > 0 && presentIds.length >= k)
     return {
-      cohort: { standbyIds: standbyIds.filter((id) => id !== unable), k },
+      cohort: { standbyIds: standbyIds.filter((id) => id !== unwantedId), k },
       reason: "cohort-replacing",
     };
 
   // A standby can be cloned from a backup or from another standby only once no rule names it
   // (`replication/clone-from-backup.ts`, `clone-source.ts`).
   const isToBeCloned = (id: MemberId) => view.observations.get(id)?.status.reason === "leaving-cohort";
-  const cloned = standbyIds.find(isToBeCloned);
-  if (cloned !== undefined && present.filter((id) => id !== cloned).length >= k)
+  const toBeClonedId = standbyIds.find(isToBeCloned);
+  if (toBeClonedId !== undefined && presentIds.filter((id) => id !== toBeClonedId).length >= k)
     return {
-      cohort: { standbyIds: standbyIds.filter((id) => id !== cloned), k },
+      cohort: { standbyIds: standbyIds.filter((id) => id !== toBeClonedId), k },
       reason: "cohort-releasing",
     };
 
-  const release = releaseStep(view, reign, staying.length);
+  const release = releaseStep(view, reign, wantedIds.length);
   if (release !== null && release.cohort !== null) return release;
 
   // While enough other standbys stream, a missing standby may stay if it runs and its member responds. It is
   // only reconnecting, and it can still pledge.
-  const missing = standbyIds.filter((id) => !streaming.includes(id));
+  const missingIds = standbyIds.filter((id) => !streamingIds.includes(id));
   // Only the standbys that the rule names can acknowledge, so other streaming standbys do not count.
-  const isEnough = standbyIds.length - missing.length >= k;
-  const lost = isEnough ? missing.find((id) => heardStandby(view, id) === null) : missing[0];
-  if (lost === undefined && release === null && !isEnough && standbyIds.length < k) {
+  const isEnough = standbyIds.length - missingIds.length >= k;
+  const lostId = isEnough ? missingIds.find((id) => responsiveStandbyOf(view, id) === null) : missingIds[0];
+  if (lostId === undefined && release === null && !isEnough && standbyIds.length < k) {
     return mayDegrade(view.state.spec) && k > 0
       ? { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" }
       : { cohort: null, reason: "quorum-lost" };
   }
-  if (lost === undefined) return release;
-  const left = standbyIds.filter((id) => id !== lost);
+  if (lostId === undefined) return release;
+  const left = standbyIds.filter((id) => id !== lostId);
   if (isEnough) return { cohort: { standbyIds: left, k }, reason: "cohort-shrinking" };
   if (!mayDegrade(view.state.spec) || k === 0) return { cohort: null, reason: "quorum-lost" };
   return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" };
@@ -220,7 +239,7 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
  * Checks whether unfit standbys must be synchronous too. A rolling restart needs them because it stops one
  * standby after the other, and an initialization finishes only when all standbys acknowledge.
  */
-function needsAll({ restart, operations }: ClusterState): boolean {
+function needsUnfitStandbys({ restart, operations }: ClusterState): boolean {
   return (
     restart != null || operations.some(({ kind, status }) => kind === "initialize" && status === "running")
   );
@@ -229,7 +248,7 @@ function needsAll({ restart, operations }: ClusterState): boolean {
 /**
  * Checks whether the standby could help to end this epoch: it could pledge, and none of its disks is full.
  */
-function isAble(view: ClusterView, id: MemberId): boolean {
+function canHelpFailover(view: ClusterView, id: MemberId): boolean {
   const disks = view.observations.get(id)?.status.disks ?? [];
   return couldPledge(view, id) && !disks.some(({ isFull }) => isFull);
 }
@@ -239,7 +258,7 @@ function isAble(view: ClusterView, id: MemberId): boolean {
  * receive WAL with the settings of an earlier epoch. It must not acknowledge commits, because later nobody
  * would know that its WAL is of this epoch.
  */
-function knowsOf(view: ClusterView, { epoch }: Reign, id: MemberId): boolean {
+function hasRecordedEpoch(view: ClusterView, { epoch }: EpochState, id: MemberId): boolean {
   return view.observations.get(id)?.status.promises.walEpoch === epoch;
 }
 
@@ -247,7 +266,7 @@ function knowsOf(view: ClusterView, { epoch }: Reign, id: MemberId): boolean {
 export const STALL_MS = 400;
 
 /** Checks whether a commit has waited for `STALL_MS`, and the settings allow reducing k. */
-function isStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): boolean {
+function areCommitsStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): boolean {
   return mayDegrade(view.state.spec) && commitWaitMs !== null && commitWaitMs >= STALL_MS;
 }
 
@@ -257,22 +276,26 @@ function isStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): b
  */
 function isStuck(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {
   const stuckMs = connectionOf(view, primary, id)?.stuckMs ?? 0;
-  const isSilent = silentMs(view, id) >= STALL_MS + beatSlackMsOf(view.state.spec.timing);
-  return stuckMs >= STALL_MS || (isStalled(view, primary) && isSilent);
+  const isSilent = silentMs(view, id) >= STALL_MS + idleHeartbeatExtraMsOf(view.state.spec.timing);
+  return stuckMs >= STALL_MS || (areCommitsStalled(view, primary) && isSilent);
 }
 
 /**
  * Returns the step that switches between asynchronous replication under a lease and synchronous replication.
  * Returns null if the lease is in effect as configured, and `as-it-is` if no lease is involved.
  */
-function leaseStep(view: ClusterView, reign: Reign, staying: readonly MemberId[]): Step | null | "as-it-is" {
+function leaseStep(
+  view: ClusterView,
+  reign: EpochState,
+  wantedIds: readonly MemberId[],
+): Step | null | "as-it-is" {
   const { spec } = view.state;
   const hasLease = reign.cohort.isLeased === true;
-  if (isLeased(spec)) return hasLease ? null : { cohort: LEASED_COHORT, reason: "cohort-leasing" };
+  if (isLeased(spec)) return hasLease ? null : { cohort: LEASED_SYNC_STANDBYS, reason: "cohort-leasing" };
   if (!hasLease) return "as-it-is";
-  const standbyIds = [...staying].filter((id) => id !== reign.primaryId).sort();
+  const standbyIds = [...wantedIds].filter((id) => id !== reign.primaryId).sort();
   const k = Math.min(synchronousStandbysOf(spec), standbyIds.length);
-  const isAlone = stayingOthers(view, reign).length === 0;
+  const isAlone = stayingStandbyIds(view, reign).length === 0;
   if (k === 0 && !isAlone && !mayDegrade(spec)) return { cohort: null, reason: "quorum-lost" };
   return { cohort: { standbyIds, k }, reason: "cohort-leaving-lease" };
 }
@@ -285,18 +308,22 @@ function leaseStep(view: ClusterView, reign: Reign, staying: readonly MemberId[]
  * few members remain at all, k is reduced whatever `onQuorumLoss` says, because whoever requested the removal
  * accepted that. For a stop, k is reduced only if the settings allow it.
  */
-function releaseStep(view: ClusterView, reign: Reign, streamingCount: number): Step | null {
+function releaseStep(view: ClusterView, reign: EpochState, streamingCount: number): Step | null {
   const { standbyIds, k } = reign.cohort;
-  const others = stayingOthers(view, reign);
-  const leaving =
-    standbyIds.find((id) => !others.includes(id)) ?? standbyIds.find((id) => !maySynchronize(view, id));
-  if (leaving === undefined) return null;
+  const remainingStandbyIds = stayingStandbyIds(view, reign);
+  const leavingId =
+    standbyIds.find((id) => !remainingStandbyIds.includes(id)) ??
+    standbyIds.find((id) => !mayBeSynchronous(view, id));
+  if (leavingId === undefined) return null;
   if (streamingCount >= k) {
-    const left = standbyIds.filter((id) => id !== leaving);
-    return { cohort: { standbyIds: left, k: Math.min(k, left.length) }, reason: "cohort-releasing" };
+    const remainingIds = standbyIds.filter((id) => id !== leavingId);
+    return {
+      cohort: { standbyIds: remainingIds, k: Math.min(k, remainingIds.length) },
+      reason: "cohort-releasing",
+    };
   }
-  const isStopped = memberById(view.state, leaving)?.stopped !== undefined;
-  if (others.length < k || (isStopped && mayDegrade(view.state.spec)))
+  const isStopped = memberById(view.state, leavingId)?.stopped !== undefined;
+  if (remainingStandbyIds.length < k || (isStopped && mayDegrade(view.state.spec)))
     return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-releasing" };
   return { cohort: null, reason: "removal-would-block" };
 }
@@ -308,40 +335,42 @@ function releaseStep(view: ClusterView, reign: Reign, streamingCount: number): S
  * Other standbys that do stream are added to the rule. If there are none, k is reduced, provided that the
  * settings allow it or that too few members remain.
  */
-function retreat(
+function replaceUnsettledRule(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   primary: PrimaryStatus,
-  { standbyIds, k }: Cohort,
+  { standbyIds, k }: SyncStandbys,
 ): ClusterDecision | null {
   const { spec } = view.state;
-  const change = (cohort: Cohort, reason: Reason) =>
+  const change = (cohort: SyncStandbys, reason: Reason) =>
     propose({ kind: "change-cohort", epoch: reign.epoch, cohort }, reason);
   // If k may be reduced, stalled commits do not wait for a stuck standby, just as under a settled rule. The
   // first rule after a failover is exempt, so that the standbys get time to connect.
-  const isUrgent = reign.pendingCohort !== null && isStalled(view, primary);
-  const streams = (id: MemberId) =>
+  const isUrgent = reign.pendingCohort !== null && areCommitsStalled(view, primary);
+  const isStreaming = (id: MemberId) =>
     connectionOf(view, primary, id)?.state === "streaming" && !(isUrgent && isStuck(view, primary, id));
-  if (standbyIds.filter(streams).length >= k) return null;
-  const others = stayingOthers(view, reign);
-  const isPossible = standbyIds.filter((id) => others.includes(id)).length >= k;
+  if (standbyIds.filter(isStreaming).length >= k) return null;
+  const remainingStandbyIds = stayingStandbyIds(view, reign);
+  const canRuleBeMet = standbyIds.filter((id) => remainingStandbyIds.includes(id)).length >= k;
   const mayJoin = (id: MemberId) =>
-    !isPossible || (maySynchronize(view, id) && !isAboutToBeReplaced(view, id));
-  const added = others.filter(
-    (id) => !standbyIds.includes(id) && streams(id) && knowsOf(view, reign, id) && mayJoin(id),
+    !canRuleBeMet || (mayBeSynchronous(view, id) && !isAboutToBeReplaced(view, id));
+  const added = remainingStandbyIds.filter(
+    (id) => !standbyIds.includes(id) && isStreaming(id) && hasRecordedEpoch(view, reign, id) && mayJoin(id),
   );
   if (added.length > 0) return change({ standbyIds: [...standbyIds, ...added].sort(), k }, "cohort-growing");
-  if (others.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");
+  if (remainingStandbyIds.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");
   // A standby that runs, and whose member responds, is only reconnecting.
-  const mayStream = standbyIds.filter((id) => streams(id) || (!isUrgent && heardStandby(view, id) !== null));
-  if (mayStream.length >= k) return null;
-  if (isLeased(spec)) return change(LEASED_COHORT, "cohort-leasing");
+  const expectedIds = standbyIds.filter(
+    (id) => isStreaming(id) || (!isUrgent && responsiveStandbyOf(view, id) !== null),
+  );
+  if (expectedIds.length >= k) return null;
+  if (isLeased(spec)) return change(LEASED_SYNC_STANDBYS, "cohort-leasing");
   return mayDegrade(spec) || k > synchronousStandbysOf(spec)
     ? change({ standbyIds, k: k - 1 }, "cohort-weakening")
     : hold("quorum-lost");
 }
 
-function followsOther({ state }: ClusterView, { primaryId }: Reign, id: MemberId): boolean {
+function isCascadedStandby({ state }: ClusterView, { primaryId }: EpochState, id: MemberId): boolean {
   const member = memberById(state, id);
   return member !== undefined && isCascaded(state, primaryId, member);
 }
@@ -350,13 +379,13 @@ function followsOther({ state }: ClusterView, { primaryId }: Reign, id: MemberId
  * Checks that neither the member's tags, nor an apply delay, nor an operator's stop keep it from being a
  * synchronous standby.
  */
-function maySynchronize(view: ClusterView, id: MemberId): boolean {
+function mayBeSynchronous(view: ClusterView, id: MemberId): boolean {
   const member = memberById(view.state, id);
   return member !== undefined && !isNeverSynchronous(view.state, member) && member.stopped === undefined;
 }
 
 /** Returns the members with PostgreSQL, other than the primary, that are not being removed. */
-function stayingOthers(view: ClusterView, reign: Reign): readonly MemberId[] {
+function stayingStandbyIds(view: ClusterView, reign: EpochState): readonly MemberId[] {
   return stayingDataMembers(view.state)
     .map(({ id }) => id)
     .filter((id) => id !== reign.primaryId);

@@ -16,7 +16,7 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { REASONS } from "../reasons.ts";
 import { chooseTarget, type TargetRequest, whyExcluded } from "./choose-target.ts";
-import { handOver } from "./hand-over.ts";
+import { decideSwitchoverStart } from "./hand-over.ts";
 
 /**
  * A switchover that is later than this is cancelled. One that was planned for the night must not happen
@@ -27,7 +27,7 @@ export const LATE_MS_MAX = 5 * 60_000;
  * How long a due switchover waits for an obstacle that may disappear by itself, such as replication that has
  * just broken, or a new leader that has few statuses yet.
  */
-export const PATIENCE_MS = 10_000;
+export const OBSTACLE_WAIT_MS = 10_000;
 
 /**
  * Starts, holds or cancels the scheduled switchover.
@@ -39,30 +39,35 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const { scheduledSwitchover: scheduled, reign } = view.state;
   if (scheduled == null || reign === null || view.nowWallMs < scheduled.dueAtMs) return null;
   const lateMs = view.nowWallMs - scheduled.dueAtMs;
-  const never = whyNever(view.state, scheduled, lateMs);
-  if (never !== null) return giveUp(scheduled, never);
-  const isPatient = lateMs < PATIENCE_MS || view.nowMs - view.leadingSinceMs < PATIENCE_MS;
-  const notNow = whyNoSwitchover(view, otherwise);
-  if (notNow !== null && !isPatient) return giveUp(scheduled, notNow);
-  if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
-  const { target, why } = chooseTarget(view, reign, requestOf(view.state, scheduled));
-  if (target === null) return isPatient ? hold("switchover-due", why) : giveUp(scheduled, why);
+  const permanentObstacle = whyNever(view.state, scheduled, lateMs);
+  if (permanentObstacle !== null) return cancelSchedule(scheduled, permanentObstacle);
+  const mayWait = lateMs < OBSTACLE_WAIT_MS || view.nowMs - view.leadingSinceMs < OBSTACLE_WAIT_MS;
+  const obstacle = whyNoSwitchover(view, otherwise);
+  if (obstacle !== null && !mayWait) return cancelSchedule(scheduled, obstacle);
+  if (obstacle !== null) return otherwise.reason === "steady" ? hold("switchover-due", obstacle) : null;
+  const { target, why } = chooseTarget(view, reign, targetRequestOf(view.state, scheduled));
+  if (target === null) return mayWait ? hold("switchover-due", why) : cancelSchedule(scheduled, why);
   const risk = whyRisky(view, target.id);
   // The switchover is cancelled shortly before `LATE_MS_MAX`, so that the recorded reason is the risk and not
   // the lateness.
   if (risk !== null)
-    return lateMs < LATE_MS_MAX - PATIENCE_MS ? hold("switchover-due", risk) : giveUp(scheduled, risk);
-  const begun = { id: scheduled.id, targetId: target.id, reason: "switchover-scheduled" } as const;
-  return handOver(view, reign, begun, (refusal) => giveUp(scheduled, refusal));
+    return lateMs < LATE_MS_MAX - OBSTACLE_WAIT_MS
+      ? hold("switchover-due", risk)
+      : cancelSchedule(scheduled, risk);
+  const switchover = { id: scheduled.id, targetId: target.id, reason: "switchover-scheduled" } as const;
+  return decideSwitchoverStart(view, reign, switchover, (refusal) => cancelSchedule(scheduled, refusal));
 }
 
-function requestOf({ members }: ClusterState, { id, targetId, by }: ScheduledSwitchover): TargetRequest {
+function targetRequestOf(
+  { members }: ClusterState,
+  { id, targetId, by }: ScheduledSwitchover,
+): TargetRequest {
   if (targetId === null) return { id, occasion: "optional" };
   const among = members.filter((member) => member.id === targetId);
   return { id, occasion: by === BY_PREFERRED_ZONE ? "return" : "named", among };
 }
 
-function giveUp({ id }: ScheduledSwitchover, reason: string): ClusterDecision {
+function cancelSchedule({ id }: ScheduledSwitchover, reason: string): ClusterDecision {
   return propose({ kind: "cancel-switchover", scheduleId: id, reason }, "switchover-given-up");
 }
 
@@ -101,6 +106,7 @@ export function whyNoSwitchover(
   )
     return `${REASONS[otherwise.reason]}${otherwise.detail === null ? "" : ` (${otherwise.detail})`}`;
   const primary = reign === null ? undefined : observations.get(reign.primaryId)?.status.postgres;
-  const serves = reign !== null && primary?.kind === "primary" && isWritable(state, reign.primaryId, primary);
-  return serves ? null : "the primary does not accept writes";
+  const isPrimaryWritable =
+    reign !== null && primary?.kind === "primary" && isWritable(state, reign.primaryId, primary);
+  return isPrimaryWritable ? null : "the primary does not accept writes";
 }

@@ -7,22 +7,22 @@
  */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { type Judgement, type Lost, lost, suspect } from "./judgement.ts";
+import { type Judgement, type LostVerdict, lost, suspect } from "./judgement.ts";
 
 /**
  * Returns the verdict that the primary is lost because of a disk. Returns null if the disks are healthy, if
  * PostgreSQL works nevertheless, or if it has been hindered for less than `diskMs`.
  */
-export function judgeDisks(status: MemberStatus, diskMs: number, name: string): Lost | null {
-  const trouble = troubleOf(status, diskMs, name);
+export function judgeDisks(status: MemberStatus, diskMs: number, name: string): LostVerdict | null {
+  const diskProblem = diskProblemOf(status, diskMs, name);
   const hindrance = status.checks?.hindrance;
   // A member of a release before 0.6.0 does not report whether PostgreSQL works, so the disk probe alone
   // decides.
-  if (trouble === null || hindrance === undefined) return trouble;
+  if (diskProblem === null || hindrance === undefined) return diskProblem;
   if (hindrance === null || hindrance.forMs < diskMs) return null;
-  return lost(trouble.reason, Math.max(trouble.detectionMs, hindrance.forMs), [
-    ...trouble.evidence,
-    `${HINDRANCES[hindrance.sign] ?? HINDRANCES.test} for ${renderDuration(hindrance.forMs)}`,
+  return lost(diskProblem.reason, Math.max(diskProblem.detectionMs, hindrance.forMs), [
+    ...diskProblem.evidence,
+    `${HINDRANCE_TEXTS[hindrance.sign] ?? HINDRANCE_TEXTS.test} for ${renderDuration(hindrance.forMs)}`,
   ]);
 }
 
@@ -30,28 +30,31 @@ export function judgeDisks(status: MemberStatus, diskMs: number, name: string): 
  * Returns the suspicion that `guacamole status` shows for a stalled disk while PostgreSQL still works.
  * Returns null if no disk is stalled. A full disk has a separate warning.
  */
-export function noteStalledDisk(status: MemberStatus, diskMs: number, name: string): Judgement | null {
-  const trouble = troubleOf(status, diskMs, name);
-  if (trouble?.reason !== "disk-stalled") return null;
-  return suspect("disk-stalled", `${trouble.evidence.join("; ")}; it stays primary while PostgreSQL works`);
+export function suspectStalledDisk(status: MemberStatus, diskMs: number, name: string): Judgement | null {
+  const diskProblem = diskProblemOf(status, diskMs, name);
+  if (diskProblem?.reason !== "disk-stalled") return null;
+  return suspect(
+    "disk-stalled",
+    `${diskProblem.evidence.join("; ")}; it stays primary while PostgreSQL works`,
+  );
 }
 
 /** The text for each kind of evidence that a disk keeps PostgreSQL from working. */
-const HINDRANCES = {
+const HINDRANCE_TEXTS = {
   test: "test logins and commits have been failing",
   waits: "a client's statement or login has been waiting",
   rollbacks: "transactions have been failing",
 } as const;
 
-function troubleOf({ disks = [] }: MemberStatus, diskMs: number, name: string): Lost | null {
-  const ofServer = disks.filter(({ place }) => place !== "state");
-  const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskMs);
+function diskProblemOf({ disks = [] }: MemberStatus, diskMs: number, name: string): LostVerdict | null {
+  const postgresDisks = disks.filter(({ place }) => place !== "state");
+  const stalled = postgresDisks.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskMs);
   if (stalled !== undefined) {
     return lost("disk-stalled", stalled.pendingMs ?? 0, [
       `a test fsync in the ${stalled.place} directory of ${name} has been hanging for ${renderDuration(stalled.pendingMs ?? 0)}`,
     ]);
   }
-  const full = ofServer.find(({ isFull }) => isFull);
+  const full = postgresDisks.find(({ isFull }) => isFull);
   return full === undefined
     ? null
     : lost("disk-full", 0, [`there is no space left in the ${full.place} directory of ${name}`]);

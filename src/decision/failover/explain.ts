@@ -10,11 +10,17 @@ import type { Position } from "../../base/lsn.ts";
 import { electionMsOf } from "../../cluster/failover/patience.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
-import { type Cohort, type FailoverRecord, leaseMsOf, memberName, type Reign } from "../../cluster/state.ts";
-import { streamingOf } from "../../cluster/status/writable.ts";
+import {
+  type EpochState,
+  type FailoverRecord,
+  leaseMsOf,
+  memberName,
+  type SyncStandbys,
+} from "../../cluster/state.ts";
+import { streamingStandbysOf } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, viewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import { couldPledge, heardStandby, isHeard } from "../cluster-view.ts";
+import { couldPledge, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
 import { awaitSuccessor, withholdFailover } from "./holds.ts";
@@ -42,7 +48,7 @@ export interface ExplainedLoss {
   readonly detail: string | null;
   readonly isMajorityLeft: boolean;
   readonly successorId: MemberId | null;
-  readonly cohort: Cohort | null;
+  readonly cohort: SyncStandbys | null;
   readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
   /**
    * The time from the loss to the fence. `writableAfterMs` is the time from the loss to the next acknowledged
@@ -65,7 +71,7 @@ export interface MemberReplay extends ReplayForecast {
   readonly memberId: MemberId;
 }
 
-const NOTHING = {
+const EMPTY_EXPLANATION = {
   reason: null,
   detail: null,
   successorId: null,
@@ -82,12 +88,12 @@ const NOTHING = {
  * The assumed time from the fence to the first acknowledged commit, if no failover has been measured in this
  * cluster yet.
  */
-const USUAL_MS = 300;
+const DEFAULT_FAILOVER_MS = 300;
 /**
  * A replay that takes less than this is not mentioned, because a busy standby always has a little WAL left to
  * replay.
  */
-export const REPLAY_TOLD_MS = 100;
+export const REPLAY_SHOWN_MS_MIN = 100;
 
 /**
  * Predicts the effect of losing these members, from the point of view of the member that took the snapshot.
@@ -103,19 +109,26 @@ export function explain(snapshot: ClusterSnapshot, lostIds: readonly MemberId[])
  */
 export function explainLoss(
   view: ClusterView,
-  lost: ReadonlySet<MemberId>,
+  lostIds: ReadonlySet<MemberId>,
   leaderId: MemberId | null,
 ): ExplainedLoss {
   const { reign } = view.state;
-  const isMajorityLeft = hasMajority(view, lost);
-  if (reign === null) return { ...NOTHING, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
-  const isConcerned = lost.has(reign.primaryId) || reign.fence !== null;
-  if (!isConcerned)
-    return { ...NOTHING, isMajorityLeft, ...explainCommits(view, reign, lost, isMajorityLeft) };
-  const held = whyNoFailover(view, reign, lost);
-  if (held !== null)
-    return { ...NOTHING, outcome: "held", reason: held.reason, detail: held.detail, isMajorityLeft };
-  return { ...NOTHING, isMajorityLeft, ...explainSuccession(view, reign, lost, leaderId) };
+  const isMajorityLeft = hasMajority(view, lostIds);
+  if (reign === null)
+    return { ...EMPTY_EXPLANATION, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
+  const needsSuccessor = lostIds.has(reign.primaryId) || reign.fence !== null;
+  if (!needsSuccessor)
+    return { ...EMPTY_EXPLANATION, isMajorityLeft, ...explainCommits(view, reign, lostIds, isMajorityLeft) };
+  const failoverHold = whyNoFailover(view, reign, lostIds);
+  if (failoverHold !== null)
+    return {
+      ...EMPTY_EXPLANATION,
+      outcome: "held",
+      reason: failoverHold.reason,
+      detail: failoverHold.detail,
+      isMajorityLeft,
+    };
+  return { ...EMPTY_EXPLANATION, isMajorityLeft, ...explainSuccession(view, reign, lostIds, leaderId) };
 }
 
 /**
@@ -124,41 +137,42 @@ export function explainLoss(
  */
 function whyNoFailover(
   view: ClusterView,
-  reign: Reign,
-  lost: ReadonlySet<MemberId>,
+  reign: EpochState,
+  lostIds: ReadonlySet<MemberId>,
 ): Pick<ExplainedLoss, "reason" | "detail"> | null {
-  if (!hasMajority(view, lost)) return { reason: "majority-lost", detail: whoeverVotes(view, lost) };
+  if (!hasMajority(view, lostIds))
+    return { reason: "majority-lost", detail: formatRemainingVoters(view, lostIds) };
   return reign.fence === null ? withholdFailover(view) : null;
 }
 
 const NO_MAJORITY = "there is no Raft majority, so no failover is possible";
 
-function hasMajority(view: ClusterView, lost: ReadonlySet<MemberId>): boolean {
-  return votersLeft(view, lost).length * 2 > view.voterIds.length;
+function hasMajority(view: ClusterView, lostIds: ReadonlySet<MemberId>): boolean {
+  return remainingVoters(view, lostIds).length * 2 > view.voterIds.length;
 }
 
-function votersLeft(view: ClusterView, lost: ReadonlySet<MemberId>): readonly MemberId[] {
-  return view.voterIds.filter((id) => !lost.has(id) && (id === view.selfId || isHeard(view, id)));
+function remainingVoters(view: ClusterView, lostIds: ReadonlySet<MemberId>): readonly MemberId[] {
+  return view.voterIds.filter((id) => !lostIds.has(id) && (id === view.selfId || hasRecentContact(view, id)));
 }
 
 /** Formats how many of the voters would remain, with their names. */
-function whoeverVotes(view: ClusterView, lost: ReadonlySet<MemberId>): string {
-  const names = votersLeft(view, lost).map((id) => memberName(view.state, id));
+function formatRemainingVoters(view: ClusterView, lostIds: ReadonlySet<MemberId>): string {
+  const names = remainingVoters(view, lostIds).map((id) => memberName(view.state, id));
   return `${names.length} of ${view.voterIds.length} voters left: ${names.join(", ") || "none"}`;
 }
 
 /** Predicts whether commits continue, for a loss that does not include the primary. */
 function explainCommits(
   view: ClusterView,
-  reign: Reign,
-  lost: ReadonlySet<MemberId>,
+  reign: EpochState,
+  lostIds: ReadonlySet<MemberId>,
   isMajorityLeft: boolean,
 ): Pick<ExplainedLoss, "outcome" | "reason" | "detail"> {
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const { k } = reign.cohort;
-  const left =
+  const streamingCount =
     primary?.kind === "primary"
-      ? streamingOf(view.state, reign.cohort, primary).filter((id) => !lost.has(id)).length
+      ? streamingStandbysOf(view.state, reign.cohort, primary).filter((id) => !lostIds.has(id)).length
       : 0;
   if (!isMajorityLeft && needsLease(view.state))
     return {
@@ -166,7 +180,7 @@ function explainCommits(
       reason: "waiting-for-lease",
       detail: "without a Raft majority it is not renewed",
     };
-  if (left >= k) {
+  if (streamingCount >= k) {
     const detail = isMajorityLeft ? null : `${NO_MAJORITY}; a healthy primary keeps running`;
     return { outcome: "goes-on", reason: null, detail };
   }
@@ -177,11 +191,11 @@ function explainCommits(
 
 function explainSuccession(
   view: ClusterView,
-  reign: Reign,
-  lost: ReadonlySet<MemberId>,
+  reign: EpochState,
+  lostIds: ReadonlySet<MemberId>,
   leaderId: MemberId | null,
 ): Partial<ExplainedLoss> & Pick<ExplainedLoss, "outcome"> {
-  const succession = chooseSuccessor(...afterwards(view, reign, lost));
+  const succession = chooseSuccessor(...viewAfterLoss(view, reign, lostIds));
   if (succession.kind !== "chosen") {
     const offer = "offer" in succession ? succession.offer : null;
     const { reason, detail } = awaitSuccessor(view, reign, succession);
@@ -190,11 +204,11 @@ function explainSuccession(
   const { spec } = view.state;
   // If the Raft leader is lost or unknown, nothing happens until a new leader is elected, which takes up to
   // this time.
-  const electionMs = leaderId === null || lost.has(leaderId) ? electionMsOf(spec.timing) : 0;
-  const detectionMs = detectionOf(view, reign, leaderId, electionMs);
+  const electionMs = leaderId === null || lostIds.has(leaderId) ? electionMsOf(spec.timing) : 0;
+  const detectionMs = detectionMsOf(view, reign, leaderId, electionMs);
   // A lease is renewed continually, so it expires one lease duration after the loss. A new leader counts that
   // duration from its election.
-  const endsMs = needsLease(view.state)
+  const epochEndsMs = needsLease(view.state)
     ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
     : detectionMs;
   const replay = awaitedReplay(view, succession.memberId, succession.cohort);
@@ -205,7 +219,7 @@ function explainSuccession(
     passedOver: succession.passedOver,
     detectionMs,
     // The standbys replay WAL while the leader waits for the heartbeat timeout, so the two times overlap.
-    writableAfterMs: Math.max(endsMs, replay[0]?.ms ?? 0) + usualMs(view.state.failovers ?? []),
+    writableAfterMs: Math.max(epochEndsMs, replay[0]?.ms ?? 0) + usualFailoverMs(view.state.failovers ?? []),
     replay,
     loss: succession.loss,
   };
@@ -219,14 +233,14 @@ function explainSuccession(
 export function awaitedReplay(
   view: ClusterView,
   successorId: MemberId,
-  cohort: Cohort,
+  cohort: SyncStandbys,
 ): readonly MemberReplay[] {
-  const of = (memberId: MemberId): MemberReplay[] => {
-    const standby = heardStandby(view, memberId);
+  const replayOf = (memberId: MemberId): MemberReplay[] => {
+    const standby = responsiveStandbyOf(view, memberId);
     return standby === null ? [] : [{ memberId, ...forecastReplay(standby) }];
   };
-  const standbys = cohort.standbyIds.flatMap(of).sort((a, b) => a.ms - b.ms);
-  return [...of(successorId), ...standbys.slice(0, mayDegrade(view.state.spec) ? 0 : cohort.k)]
+  const standbys = cohort.standbyIds.flatMap(replayOf).sort((a, b) => a.ms - b.ms);
+  return [...replayOf(successorId), ...standbys.slice(0, mayDegrade(view.state.spec) ? 0 : cohort.k)]
     .filter(({ ms }) => ms > 0)
     .sort((a, b) => b.ms - a.ms);
 }
@@ -236,7 +250,12 @@ export function awaitedReplay(
  * leader counts the heartbeat timeout from its last contact with that member. For any other member, a new
  * leader counts the timeout from its own election.
  */
-function detectionOf(view: ClusterView, reign: Reign, leaderId: MemberId | null, electionMs: number): number {
+function detectionMsOf(
+  view: ClusterView,
+  reign: EpochState,
+  leaderId: MemberId | null,
+  electionMs: number,
+): number {
   const { suspectMs } = view.state.spec.timing;
   if (reign.fence !== null) return electionMs;
   return leaderId === reign.primaryId ? Math.max(electionMs, suspectMs) : electionMs + suspectMs;
@@ -246,30 +265,36 @@ function detectionOf(view: ClusterView, reign: Reign, leaderId: MemberId | null,
  * Returns the view as it would be after the loss was noticed, the epoch was fenced, the lease has expired,
  * and all remaining standbys that can pledge have done so.
  */
-function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>): [ClusterView, Reign] {
+function viewAfterLoss(
+  view: ClusterView,
+  reign: EpochState,
+  lostIds: ReadonlySet<MemberId>,
+): [ClusterView, EpochState] {
   const fence = reign.fence ?? { reason: "member-lost", preferredId: null, fencedAtWallMs: view.nowWallMs };
-  const ended: Reign = { ...reign, fence };
-  const left = [...view.observations].filter(([id]) => !lost.has(id) && isHeard(view, id));
+  const fencedEpoch: EpochState = { ...reign, fence };
+  const remainingObservations = [...view.observations].filter(
+    ([id]) => !lostIds.has(id) && hasRecentContact(view, id),
+  );
   const observations = new Map(
-    left.map(([id, observation]) => {
-      const standby = heardStandby(view, id);
+    remainingObservations.map(([id, observation]) => {
+      const standby = responsiveStandbyOf(view, id);
       if (standby === null || !couldPledge(view, id)) return [id, observation] as const;
       const promises = { ...observation.status.promises, pledgedEpoch: reign.epoch };
       const status = { ...observation.status, promises, postgres: { ...standby, walReceiver: null } };
       return [id, { ...observation, status }] as const;
     }),
   );
-  const past = Number.NEGATIVE_INFINITY;
+  const longAgoMs = Number.NEGATIVE_INFINITY;
   return [
     {
       ...view,
-      state: { ...view.state, reign: ended },
+      state: { ...view.state, reign: fencedEpoch },
       observations,
       lastReports: view.observations,
-      fenceSinceMs: past,
-      leaseUntilMs: past,
+      fenceSinceMs: longAgoMs,
+      leaseUntilMs: longAgoMs,
     },
-    ended,
+    fencedEpoch,
   ];
 }
 
@@ -277,10 +302,10 @@ function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>
  * Returns the median time from the fence to the first acknowledged commit in this cluster's earlier
  * failovers. Switchovers are left out, because their fence comes only when everything is ready.
  */
-export function usualMs(failovers: readonly FailoverRecord[]): number {
-  const took = failovers
+export function usualFailoverMs(failovers: readonly FailoverRecord[]): number {
+  const durationsMs = failovers
     .filter(({ kind }) => kind !== "switchover")
     .flatMap(({ phases }) => phases.filter(({ phase }) => phase === "writable").map(({ afterMs }) => afterMs))
     .sort((a, b) => a - b);
-  return took[Math.floor(took.length / 2)] ?? USUAL_MS;
+  return durationsMs[Math.floor(durationsMs.length / 2)] ?? DEFAULT_FAILOVER_MS;
 }

@@ -1,7 +1,7 @@
 /** Checks whether the cluster could fail over automatically if its primary were lost now. */
 import type { MemberId } from "../../base/ids.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
-import { type Cohort, memberName } from "../../cluster/state.ts";
+import { memberName, type SyncStandbys } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { REASONS } from "../reasons.ts";
 import { explain } from "./explain.ts";
@@ -32,10 +32,10 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
     };
   if (outcome !== "failover" || successorId === null) {
     const why = reason === null ? "No member could take over." : REASONS[reason];
-    const after = `If the primary ${memberName(state, reign.primaryId)} is lost, no standby is promoted. ${why}`;
-    return { isPossible: false, reason: detail === null ? after : `${after} (${detail})` };
+    const sentence = `If the primary ${memberName(state, reign.primaryId)} is lost, no standby is promoted. ${why}`;
+    return { isPossible: false, reason: detail === null ? sentence : `${sentence} (${detail})` };
   }
-  if (isStuck(snapshot, successorId))
+  if (hasStuckReplay(snapshot, successorId))
     return {
       isPossible: false,
       reason: `${memberName(state, successorId)} would be chosen for promotion, but its WAL replay is stuck.`,
@@ -53,18 +53,19 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
  */
 export function lacksStandbys(
   snapshot: ClusterSnapshot,
-  cohort: Cohort | null,
+  cohort: SyncStandbys | null,
   lostIds: readonly MemberId[],
 ): boolean {
   if (cohort === null || mayDegrade(snapshot.state.spec)) return false;
-  const runs = (id: MemberId) =>
+  const isRunningStandby = (id: MemberId) =>
     !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.postgres.kind === "standby";
   return (
-    cohort.standbyIds.filter((id) => !lostIds.includes(id) && runs(id) && !isStuck(snapshot, id)).length <
-    cohort.k
+    cohort.standbyIds.filter(
+      (id) => !lostIds.includes(id) && isRunningStandby(id) && !hasStuckReplay(snapshot, id),
+    ).length < cohort.k
   );
 }
 
-function isStuck(snapshot: ClusterSnapshot, id: MemberId): boolean {
+function hasStuckReplay(snapshot: ClusterSnapshot, id: MemberId): boolean {
   return statusOf(snapshot, id)?.checks?.isReplayStuck === true;
 }

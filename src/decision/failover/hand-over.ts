@@ -4,8 +4,8 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { isSpare } from "../../cluster/failover/spare.ts";
-import { memberName, type Reign } from "../../cluster/state.ts";
+import { isExcludedOnlyAsUnfit } from "../../cluster/failover/spare.ts";
+import { type EpochState, memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
@@ -16,9 +16,9 @@ import type { Reason } from "../reasons.ts";
  * @param giveUp makes the decision for the case that the hook refuses. It gets a message with the hook's
  * reason.
  */
-export function handOver(
+export function decideSwitchoverStart(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   { id, targetId, reason }: { readonly id: string; readonly targetId: MemberId; readonly reason: Reason },
   giveUp: (why: string) => ClusterDecision,
 ): ClusterDecision {
@@ -36,10 +36,10 @@ export function handOver(
     if (!answer.ok)
       return giveUp(`the hook before-switchover of ${name} refuses the switchover: ${answer.error}`);
   }
-  const scheduled = view.state.scheduledSwitchover?.id === id ? { scheduleId: id } : {};
-  const outside = isSpare(view, reign, targetId) ? ({ isOutside: true } as const) : {};
+  const scheduleField = view.state.scheduledSwitchover?.id === id ? { scheduleId: id } : {};
+  const outsideField = isExcludedOnlyAsUnfit(view, reign, targetId) ? ({ isOutside: true } as const) : {};
   return propose(
-    { kind: "begin-switchover", targetId, operationId: id, epoch, ...scheduled, ...outside },
+    { kind: "begin-switchover", targetId, operationId: id, epoch, ...scheduleField, ...outsideField },
     reason,
   );
 }

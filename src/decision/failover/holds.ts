@@ -3,7 +3,7 @@
  * the same ones.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { memberName, type Reign } from "../../cluster/state.ts";
+import { type EpochState, memberName } from "../../cluster/state.ts";
 import { type Hold, hold } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Succession } from "./choose-successor.ts";
@@ -24,7 +24,7 @@ export function withholdFailover(view: ClusterView): Hold | null {
 /** Returns the hold for an epoch that is fenced, but for which no successor can be appointed yet. */
 export function awaitSuccessor(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   succession: Exclude<Succession, { kind: "chosen" }>,
 ): Hold {
   const nameOf = (id: MemberId) => memberName(view.state, id);

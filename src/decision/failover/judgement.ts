@@ -1,13 +1,13 @@
 /** The leader's verdict on the primary: it is healthy, suspect, or lost. */
 import type { Reason } from "../reasons.ts";
 
-export type Judgement = { readonly kind: "healthy" } | Suspect | Lost;
+export type Judgement = { readonly kind: "healthy" } | SuspectVerdict | LostVerdict;
 
 /**
  * The primary has a problem, but is not replaced yet. The leader judges it again at `atMs`, or after a
  * change.
  */
-export interface Suspect {
+export interface SuspectVerdict {
   readonly kind: "suspect";
   readonly reason: Reason;
   readonly detail: string | null;
@@ -15,7 +15,7 @@ export interface Suspect {
 }
 
 /** The primary must be replaced, so its epoch must end. */
-export interface Lost {
+export interface LostVerdict {
   readonly kind: "lost";
   readonly reason: Reason;
   /** What the leader has observed, one sentence for each observation. */
@@ -37,6 +37,6 @@ export function suspect(reason: Reason, detail: string | null = null, atMs: numb
 }
 
 /** Creates the verdict on a problem that ends the epoch. */
-export function lost(reason: Reason, detectionMs: number, evidence: readonly string[]): Lost {
+export function lost(reason: Reason, detectionMs: number, evidence: readonly string[]): LostVerdict {
   return { kind: "lost", reason, evidence, detectionMs: Math.max(0, detectionMs) };
 }

@@ -14,7 +14,7 @@
  * The largest assumed difference between the speeds of two hosts' clocks, as a fraction. Quartz clocks are a
  * thousand times more accurate.
  */
-const DRIFT = 0.02;
+const CLOCK_DRIFT_MAX = 0.02;
 
 /**
  * Returns the time, by this leader's monotonic clock, until which a lease from this leader or from an earlier
@@ -29,5 +29,7 @@ const DRIFT = 0.02;
  * grant.
  */
 export function leaseEndMs(leadingSinceMs: number, grantedAtMs: number | null, longestMs: number): number {
-  return Math.max(leadingSinceMs, grantedAtMs ?? Number.NEGATIVE_INFINITY) + longestMs * (1 + DRIFT);
+  return (
+    Math.max(leadingSinceMs, grantedAtMs ?? Number.NEGATIVE_INFINITY) + longestMs * (1 + CLOCK_DRIFT_MAX)
+  );
 }

@@ -13,10 +13,10 @@ import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.ts";
 import type { FencingState, Recovery, StandbyStatus } from "../../cluster/observation.ts";
-import type { Lineage, Reign } from "../../cluster/state.ts";
+import type { EpochState, Lineage } from "../../cluster/state.ts";
 
 /** How a member's WAL relates to the primary's history. */
-export type Relation =
+export type WalRelation =
   /** The member's WAL is a prefix of the primary's, so the member can follow the primary. */
   | { readonly kind: "behind" }
   /**
@@ -36,7 +36,7 @@ export type Relation =
  * What a member knows of its own WAL. Only the WAL up to `replayedLsn` matters, because WAL that is not
  * replayed yet can be received again.
  */
-export interface OwnWal {
+export interface MemberWal {
   readonly timeline: TimelineId;
   readonly replayedLsn: Lsn;
   readonly promises: Pick<FencingState, "timelines" | "walEpoch">;
@@ -46,66 +46,69 @@ export interface OwnWal {
  * Compares a member's WAL with the history of an epoch. The result shows whether the member can follow, must
  * be rewound, or must be cloned.
  */
-export function relate(own: OwnWal, reign: Reign): Relation {
-  const conflict = findConflict(own, reign);
+export function relateToHistory(memberWal: MemberWal, reign: EpochState): WalRelation {
+  const conflict = findTimelineConflict(memberWal, reign);
   if (conflict !== null) return { kind: "alien", detail: conflict };
   const { lineage } = reign;
   if (lineage === null) {
     // The member's WAL is of this epoch, so the member has followed the primary through its promotion.
-    if (epochOfTimeline(own.promises, own.timeline) === reign.epoch) return { kind: "behind" };
+    if (epochOfTimeline(memberWal.promises, memberWal.timeline) === reign.epoch) return { kind: "behind" };
     // Until the promotion is recorded, a member can follow only if it is on the same timeline as the
     // appointed member, and not ahead of it. The first epoch has no such position, but no other member has
     // data then.
     const start = reign.appointedAt;
-    const isNoFurther = start !== null && own.timeline === start.timeline && own.replayedLsn <= start.lsn;
-    return isNoFurther ? { kind: "behind" } : { kind: "unknown" };
+    const isNotAhead =
+      start !== null && memberWal.timeline === start.timeline && memberWal.replayedLsn <= start.lsn;
+    return isNotAhead ? { kind: "behind" } : { kind: "unknown" };
   }
-  return own.timeline === lineage.timeline ? { kind: "behind" } : relateToAncestors(own, lineage);
+  return memberWal.timeline === lineage.timeline ? { kind: "behind" } : relateToAncestors(memberWal, lineage);
 }
 
 /**
- * Does what `relate` does, for a server that has not replayed enough WAL to accept connections. Both the
+ * Does what `relateToHistory` does, for a server that has not replayed enough WAL to accept connections. Both the
  * state of its data files and the timeline towards which it replays must belong to the epoch's history.
  */
-export function relateRecovery(
+export function relateRecoveringServer(
   { consistentAt, newestTimeline }: Recovery,
-  promises: OwnWal["promises"],
-  reign: Reign,
-): Relation {
-  const own = { promises, replayedLsn: consistentAt.lsn };
-  const files = relate({ ...own, timeline: consistentAt.timeline }, reign);
-  return files.kind === "behind" ? relate({ ...own, timeline: newestTimeline }, reign) : files;
+  promises: MemberWal["promises"],
+  reign: EpochState,
+): WalRelation {
+  const memberWal = { promises, replayedLsn: consistentAt.lsn };
+  const filesRelation = relateToHistory({ ...memberWal, timeline: consistentAt.timeline }, reign);
+  return filesRelation.kind === "behind"
+    ? relateToHistory({ ...memberWal, timeline: newestTimeline }, reign)
+    : filesRelation;
 }
 
 /**
  * Returns the position at which the epoch's history leaves `timeline`, or will leave it with the promotion.
  * Returns null if the history does not leave that timeline.
  */
-export function forkOf({ lineage, appointedAt }: Reign, timeline: TimelineId): Position | null {
+export function switchPointOf({ lineage, appointedAt }: EpochState, timeline: TimelineId): Position | null {
   if (lineage === null) return appointedAt?.timeline === timeline ? appointedAt : null;
-  const left = lineage.ancestors.find((each) => each.timeline === timeline);
-  return left === undefined ? null : { timeline, lsn: left.endLsn };
+  const ancestor = lineage.ancestors.find((each) => each.timeline === timeline);
+  return ancestor === undefined ? null : { timeline, lsn: ancestor.endLsn };
 }
 
-function relateToAncestors(own: OwnWal, lineage: Lineage): Relation {
-  const at = lineage.ancestors.findIndex(({ timeline }) => timeline === own.timeline);
-  const ancestor = lineage.ancestors[at];
+function relateToAncestors(memberWal: MemberWal, lineage: Lineage): WalRelation {
+  const index = lineage.ancestors.findIndex(({ timeline }) => timeline === memberWal.timeline);
+  const ancestor = lineage.ancestors[index];
   if (ancestor !== undefined) {
-    if (own.replayedLsn > ancestor.endLsn)
+    if (memberWal.replayedLsn > ancestor.endLsn)
       return { kind: "forked", timeline: ancestor.timeline, atLsn: ancestor.endLsn };
     // A later timeline of the primary's history may end before the member's position, and so before that
     // timeline began. `pg_rewind` does not notice this case.
-    const sooner = lineage.ancestors.slice(at).find(({ endLsn }) => endLsn < own.replayedLsn);
-    if (sooner === undefined) return { kind: "behind" };
+    const endedEarlier = lineage.ancestors.slice(index).find(({ endLsn }) => endLsn < memberWal.replayedLsn);
+    if (endedEarlier === undefined) return { kind: "behind" };
     return {
       kind: "alien",
-      detail: `the primary's history leaves timeline ${sooner.timeline} before that timeline began`,
+      detail: `the primary's history leaves timeline ${endedEarlier.timeline} before that timeline began`,
     };
   }
-  const common = lineage.ancestors.filter(({ timeline }) => timeline < own.timeline).at(-1);
-  if (common === undefined)
-    return { kind: "alien", detail: `timeline ${own.timeline} has no common history with the primary` };
-  return { kind: "forked", timeline: common.timeline, atLsn: common.endLsn };
+  const commonAncestor = lineage.ancestors.filter(({ timeline }) => timeline < memberWal.timeline).at(-1);
+  if (commonAncestor === undefined)
+    return { kind: "alien", detail: `timeline ${memberWal.timeline} has no common history with the primary` };
+  return { kind: "forked", timeline: commonAncestor.timeline, atLsn: commonAncestor.endLsn };
 }
 
 /**
@@ -116,25 +119,27 @@ function relateToAncestors(own: OwnWal, lineage: Lineage): Relation {
  * timeline. No other primary was then appointed in between, so only one timeline continues from the parent.
  * With more epochs in between, the server may have followed a timeline that was abandoned.
  */
-export function mayHaveFollowedAlone(own: OwnWal, reign: Reign): boolean {
+export function mayHaveFollowedUnrecorded(memberWal: MemberWal, reign: EpochState): boolean {
   const parent = reign.lineage?.ancestors.at(-1);
-  if (parent === undefined || own.timeline !== reign.lineage?.timeline) return false;
-  const { walEpoch } = own.promises;
-  const isOfReignBefore =
+  if (parent === undefined || memberWal.timeline !== reign.lineage?.timeline) return false;
+  const { walEpoch } = memberWal.promises;
+  const isOfPreviousEpoch =
     walEpoch + 1 === reign.epoch && listedEpoch(reign.timelines, parent.timeline) === walEpoch;
-  return isOfReignBefore && findConflict({ ...own, timeline: parent.timeline }, reign) === null;
+  return (
+    isOfPreviousEpoch && findTimelineConflict({ ...memberWal, timeline: parent.timeline }, reign) === null
+  );
 }
 
 /**
  * Finds the first timeline number that the member's history and the primary's use for different timelines.
  * Returns a sentence about it, or null if there is no such number.
  */
-function findConflict(own: OwnWal, reign: Reign): string | null {
-  const theirs = { timelines: reign.timelines, walEpoch: reign.epoch };
-  for (const timeline of historyOf(reign).filter((number) => number <= own.timeline)) {
-    const here = epochOfTimeline(own.promises, timeline);
-    const there = epochOfTimeline(theirs, timeline);
-    if (presentNumber(reign, timeline, here) !== presentNumber(reign, timeline, there))
+function findTimelineConflict(memberWal: MemberWal, reign: EpochState): string | null {
+  const primaryRecord = { timelines: reign.timelines, walEpoch: reign.epoch };
+  for (const timeline of timelinesOfHistory(reign).filter((number) => number <= memberWal.timeline)) {
+    const memberEpoch = epochOfTimeline(memberWal.promises, timeline);
+    const primaryEpoch = epochOfTimeline(primaryRecord, timeline);
+    if (renumberedEpoch(reign, timeline, memberEpoch) !== renumberedEpoch(reign, timeline, primaryEpoch))
       return `it needs a new clone: its data has diverged from the primary's on timeline ${timeline}, as is normal after a restore`;
   }
   return null;
@@ -144,7 +149,7 @@ function findConflict(own: OwnWal, reign: Reign): string | null {
  * Returns the present number of the epoch that wrote `timeline`. If a primary kept running through a recovery
  * of the Raft group, its epoch has several numbers but only one writer.
  */
-function presentNumber({ renumbered = [] }: Reign, timeline: TimelineId, epoch: Epoch): Epoch {
+function renumberedEpoch({ renumbered = [] }: EpochState, timeline: TimelineId, epoch: Epoch): Epoch {
   return renumbered.reduce(
     (number, each) => (number === each.from && timeline <= each.timeline ? each.to : number),
     epoch,
@@ -152,10 +157,10 @@ function presentNumber({ renumbered = [] }: Reign, timeline: TimelineId, epoch: 
 }
 
 /** Returns the numbers of all known timelines in the epoch's history. */
-function historyOf({ lineage, timelines, appointedAt }: Reign): readonly TimelineId[] {
+function timelinesOfHistory({ lineage, timelines, appointedAt }: EpochState): readonly TimelineId[] {
   if (lineage !== null) return [...lineage.ancestors.map(({ timeline }) => timeline), lineage.timeline];
-  const listed = timelines.map(({ timeline }) => timeline);
-  return appointedAt === null ? listed : [...listed, appointedAt.timeline];
+  const listedTimelines = timelines.map(({ timeline }) => timeline);
+  return appointedAt === null ? listedTimelines : [...listedTimelines, appointedAt.timeline];
 }
 
 /**
@@ -166,19 +171,19 @@ function historyOf({ lineage, timelines, appointedAt }: Reign): readonly Timelin
  * A server that is being promoted also shows its new timeline before it leaves recovery, but it has not
  * crashed.
  */
-export function hasReignedBefore(
+export function wasPromotedInEpoch(
   postgres: Pick<StandbyStatus, "timeline" | "isPromoting">,
   { walEpoch }: Pick<FencingState, "walEpoch">,
-  reign: Reign,
+  reign: EpochState,
 ): boolean {
-  const appointedOn = reign.appointedAt?.timeline ?? FIRST_TIMELINE;
-  return postgres.isPromoting !== true && walEpoch === reign.epoch && postgres.timeline > appointedOn;
+  const appointedTimeline = reign.appointedAt?.timeline ?? FIRST_TIMELINE;
+  return postgres.isPromoting !== true && walEpoch === reign.epoch && postgres.timeline > appointedTimeline;
 }
 
 /**
  * Checks whether an operator began this epoch with restored data. The last timeline of restored data is
  * recorded as written in this epoch, whereas any other appointed member has WAL of an earlier epoch.
  */
-export function beganWithRestored({ epoch, appointedAt, timelines }: Reign): boolean {
+export function beganWithRestoredData({ epoch, appointedAt, timelines }: EpochState): boolean {
   return appointedAt !== null && listedEpoch(timelines, appointedAt.timeline) === epoch;
 }

@@ -5,9 +5,9 @@ import type { Change } from "../../cluster/command.ts";
 import { downForMs } from "../../cluster/failover/write-pause.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isReceivingFrom } from "../../cluster/observation.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf, viewOf, writability } from "../cluster-snapshot.ts";
-import { isHeard, postgresAddress } from "../cluster-view.ts";
+import { hasRecentContact, postgresAddress } from "../cluster-view.ts";
 import { chooseTarget } from "./choose-target.ts";
 
 type Objection =
@@ -21,14 +21,14 @@ type Objection =
  */
 export function manualFailover(
   snapshot: ClusterSnapshot,
-  reign: Reign,
+  reign: EpochState,
   preferred: Member | null,
 ): Result<Change, Objection> {
   const among = preferred === null ? [] : [preferred];
   const { target, why } = chooseTarget(viewOf(snapshot), reign, { occasion: "failover", among });
   if (target !== preferred) return err({ kind: "unsuitable", why });
-  const streaming = streamingFromSilent(snapshot, reign);
-  if (streaming.length > 0) return err({ kind: "primary-still-runs", streaming });
+  const streamingStandbys = standbysOfUnresponsivePrimary(snapshot, reign);
+  if (streamingStandbys.length > 0) return err({ kind: "primary-still-runs", streaming: streamingStandbys });
   return ok({
     kind: "fence",
     epoch: reign.epoch,
@@ -50,17 +50,18 @@ export function manualFailover(
  * stream from it although its member does not respond, neither is happening. A failover would end these
  * streams, and with them the only evidence that there are two primaries.
  */
-function streamingFromSilent(
+function standbysOfUnresponsivePrimary(
   snapshot: ClusterSnapshot,
-  { primaryId, cohort, pendingCohort }: Reign,
+  { primaryId, cohort, pendingCohort }: EpochState,
 ): readonly Member[] {
   const view = viewOf(snapshot);
-  const isSilent = (id: MemberId) => id !== view.selfId && (isUnreachable(view, id) || !isHeard(view, id));
-  const isAlone = cohort.isLeased === true || pendingCohort?.isLeased === true;
+  const isUnresponsive = (id: MemberId) =>
+    id !== view.selfId && (isUnreachable(view, id) || !hasRecentContact(view, id));
+  const commitsUnderLease = cohort.isLeased === true || pendingCohort?.isLeased === true;
   const upstream = postgresAddress(view.state, primaryId);
-  if (!isAlone || !isSilent(primaryId) || upstream === null) return [];
+  if (!commitsUnderLease || !isUnresponsive(primaryId) || upstream === null) return [];
   return view.state.members.filter(({ id }) => {
     const postgres = statusOf(snapshot, id)?.postgres;
-    return postgres?.kind === "standby" && !isSilent(id) && isReceivingFrom(postgres, upstream);
+    return postgres?.kind === "standby" && !isUnresponsive(id) && isReceivingFrom(postgres, upstream);
   });
 }

@@ -6,22 +6,22 @@
 import { electionMsOf } from "../../cluster/failover/patience.ts";
 import { downForMs } from "../../cluster/failover/write-pause.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import type { ClusterView, WritableSeen } from "../cluster-view.ts";
-import type { Lost } from "./judgement.ts";
+import type { ClusterView, WritableSince } from "../cluster-view.ts";
+import type { LostVerdict } from "./judgement.ts";
 
 /** Members report `downMs` from this feature level on. */
-const TELLS_DOWN_LEVEL = 6;
+const DOWN_MS_FEATURE_LEVEL = 6;
 
 /**
  * Returns the time from when the primary stopped serving clients until now. Returns null if no remaining
  * member has seen when it stopped.
  */
-export function pausedBeforeMs(
+export function downtimeSoFarMs(
   view: ClusterView,
-  reign: Reign,
-  { reason, detectionMs }: Lost,
+  reign: EpochState,
+  { reason, detectionMs }: LostVerdict,
 ): number | null {
   const primary = view.observations.get(reign.primaryId);
   if (primary === undefined) return null;
@@ -29,26 +29,28 @@ export function pausedBeforeMs(
   if (reason !== "member-lost" && reason !== "member-gone") {
     // The primary's member process has restarted since the primary last served clients, so it has not seen
     // the stop. A member of an older release never reports `downMs`, so its absence means nothing there.
-    const isUnseen =
-      downMs === null && isAway(primary.status) && (primary.status.featureLevel ?? 0) >= TELLS_DOWN_LEVEL;
-    return isUnseen ? null : Math.round(Math.max(downMs ?? 0, detectionMs));
+    const isStopUnobserved =
+      downMs === null &&
+      isKnownNotPrimary(primary.status) &&
+      (primary.status.featureLevel ?? 0) >= DOWN_MS_FEATURE_LEVEL;
+    return isStopUnobserved ? null : Math.round(Math.max(downMs ?? 0, detectionMs));
   }
   const { timing } = view.state.spec;
   const electionMs = electionMsOf(timing);
   const silentMs = view.nowMs - primary.heardAtMs;
   // PostgreSQL may have outlived its member process by days, so the end of its streams matters too. Standbys
   // notice that end within `suspectMs`.
-  const unstreamedMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + timing.suspectMs;
-  const sinceMs = Math.min(silentMs, unstreamedMs);
+  const withoutStreamsMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + timing.suspectMs;
+  const unresponsiveMs = Math.min(silentMs, withoutStreamsMs);
   // `detectionMs` may count only from this leader's election. If the primary has been unresponsive for longer
   // than that and an election together, nobody has checked it in the earlier time, and it may have served
   // clients then.
-  if (downMs === null && sinceMs > detectionMs + electionMs) return null;
-  return Math.round(Math.max(downMs ?? 0, Math.min(sinceMs, detectionMs + electionMs)));
+  if (downMs === null && unresponsiveMs > detectionMs + electionMs) return null;
+  return Math.round(Math.max(downMs ?? 0, Math.min(unresponsiveMs, detectionMs + electionMs)));
 }
 
 /** Checks whether the member's PostgreSQL is known not to run as a primary. */
-function isAway({ postgres: { kind } }: MemberStatus): boolean {
+function isKnownNotPrimary({ postgres: { kind } }: MemberStatus): boolean {
   return kind !== "primary" && kind !== "unknown" && kind !== "unresponsive";
 }
 
@@ -56,15 +58,15 @@ function isAway({ postgres: { kind } }: MemberStatus): boolean {
  * Records in memory when the leader first saw the present epoch accept writes, which ends the downtime. The
  * time is taken at once, because the Raft log entry for it waits behind more urgent entries.
  */
-export function seeWritable(
-  before: WritableSeen | null,
+export function updateWritableSeen(
+  previous: WritableSince | null,
   { state, observations }: Pick<ClusterView, "state" | "observations">,
   nowMs: number,
-): WritableSeen | null {
+): WritableSince | null {
   const { reign } = state;
-  if (reign === null || before?.epoch === reign.epoch) return before;
+  if (reign === null || previous?.epoch === reign.epoch) return previous;
   const status = observations.get(reign.primaryId)?.status;
-  const isOpen =
+  const acceptsWrites =
     status?.promises.walEpoch === reign.epoch && isWritable(state, reign.primaryId, status.postgres);
-  return isOpen ? { epoch: reign.epoch, atMs: nowMs } : null;
+  return acceptsWrites ? { epoch: reign.epoch, atMs: nowMs } : null;
 }

@@ -5,26 +5,30 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
-import type { PriceFacts } from "../../cluster/failover/price-facts.ts";
-import type { Reign } from "../../cluster/state.ts";
+import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/price.ts";
+import type { ImpactFacts } from "../../cluster/failover/price-facts.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import { priceOf } from "./price-of.ts";
+import { impactOf } from "./price-of.ts";
 
 /** An unattended switchover does not start on facts that are older than this. */
-export const FRESH_MS = 10_000;
+export const IMPACT_AGE_MS_MAX = 10_000;
 
 /**
  * Returns the facts from the last impact check with this key, or null if there was no such check within
  * `ageMsMax`.
  */
-export function lookedFacts(view: ClusterView, key: string, ageMsMax = FRESH_MS): PriceFacts | null {
-  const look = view.priceLooks?.find((each) => each.key === key);
-  return look !== undefined && view.nowMs - look.atMs < ageMsMax ? look.facts : null;
+export function recentImpactFacts(
+  view: ClusterView,
+  key: string,
+  ageMsMax = IMPACT_AGE_MS_MAX,
+): ImpactFacts | null {
+  const check = view.priceLooks?.find((each) => each.key === key);
+  return check !== undefined && view.nowMs - check.atMs < ageMsMax ? check.facts : null;
 }
 
 /** Returns the key of the impact check that comes before the primary's step in a rolling restart. */
-export function restartKey({ state }: ClusterView): string {
+export function restartImpactKey({ state }: ClusterView): string {
   return `restart ${state.restart?.operationId} ${state.reign?.epoch}`;
 }
 
@@ -32,7 +36,7 @@ export function restartKey({ state }: ClusterView): string {
  * Checks whether a member of a release below feature level 7 may become the Raft leader. Such a leader
  * restarts the primary by switchover, whatever that loses.
  */
-export function mayOlderLead({ state, observations }: ClusterView): boolean {
+export function mayOlderReleaseLead({ state, observations }: ClusterView): boolean {
   const isOlder = (id: MemberId) => (observations.get(id)?.status.featureLevel ?? 0) < 7;
   return state.featureLevel < 7 && state.members.some(({ id }) => isOlder(id));
 }
@@ -41,8 +45,8 @@ export function mayOlderLead({ state, observations }: ClusterView): boolean {
  * Checks whether a restart can avoid the losses of a switchover by restarting the primary in place. A primary
  * of an older release does not report whether it would refuse a restart in place.
  */
-export function canStayInPlace(view: ClusterView, { primaryId, cohort }: Reign): boolean {
-  if (mayOlderLead(view)) return false;
+export function canRestartInPlace(view: ClusterView, { primaryId, cohort }: EpochState): boolean {
+  if (mayOlderReleaseLead(view)) return false;
   return cohort.k === 0 || view.observations.get(primaryId)?.status.mayStartAlone !== true;
 }
 
@@ -56,11 +60,14 @@ export function canStayInPlace(view: ClusterView, { primaryId, cohort }: Reign):
 export function lossesOfSwitchover(
   view: ClusterView,
   toId: MemberId,
-  facts: PriceFacts,
+  facts: ImpactFacts,
   mustKnow: boolean,
 ): readonly string[] {
-  const price = priceOf(view, { kind: "switchover", toId }, facts);
+  const impact = impactOf(view, { kind: "switchover", toId }, facts);
   // The slots always count as known. A primary of an older release does not list its slots on request, but
   // its status has the logical ones.
-  return [...wordLosses(price), ...(mustKnow ? wordUnknown({ ...price, areSlotsKnown: true }) : [])];
+  return [
+    ...describeKnownLosses(impact),
+    ...(mustKnow ? describeUnknownLosses({ ...impact, areSlotsKnown: true }) : []),
+  ];
 }

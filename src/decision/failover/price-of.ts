@@ -4,23 +4,23 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { LIST_USERS, UNLOGGED_TABLES } from "../../cluster/failover/calls.ts";
-import type { ChangeKind, Pause, Price } from "../../cluster/failover/price.ts";
-import type { PriceFacts } from "../../cluster/failover/price-facts.ts";
+import { LIST_SESSIONS_AND_SLOTS, UNLOGGED_TABLES } from "../../cluster/failover/calls.ts";
+import type { ChangeImpact, ChangeKind, WriteDowntime } from "../../cluster/failover/price.ts";
+import type { ImpactFacts } from "../../cluster/failover/price-facts.ts";
 import { risksOf } from "../../cluster/failover/risks.ts";
-import { pauseOf } from "../../cluster/failover/write-pause.ts";
-import type { Ask } from "../../cluster/host-calls.ts";
+import { writeDowntimeMsOf } from "../../cluster/failover/write-pause.ts";
+import type { CallHost } from "../../cluster/host-calls.ts";
 import { KEEPS_REPLICATION_FROM } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { isOpen } from "../../cluster/observation.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { carriesSlots } from "../../cluster/site/carried-slots.ts";
-import { memberById, memberName, type Reign } from "../../cluster/state.ts";
-import { streamingOf } from "../../cluster/status/writable.ts";
+import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
+import { streamingStandbysOf } from "../../cluster/status/writable.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
 import { chooseTarget, objectionTo, whyExcluded } from "./choose-target.ts";
-import { awaitedReplay, explainLoss, REPLAY_TOLD_MS, usualMs } from "./explain.ts";
+import { awaitedReplay, explainLoss, REPLAY_SHOWN_MS_MIN, usualFailoverMs } from "./explain.ts";
 
 export interface PlannedChange {
   readonly kind: ChangeKind;
@@ -39,34 +39,35 @@ export interface PlannedChange {
  * Checks whether the change empties unlogged tables. Every server starts as a standby, which empties them.
  * Only a restart in place starts a server as a primary.
  */
-function empties({ kind }: PlannedChange): boolean {
+function emptiesUnlogged({ kind }: PlannedChange): boolean {
   return kind !== "standbys" && kind !== "in-place";
 }
 
 /**
  * Computes the impact of a change. If a fact is missing, the part of the impact that depends on it is
- * unknown. With `NO_FACTS` the impact has only what the members' statuses show anyway.
+ * unknown. With `NO_IMPACT_FACTS` the impact has only what the members' statuses show anyway.
  */
-export function priceOf(view: ClusterView, change: PlannedChange, facts: PriceFacts): Price {
+export function impactOf(view: ClusterView, change: PlannedChange, facts: ImpactFacts): ChangeImpact {
   const primaryId = primaryOf(view, change);
-  const emptied = emptiedBy(change, facts);
+  const emptied = tablesEmptiedBy(change, facts);
   const site = view.state.reign === null ? null : view.state.link?.other;
-  const slots = empties(change) && primaryId !== undefined ? slotsLostBy(view, change, primaryId, facts) : [];
-  const risks = risksBy(view, change);
+  const slots =
+    emptiesUnlogged(change) && primaryId !== undefined ? slotsLostBy(view, change, primaryId, facts) : [];
+  const risks = riskSentencesOf(view, change);
   return {
     kind: change.kind,
     isLoss: (emptied?.count ?? 0) > 0 || slots.length > 0,
     emptied,
-    sessions: stoppedBy(view, change).map((id) => ({
+    sessions: membersStoppedBy(view, change).map((id) => ({
       member: memberName(view.state, id),
       isPrimary: id === primaryId,
       count: facts.users[id]?.sessions ?? null,
     })),
-    pooled: pooledOf(view, change),
+    pooled: pooledClientsOf(view, change),
     slots,
     areSlotsKnown:
-      !empties(change) || change.kind === "takeover" || facts.users[primaryId ?? ""] !== undefined,
-    pause: pauseBy(view, change),
+      !emptiesUnlogged(change) || change.kind === "takeover" || facts.users[primaryId ?? ""] !== undefined,
+    pause: downtimeOf(view, change),
     ...(risks.length === 0 ? {} : { risks }),
     ...(change.kind === "upgrade" && site != null ? { siteToCopy: site.name } : {}),
   };
@@ -76,16 +77,20 @@ export function priceOf(view: ClusterView, change: PlannedChange, facts: PriceFa
  * Asks the servers, all in parallel, for their unlogged tables, sessions and slots. It never rejects, and
  * finishes within the deadlines of the two host calls.
  */
-export async function gatherFacts(ask: Ask, view: ClusterView, change: PlannedChange): Promise<PriceFacts> {
+export async function gatherImpactFacts(
+  ask: CallHost,
+  view: ClusterView,
+  change: PlannedChange,
+): Promise<ImpactFacts> {
   const serverOf = (id: MemberId) =>
     isUnreachable(view, id) ? undefined : view.observations.get(id)?.status.postgres;
-  const open = dataMembers(view.state).filter(({ id }) => isOpen(serverOf(id)));
+  const openMembers = dataMembers(view.state).filter(({ id }) => acceptsSessions(serverOf(id)));
   // If there is no primary to ask, a standby can list the unlogged tables from its catalogs.
-  const source = open.find(({ id }) => serverOf(id)?.kind === "primary") ?? open[0];
-  const asked = stoppedBy(view, change).filter((id) => isOpen(serverOf(id)));
+  const source = openMembers.find(({ id }) => serverOf(id)?.kind === "primary") ?? openMembers[0];
+  const askedIds = membersStoppedBy(view, change).filter((id) => acceptsSessions(serverOf(id)));
   const [unlogged, users] = await Promise.all([
-    source !== undefined && empties(change) ? ask(source.id, UNLOGGED_TABLES, null) : null,
-    Promise.all(asked.map(async (id) => [id, await ask(id, LIST_USERS, null)] as const)),
+    source !== undefined && emptiesUnlogged(change) ? ask(source.id, UNLOGGED_TABLES, null) : null,
+    Promise.all(askedIds.map(async (id) => [id, await ask(id, LIST_SESSIONS_AND_SLOTS, null)] as const)),
   ]);
   return {
     unlogged: unlogged?.ok === true ? unlogged.value : null,
@@ -98,37 +103,37 @@ function primaryOf({ state }: ClusterView, { kind, toId }: PlannedChange): Membe
 }
 
 /** Returns the members whose running PostgreSQL the change stops. */
-function stoppedBy(view: ClusterView, change: PlannedChange): readonly MemberId[] {
+function membersStoppedBy(view: ClusterView, change: PlannedChange): readonly MemberId[] {
   const { kind, standbyIds = [] } = change;
   const primaryId = kind === "standbys" ? undefined : primaryOf(view, change);
-  const others = kind === "upgrade" ? dataMembers(view.state).map(({ id }) => id) : standbyIds;
-  const running = others.filter((id) => {
+  const affectedIds = kind === "upgrade" ? dataMembers(view.state).map(({ id }) => id) : standbyIds;
+  const runningIds = affectedIds.filter((id) => {
     const postgres = view.observations.get(id)?.status.postgres.kind;
     return id !== primaryId && postgres !== "stopped" && postgres !== "absent" && postgres !== "witness";
   });
-  return primaryId === undefined ? running : [primaryId, ...running];
+  return primaryId === undefined ? runningIds : [primaryId, ...runningIds];
 }
 
 /** Returns one sentence for each risk of the member that is the primary after the change. */
-function risksBy(view: ClusterView, change: PlannedChange): string[] {
+function riskSentencesOf(view: ClusterView, change: PlannedChange): string[] {
   const { kind, standbyIds, isRemoval } = change;
   const { reign } = view.state;
   if (reign === null || isRemoval || kind === "handover") return [];
   const nextId = kind === "switchover" ? targetOf(view, reign, change) : reign.primaryId;
   const next = nextId === undefined ? undefined : memberById(view.state, nextId);
   if (next === undefined) return [];
-  const who = `${next.name}, ${nextId === reign.primaryId ? "the primary" : "which would take over"},`;
+  const subject = `${next.name}, ${nextId === reign.primaryId ? "the primary" : "which would take over"},`;
   return risksOf(view, next, kind === "standbys" ? standbyIds : undefined).map(
-    ({ why }) => `Risk: ${who} ${why}.`,
+    ({ why }) => `Risk: ${subject} ${why}.`,
   );
 }
 
-function targetOf(view: ClusterView, reign: Reign, { toId }: PlannedChange): MemberId | undefined {
+function targetOf(view: ClusterView, reign: EpochState, { toId }: PlannedChange): MemberId | undefined {
   return toId ?? chooseTarget(view, reign, { occasion: "needed" }).target?.id;
 }
 
-function emptiedBy(change: PlannedChange, { unlogged }: PriceFacts): Price["emptied"] {
-  if (!empties(change)) return { count: 0, first: [], unreadDatabases: 0 };
+function tablesEmptiedBy(change: PlannedChange, { unlogged }: ImpactFacts): ChangeImpact["emptied"] {
+  if (!emptiesUnlogged(change)) return { count: 0, first: [], unreadDatabases: 0 };
   if (unlogged === null) return null;
   const { filled = unlogged.count, first, unreadDatabases } = unlogged;
   return { count: filled, first: first.slice(0, filled), unreadDatabases };
@@ -137,7 +142,10 @@ function emptiedBy(change: PlannedChange, { unlogged }: PriceFacts): Price["empt
 /**
  * Returns the number of the poolers' clients and what the change does to them, or null if there is no pooler.
  */
-function pooledOf({ state, observations }: ClusterView, { kind }: PlannedChange): Price["pooled"] {
+function pooledClientsOf(
+  { state, observations }: ClusterView,
+  { kind }: PlannedChange,
+): ChangeImpact["pooled"] {
   const poolers = [...observations.values()].flatMap(({ status }) => status.pooler ?? []);
   if (poolers.length === 0) return null;
   const { mode, roles = {} } = poolerOf(state.spec);
@@ -156,7 +164,7 @@ function pooledOf({ state, observations }: ClusterView, { kind }: PlannedChange)
  * Checks whether the standby has a complete copy of the logical slot, so that the slot's consumer could
  * continue if the standby became primary.
  */
-export function keepsSlot(
+export function hasSlotCopy(
   view: Pick<ClusterView, "selfId" | "observations">,
   id: MemberId,
   slot: string,
@@ -169,38 +177,44 @@ export function keepsSlot(
  * Returns this site's logical slots of which the other site has a complete copy. Returns null if the other
  * site copies no slots, or if no reachable member has a report from it.
  */
-export function copiesElsewhere(
+export function slotsCopiedToOtherSite(
   view: Pick<ClusterView, "state" | "selfId" | "observations">,
 ): readonly string[] | null {
   if (!carriesSlots(view.state)) return null;
-  const heard = [...view.observations].filter(([id]) => !isUnreachable(view, id));
-  return heard.map(([, { status }]) => status.link?.copies).find((copies) => copies !== undefined) ?? null;
+  const reachable = [...view.observations].filter(([id]) => !isUnreachable(view, id));
+  return (
+    reachable.map(([, { status }]) => status.link?.copies).find((copies) => copies !== undefined) ?? null
+  );
 }
 
 function slotsLostBy(
   view: ClusterView,
   change: PlannedChange,
   primaryId: MemberId,
-  { users }: PriceFacts,
-): Price["slots"] {
+  { users }: ImpactFacts,
+): ChangeImpact["slots"] {
   const { state } = view;
   // An adoption keeps the data directory, and with it the slots.
   if (change.kind === "takeover") return [];
   const status = view.observations.get(primaryId)?.status;
-  const reported = (status?.logical?.slots ?? []).filter(({ isLost }) => !isLost);
-  const all = users[primaryId]?.slots ?? reported.map(({ name }) => ({ name, isLogical: true }));
+  const reportedSlots = (status?.logical?.slots ?? []).filter(({ isLost }) => !isLost);
+  const allSlots = users[primaryId]?.slots ?? reportedSlots.map(({ name }) => ({ name, isLogical: true }));
   const nextIds = change.kind === "switchover" ? successorsOf(view, change) : [];
   // A site switchover waits until the other site has copies of the logical slots, or else it is refused.
-  const isCarrying =
-    change.kind === "handover" && copiesElsewhere(view) !== null && status?.logical?.problem === undefined;
-  return all.flatMap(({ name, isLogical }): Price["slots"] => {
-    const lost = [{ name, isLogical, lostOn: [] }];
+  const areSlotsCopied =
+    change.kind === "handover" &&
+    slotsCopiedToOtherSite(view) !== null &&
+    status?.logical?.problem === undefined;
+  return allSlots.flatMap(({ name, isLogical }): ChangeImpact["slots"] => {
+    const asLost = [{ name, isLogical, lostOn: [] }];
     // A physical slot that the spec declares exists on every member of this site, so only a site switchover
     // loses it.
-    if (!isLogical) return change.kind !== "handover" && declaredSlots(state.spec).includes(name) ? [] : lost;
-    if (change.kind === "upgrade") return (status?.postgresMajor ?? 0) >= KEEPS_REPLICATION_FROM ? [] : lost;
-    if (isCarrying && reported.some((slot) => slot.name === name && slot.isKept)) return [];
-    const lostOn = nextIds.filter((id) => !keepsSlot(view, id, name)).map((id) => memberName(state, id));
+    if (!isLogical)
+      return change.kind !== "handover" && declaredSlots(state.spec).includes(name) ? [] : asLost;
+    if (change.kind === "upgrade")
+      return (status?.postgresMajor ?? 0) >= KEEPS_REPLICATION_FROM ? [] : asLost;
+    if (areSlotsCopied && reportedSlots.some((slot) => slot.name === name && slot.isKept)) return [];
+    const lostOn = nextIds.filter((id) => !hasSlotCopy(view, id, name)).map((id) => memberName(state, id));
     return nextIds.length > 0 && lostOn.length === 0 ? [] : [{ name, isLogical, lostOn }];
   });
 }
@@ -213,28 +227,30 @@ function successorsOf(view: ClusterView, { toId }: PlannedChange): readonly Memb
   const { state } = view;
   const { reign } = state;
   if (toId !== undefined) return [toId];
-  const allowed = dataMembers(state).filter(
+  const allowedMembers = dataMembers(state).filter(
     (member) => member.id !== reign?.primaryId && whyExcluded(state, member, "later") === null,
   );
-  const able = allowed.filter(
+  const readyMembers = allowedMembers.filter(
     (member) => reign !== null && objectionTo(view, reign, member, "needed") === null,
   );
-  return (able.length > 0 ? able : allowed).map(({ id }) => id);
+  return (readyMembers.length > 0 ? readyMembers : allowedMembers).map(({ id }) => id);
 }
 
 // ---- the pause --------------------------------------------------------------------------------------------------------
 
-const NONE: Pause = { ms: 0, basis: "none", replay: null };
-const UNKNOWN: Pause = { ms: null, basis: "unknown", replay: null };
+const NO_DOWNTIME: WriteDowntime = { ms: 0, basis: "none", replay: null };
+const UNKNOWN_DOWNTIME: WriteDowntime = { ms: null, basis: "unknown", replay: null };
 
 /** Returns how long the change stops writes. */
-function pauseBy(view: ClusterView, change: PlannedChange): Pause {
+function downtimeOf(view: ClusterView, change: PlannedChange): WriteDowntime {
   const { reign } = view.state;
-  if (reign !== null && change.isRemoval) return removalPause(view, reign, change);
-  const waitsFor = (id: MemberId) => explainLoss(view, new Set([id]), null).reason === "quorum-lost";
-  if (reign !== null && change.standbyIds?.some(waitsFor) === true) return UNKNOWN;
-  if (change.kind === "standbys") return NONE;
-  return change.kind === "switchover" && reign !== null ? switchoverPause(view, reign, change) : UNKNOWN;
+  if (reign !== null && change.isRemoval) return removalDowntime(view, reign, change);
+  const wouldBlockCommits = (id: MemberId) => explainLoss(view, new Set([id]), null).reason === "quorum-lost";
+  if (reign !== null && change.standbyIds?.some(wouldBlockCommits) === true) return UNKNOWN_DOWNTIME;
+  if (change.kind === "standbys") return NO_DOWNTIME;
+  return change.kind === "switchover" && reign !== null
+    ? switchoverDowntime(view, reign, change)
+    : UNKNOWN_DOWNTIME;
 }
 
 /**
@@ -242,20 +258,29 @@ function pauseBy(view: ClusterView, change: PlannedChange): Pause {
  * commits do not need it. If commits are already waiting, the removal ends that wait only by reducing k,
  * which happens only if too few standbys remain at all (`releaseStep`).
  */
-function removalPause(view: ClusterView, reign: Reign, { standbyIds = [] }: PlannedChange): Pause {
+function removalDowntime(
+  view: ClusterView,
+  reign: EpochState,
+  { standbyIds = [] }: PlannedChange,
+): WriteDowntime {
   const { reason, isMajorityLeft } = explainLoss(view, new Set(), null);
-  if (standbyIds.length === 0 || reason !== "quorum-lost") return NONE;
+  if (standbyIds.length === 0 || reason !== "quorum-lost") return NO_DOWNTIME;
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
-  if (primary?.kind !== "primary") return UNKNOWN;
-  const left = stayingDataMembers(view.state)
+  if (primary?.kind !== "primary") return UNKNOWN_DOWNTIME;
+  const remainingIds = stayingDataMembers(view.state)
     .map(({ id }) => id)
     .filter((id) => id !== reign.primaryId && !standbyIds.includes(id));
-  const streaming = streamingOf(view.state, { ...reign.cohort, standbyIds: left }, primary);
-  const endsWait = isMajorityLeft && left.length < reign.cohort.k && streaming.length === left.length;
-  return { ...(endsWait ? NONE : UNKNOWN), endsWait };
+  const streamingIds = streamingStandbysOf(
+    view.state,
+    { ...reign.cohort, standbyIds: remainingIds },
+    primary,
+  );
+  const endsWait =
+    isMajorityLeft && remainingIds.length < reign.cohort.k && streamingIds.length === remainingIds.length;
+  return { ...(endsWait ? NO_DOWNTIME : UNKNOWN_DOWNTIME), endsWait };
 }
 
-function switchoverPause(view: ClusterView, reign: Reign, change: PlannedChange): Pause {
+function switchoverDowntime(view: ClusterView, reign: EpochState, change: PlannedChange): WriteDowntime {
   const { failovers = [] } = view.state;
   const nextId = targetOf(view, reign, change);
   const cohort = { ...reign.cohort, standbyIds: reign.cohort.standbyIds.filter((id) => id !== nextId) };
@@ -263,14 +288,14 @@ function switchoverPause(view: ClusterView, reign: Reign, change: PlannedChange)
   // A major upgrade is recorded as a switchover to the same member, and its downtime must not count.
   const measuredMs = failovers
     .filter(({ kind, from, to }) => kind === "switchover" && from !== to)
-    .map((record) => pauseOf(failovers, record))
+    .map((record) => writeDowntimeMsOf(failovers, record))
     .findLast((ms) => ms !== null);
-  const pause = {
-    ms: measuredMs ?? usualMs(failovers),
+  const downtime = {
+    ms: measuredMs ?? usualFailoverMs(failovers),
     basis: measuredMs === undefined ? "forecast" : "measured",
   } as const;
-  if (slowest === undefined || slowest.ms < REPLAY_TOLD_MS) return { ...pause, replay: null };
+  if (slowest === undefined || slowest.ms < REPLAY_SHOWN_MS_MIN) return { ...downtime, replay: null };
   const { memberId, ...forecast } = slowest;
   const replay = { member: memberName(view.state, memberId), ...forecast };
-  return { ...pause, ms: pause.ms + replay.ms, replay };
+  return { ...downtime, ms: downtime.ms + replay.ms, replay };
 }

@@ -27,11 +27,11 @@ export interface PrimaryChange {
  * come first, and each kind is in chronological order.
  */
 export function primaryChanges(state: ClusterState): readonly PrimaryChange[] {
-  const switchovers = state.operations.flatMap((operation) => overSwitchover(state, operation));
-  return [...switchovers, ...(state.failovers ?? []).flatMap(overFailover)];
+  const switchovers = state.operations.flatMap((operation) => finishedSwitchover(state, operation));
+  return [...switchovers, ...(state.failovers ?? []).flatMap(finishedFailover)];
 }
 
-function overSwitchover(state: ClusterState, operation: Operation): readonly PrimaryChange[] {
+function finishedSwitchover(state: ClusterState, operation: Operation): readonly PrimaryChange[] {
   const { id, status, handsOver, finishedAtMs, memberId, log } = operation;
   if (handsOver === undefined || status === "running" || finishedAtMs === null) return [];
   const record = state.failovers?.find(
@@ -57,7 +57,7 @@ function overSwitchover(state: ClusterState, operation: Operation): readonly Pri
  * Returns the failover as a list of one change if it is finished, which it is once its new primary accepts
  * writes. If that primary failed before then, another failover follows.
  */
-function overFailover(record: FailoverRecord): readonly PrimaryChange[] {
+function finishedFailover(record: FailoverRecord): readonly PrimaryChange[] {
   const { number, kind, from, to, nextEpoch, reason, atMs, phases, loss } = record;
   if (kind === "switchover" || to === null || nextEpoch === null || !hasPhase(record, "writable")) return [];
   const afterMs = phases.find(({ phase }) => phase === "writable")?.afterMs ?? 0;

@@ -16,13 +16,13 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import { refusesStaleReads } from "../../cluster/spec/spec.ts";
-import { type ClusterState, type Cohort, type Reign, rulesOf } from "../../cluster/state.ts";
+import { type ClusterState, commitRulesOf, type EpochState, type SyncStandbys } from "../../cluster/state.ts";
 
 /**
  * Returns how many of the synchronous standbys must have pledged. Returns null if k is 0, because no number
  * is enough then: the primary acknowledges commits by itself until it stops or its lease expires.
  */
-export function pledgesNeeded(cohort: Cohort): number | null {
+export function pledgesNeeded(cohort: SyncStandbys): number | null {
   return cohort.k === 0 ? null : cohort.standbyIds.length - cohort.k + 1;
 }
 
@@ -32,24 +32,24 @@ export function pledgesNeeded(cohort: Cohort): number | null {
  *
  * @param isLeaseOver true if no lease can still be valid, or if the primary itself has stopped and pledged.
  * It matters only for rules with a lease.
- * @param hasBeginning true if a pledged member has all WAL that the epoch started with. That WAL includes all
+ * @param hasWalOfEpochStart true if a pledged member has all WAL that the epoch started with. That WAL includes all
  * commits of earlier epochs, because they ended before this one began.
  */
 export function areEnoughPledged(
-  reign: Reign,
-  pledged: ReadonlySet<MemberId>,
+  reign: EpochState,
+  pledgedIds: ReadonlySet<MemberId>,
   isLeaseOver = false,
-  hasBeginning = false,
+  hasWalOfEpochStart = false,
 ): boolean {
   // An inherited rule with a lease is skipped. Commits that were acknowledged under it were not promised to
   // survive, and its lease has expired.
-  const inherited = reign.inheritedRules.filter(
-    ({ isLeased, isOfBefore }) => isLeased !== true && !(hasBeginning && isOfBefore === true),
+  const inheritedRules = reign.inheritedRules.filter(
+    ({ isLeased, isOfBefore }) => isLeased !== true && !(hasWalOfEpochStart && isOfBefore === true),
   );
-  return [...inherited, ...ownRules(reign)].every((rule) => {
+  return [...inheritedRules, ...settledAndPendingRules(reign)].every((rule) => {
     if (rule.isLeased === true) return isLeaseOver;
     const needed = pledgesNeeded(rule);
-    return needed !== null && rule.standbyIds.filter((id) => pledged.has(id)).length >= needed;
+    return needed !== null && rule.standbyIds.filter((id) => pledgedIds.has(id)).length >= needed;
   });
 }
 
@@ -57,25 +57,25 @@ export function areEnoughPledged(
  * Checks whether the epoch's settled or pending rule lets the primary acknowledge commits without standbys,
  * under a lease.
  */
-export function isLeasedReign(reign: Reign): boolean {
-  return ownRules(reign).some(({ isLeased }) => isLeased === true);
+export function isLeasedEpoch(reign: EpochState): boolean {
+  return settledAndPendingRules(reign).some(({ isLeased }) => isLeased === true);
 }
 
 /**
  * Checks whether the primary needs a lease, either to acknowledge commits or because stale reads are refused.
  */
 export function needsLease({ spec, reign }: Pick<ClusterState, "spec" | "reign">): boolean {
-  return reign !== null && (isLeasedReign(reign) || refusesStaleReads(spec));
+  return reign !== null && (isLeasedEpoch(reign) || refusesStaleReads(spec));
 }
 
 /**
  * Checks whether commits may have been acknowledged under a lease, in this epoch or an earlier one, so that
  * no standby is certain to have them.
  */
-export function mayLackCommits(reign: Reign): boolean {
-  return rulesOf(reign).some(({ isLeased }) => isLeased === true);
+export function mayLackCommits(reign: EpochState): boolean {
+  return commitRulesOf(reign).some(({ isLeased }) => isLeased === true);
 }
 
-function ownRules({ cohort, pendingCohort }: Reign): readonly Cohort[] {
+function settledAndPendingRules({ cohort, pendingCohort }: EpochState): readonly SyncStandbys[] {
   return pendingCohort === null ? [cohort] : [cohort, pendingCohort];
 }

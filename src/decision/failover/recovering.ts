@@ -4,9 +4,9 @@
  * that no pledged member has.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
-import { type Reign, rulesOf } from "../../cluster/state.ts";
-import { type ClusterView, isHeard } from "../cluster-view.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
+import { commitRulesOf, type EpochState } from "../../cluster/state.ts";
+import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 
 /**
  * The longest wait for the standbys' recovery. A limit is needed because a rewound standby cannot finish its
@@ -27,34 +27,34 @@ const PRIMARY_START_MS_MAX = 60_000;
  * If a standby's files have whole WAL pages more than the old primary has, the old primary's data counts as
  * unknown anyway. A smaller difference shows only when the standby has replayed its WAL.
  */
-export function standbysAwaitedUntilMs(view: ClusterView, reign: Reign): number {
-  const ofThisEpoch = rulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
-  const ends = ofThisEpoch.flatMap(({ standbyIds }) =>
+export function standbysAwaitedUntilMs(view: ClusterView, reign: EpochState): number {
+  const rulesOfThisEpoch = commitRulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
+  const deadlinesMs = rulesOfThisEpoch.flatMap(({ standbyIds }) =>
     standbyIds.map((id) => awaitedUntilMs(view, reign, id, STANDBY_START_MS_MAX)),
   );
-  return Math.min(Math.max(...ends), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
+  return Math.min(Math.max(...deadlinesMs), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
 }
 
 /**
  * Returns the time until which the leader waits for a primary that was stopped for a switchover. Its recovery
  * depends on no other server, so there is no limit once the recovery has started.
  */
-export function primaryAwaitedUntilMs(view: ClusterView, reign: Reign): number {
+export function primaryAwaitedUntilMs(view: ClusterView, reign: EpochState): number {
   return awaitedUntilMs(view, reign, reign.primaryId, PRIMARY_START_MS_MAX);
 }
 
-function awaitedUntilMs(view: ClusterView, reign: Reign, id: MemberId, startMsMax: number): number {
+function awaitedUntilMs(view: ClusterView, reign: EpochState, id: MemberId, startMsMax: number): number {
   const status = view.observations.get(id)?.status;
-  if (status === undefined || !isHeard(view, id) || doubtOfMember(view, id) !== null)
+  if (status === undefined || !hasRecentContact(view, id) || whyMemberDataUnknown(view, id) !== null)
     return Number.NEGATIVE_INFINITY;
   const { postgres, promises } = status;
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true))
     return Number.POSITIVE_INFINITY;
-  const isOnItsWay =
+  const isAboutToPledge =
     postgres.kind === "standby"
       ? promises.pledgedEpoch < reign.epoch || postgres.walReceiver !== null
       : postgres.kind === "stopped" || postgres.kind === "unknown";
-  return isOnItsWay ? fencedAtMs(view) + startMsMax : Number.NEGATIVE_INFINITY;
+  return isAboutToPledge ? fencedAtMs(view) + startMsMax : Number.NEGATIVE_INFINITY;
 }
 
 function fencedAtMs(view: ClusterView): number {

@@ -1,8 +1,8 @@
 import type { Epoch } from "../../base/ids.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/state.ts";
 
 /** When a member first saw the present epoch and its fence, by the member's monotonic clock. */
-export interface ReignSeen {
+export interface EpochSeen {
   readonly epoch: Epoch | null;
   readonly sinceMs: number;
   /** When the member first saw the present epoch's fence. Null if the epoch is not fenced. */
@@ -12,7 +12,7 @@ export interface ReignSeen {
 }
 
 /** The record of a member that has not seen any epoch yet. */
-export const NO_REIGN_SEEN: ReignSeen = {
+export const NO_EPOCH_SEEN: EpochSeen = {
   epoch: null,
   sinceMs: 0,
   fenceSinceMs: null,
@@ -20,12 +20,12 @@ export const NO_REIGN_SEEN: ReignSeen = {
 };
 
 /** Updates the record from the present cluster state. Returns the same object if nothing has changed. */
-export function seeReign(seen: ReignSeen, reign: Reign | null, nowMs: number): ReignSeen {
+export function updateEpochSeen(previous: EpochSeen, reign: EpochState | null, nowMs: number): EpochSeen {
   const epoch = reign?.epoch ?? null;
   const isFenced = reign !== null && reign.fence !== null;
-  if (epoch !== seen.epoch) {
+  if (epoch !== previous.epoch) {
     const fenceSinceMs = isFenced ? nowMs : null;
-    return { epoch, sinceMs: nowMs, fenceSinceMs, lastFenceSinceMs: seen.fenceSinceMs };
+    return { epoch, sinceMs: nowMs, fenceSinceMs, lastFenceSinceMs: previous.fenceSinceMs };
   }
-  return isFenced && seen.fenceSinceMs === null ? { ...seen, fenceSinceMs: nowMs } : seen;
+  return isFenced && previous.fenceSinceMs === null ? { ...previous, fenceSinceMs: nowMs } : previous;
 }

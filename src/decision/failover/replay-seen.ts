@@ -5,14 +5,14 @@
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import { advancedAtMs } from "../../cluster/status/headway.ts";
 
 /**
  * How far the appointed member has replayed WAL during its promotion. `sinceMs` is when the promotion last
  * made progress, by the leader's monotonic clock.
  */
-export interface ReplaySeen {
+export interface PromotionProgress {
   readonly epoch: Epoch;
   readonly replayedLsn: Lsn;
   readonly sinceMs: number;
@@ -29,37 +29,37 @@ export interface ReplaySeen {
  * Updates the record from the appointed member's status. Returns null if no member is being promoted, or if
  * the member has reported neither its position nor any progress.
  */
-export function seeReplay(
-  seen: ReplaySeen | null,
-  reign: Reign | null,
+export function updatePromotionProgress(
+  lastRecord: PromotionProgress | null,
+  reign: EpochState | null,
   observations: ReadonlyMap<MemberId, Observation>,
   nowMs: number,
-): ReplaySeen | null {
+): PromotionProgress | null {
   if (reign === null || reign.lineage !== null) return null;
   const { epoch, primaryId } = reign;
-  const before = seen?.epoch === epoch ? seen : null;
+  const previous = lastRecord?.epoch === epoch ? lastRecord : null;
   const observation = observations.get(primaryId);
-  const moved = seeAdvance(before, epoch, observation, nowMs);
-  if (moved === null || observation?.status.promises.walEpoch !== epoch) return moved;
+  const progress = withLatestProgress(previous, epoch, observation, nowMs);
+  if (progress === null || observation?.status.promises.walEpoch !== epoch) return progress;
   const { postgres, instance } = observation.status;
-  const isOther = instance !== undefined && instance !== (moved.instance ?? instance);
-  if (postgres.kind === "stopped" || isOther) return { ...moved, hasEnded: true };
-  return instance === undefined || instance === moved.instance ? moved : { ...moved, instance };
+  const isOtherInstance = instance !== undefined && instance !== (progress.instance ?? instance);
+  if (postgres.kind === "stopped" || isOtherInstance) return { ...progress, hasEnded: true };
+  return instance === undefined || instance === progress.instance ? progress : { ...progress, instance };
 }
 
-function seeAdvance(
-  before: ReplaySeen | null,
+function withLatestProgress(
+  previous: PromotionProgress | null,
   epoch: Epoch,
   observation: Observation | undefined,
   nowMs: number,
-): ReplaySeen | null {
+): PromotionProgress | null {
   const postgres = observation?.status.postgres;
-  if (postgres?.kind === "standby" && (before === null || postgres.replayedLsn > before.replayedLsn))
-    return { ...before, epoch, replayedLsn: postgres.replayedLsn, sinceMs: nowMs };
+  if (postgres?.kind === "standby" && (previous === null || postgres.replayedLsn > previous.replayedLsn))
+    return { ...previous, epoch, replayedLsn: postgres.replayedLsn, sinceMs: nowMs };
   // After its replay, PostgreSQL removes spare WAL and visits the files of every relation. No WAL position
   // shows that work, so the supervisor's report of progress is used.
   const sinceMs = advancedAtMs(observation);
-  return sinceMs > (before?.sinceMs ?? Number.NEGATIVE_INFINITY)
-    ? { epoch, replayedLsn: 0 as Lsn, ...before, sinceMs }
-    : before;
+  return sinceMs > (previous?.sinceMs ?? Number.NEGATIVE_INFINITY)
+    ? { epoch, replayedLsn: 0 as Lsn, ...previous, sinceMs }
+    : previous;
 }

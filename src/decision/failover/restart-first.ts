@@ -2,13 +2,13 @@
 import { type ClusterSpec, failoverOf, isLeased } from "../../cluster/spec/spec.ts";
 import type { Fence } from "../../cluster/state.ts";
 import type { Reason } from "../reasons.ts";
-import type { Lost } from "./judgement.ts";
+import type { LostVerdict } from "./judgement.ts";
 
 /**
  * The failover reasons that show only that the primary was gone, and not that something is wrong with its
  * host.
  */
-const ABSENCES: ReadonlySet<string> = new Set<Reason>([
+const ABSENCE_REASONS: ReadonlySet<string> = new Set<Reason>([
   "postmaster-died",
   "lease-ended",
   "member-gone",
@@ -22,8 +22,8 @@ const ABSENCES: ReadonlySet<string> = new Set<Reason>([
  */
 export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean {
   if (fence === null) return false;
-  const isCurable = fence.reason === "not-taking-connections" && fence.preferredId !== null;
-  return isCurable || (ABSENCES.has(fence.reason) && restartsFirst(spec));
+  const isCuredByRestart = fence.reason === "not-taking-connections" && fence.preferredId !== null;
+  return isCuredByRestart || (ABSENCE_REASONS.has(fence.reason) && isRestartPolicy(spec));
 }
 
 /**
@@ -31,12 +31,12 @@ export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean 
  * not crashed, so under a lease it is preferred whatever `onCrash` says: it may have commits that no other
  * member has.
  */
-export function prefersReturn(spec: ClusterSpec, { reason, mayComeBack }: Lost): boolean {
-  return mayComeBack === true && (restartsFirst(spec) || (isLeased(spec) && !ABSENCES.has(reason)));
+export function shouldPreferOldPrimary(spec: ClusterSpec, { reason, mayComeBack }: LostVerdict): boolean {
+  return mayComeBack === true && (isRestartPolicy(spec) || (isLeased(spec) && !ABSENCE_REASONS.has(reason)));
 }
 
 /** Checks whether the policy `onCrash` asks for a restart before a failover. */
-function restartsFirst(spec: ClusterSpec): boolean {
+function isRestartPolicy(spec: ClusterSpec): boolean {
   const { onCrash } = failoverOf(spec);
   return onCrash === "auto" ? isLeased(spec) : onCrash === "restart";
 }

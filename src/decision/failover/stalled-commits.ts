@@ -1,12 +1,12 @@
 /** Decides whether the network between the primary and its standbys is interrupted. */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
-import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
-import { cohortInForce, MUTE_MS } from "../../cluster/status/writable.ts";
-import { type ClusterView, heardStandby, statusIfHeard } from "../cluster-view.ts";
-import { type Lost, lost } from "./judgement.ts";
+import { type EpochState, memberName, standbyNameOf } from "../../cluster/state.ts";
+import { STANDBY_STUCK_MS, syncStandbysInEffect } from "../../cluster/status/writable.ts";
+import { type ClusterView, recentStatusOf, responsiveStandbyOf } from "../cluster-view.ts";
+import { type LostVerdict, lost } from "./judgement.ts";
 
 /**
  * Returns the verdict that the primary is lost if its commits wait, or would wait, for synchronous standbys
@@ -15,18 +15,18 @@ import { type Lost, lost } from "./judgement.ts";
  */
 export function judgeCommits(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   status: Pick<MemberStatus, "checks" | "crowding">,
   primary: PrimaryStatus,
   name: string,
-): Lost | null {
+): LostVerdict | null {
   const { commitWaitMs = null, standbys, walFromLsn } = primary;
-  const { commitsMs, streamMs } = patienceOf(view.state.spec);
+  const { commitsMs, streamMs } = failureTimeoutsOf(view.state.spec);
   // After an outage of the whole network there is a new leader, and the standbys are about to reconnect. So a
   // new leader waits before it judges.
   if (view.nowMs - view.leadingSinceMs < commitsMs - streamMs) return null;
-  const apart = reign.cohort.standbyIds.filter((id) => {
-    const standby = heardStandby(view, id);
+  const disconnectedIds = reign.cohort.standbyIds.filter((id) => {
+    const standby = responsiveStandbyOf(view, id);
     if (standby === null || isReceiving(standby)) return false;
     // The network is not to blame if the standby cannot replay the WAL that it has. The primary may then be
     // the only member with some acknowledged commits.
@@ -38,28 +38,34 @@ export function judgeCommits(
     // waited for another reason, such as this standby's replay.
     return (standby.unfedMs ?? streamMs) >= streamMs;
   });
-  const areLeft = standbys.filter(({ name, state }) => {
-    const isApart = apart.some((id) => standbyNameOf(view.state, id) === name);
-    return state === "streaming" && !isApart;
+  const stillStreaming = standbys.filter(({ name, state }) => {
+    const isDisconnected = disconnectedIds.some((id) => standbyNameOf(view.state, id) === name);
+    return state === "streaming" && !isDisconnected;
   });
-  if (apart.length === 0 || areLeft.length > 0) return null;
-  const receiveNothing = `${apart.map((id) => memberName(view.state, id)).join(", ")}: running, but receiving no WAL from ${name}`;
+  if (disconnectedIds.length === 0 || stillStreaming.length > 0) return null;
+  const noWalEvidence = `${disconnectedIds.map((id) => memberName(view.state, id)).join(", ")}: running, but receiving no WAL from ${name}`;
   if (commitWaitMs !== null && commitWaitMs >= commitsMs)
     return lost("commits-stalled", commitWaitMs, [
       `commits on ${name} have been waiting for standbys for ${renderDuration(commitWaitMs)}`,
-      receiveNothing,
+      noWalEvidence,
     ]);
-  const needsStandbys = primary.synchronous.names !== "" && cohortInForce(view.state, reign, primary).k > 0;
+  const needsStandbys =
+    primary.synchronous.names !== "" && syncStandbysInEffect(view.state, reign, primary).k > 0;
   // Standbys fail to connect throughout a slow promotion or restart, which is no evidence about the network.
-  const isOpenToThem = primary.isEstablished === true && !keepsStandbysOut(status);
+  const admitsStandbys = primary.isEstablished === true && !keepsStandbysOut(status);
   // A standby's status may be older than its reconnection, so the primary must also see no responsive
   // standby.
-  const isAnyHeard = standbys.some(({ state, stuckMs = 0 }) => state === "streaming" && stuckMs < MUTE_MS);
-  const unreachedMs = needsStandbys && isOpenToThem && !isAnyHeard ? triedInVainMs(view, reign, apart) : 0;
+  const isAnyResponsive = standbys.some(
+    ({ state, stuckMs = 0 }) => state === "streaming" && stuckMs < STANDBY_STUCK_MS,
+  );
+  const unreachedMs =
+    needsStandbys && admitsStandbys && !isAnyResponsive
+      ? failingToConnectMs(view, reign, disconnectedIds)
+      : 0;
   if (unreachedMs < commitsMs) return null;
   return lost("commits-stalled", unreachedMs, [
     `commits on ${name} need a standby, and none has reached it for ${renderDuration(unreachedMs)}`,
-    receiveNothing,
+    noWalEvidence,
   ]);
 }
 
@@ -71,14 +77,18 @@ export function judgeCommits(
  * Returns 0 if one of those standbys is busy with something else, such as a rewind, because it may still get
  * through.
  */
-function triedInVainMs(view: ClusterView, reign: Reign, apart: readonly MemberId[]): number {
-  const triedMs = reign.cohort.standbyIds.flatMap((id) => {
-    const reason = statusIfHeard(view, id)?.reason;
+function failingToConnectMs(
+  view: ClusterView,
+  reign: EpochState,
+  disconnectedIds: readonly MemberId[],
+): number {
+  const durationsMs = reign.cohort.standbyIds.flatMap((id) => {
+    const reason = recentStatusOf(view, id)?.reason;
     if (reason === undefined) return [];
-    const isTrying = apart.includes(id) && (reason === "connecting" || reason === "streaming");
-    return isTrying ? (heardStandby(view, id)?.unfedMs ?? 0) : 0;
+    const isTrying = disconnectedIds.includes(id) && (reason === "connecting" || reason === "streaming");
+    return isTrying ? (responsiveStandbyOf(view, id)?.unfedMs ?? 0) : 0;
   });
-  return Math.min(...triedMs);
+  return Math.min(...durationsMs);
 }
 
 /**

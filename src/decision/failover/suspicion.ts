@@ -14,37 +14,43 @@
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import {
+  asSeenByClients,
   type DiskStatus,
   isReceivingFrom,
   type MemberStatus,
   type PrimaryStatus,
-  servedAs,
 } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
-import { leaseMsOf, memberById, memberName, type Reign } from "../../cluster/state.ts";
-import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
+import { type EpochState, leaseMsOf, memberById, memberName } from "../../cluster/state.ts";
+import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
 import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import { dataMembers, heardStandby, isHeard, postgresAddress, silentMs } from "../cluster-view.ts";
-import { isSpared } from "./decide-sick.ts";
-import { judgeDisks, noteStalledDisk } from "./disk-trouble.ts";
+import {
+  dataMembers,
+  hasRecentContact,
+  postgresAddress,
+  responsiveStandbyOf,
+  silentMs,
+} from "../cluster-view.ts";
+import { isUnaffectedByRefusal } from "./decide-sick.ts";
+import { judgeDisks, suspectStalledDisk } from "./disk-trouble.ts";
 import { judgeChecks } from "./failed-checks.ts";
-import { HEALTHY, type Judgement, type Lost, lost, suspect } from "./judgement.ts";
-import { hasReignedBefore } from "./lineage.ts";
-import { areEnoughPledged, isLeasedReign } from "./quorum.ts";
+import { HEALTHY, type Judgement, type LostVerdict, lost, suspect } from "./judgement.ts";
+import { wasPromotedInEpoch } from "./lineage.ts";
+import { areEnoughPledged, isLeasedEpoch } from "./quorum.ts";
 import { judgeCommits } from "./stalled-commits.ts";
 
 /** How long a promotion may make no progress before another member is tried. */
-export const PROMOTION_STILL_MS = 30_000;
+export const PROMOTION_STALL_MS_MAX = 30_000;
 
 /** Judges the present primary by the statuses of all members. */
-export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
-  const silence = judgeSilence(view, reign);
-  if (silence.kind !== "healthy") return silence;
+export function judgePrimary(view: ClusterView, reign: EpochState): Judgement {
+  const contactVerdict = judgeContact(view, reign);
+  if (contactVerdict.kind !== "healthy") return contactVerdict;
   const observation = view.observations.get(reign.primaryId);
   // A status from before this leader's election may be older than the cluster state, so it is not used.
   if (observation === undefined || observation.statusAtMs < view.leadingSinceMs) return HEALTHY;
@@ -53,16 +59,16 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
   // leader has already seen.
   if (status.postgres.kind === "standby" && status.postgres.isPromoting === true) return HEALTHY;
   if (reign.lineage === null) {
-    const hasFallen =
-      status.postgres.kind === "standby" && hasReignedBefore(status.postgres, status.promises, reign);
-    if (!hasFallen) return HEALTHY;
+    const hasCrashedSincePromotion =
+      status.postgres.kind === "standby" && wasPromotedInEpoch(status.postgres, status.promises, reign);
+    if (!hasCrashedSincePromotion) return HEALTHY;
   }
   switch (status.postgres.kind) {
     case "primary":
       return judgeServing(view, reign, status, status.postgres);
     case "unresponsive":
     case "unknown":
-      return judgeMute(view, reign, status);
+      return judgeUnresponsiveServer(view, reign, status);
     default:
       if (status.leaseEndedIn === reign.epoch && view.state.featureLevel >= 7)
         return lost("lease-ended", view.nowMs - observation.statusAtMs, [
@@ -82,74 +88,81 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
  * A stream from a dead host seems alive for about a second. If a stream is seen at least this long after the
  * primary's member stopped responding, PostgreSQL was really still running.
  */
-const OUTLIVED_MS = 1_800;
+const OUTLIVED_MEMBER_MS_MIN = 1_800;
 
 /**
  * Judges the primary by how long its member has not responded. With a confirmed failure the leader waits for
  * only two heartbeats, and otherwise for the heartbeat timeout.
  */
-function judgeSilence(view: ClusterView, reign: Reign): Judgement {
+function judgeContact(view: ClusterView, reign: EpochState): Judgement {
   const { timing } = view.state.spec;
-  const silence = silentMs(view, reign.primaryId);
-  const proof = whyGone(view, reign);
-  const isGone = proof !== null;
-  const patienceMs = isGone ? 2 * timing.heartbeatMs : silenceMsMax(view);
-  if (silence < patienceMs) {
-    const isQuiet = silence > timing.suspectMs / 2;
-    return isQuiet ? suspect("primary-silent", null, view.nowMs - silence + patienceMs) : HEALTHY;
+  const unresponsiveMs = silentMs(view, reign.primaryId);
+  const confirmation = whyGone(view, reign);
+  const isGone = confirmation !== null;
+  const timeoutMs = isGone ? 2 * timing.heartbeatMs : unresponsiveMsMax(view);
+  if (unresponsiveMs < timeoutMs) {
+    const isOverdue = unresponsiveMs > timing.suspectMs / 2;
+    return isOverdue ? suspect("primary-silent", null, view.nowMs - unresponsiveMs + timeoutMs) : HEALTHY;
   }
-  if (isMostlySilent(view)) return suspect("most-members-silent");
-  const streaming = streamingFrom(view, reign, isGone ? 0 : timing.suspectMs);
-  if (streaming.length > 0) return suspect("primary-silent-but-streaming", streaming.join(", "));
+  if (areMostMembersUnresponsive(view)) return suspect("most-members-silent");
+  const streamingNames = standbysStreamingFromPrimary(view, reign, isGone ? 0 : timing.suspectMs);
+  if (streamingNames.length > 0) return suspect("primary-silent-but-streaming", streamingNames.join(", "));
   const name = nameOf(view, reign.primaryId);
-  const verdict = lost(isGone ? "member-gone" : "member-lost", silence, [
-    `${name} has not responded for ${renderDuration(silence)}${isGone ? `, and ${proof}` : ""}`,
+  const verdict = lost(isGone ? "member-gone" : "member-lost", unresponsiveMs, [
+    `${name} has not responded for ${renderDuration(unresponsiveMs)}${isGone ? `, and ${confirmation}` : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
   // If PostgreSQL outlived its member process, the host was still running. Under a lease the supervisor has
   // then stopped PostgreSQL at the lease's expiry, and starts a new member process. So the primary may come
   // back.
-  const hasOutlived = (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - silence + OUTLIVED_MS;
-  return hasOutlived && isLeasedReign(reign) ? { ...verdict, mayComeBack: true } : verdict;
+  const hasOutlivedMember =
+    (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - unresponsiveMs + OUTLIVED_MEMBER_MS_MIN;
+  return hasOutlivedMember && isLeasedEpoch(reign) ? { ...verdict, mayComeBack: true } : verdict;
 }
 
 /**
  * Returns the evidence from the primary's host that neither its member nor its PostgreSQL runs. Returns null
  * if the failure is not confirmed.
  */
-function whyGone(view: ClusterView, reign: Reign): string | null {
+function whyGone(view: ClusterView, reign: EpochState): string | null {
   const observation = view.observations.get(reign.primaryId);
   if (observation?.isConnected === true) return null;
   if ((view.refusedAtMs ?? Number.NEGATIVE_INFINITY) > (observation?.heardAtMs ?? Number.NEGATIVE_INFINITY))
     return "its guacamole and PostgreSQL ports refuse connections";
   // Broken connections are weak evidence, because a firewall that restarts breaks all connections too. They
   // confirm a failure only without `isPatient`, as with the `--timing` profiles.
-  const isEnough = view.state.spec.timing.isPatient !== true && observation !== undefined;
-  return isEnough && everyStandbyLostIt(view, reign) ? "its connections broke" : null;
+  const trustsBrokenConnections = view.state.spec.timing.isPatient !== true && observation !== undefined;
+  return trustsBrokenConnections && haveAllStandbysLostStream(view, reign) ? "its connections broke" : null;
 }
 
 /**
  * Returns the primary's member if its ports should be probed, because the member is not connected and no
  * standby streams from its PostgreSQL. Returns null otherwise.
  */
-export function mayBeGone(view: ClusterView): Member | null {
+export function primaryToProbe(view: ClusterView): Member | null {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null || reign.primaryId === view.selfId) return null;
   if (view.observations.get(reign.primaryId)?.isConnected === true) return null;
-  return streamingFrom(view, reign).length > 0 ? null : (memberById(view.state, reign.primaryId) ?? null);
+  return standbysStreamingFromPrimary(view, reign).length > 0
+    ? null
+    : (memberById(view.state, reign.primaryId) ?? null);
 }
 
 /** Checks whether the primary's PostgreSQL still sends WAL although its member does not respond. */
-export function outlivesMember(view: ClusterView): boolean {
+export function isPostgresOutlivingMember(view: ClusterView): boolean {
   const { reign } = view.state;
-  return reign !== null && !isHeard(view, reign.primaryId) && streamingFrom(view, reign).length > 0;
+  return (
+    reign !== null &&
+    !hasRecentContact(view, reign.primaryId) &&
+    standbysStreamingFromPrimary(view, reign).length > 0
+  );
 }
 
 /**
  * Returns how long the primary may be unresponsive before a failover. The heartbeat timeout is doubled soon
  * after an automatic failover, because an unstable network would otherwise cause one failover after another.
  */
-function silenceMsMax(view: ClusterView): number {
+function unresponsiveMsMax(view: ClusterView): number {
   const { suspectMs } = view.state.spec.timing;
   const { calmMs } = failoverOf(view.state.spec);
   const wasAutomatic = view.state.failovers?.at(-1)?.kind === "automatic";
@@ -161,12 +174,12 @@ function silenceMsMax(view: ClusterView): number {
  * Checks whether every synchronous standby responds and reports that it is not streaming. That is evidence of
  * the primary's failure which is independent of the leader's own connection.
  */
-function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
+function haveAllStandbysLostStream(view: ClusterView, reign: EpochState): boolean {
   const { standbyIds } = reign.cohort;
   return (
     standbyIds.length > 0 &&
     standbyIds.every((id) => {
-      const standby = heardStandby(view, id);
+      const standby = responsiveStandbyOf(view, id);
       return standby !== null && standby.walReceiver?.status !== "streaming";
     })
   );
@@ -176,23 +189,28 @@ function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
  * When a host fails, the last activity on its WAL stream is about this much older than the last message from
  * its member.
  */
-const SIGNS_APART_MS = 100;
+const STREAM_ACTIVITY_LAG_MS = 100;
 
 /**
  * Returns the names of the standbys that respond and report that they stream from the primary.
  *
  * @param toleratedMs a stream without any activity still counts until it has been silent for this time.
  */
-function streamingFrom(view: ClusterView, reign: Reign, patienceMs = 0): readonly string[] {
+function standbysStreamingFromPrimary(
+  view: ClusterView,
+  reign: EpochState,
+  toleratedMs = 0,
+): readonly string[] {
   const upstream = postgresAddress(view.state, reign.primaryId);
   return dataMembers(view.state)
     .filter(({ id }) => {
-      const standby = heardStandby(view, id);
+      const standby = responsiveStandbyOf(view, id);
       if (standby?.walReceiver == null || upstream === null) return false;
-      const { silentMs: toldMs, ...receiver } = standby.walReceiver;
+      const { silentMs: reportedSilentMs, ...receiver } = standby.walReceiver;
       const ageMs = view.nowMs - (view.observations.get(id)?.statusAtMs ?? view.nowMs);
-      const isAwaited = toldMs === undefined || toldMs + ageMs + SIGNS_APART_MS < patienceMs;
-      return isAwaited && isReceivingFrom({ ...standby, walReceiver: receiver }, upstream);
+      const isWithinTolerance =
+        reportedSilentMs === undefined || reportedSilentMs + ageMs + STREAM_ACTIVITY_LAG_MS < toleratedMs;
+      return isWithinTolerance && isReceivingFrom({ ...standby, walReceiver: receiver }, upstream);
     })
     .map(({ name }) => name);
 }
@@ -205,48 +223,49 @@ function streamingFrom(view: ClusterView, reign: Reign, patienceMs = 0): readonl
  * crash. If no standby is to take over, as in a major upgrade, there may be no stream, and only a clean
  * shutdown is useful. The supervisor's report is used in that case.
  */
-export function isShuttingDown(view: ClusterView, reign: Reign): boolean {
+export function isShuttingDown(view: ClusterView, reign: EpochState): boolean {
   const { postgres, headway } = view.observations.get(reign.primaryId)?.status ?? {};
-  const needsCleanEnd = view.state.switchover?.targetId === reign.primaryId;
-  if (needsCleanEnd && headway?.isShuttingDown === true && isHeard(view, reign.primaryId)) return true;
+  const needsCleanShutdown = view.state.switchover?.targetId === reign.primaryId;
+  if (needsCleanShutdown && headway?.isShuttingDown === true && hasRecentContact(view, reign.primaryId))
+    return true;
   // The supervisor reports that all WAL is sent. The standbys would report the end of their streams only at
   // their next check.
   if (headway?.hasSentAll === true) return false;
-  return postgres?.kind === "starting" && streamingFrom(view, reign).length > 0;
+  return postgres?.kind === "starting" && standbysStreamingFromPrimary(view, reign).length > 0;
 }
 
 /**
  * Checks whether more than half of the members do not respond, which suggests a fault in the leader's own
  * network.
  */
-function isMostlySilent(view: ClusterView): boolean {
+function areMostMembersUnresponsive(view: ClusterView): boolean {
   const members = view.state.members.filter(({ isLeaving }) => !isLeaving);
-  const silent = members.filter(({ id }) => id !== view.selfId && !isHeard(view, id));
-  return silent.length * 2 > members.length;
+  const unresponsiveMembers = members.filter(({ id }) => id !== view.selfId && !hasRecentContact(view, id));
+  return unresponsiveMembers.length * 2 > members.length;
 }
 
 // ---- a primary that is heard ------------------------------------------------------------------------------------------
 
 /** Judges a primary whose member responds, but gets no answer from its PostgreSQL or its supervisor. */
-function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judgement {
+function judgeUnresponsiveServer(view: ClusterView, reign: EpochState, status: MemberStatus): Judgement {
   const name = nameOf(view, reign.primaryId);
-  const { diskMs } = patienceOf(view.state.spec);
-  const trouble =
+  const { diskMs } = failureTimeoutsOf(view.state.spec);
+  const problem =
     judgeDisks(status, diskMs, name) ?? judgeFrozen(view, status, name) ?? judgeChecks(view, status, name);
-  if (trouble !== null) return withSuccessor(view, reign, trouble);
+  if (problem !== null) return lostIfReplaceable(view, reign, problem);
   // A verdict on refused sessions is returned without a further check for a successor. A restart that cures
   // the refusal needs none, and there may be none, because the server refuses standbys too.
   const refusal = judgeRefusal(view, reign, status);
   if (refusal?.kind === "lost") return refusal;
   // A stalled disk keeps the supervisor from answering, while SQL may still show a working primary.
-  const served = servedAs(status.postgres);
-  const unseen =
-    served.kind === "primary"
-      ? judgeCommits(view, reign, status, served, name)
-      : judgeUnseen(view, reign, status, name);
-  if (unseen !== null) return withSuccessor(view, reign, unseen);
+  const seenByClients = asSeenByClients(status.postgres);
+  const verdict =
+    seenByClients.kind === "primary"
+      ? judgeCommits(view, reign, status, seenByClients, name)
+      : judgeByStandbys(view, reign, status, name);
+  if (verdict !== null) return lostIfReplaceable(view, reign, verdict);
   return (
-    refusal ?? noteStalledDisk(status, diskMs, name) ?? suspect("primary-not-answering", detailOf(status))
+    refusal ?? suspectStalledDisk(status, diskMs, name) ?? suspect("primary-not-answering", detailOf(status))
   );
 }
 
@@ -254,14 +273,14 @@ function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judge
  * Judges a primary whose member cannot find out whether PostgreSQL works. The primary is lost if PostgreSQL
  * has not answered for as long as a member may be unresponsive, and no standby streams from it.
  */
-function judgeUnseen(
+function judgeByStandbys(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   { unansweredMs = 0, postgres, disks = [] }: MemberStatus,
   name: string,
-): Lost | null {
-  if (unansweredMs < silenceMsMax(view)) return null;
-  if (streamingFrom(view, reign, view.state.spec.timing.suspectMs).length > 0) return null;
+): LostVerdict | null {
+  if (unansweredMs < unresponsiveMsMax(view)) return null;
+  if (standbysStreamingFromPrimary(view, reign, view.state.spec.timing.suspectMs).length > 0) return null;
   // If a stalled disk explains the missing answers, the separate timeout for disks applies instead.
   if (disks.some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= unansweredMs / 2))
     return null;
@@ -277,74 +296,86 @@ function judgeUnseen(
  */
 function judgeServing(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   status: MemberStatus,
   primary: PrimaryStatus,
 ): Judgement {
   const name = nameOf(view, reign.primaryId);
-  const { diskMs } = patienceOf(view.state.spec);
+  const { diskMs } = failureTimeoutsOf(view.state.spec);
   // These problems are checked before refused sessions. With any of them a new server might not start on that
   // host, so the primary must not be restarted to cure a refusal.
-  const trouble =
+  const problem =
     judgeFrozen(view, status, name) ?? judgeDisks(status, diskMs, name) ?? judgeChecks(view, status, name);
-  if (trouble !== null) return withSuccessor(view, reign, trouble);
+  if (problem !== null) return lostIfReplaceable(view, reign, problem);
   const refusal = judgeRefusal(view, reign, status);
   // A server that refuses sessions refuses standbys too, so its commits wait. The refusal is handled first,
   // so that the waiting commits do not delay its cure.
   if (refusal?.kind === "lost") return refusal;
   const stall = judgeCommits(view, reign, status, primary, name);
-  if (stall !== null) return withSuccessor(view, reign, stall);
-  return refusal ?? noteStalledDisk(status, diskMs, name) ?? HEALTHY;
+  if (stall !== null) return lostIfReplaceable(view, reign, stall);
+  return refusal ?? suspectStalledDisk(status, diskMs, name) ?? HEALTHY;
 }
 
 /**
  * How long a primary that needs a restart waits for a successor. Standbys with the same fault are restarted
  * during this time. After it, the primary is restarted without a successor.
  */
-const STANDBYS_CURED_MS = 15_000;
+const SUCCESSOR_WAIT_MS_MAX = 15_000;
 
 /**
  * Judges a primary that refuses new sessions. Returns null if the refusal is no reason to act. A server that
  * is full or is being stopped only raises a warning: its load would follow to the next primary, and whoever
  * stops it wants it stopped.
  */
-function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: MemberStatus): Judgement | null {
+function judgeRefusal(
+  view: ClusterView,
+  reign: EpochState,
+  { checks, postgres }: MemberStatus,
+): Judgement | null {
   const refusal = checks?.refusal;
-  if (refusal === undefined || refusal.forMs < patienceOf(view.state.spec).refusalMs) return null;
+  if (refusal === undefined || refusal.forMs < failureTimeoutsOf(view.state.spec).refusalMs) return null;
   const { cause, why, forMs } = refusal;
-  const trouble = lost("not-taking-connections", forMs, [
+  const problem = lost("not-taking-connections", forMs, [
     `${nameOf(view, reign.primaryId)} has refused new sessions for ${renderDuration(forMs)}: ${why}`,
   ]);
   if (cause === "fault")
-    return withSuccessor(view, reign, trouble, (id) => isSpared(view, reign.primaryId, refusal, id));
+    return lostIfReplaceable(view, reign, problem, (id) =>
+      isUnaffectedByRefusal(view, reign.primaryId, refusal, id),
+    );
   if (!isCuredByRestart(refusal)) return null;
-  const curable: Lost = { ...trouble, mayComeBack: true };
+  const restartVerdict: LostVerdict = { ...problem, mayComeBack: true };
   const members = dataMembers(view.state);
   if (cause === "socket" && postgres.kind === "primary") {
     // Only the Unix socket is lost, which clients and load balancers do not notice yet, and the server may
     // fail to start again. So it is replaced only if the other members can acknowledge commits without it.
-    const sound = members.filter(({ id }) => {
-      const isStreaming = heardStandby(view, id)?.walReceiver?.status === "streaming";
+    const healthyStandbys = members.filter(({ id }) => {
+      const isStreaming = responsiveStandbyOf(view, id)?.walReceiver?.status === "streaming";
       return isStreaming && view.observations.get(id)?.status.checks?.refusal === undefined;
     });
-    const counted = sound.filter((member) => !isNeverSynchronous(view.state, member));
+    const synchronousCandidates = healthyStandbys.filter((member) => !isNeverSynchronous(view.state, member));
     const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
-    return counted.length > reign.cohort.k ? withSuccessor(view, reign, curable, isFit) : null;
+    return synchronousCandidates.length > reign.cohort.k
+      ? lostIfReplaceable(view, reign, restartVerdict, isFit)
+      : null;
   }
   // When the epoch ends, the old primary starts again as a standby, and can be appointed like any other
   // standby.
   const mayRestart = members.some((member) => member.id === reign.primaryId && mayBePrimary(view, member));
-  const isDue = members.length === 1 || forMs >= STANDBYS_CURED_MS;
-  return mayRestart && isDue ? curable : withSuccessor(view, reign, curable);
+  const isDue = members.length === 1 || forMs >= SUCCESSOR_WAIT_MS_MAX;
+  return mayRestart && isDue ? restartVerdict : lostIfReplaceable(view, reign, restartVerdict);
 }
 
 function judgeFrozen(
   view: ClusterView,
   { checks, postmasterState }: MemberStatus,
   name: string,
-): Lost | null {
+): LostVerdict | null {
   const stoppedMs = checks?.postmasterStoppedMs ?? null;
-  if (postmasterState !== "stopped" || stoppedMs === null || stoppedMs < patienceOf(view.state.spec).frozenMs)
+  if (
+    postmasterState !== "stopped" ||
+    stoppedMs === null ||
+    stoppedMs < failureTimeoutsOf(view.state.spec).frozenMs
+  )
     return null;
   return lost("postmaster-frozen", stoppedMs, [
     `the postmaster of ${name} has been stopped (by a signal or a debugger) for ${renderDuration(stoppedMs)}`,
@@ -355,38 +386,39 @@ function judgeFrozen(
  * Returns the verdict `lost` only if another member can take over. Otherwise the primary, whose member still
  * responds, is merely suspect: it stays, and can be repaired.
  */
-function withSuccessor(
+function lostIfReplaceable(
   view: ClusterView,
-  reign: Reign,
-  trouble: Lost,
+  reign: EpochState,
+  problem: LostVerdict,
   isBetter: (id: MemberId) => boolean = () => true,
 ): Judgement {
-  const able = dataMembers(view.state).filter(
-    ({ id }) => id !== reign.primaryId && heardStandby(view, id) !== null && !hasTrouble(view, id),
+  const healthyStandbys = dataMembers(view.state).filter(
+    ({ id }) => id !== reign.primaryId && responsiveStandbyOf(view, id) !== null && !hasDiskProblem(view, id),
   );
   // A lock that keeps the member's sessions out of the primary is replayed by the standbys, and keeps
   // sessions out there too. A standby that admits no session is then no better than the primary.
-  const isOfLogins = trouble.reason === "not-taking-connections" || trouble.reason === "writes-stalled";
-  const isOfUse = (id: MemberId) =>
-    isBetter(id) && !(isOfLogins && heardStandby(view, id)?.whyShut !== undefined);
-  const ids = new Set<MemberId>(able.map(({ id }) => id));
-  const mayFollow = able.some((member) => mayBePrimary(view, member) && isOfUse(member.id));
-  if (mayFollow && areEnoughPledged(reign, ids, true)) return trouble;
-  return suspect(trouble.reason, `${trouble.evidence.join("; ")}; no other member can take over`);
+  const mayBeCausedByLock =
+    problem.reason === "not-taking-connections" || problem.reason === "writes-stalled";
+  const isUsable = (id: MemberId) =>
+    isBetter(id) && !(mayBeCausedByLock && responsiveStandbyOf(view, id)?.whyShut !== undefined);
+  const ids = new Set<MemberId>(healthyStandbys.map(({ id }) => id));
+  const hasSuccessor = healthyStandbys.some((member) => mayBePrimary(view, member) && isUsable(member.id));
+  if (hasSuccessor && areEnoughPledged(reign, ids, true)) return problem;
+  return suspect(problem.reason, `${problem.evidence.join("; ")}; no other member can take over`);
 }
 
 function mayBePrimary(view: ClusterView, member: Member): boolean {
-  const isOfUse = whyUseless(view, view.observations.get(member.id)?.status) === null;
-  return isOfUse && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
+  const isUsable = whyUnfitForAll(view, view.observations.get(member.id)?.status) === null;
+  return isUsable && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
 }
 
 /**
  * Checks whether the disk of this member's data or WAL is full or stalled, so that the member would be no
  * better as a primary.
  */
-function hasTrouble(view: ClusterView, id: MemberId): boolean {
+function hasDiskProblem(view: ClusterView, id: MemberId): boolean {
   const disks: readonly DiskStatus[] = view.observations.get(id)?.status.disks ?? [];
-  const { diskMs } = patienceOf(view.state.spec);
+  const { diskMs } = failureTimeoutsOf(view.state.spec);
   return disks.some(
     ({ place, isFull, pendingMs }) => place !== "state" && (isFull || (pendingMs ?? 0) >= diskMs),
   );

@@ -9,7 +9,7 @@ import { authorityPhase, nextAuthorityStep } from "../../cluster/identity/author
 import { whyAuthorityWaits } from "../../cluster/identity/trusted-authorities.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
-import { type ClusterView, isHeard } from "../cluster-view.ts";
+import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 
 /**
  * @param otherwise the leader's decision without the rotation.
@@ -19,18 +19,18 @@ export function decideAuthority(view: ClusterView, otherwise: ClusterDecision): 
   const { authorityChange: change, reign, restart, switchover, members } = view.state;
   // No step starts during a failover, a switchover or a restart, because a member that restarts or is
   // promoted should not need new certificates at the same time.
-  const isCalm =
+  const isIdle =
     otherwise.kind === "hold" && reign?.fence == null && switchover === null && restart?.step == null;
-  if (change == null || !isCalm) return null;
+  if (change == null || !isIdle) return null;
   const { operationId } = change;
   const waits = members.flatMap((member) => {
-    const seen = view.observations.get(member.id)?.status;
-    const why = whyAuthorityWaits(change, isHeard(view, member.id) ? seen?.certificates : null);
+    const status = view.observations.get(member.id)?.status;
+    const why = whyAuthorityWaits(change, hasRecentContact(view, member.id) ? status?.certificates : null);
     return why === null ? [] : [{ member, why }];
   });
-  const silent = waits.filter(({ why }) => why === "silent").map(({ member }) => member);
-  const news = tellSilent(view, silent);
-  if (news !== null || waits.length > 0 || change.isHeld === true) return news;
+  const unresponsive = waits.filter(({ why }) => why === "silent").map(({ member }) => member);
+  const phaseUpdate = reportUnresponsive(view, unresponsive);
+  if (phaseUpdate !== null || waits.length > 0 || change.isHeld === true) return phaseUpdate;
   const next = nextAuthorityStep(change);
   return propose(
     { kind: "advance-authority", operationId, step: next },
@@ -38,22 +38,22 @@ export function decideAuthority(view: ClusterView, otherwise: ClusterDecision): 
   );
 }
 
-const WAITING = "waiting for ";
+const WAITING_PHASE_PREFIX = "waiting for ";
 
 /**
  * Updates the operation's phase when the set of unresponsive members changes, and when all respond again.
  * Returns null if the phase is up to date.
  */
-function tellSilent({ state }: ClusterView, silent: readonly Member[]): ClusterDecision | null {
+function reportUnresponsive({ state }: ClusterView, unresponsive: readonly Member[]): ClusterDecision | null {
   const change = state.authorityChange;
   const operation = state.operations.find(({ id }) => id === change?.operationId);
   if (change == null || operation === undefined) return null;
-  const names = silent.map(({ name }) => name).join(", ");
-  const isToldWaiting = operation.phase.startsWith(WAITING);
-  const phase = silent.length > 0 ? `${WAITING}${names}` : authorityPhase(change);
-  if (operation.phase === phase || (silent.length === 0 && !isToldWaiting)) return null;
+  const names = unresponsive.map(({ name }) => name).join(", ");
+  const isWaitingPhase = operation.phase.startsWith(WAITING_PHASE_PREFIX);
+  const phase = unresponsive.length > 0 ? `${WAITING_PHASE_PREFIX}${names}` : authorityPhase(change);
+  if (operation.phase === phase || (unresponsive.length === 0 && !isWaitingPhase)) return null;
   const message =
-    silent.length > 0
+    unresponsive.length > 0
       ? `waiting for ${names} (not responding). A member that misses the new CA cannot rejoin: start it, or remove it with 'guacamole member remove NAME'`
       : "all members are responding again";
   return progress(operation.id, phase, message);

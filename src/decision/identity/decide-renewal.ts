@@ -25,14 +25,14 @@ export type RenewalReason = "other-authority" | "not-yet-valid" | "expired" | "e
 
 const DAY_MS = 86_400_000;
 /** The lifetime of a new certificate, counted from its creation. Its validity starts with that of its CA. */
-const LIFE_MS = 365 * DAY_MS;
+const LIFETIME_MS = 365 * DAY_MS;
 /** A certificate is renewed when this fraction of its lifetime remains. */
-const DUE = 1 / 3;
+const RENEWAL_FRACTION = 1 / 3;
 /**
  * Each member renews earlier by up to this fraction of the remaining time at which renewal is due, so that
  * the members do not all renew at once.
  */
-const SPREAD = 1 / 10;
+const JITTER_FRACTION = 1 / 10;
 
 /**
  * Returns why a member's certificate must be renewed now, or null.
@@ -55,14 +55,14 @@ export function whyRenew(
   if (wallMs < notBeforeMs && wanted.authorityStartsMs < notBeforeMs) return "not-yet-valid";
   if (notAfterMs < wanted.authorityEndsMs) {
     if (wallMs >= notAfterMs) return "expired";
-    const dueMs = lifeOf(certificate) * DUE * (1 + SPREAD * earliness);
-    if (wallMs >= notAfterMs - dueMs) return "ends-soon";
+    const renewalLeadMs = lifetimeOf(certificate) * RENEWAL_FRACTION * (1 + JITTER_FRACTION * earliness);
+    if (wallMs >= notAfterMs - renewalLeadMs) return "ends-soon";
   }
   return isSameSet(names, wanted.names) ? null : "other-names";
 }
 
-function lifeOf({ notBeforeMs, notAfterMs }: CertificateFacts): number {
-  return Math.min(notAfterMs - notBeforeMs, LIFE_MS);
+function lifetimeOf({ notBeforeMs, notAfterMs }: CertificateFacts): number {
+  return Math.min(notAfterMs - notBeforeMs, LIFETIME_MS);
 }
 
 function isSameSet(some: readonly string[], others: readonly string[]): boolean {
@@ -71,7 +71,7 @@ function isSameSet(some: readonly string[], others: readonly string[]): boolean 
 }
 
 /** When the certificates on a member expire. */
-export interface CertificateEnds {
+export interface CertificateExpiries {
   readonly member: CertificateFacts;
   /** When the API's custom certificate expires. Null if the API uses the member's certificate. */
   readonly ownEndsMs: number | null;
@@ -82,10 +82,10 @@ export interface CertificateEnds {
  * A renewal is overdue when only this fraction of the lifetime remains, which is half of what remains when it
  * becomes due.
  */
-const OVERDUE = DUE / 2;
+const OVERDUE_FRACTION = RENEWAL_FRACTION / 2;
 /** How long before its expiry a custom certificate causes a warning. Only the user can replace it. */
-export const OWN_NOTICE_MS = 14 * DAY_MS;
-const AUTHORITY_NOTICE_MS = 180 * DAY_MS;
+export const CUSTOM_EXPIRY_WARNING_MS = 14 * DAY_MS;
+const AUTHORITY_EXPIRY_WARNING_MS = 180 * DAY_MS;
 
 /** A certificate that expires soon. `endsMs` is its expiry in milliseconds since 1970. */
 export interface CertificateProblem {
@@ -99,16 +99,16 @@ export interface CertificateProblem {
 
 /** Returns the certificates that expire soon enough to need a person's attention. */
 export function certificateProblems(
-  { member, ownEndsMs, authorityEndsMs }: CertificateEnds,
+  { member, ownEndsMs, authorityEndsMs }: CertificateExpiries,
   wallMs: number,
 ): readonly CertificateProblem[] {
   const { notAfterMs } = member;
   const problems: CertificateProblem[] = [];
-  if (wallMs >= notAfterMs - lifeOf(member) * OVERDUE && notAfterMs < authorityEndsMs)
+  if (wallMs >= notAfterMs - lifetimeOf(member) * OVERDUE_FRACTION && notAfterMs < authorityEndsMs)
     problems.push({ kind: "overdue", endsMs: notAfterMs });
-  if (ownEndsMs !== null && wallMs >= ownEndsMs - OWN_NOTICE_MS)
+  if (ownEndsMs !== null && wallMs >= ownEndsMs - CUSTOM_EXPIRY_WARNING_MS)
     problems.push({ kind: "own-ends", endsMs: ownEndsMs });
-  if (wallMs >= authorityEndsMs - AUTHORITY_NOTICE_MS)
+  if (wallMs >= authorityEndsMs - AUTHORITY_EXPIRY_WARNING_MS)
     problems.push({ kind: "authority-ends", endsMs: authorityEndsMs });
   return problems;
 }

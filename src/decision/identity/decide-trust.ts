@@ -50,6 +50,9 @@ export function mayStaySignedBy(agreed: AgreedAuthorities, signer: string | null
  * cancellation may have swapped the CAs back, and then nobody may trust the CA that signs in the member's
  * older state.
  */
-export function isOnlyNewsToTell({ other, isOtherNext }: AgreedAuthorities, signer: string | null): boolean {
+export function needsLatestStateToRenew(
+  { other, isOtherNext }: AgreedAuthorities,
+  signer: string | null,
+): boolean {
   return signer !== null && signer === other && !isOtherNext;
 }

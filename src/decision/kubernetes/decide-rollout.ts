@@ -39,17 +39,18 @@ export type RolloutDecision =
  */
 export function decideRollout({ replicas, readyReplicas, isManual, pods }: RolloutView): RolloutDecision {
   const isMajority = (up: number, all: number) => 2 * up > all;
-  const downAmong = (some: readonly PodView[]) => some.filter(({ isUp }) => !isUp).map(({ name }) => name);
-  const upNow = Math.max(readyReplicas, pods.filter(({ isUp }) => isUp).length);
-  if (!isMajority(upNow, replicas)) return { reason: "no-majority-to-lose" };
+  const downAmong = (candidates: readonly PodView[]) =>
+    candidates.filter(({ isUp }) => !isUp).map(({ name }) => name);
+  const upCount = Math.max(readyReplicas, pods.filter(({ isUp }) => isUp).length);
+  if (!isMajority(upCount, replicas)) return { reason: "no-majority-to-lose" };
   const down = downAmong(pods);
   if (pods.length < replicas && !isMajority(pods.length - down.length, pods.length))
     return { reason: "takes-majority", ending: null, down };
-  const last = isManual ? -1 : pods.findLastIndex(({ isOutdated, isUp }) => isOutdated && isUp);
-  const ending = pods[last];
+  const firstRestartIndex = isManual ? -1 : pods.findLastIndex(({ isOutdated, isUp }) => isOutdated && isUp);
+  const ending = pods[firstRestartIndex];
   if (ending === undefined) return { reason: "keeps-majority" };
-  const before = downAmong(pods.slice(0, last));
-  return isMajority(pods.length - before.length - 1, pods.length)
+  const downBelow = downAmong(pods.slice(0, firstRestartIndex));
+  return isMajority(pods.length - downBelow.length - 1, pods.length)
     ? { reason: "keeps-majority" }
-    : { reason: "takes-majority", ending: ending.name, down: before };
+    : { reason: "takes-majority", ending: ending.name, down: downBelow };
 }

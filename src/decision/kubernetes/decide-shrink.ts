@@ -1,5 +1,5 @@
 /** Decides the next step in scaling a cluster down to the number of members that its Helm chart asks for. */
-import { isSurplus, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import { type DesiredPods, isSurplus, podNamesOf } from "../../cluster/kubernetes/pod.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ReaderView, servesReaders } from "../replication/serves-readers.ts";
 
@@ -18,20 +18,21 @@ export type ShrinkStep =
  * Removes one member at a time, and only while all remaining pods are members with data, because a surplus
  * member may hold the last good copy.
  */
-export function decideShrink(view: ReaderView, wanted: WantedPods): ShrinkStep {
+export function decideShrink(view: ReaderView, desiredPods: DesiredPods): ShrinkStep {
   const { members, reign, following, switchover } = view.state;
-  const surplus = members.filter(({ name }) => isSurplus(wanted, name));
-  const last = surplus.at(-1);
-  if (last === undefined) return { reason: "as-wanted" };
-  const isChanging = reign === null ? following == null : reign.fence !== null || switchover != null;
-  if (isChanging || members.some(({ isLeaving }) => isLeaving)) return { reason: "under-way" };
-  const names = namesOf(wanted);
+  const surplus = members.filter(({ name }) => isSurplus(desiredPods, name));
+  const lastSurplus = surplus.at(-1);
+  if (lastSurplus === undefined) return { reason: "as-wanted" };
+  const isPrimaryChanging = reign === null ? following == null : reign.fence !== null || switchover != null;
+  if (isPrimaryChanging || members.some(({ isLeaving }) => isLeaving)) return { reason: "under-way" };
+  const names = podNamesOf(desiredPods);
   const staying = members.filter(({ name, data }) => names.includes(name) && data === "ready");
   const lacking = names.filter((name) => !staying.some((member) => member.name === name));
   if (lacking.length > 0) return { reason: "too-few-left", lacking };
   const primary = reign === null ? undefined : memberById(view.state, reign.primaryId);
-  if (primary === undefined || !surplus.includes(primary)) return { reason: "surplus", name: last.name };
-  const able = staying.filter((member) => servesReaders(view, member, false));
-  const successors = [...new Set([...able, ...staying])].map(({ name }) => name);
+  if (primary === undefined || !surplus.includes(primary))
+    return { reason: "surplus", name: lastSurplus.name };
+  const servingStandbys = staying.filter((member) => servesReaders(view, member, false));
+  const successors = [...new Set([...servingStandbys, ...staying])].map(({ name }) => name);
   return { reason: "primary-surplus", successors };
 }

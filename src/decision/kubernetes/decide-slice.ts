@@ -26,7 +26,7 @@ export interface SliceEndpoint {
 }
 
 /** The annotations that show which member last wrote a slice, and in which cluster, epoch and Raft term. */
-export interface Stamp {
+export interface SliceStamp {
   readonly clusterId: string;
   readonly writer: string;
   readonly epoch: number;
@@ -35,7 +35,7 @@ export interface Stamp {
 
 export interface Slice {
   /** Null if no member has written the slice. */
-  readonly stamp: Stamp | null;
+  readonly stamp: SliceStamp | null;
   /** The endpoints, sorted by name. */
   readonly endpoints: readonly SliceEndpoint[];
 }
@@ -49,47 +49,49 @@ export type SliceDecision =
  * Compares the slice that was read with the desired one. The caller must make its write conditional on the
  * version that was read, so that an older view never replaces a newer one.
  */
-export function decideSlice(view: SliceView, role: ServiceRole, found: Slice): SliceDecision {
+export function decideSlice(view: SliceView, role: ServiceRole, currentSlice: Slice): SliceDecision {
   const { state, selfId, term } = view;
   const { clusterId } = state;
   const epoch = state.reign?.epoch ?? state.following?.epoch ?? null;
-  const { stamp } = found;
+  const { stamp } = currentSlice;
   const isOurs = stamp?.clusterId === clusterId;
   // Another cluster's slice is not overwritten even if its writer has the name of one of this cluster's
   // members. This cluster may have formed on empty volumes, while the real data still exists elsewhere.
   if (stamp !== null && !isOurs) return { reason: "other-cluster", writer: stamp.writer };
   if (isOurs && (stamp.term > term || stamp.epoch > (epoch ?? stamp.epoch)))
     return { reason: "newer-leader" };
-  const endpoints = role === "primary" ? primaryEndpoints(view, found) : standbyEndpoints(view, found);
+  const endpoints =
+    role === "primary" ? primaryEndpoints(view, currentSlice) : standbyEndpoints(view, currentSlice);
   const isCurrent = isOurs && stamp.term === term && stamp.epoch === (epoch ?? stamp.epoch);
-  if (isCurrent && JSON.stringify(endpoints) === JSON.stringify(found.endpoints))
+  if (isCurrent && JSON.stringify(endpoints) === JSON.stringify(currentSlice.endpoints))
     return { reason: "as-wanted" };
   const writer = memberById(state, selfId)?.name ?? "";
-  const next = { clusterId, writer, epoch: epoch ?? (isOurs ? stamp.epoch : 0), term };
-  return { reason: "differs", slice: { stamp: next, endpoints } };
+  const nextStamp = { clusterId, writer, epoch: epoch ?? (isOurs ? stamp.epoch : 0), term };
+  return { reason: "differs", slice: { stamp: nextStamp, endpoints } };
 }
 
 /**
  * The primary is listed once it acknowledges commits, and then stays listed until it is fenced. While its
  * commits wait for standbys, new sessions can still connect and read, and their commits wait too.
  */
-function primaryEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint[] {
+function primaryEndpoints(view: SliceView, currentSlice: Slice): readonly SliceEndpoint[] {
   const { reign, clusterId } = view.state;
   if (reign === null || reign.fence !== null) return [];
-  const isNamed = found.stamp?.clusterId === clusterId && found.stamp.epoch === reign.epoch;
-  const isServing = view.isWritable || (isNamed && found.endpoints.length > 0);
-  return isServing ? endpointOf(view, reign.primaryId, found) : [];
+  const isStampedInEpoch =
+    currentSlice.stamp?.clusterId === clusterId && currentSlice.stamp.epoch === reign.epoch;
+  const isServing = view.isWritable || (isStampedInEpoch && currentSlice.endpoints.length > 0);
+  return isServing ? endpointOf(view, reign.primaryId, currentSlice) : [];
 }
 
-function standbyEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint[] {
+function standbyEndpoints(view: SliceView, currentSlice: Slice): readonly SliceEndpoint[] {
   const { reign, members } = view.state;
   // No standby streams while the primary changes, but the standbys stay listed so that readers can continue.
-  const isChanging = reign !== null && (reign.fence !== null || reign.lineage === null);
-  const isReader = (member: Member) =>
-    member.id !== reign?.primaryId && servesReaders(view, member, isChanging);
+  const isPrimaryChanging = reign !== null && (reign.fence !== null || reign.lineage === null);
+  const shouldGetReaders = (member: Member) =>
+    member.id !== reign?.primaryId && servesReaders(view, member, isPrimaryChanging);
   return members
-    .filter(isReader)
-    .flatMap(({ id }) => endpointOf(view, id, found))
+    .filter(shouldGetReaders)
+    .flatMap(({ id }) => endpointOf(view, id, currentSlice))
     .toSorted((one, other) => (one.name < other.name ? -1 : 1));
 }
 
@@ -100,10 +102,10 @@ function standbyEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint
 function endpointOf(
   { state, observations }: SliceView,
   id: MemberId,
-  found: Slice,
+  currentSlice: Slice,
 ): readonly SliceEndpoint[] {
   const name = memberById(state, id)?.name ?? "";
   const status = observations.get(id)?.status;
-  if (status === undefined) return found.endpoints.filter((each) => each.name === name);
+  if (status === undefined) return currentSlice.endpoints.filter((each) => each.name === name);
   return status.pod === undefined ? [] : [{ name, ip: status.pod.ip }];
 }

@@ -6,7 +6,7 @@ import type { SpecVerdict } from "../../cluster/kubernetes/pod.ts";
 import type { PodView } from "./decide-rollout.ts";
 
 /** The state of the spec and of the pods, as read from Kubernetes at one moment. */
-export interface SpecLook {
+export interface SpecObservation {
   readonly isApplied: boolean;
   readonly verdict: SpecVerdict | null;
   readonly pods: readonly PodView[];
@@ -36,12 +36,12 @@ export type SpecWait =
 /**
  * The limit on waiting without progress. It is twice the interval at which the leader retries a refused spec.
  */
-const STILL_MS = 120_000;
+const NO_PROGRESS_MS_MAX = 120_000;
 /**
  * The limit on waiting without progress while the spec is refused and the rollout is unfinished. It is longer
  * because a pod may have to pull an image and write a checkpoint.
  */
-const ROLLOUT_STILL_MS = 600_000;
+const ROLLOUT_NO_PROGRESS_MS_MAX = 600_000;
 
 /** Returns the initial state, before any observation. */
 export function newSpecWatch(nowMs: number): SpecWatch {
@@ -54,24 +54,28 @@ export function newSpecWatch(nowMs: number): SpecWatch {
  * rollout, or when there has been no progress for too long.
  */
 export function decideSpecWait(
-  before: SpecWatch,
-  { isApplied, verdict, pods }: SpecLook,
+  previousWatch: SpecWatch,
+  { isApplied, verdict, pods }: SpecObservation,
   nowMs: number,
 ): SpecWait {
   if (isApplied) return { reason: "applied" };
   if (verdict !== null && verdict.refusal === null) return { reason: "accepted" };
   const isRolling = pods.some(({ isOutdated }) => isOutdated);
-  const hasRolled = before.hasRolled || isRolling;
-  const isSettled = !isRolling && (!hasRolled || pods.every(({ isUp }) => isUp));
-  const firstAtMs = isSettled ? (before.firstAtMs ?? verdict?.atMs ?? null) : null;
+  const hasRolled = previousWatch.hasRolled || isRolling;
+  const isRolloutFinished = !isRolling && (!hasRolled || pods.every(({ isUp }) => isUp));
+  const firstAtMs = isRolloutFinished ? (previousWatch.firstAtMs ?? verdict?.atMs ?? null) : null;
   const state = JSON.stringify([pods, verdict === null]);
-  const isNew = !before.states.includes(state);
-  const progressAtMs = isNew ? nowMs : before.progressAtMs;
-  const stillMs = nowMs - progressAtMs;
+  const isNewState = !previousWatch.states.includes(state);
+  const progressAtMs = isNewState ? nowMs : previousWatch.progressAtMs;
+  const noProgressMs = nowMs - progressAtMs;
   if (verdict?.refusal == null) {
-    if (stillMs >= STILL_MS) return { reason: "not-known" };
-  } else if (isSettled ? firstAtMs !== verdict.atMs || stillMs >= STILL_MS : stillMs >= ROLLOUT_STILL_MS)
+    if (noProgressMs >= NO_PROGRESS_MS_MAX) return { reason: "not-known" };
+  } else if (
+    isRolloutFinished
+      ? firstAtMs !== verdict.atMs || noProgressMs >= NO_PROGRESS_MS_MAX
+      : noProgressMs >= ROLLOUT_NO_PROGRESS_MS_MAX
+  )
     return { reason: "refused", why: verdict.refusal };
-  const states = isNew ? [...before.states, state] : before.states;
+  const states = isNewState ? [...previousWatch.states, state] : previousWatch.states;
   return { reason: "waits", watch: { states, progressAtMs, hasRolled, firstAtMs } };
 }

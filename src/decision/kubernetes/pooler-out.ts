@@ -9,10 +9,10 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapsh
  * Checks whether this pod's pooler is not serving while another pod's pooler is. If no pooler serves, the pod
  * stays ready: clients would gain nothing, and rollouts and drains must be able to continue.
  */
-export function isPoolerOut(snapshot: ClusterSnapshot): boolean {
+export function isUnreadyForPooler(snapshot: ClusterSnapshot): boolean {
   const { selfId, selfStatus, state } = snapshot;
   if (selfStatus?.pod === undefined || selfStatus.pooler === undefined) return false;
-  const serving = state.members.filter((member) => servesInPod(snapshot, member));
+  const serving = state.members.filter((member) => hasServingPoolerInPod(snapshot, member));
   return serving.length > 0 && serving.every(({ id }) => id !== selfId);
 }
 
@@ -20,7 +20,7 @@ export function isPoolerOut(snapshot: ClusterSnapshot): boolean {
  * Checks whether a member's pooler serves, like the `/pooler` health check, but also accepts the read-only
  * pooler of a standby cluster.
  */
-function servesInPod(snapshot: ClusterSnapshot, { id, stopped }: Member): boolean {
+function hasServingPoolerInPod(snapshot: ClusterSnapshot, { id, stopped }: Member): boolean {
   const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
   if (status?.pod === undefined || stopped?.isHostAway === true) return false;
   const state = status.pooler?.state;

@@ -1,4 +1,4 @@
-import type { ClusterState, Reign } from "../../cluster/state.ts";
+import type { ClusterState, EpochState } from "../../cluster/state.ts";
 
 /**
  * Checks whether the primary of the fenced epoch should become primary again, in preference to any standby.
@@ -6,7 +6,10 @@ import type { ClusterState, Reign } from "../../cluster/state.ts";
  * `pg_upgrade` wrote after the standbys' last record, so it would have to be rewound if a standby were
  * promoted.
  */
-export function isAwaitedAfterUpgrade({ upgrade }: Pick<ClusterState, "upgrade">, reign: Reign): boolean {
+export function isAwaitedAfterUpgrade(
+  { upgrade }: Pick<ClusterState, "upgrade">,
+  reign: EpochState,
+): boolean {
   if (upgrade == null || reign.fence === null) return false;
   return upgrade.phase === "undoing"
     ? reign.epoch === upgrade.epoch

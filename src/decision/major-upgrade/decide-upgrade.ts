@@ -11,24 +11,24 @@ import { formatDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { compareMembers } from "../../cluster/major-upgrade/compare-members.ts";
-import { notKept, objectionsTo } from "../../cluster/major-upgrade/judge-checks.ts";
+import { describeLostReplication, objectionsTo } from "../../cluster/major-upgrade/judge-checks.ts";
 import {
   type MajorUpgrade,
-  rehearserOf,
+  trialUpgradeMemberOf,
   type UpgradeReport,
   type UpgradeStep,
 } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { UpgradeAdvance } from "../../cluster/major-upgrade/upgrade-changes.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
-import { otherData, wayBackThere } from "../../cluster/site/site-major.ts";
-import { memberById, memberName, type Reign } from "../../cluster/state.ts";
+import { differingSiteDataOf, upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
+import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
 import { hasChecksums } from "../../cluster/status/checksums.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, finish, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, heardStandby, isHeard, silentMs } from "../cluster-view.ts";
-import { cleanEnd, hasPrimaryStopped } from "../failover/choose-successor.ts";
+import { type ClusterView, hasRecentContact, responsiveStandbyOf, silentMs } from "../cluster-view.ts";
+import { cleanShutdownPosition, hasPrimaryStopped } from "../failover/choose-successor.ts";
 import { areEnoughPledged, needsLease } from "../failover/quorum.ts";
-import { memberSays } from "../members/decide-overdue.ts";
+import { describeMemberReason } from "../members/decide-overdue.ts";
 import { waitedMs } from "../members/waits-seen.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
@@ -37,72 +37,77 @@ import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
  * How long a member may be unresponsive before the upgrade is undone. A member that restarts is back sooner,
  * and its supervisor keeps working meanwhile.
  */
-const SILENT_MS_MAX = 5_000;
+const UNRESPONSIVE_MS_MAX = 5_000;
 /**
  * How long the leader waits for the primary to pledge after its shutdown checkpoint (`isShuttingDown`). The
  * same limit applies to a start of the primary that makes no progress after an undo or a commit.
  */
-const PRIMARY_MS_MAX = 10_000;
+const PRIMARY_WAIT_MS_MAX = 10_000;
 /**
  * How long the leader waits for a host to start a step, for the standbys to relink, and for the standbys to
  * stream.
  */
-const STEP_MS_MAX = 60_000;
+const STEP_WAIT_MS_MAX = 60_000;
 /**
  * The estimated downtime in addition to `pg_upgrade` itself: the shutdown, the standbys' relinking, the start
  * and the promotion.
  */
-const AROUND_MS = 3_000;
+const DOWNTIME_OVERHEAD_MS = 3_000;
 
 /**
  * Decides the upgrade's next step during the downtime, while the epoch is fenced and before a successor is
  * chosen. Returns null if the usual failover rules apply.
  */
-export function decidePausedUpgrade(view: ClusterView, reign: Reign): ClusterDecision | null {
+export function decideUpgradeDowntime(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const { upgrade } = view.state;
   if (upgrade == null) return null;
   const { primaryId, standbyIds, made } = upgrade;
   switch (upgrade.phase) {
     case "stopping": {
-      const end = cleanEnd(view, reign);
-      if (end !== null) return advance(upgrade, { to: "upgrading", endLsn: (end.lsn - 1) as Lsn });
-      const untilMs = (view.fenceSinceMs ?? view.nowMs) + PRIMARY_MS_MAX;
-      if (isHeard(view, primaryId) && heardStandby(view, primaryId) === null && view.nowMs < untilMs)
+      const shutdownPosition = cleanShutdownPosition(view, reign);
+      if (shutdownPosition !== null)
+        return advance(upgrade, { to: "upgrading", endLsn: (shutdownPosition.lsn - 1) as Lsn });
+      const untilMs = (view.fenceSinceMs ?? view.nowMs) + PRIMARY_WAIT_MS_MAX;
+      if (
+        hasRecentContact(view, primaryId) &&
+        responsiveStandbyOf(view, primaryId) === null &&
+        view.nowMs < untilMs
+      )
         return hold("switchover-stopping", null, untilMs);
       return undo(upgrade, `${memberName(view.state, primaryId)} did not shut down cleanly`);
     }
     case "upgrading": {
-      const why = whyFailed(view, upgrade, [primaryId], "upgrade") ?? whyLost(view, standbyIds);
+      const why = whyFailed(view, upgrade, [primaryId], "upgrade") ?? whyUnresponsive(view, standbyIds);
       if (why !== null) return undo(upgrade, why);
-      const { made, notes } = doneBy(view, upgrade, primaryId, "upgrade") ?? {};
+      const { made, notes } = doneReportOf(view, upgrade, primaryId, "upgrade") ?? {};
       return made === undefined
         ? hold("major-upgrading", memberName(view.state, primaryId))
         : advance(upgrade, { to: "relinking", made }, notes);
     }
     case "relinking": {
-      const why = whyLost(view, [primaryId]) ?? whyFailed(view, upgrade, standbyIds, "relink");
+      const why = whyUnresponsive(view, [primaryId]) ?? whyFailed(view, upgrade, standbyIds, "relink");
       if (why !== null) return undo(upgrade, why);
-      const isEqual = (id: MemberId, step: UpgradeStep) =>
-        doneBy(view, upgrade, id, step)?.made?.systemIdentifier === made?.systemIdentifier;
+      const hasNewData = (id: MemberId, step: UpgradeStep) =>
+        doneReportOf(view, upgrade, id, step)?.made?.systemIdentifier === made?.systemIdentifier;
       const missing = [
-        ...(isEqual(primaryId, "upgrade") ? [] : [primaryId]),
-        ...standbyIds.filter((id) => !isEqual(id, "relink")),
+        ...(hasNewData(primaryId, "upgrade") ? [] : [primaryId]),
+        ...standbyIds.filter((id) => !hasNewData(id, "relink")),
       ];
       if (missing.length === 0) return advance(upgrade, { to: "commit" }, notesOf(view, upgrade, "relink"));
       const names = missing.map((id) => memberName(view.state, id)).join(", ");
-      return waitedMs(view, upgrade.operationId) < STEP_MS_MAX + 2 * (made?.tookMs ?? 0)
+      return waitedMs(view, upgrade.operationId) < STEP_WAIT_MS_MAX + 2 * (made?.tookMs ?? 0)
         ? hold("major-relinking", names)
         : undo(upgrade, `${names} did not finish linking the data files in time`);
     }
     case "ending":
-      return decideEnding(view, reign, upgrade);
+      return decideRollbackFencing(view, reign, upgrade);
     case "undoing":
     case "starting": {
-      const untilMs = view.nowMs - waitedMs(view, upgrade.operationId) + PRIMARY_MS_MAX;
-      const standby = heardStandby(view, reign.primaryId);
-      const isComing =
-        isHeard(view, reign.primaryId) && (standby === null || standby.isReplayingOwnWal === true);
-      return isAwaitedAfterUpgrade(view.state, reign) && isComing && view.nowMs < untilMs
+      const untilMs = view.nowMs - waitedMs(view, upgrade.operationId) + PRIMARY_WAIT_MS_MAX;
+      const standby = responsiveStandbyOf(view, reign.primaryId);
+      const isPrimaryStarting =
+        hasRecentContact(view, reign.primaryId) && (standby === null || standby.isReplayingOwnWal === true);
+      return isAwaitedAfterUpgrade(view.state, reign) && isPrimaryStarting && view.nowMs < untilMs
         ? hold(
             upgrade.phase === "undoing" ? "major-undoing" : "major-switching",
             upgrade.why ?? null,
@@ -123,20 +128,20 @@ export function decidePausedUpgrade(view: ClusterView, reign: Reign): ClusterDec
  * Decides the phase `ending` of a rollback. The old major version is started only when the new one can no
  * longer acknowledge any commit.
  */
-function decideEnding(view: ClusterView, reign: Reign, upgrade: MajorUpgrade): ClusterDecision {
-  const why = whyLost(view, [upgrade.primaryId]);
+function decideRollbackFencing(view: ClusterView, reign: EpochState, upgrade: MajorUpgrade): ClusterDecision {
+  const why = whyUnresponsive(view, [upgrade.primaryId]);
   if (why !== null) return undo(upgrade, why);
   const pledged = [...view.observations]
     .filter(([, { status }]) => status.promises.pledgedEpoch >= reign.epoch)
     .filter(([, { status }]) => status.postgres.kind !== "standby" || status.postgres.walReceiver === null)
     .map(([id]) => id);
   const isLeaseOver = view.nowMs >= view.leaseUntilMs;
-  const isOver =
+  const isNewMajorFenced =
     hasPrimaryStopped(view, reign) ||
     reign.appointedAt === null ||
     (areEnoughPledged(reign, new Set(pledged), isLeaseOver, true) &&
       (isLeaseOver || !needsLease(view.state)));
-  return isOver
+  return isNewMajorFenced
     ? advance(upgrade, { to: "commit" })
     : hold("major-ending", memberName(view.state, reign.primaryId), isLeaseOver ? null : view.leaseUntilMs);
 }
@@ -149,27 +154,31 @@ export function decideUpgrade(view: ClusterView): ClusterDecision | null {
   const { upgrade, reign } = view.state;
   if (upgrade == null || reign === null) return null;
   const primary = view.observations.get(reign.primaryId)?.status;
-  const serves =
+  const isServing =
     reign.fence === null &&
-    isHeard(view, reign.primaryId) &&
+    hasRecentContact(view, reign.primaryId) &&
     primary?.promises.walEpoch === reign.epoch &&
     isWritable(view.state, reign.primaryId, primary.postgres);
-  const serving = `PostgreSQL ${primary?.postgresMajor} accepts writes on ${memberName(view.state, reign.primaryId)}`;
+  const servingSentence = `PostgreSQL ${primary?.postgresMajor} accepts writes on ${memberName(view.state, reign.primaryId)}`;
   switch (upgrade.phase) {
     case "checking":
       return reign.epoch === upgrade.epoch && reign.fence === null
-        ? decideChecked(view, upgrade)
+        ? decideAfterChecks(view, upgrade)
         : undo(upgrade, "the primary has changed during the checks");
     case "rehearsing":
-      return decideRehearsed(view, upgrade);
+      return decideAfterTrialUpgrade(view, upgrade);
     case "undoing":
-      return serves && reign.epoch > upgrade.epoch
-        ? finish(upgrade.operationId, "failed", `${upgrade.why}. The upgrade was undone, and ${serving}`)
+      return isServing && reign.epoch > upgrade.epoch
+        ? finish(
+            upgrade.operationId,
+            "failed",
+            `${upgrade.why}. The upgrade was undone, and ${servingSentence}`,
+          )
         : null;
     case "starting":
-      return serves && reign.lineage !== null ? advance(upgrade, { to: "completing" }) : null;
+      return isServing && reign.lineage !== null ? advance(upgrade, { to: "completing" }) : null;
     case "completing":
-      return serves ? decideCompleted(view, reign, upgrade, serving) : null;
+      return isServing ? decideCompletion(view, reign, upgrade, servingSentence) : null;
     case "stopping":
     case "upgrading":
     case "relinking":
@@ -180,26 +189,26 @@ export function decideUpgrade(view: ClusterView): ClusterDecision | null {
   }
 }
 
-function decideChecked(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
+function decideAfterChecks(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
   const { primaryId, standbyIds, goal, to } = upgrade;
   const ids = [primaryId, ...standbyIds];
   const why = whyFailed(view, upgrade, ids, "check");
   if (why !== null) return undo(upgrade, why);
-  const facts = doneBy(view, upgrade, primaryId, "check")?.facts;
-  if (facts === undefined || ids.some((id) => doneBy(view, upgrade, id, "check") === null)) return null;
-  const standbys = standbyIds.flatMap((id) => doneBy(view, upgrade, id, "check")?.facts ?? []);
-  const surveyed = { primary: facts, standbys, declaredSlots: declaredSlots(view.state.spec) };
-  const comparedOf = (id: MemberId) => ({
+  const facts = doneReportOf(view, upgrade, primaryId, "check")?.facts;
+  if (facts === undefined || ids.some((id) => doneReportOf(view, upgrade, id, "check") === null)) return null;
+  const standbys = standbyIds.flatMap((id) => doneReportOf(view, upgrade, id, "check")?.facts ?? []);
+  const participants = { primary: facts, standbys, declaredSlots: declaredSlots(view.state.spec) };
+  const comparedMemberOf = (id: MemberId) => ({
     name: memberName(view.state, id),
     hasChecksums: hasChecksums(view.observations.get(id)?.status),
-    build: doneBy(view, upgrade, id, "check")?.facts?.build,
+    build: doneReportOf(view, upgrade, id, "check")?.facts?.build,
   });
-  const compared = compareMembers(to, comparedOf(primaryId), standbyIds.map(comparedOf));
-  const objections = [...compared.objections, ...objectionsTo(upgrade, surveyed)];
+  const comparison = compareMembers(to, comparedMemberOf(primaryId), standbyIds.map(comparedMemberOf));
+  const objections = [...comparison.objections, ...objectionsTo(upgrade, participants)];
   if (objections.length > 0) return undo(upgrade, objections.join(". Also, "));
-  const lost = notKept(upgrade, surveyed);
-  const said = ids.flatMap((id) => doneBy(view, upgrade, id, "check")?.notes ?? []);
-  const notes = [...(lost === null ? [] : [lost]), ...compared.notes, ...new Set(said)];
+  const lost = describeLostReplication(upgrade, participants);
+  const hostNotes = ids.flatMap((id) => doneReportOf(view, upgrade, id, "check")?.notes ?? []);
+  const notes = [...(lost === null ? [] : [lost]), ...comparison.notes, ...new Set(hostNotes)];
   if (goal !== "check")
     return advance(upgrade, { to: goal === "rehearse" ? "rehearsing" : "stopping" }, notes);
   const names = ids.map((id) => memberName(view.state, id)).join(", ");
@@ -207,49 +216,53 @@ function decideChecked(view: ClusterView, upgrade: MajorUpgrade): ClusterDecisio
   return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
-function decideRehearsed(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
-  const id = rehearserOf(upgrade);
+function decideAfterTrialUpgrade(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
+  const id = trialUpgradeMemberOf(upgrade);
   const why = whyFailed(view, upgrade, [id], "rehearse");
   if (why !== null) return undo(upgrade, why);
-  const { made, notes = [] } = doneBy(view, upgrade, id, "rehearse") ?? {};
+  const { made, notes = [] } = doneReportOf(view, upgrade, id, "rehearse") ?? {};
   if (made === undefined) return null;
-  const seconds = (ms: number) => formatDuration(1_000 * Math.ceil(ms / 1_000));
-  const result = `As a trial, a copy of the data on ${memberName(view.state, id)} was upgraded in ${seconds(made.tookMs)}, and removed. Expect a downtime of about ${seconds(made.tookMs + AROUND_MS)}`;
+  const formatSeconds = (ms: number) => formatDuration(1_000 * Math.ceil(ms / 1_000));
+  const result = `As a trial, a copy of the data on ${memberName(view.state, id)} was upgraded in ${formatSeconds(made.tookMs)}, and removed. Expect a downtime of about ${formatSeconds(made.tookMs + DOWNTIME_OVERHEAD_MS)}`;
   return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
-function decideCompleted(
+function decideCompletion(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   upgrade: MajorUpgrade,
-  serving: string,
+  servingSentence: string,
 ): ClusterDecision | null {
   const { state } = view;
   const report = reportOf(view, upgrade, reign.primaryId, "complete");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   if (report === null || report.state === "working" || primary?.kind !== "primary") return null;
   if (report.state === "failed")
-    return finish(upgrade.operationId, "failed", `${serving}, but ${report.problem}`);
+    return finish(upgrade.operationId, "failed", `${servingSentence}, but ${report.problem}`);
   const others = state.members.filter(
     ({ id, kind, stopped }) => kind === "data" && id !== reign.primaryId && !stopped,
   );
-  const lacking = others.filter((member) => !isReceivingWal(view, reign, primary, member));
-  const isAwaited = lacking.some(({ id, data }) => data === "ready" && isHeard(view, id));
-  if (isAwaited && waitedMs(view, upgrade.operationId) < STEP_MS_MAX) return null;
+  const notStreaming = others.filter((member) => !isReceivingWal(view, reign, primary, member));
+  const isStandbyAwaited = notStreaming.some(
+    ({ id, data }) => data === "ready" && hasRecentContact(view, id),
+  );
+  if (isStandbyAwaited && waitedMs(view, upgrade.operationId) < STEP_WAIT_MS_MAX) return null;
   const { wayBack } = state;
   const sentences = [
-    serving,
+    servingSentence,
     ...(report.notes ?? []),
-    ...(lacking.length === 0 ? [] : [`Not streaming yet: ${lacking.map(({ name }) => name).join(", ")}`]),
+    ...(notStreaming.length === 0
+      ? []
+      : [`Not streaming yet: ${notStreaming.map(({ name }) => name).join(", ")}`]),
     ...(wayBack == null
       ? []
       : [
           `${memberName(state, wayBack.memberId)} stays stopped, to allow a rollback for ${formatDuration(1_000 * Math.max(0, Math.round((wayBack.untilMs - view.nowWallMs) / 1_000)))} more, or until 'guacamole postgres finish'`,
         ]),
-    ...(otherData(state) === null
+    ...(differingSiteDataOf(state) === null
       ? []
       : [
-          `The standby cluster ${state.link?.other?.name} is out of date until it has been cloned again${wayBackThere(state) === null ? "" : ", which starts when the rollback window closes"}`,
+          `The standby cluster ${state.link?.other?.name} is out of date until it has been cloned again${upgradedSiteRollbackWindowOf(state) === null ? "" : ", which starts when the rollback window closes"}`,
         ]),
   ];
   return finish(upgrade.operationId, "succeeded", sentences.join(". "));
@@ -265,9 +278,9 @@ function reportOf(
   return report?.operationId === operationId && report.step === step ? report : null;
 }
 
-function doneBy(view: ClusterView, upgrade: MajorUpgrade, id: MemberId, step: UpgradeStep) {
+function doneReportOf(view: ClusterView, upgrade: MajorUpgrade, id: MemberId, step: UpgradeStep) {
   const report = reportOf(view, upgrade, id, step);
-  return report?.state === "done" && isHeard(view, id) ? report : null;
+  return report?.state === "done" && hasRecentContact(view, id) ? report : null;
 }
 
 function notesOf(view: ClusterView, upgrade: MajorUpgrade, step: UpgradeStep): readonly string[] {
@@ -289,20 +302,24 @@ function whyFailed(
   for (const id of ids) {
     const report = reportOf(view, upgrade, id, step);
     if (report?.state === "failed") return `on ${memberName(view.state, id)}: ${report.problem}`;
-    if (report === null && waitedMs(view, upgrade.operationId) > STEP_MS_MAX)
-      return `the step '${step}' has not begun. ${memberSays(view, id)}`;
+    if (report === null && waitedMs(view, upgrade.operationId) > STEP_WAIT_MS_MAX)
+      return `the step '${step}' has not begun. ${describeMemberReason(view, id)}`;
   }
-  return whyLost(view, ids);
+  return whyUnresponsive(view, ids);
 }
 
-function whyLost(view: ClusterView, ids: readonly MemberId[]): string | null {
-  const isLost = (id: MemberId) => {
+function whyUnresponsive(view: ClusterView, ids: readonly MemberId[]): string | null {
+  const isUnresponsive = (id: MemberId) => {
     const { postgres, unansweredMs = 0 } = view.observations.get(id)?.status ?? {};
-    const isBlind = postgres?.kind === "unknown" && unansweredMs > SILENT_MS_MAX;
-    return memberById(view.state, id) === undefined || silentMs(view, id) > SILENT_MS_MAX || isBlind;
+    const isPostgresUnknown = postgres?.kind === "unknown" && unansweredMs > UNRESPONSIVE_MS_MAX;
+    return (
+      memberById(view.state, id) === undefined ||
+      silentMs(view, id) > UNRESPONSIVE_MS_MAX ||
+      isPostgresUnknown
+    );
   };
-  const lost = ids.find(isLost);
-  return lost === undefined ? null : `${memberName(view.state, lost)} is not responding`;
+  const unresponsiveId = ids.find(isUnresponsive);
+  return unresponsiveId === undefined ? null : `${memberName(view.state, unresponsiveId)} is not responding`;
 }
 
 function advance(

@@ -1,8 +1,8 @@
-import { wayBackThere } from "../../cluster/site/site-major.ts";
+import { upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, isHeard, runningDataMembers, silentMs } from "../cluster-view.ts";
+import { type ClusterView, hasRecentContact, runningDataMembers, silentMs } from "../cluster-view.ts";
 
 /**
  * If a standby is unresponsive, or a commit waits, for longer than this, commits may need the standby that
@@ -16,24 +16,26 @@ const ABSENT_MS_MAX = 2_000;
  * major version has no primary, because a rollback is needed most at that time. Returns null if the window
  * stays open.
  */
-export function decideWayBack(view: ClusterView): ClusterDecision | null {
+export function decideRollbackWindow(view: ClusterView): ClusterDecision | null {
   const { wayBack, upgrade, reign, spec } = view.state;
-  const there = wayBackThere(view.state);
-  const untilMs = (wayBack ?? there)?.untilMs;
+  const linkedSiteWindow = upgradedSiteRollbackWindowOf(view.state);
+  const untilMs = (wayBack ?? linkedSiteWindow)?.untilMs;
   if (untilMs === undefined || reign === null || upgrade?.phase === "ending") return null;
   // This cluster's need for its standby is no reason for the linked site to give up its old data.
-  const end = (why: string, isOfMember = there !== null) =>
+  const closeWindow = (why: string, isOfMember = linkedSiteWindow !== null) =>
     propose({ kind: "end-way-back", why, ...(isOfMember ? { isOfMember } : {}) }, "way-back-ended");
-  const kept = wayBack == null ? null : memberById(view.state, wayBack.memberId);
-  if (kept === undefined || kept?.isLeaving === true) return end("the rollback standby is removed");
+  const rollbackStandby = wayBack == null ? null : memberById(view.state, wayBack.memberId);
+  if (rollbackStandby === undefined || rollbackStandby?.isLeaving === true)
+    return closeWindow("the rollback standby is removed");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
-  if (reign.fence !== null || primary?.kind !== "primary" || !isHeard(view, reign.primaryId)) return null;
-  if (view.nowWallMs >= untilMs) return end("its time has expired", false);
-  if (kept === null || isLeased(spec)) return null;
+  if (reign.fence !== null || primary?.kind !== "primary" || !hasRecentContact(view, reign.primaryId))
+    return null;
+  if (view.nowWallMs >= untilMs) return closeWindow("its time has expired", false);
+  if (rollbackStandby === null || isLeased(spec)) return null;
   const standbys = runningDataMembers(view.state).filter(
     ({ id, data }) => id !== reign.primaryId && data === "ready" && silentMs(view, id) < ABSENT_MS_MAX,
   );
   const isNeeded =
     standbys.length < synchronousStandbysOf(spec) || (primary.commitWaitMs ?? 0) > ABSENT_MS_MAX;
-  return isNeeded ? end("that standby is needed for synchronous commits") : null;
+  return isNeeded ? closeWindow("that standby is needed for synchronous commits") : null;
 }

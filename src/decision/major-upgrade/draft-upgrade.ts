@@ -5,65 +5,70 @@
 
 import { formatDuration } from "../../base/duration.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf, writability } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
 
 export function draftUpgrade(
   snapshot: ClusterSnapshot,
-  { epoch, primaryId }: Reign,
-  cloned: readonly Member[],
+  { epoch, primaryId }: EpochState,
+  clonedMembers: readonly Member[],
   { to, wayBackMs }: { readonly to: number; readonly wayBackMs: number },
 ): Result<{ readonly plan: Omit<UpgradePlan, "goal">; readonly notes: string[] }, readonly string[]> {
   const { state } = snapshot;
-  const standbys = dataMembers(state).filter((member) => member.id !== primaryId && !cloned.includes(member));
+  const standbys = dataMembers(state).filter(
+    (member) => member.id !== primaryId && !clonedMembers.includes(member),
+  );
   const from = isUnreachable(snapshot, primaryId) ? 0 : (statusOf(snapshot, primaryId)?.postgresMajor ?? 0);
-  const needed = isLeased(state.spec)
+  const neededStandbyCount = isLeased(state.spec)
     ? 0
-    : Math.min(synchronousStandbysOf(state.spec), standbys.length + cloned.length);
+    : Math.min(synchronousStandbysOf(state.spec), standbys.length + clonedMembers.length);
   const objections = [
-    ...aboutCluster(snapshot, from, to),
+    ...clusterObjections(snapshot, from, to),
     ...standbys.flatMap((member) => {
       const why = whyNotRelinked(snapshot, member);
       return why === null
         ? []
         : [`${member.name} ${why}: --clone ${member.name} leaves it out, and clones it afterwards`];
     }),
-    ...(standbys.length < needed
-      ? [`commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part`]
+    ...(standbys.length < neededStandbyCount
+      ? [
+          `commits need ${neededStandbyCount} standby${neededStandbyCount === 1 ? "" : "s"} that take${neededStandbyCount === 1 ? "s" : ""} part`,
+        ]
       : []),
   ];
   if (objections.length > 0) return err(objections);
-  const able = standbys.filter((member) => whyNeverPrimary(state.spec, member) === null);
-  const kept = wayBackMs > 0 && standbys.length > needed ? able.at(-1) : undefined;
-  const keeps = kept === undefined ? null : { memberId: kept.id, forMs: wayBackMs };
+  const promotable = standbys.filter((member) => whyNeverPrimary(state.spec, member) === null);
+  const rollbackStandby =
+    wayBackMs > 0 && standbys.length > neededStandbyCount ? promotable.at(-1) : undefined;
+  const keeps = rollbackStandby === undefined ? null : { memberId: rollbackStandby.id, forMs: wayBackMs };
   const site = state.link?.other?.name;
   const plan = {
     ...{ from, to, epoch, primaryId, standbyIds: standbys.map(({ id }) => id), keeps },
     ...(site === undefined ? {} : { siteKeepsForMs: wayBackMs }),
   };
-  const ofSite =
+  const siteNote =
     wayBackMs > 0
       ? `the site ${site} will keep PostgreSQL ${from} for ${formatDuration(wayBackMs)} to allow a rollback, and will then be cloned again`
       : `the site ${site} will be cloned again immediately`;
-  const wayBack =
-    kept !== undefined
-      ? `${kept.name} will stay stopped for ${formatDuration(wayBackMs)} to allow a rollback, so the cluster has one standby fewer until then`
+  const rollbackNote =
+    rollbackStandby !== undefined
+      ? `${rollbackStandby.name} will stay stopped for ${formatDuration(wayBackMs)} to allow a rollback, so the cluster has one standby fewer until then`
       : `no rollback will be possible${site === undefined ? "" : " on this site"}${wayBackMs > 0 ? ": that needs a standby which can be promoted, and is not required for synchronous commits" : ""}`;
-  const clones = cloned.map(
+  const cloneNotes = clonedMembers.map(
     ({ name }) => `${name} will be cloned again, and needs PostgreSQL ${to} installed, which was not checked`,
   );
-  return ok({ plan, notes: [wayBack, ...(site === undefined ? [] : [ofSite]), ...clones] });
+  return ok({ plan, notes: [rollbackNote, ...(site === undefined ? [] : [siteNote]), ...cloneNotes] });
 }
 
-function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
+function* clusterObjections(snapshot: ClusterSnapshot, from: number, to: number) {
   const { state } = snapshot;
   const { isWritable, reason } = writability(snapshot);
   if (!isWritable) yield `it accepts no writes (${reason})`;
@@ -89,8 +94,8 @@ function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | nul
     return "is a delayed standby, and would lose its delayed copy of the data";
   if (status === null || isUnreachable(snapshot, member.id)) return "is not responding";
   const { postgres } = status;
-  const isSound = member.data === "ready" && doubtOfMember(snapshot, member.id) === null;
-  if (postgres.kind !== "standby" || postgres.walReceiver?.status !== "streaming" || !isSound)
+  const isDataTrusted = member.data === "ready" && whyMemberDataUnknown(snapshot, member.id) === null;
+  if (postgres.kind !== "standby" || postgres.walReceiver?.status !== "streaming" || !isDataTrusted)
     return "is not streaming";
   return postgres.isPaused === true ? "has paused its replay" : replayObjection(postgres);
 }

@@ -11,7 +11,7 @@ import { isSameSet } from "../../base/same-set.ts";
 import type { ConfigTarget, RaftStatus } from "../../cluster/consensus.ts";
 import type { Member } from "../../cluster/member.ts";
 import { votersMaxOf } from "../../cluster/spec/spec.ts";
-import { type ClusterState, isNamedByReign, memberName } from "../../cluster/state.ts";
+import { type ClusterState, isNeededByEpoch, memberName } from "../../cluster/state.ts";
 import type { Reason } from "../reasons.ts";
 
 /** Everything that the decision about voters may depend on. */
@@ -41,15 +41,15 @@ export function decideConfig(view: GroupView): ConfigDecision {
   const { raft } = view;
   if (!raft.isReady || raft.isConfigPending || raft.config.outgoing.length > 0)
     return hold("voters-changing");
-  if (mayHandOver(view)) return hold("leader-leaving");
+  if (shouldTransferLeadership(view)) return hold("leader-leaving");
   const voters = chooseVoters(view);
-  if (voters.length === 0) return hold("voters-catching-up", namesOf(view, spareIds(view)));
-  const learners = staying(view).filter((id) => !voters.includes(id));
+  if (voters.length === 0) return hold("voters-catching-up", namesOf(view, voterCandidateIds(view)));
+  const learners = remainingMemberIds(view).filter((id) => !voters.includes(id));
   if (isSameSet(voters, raft.config.voters) && isSameSet(learners, raft.config.learners))
-    return settled(view);
-  if (!isHeardByMost(view, voters) || !isHeardByMost(view, raft.config.voters))
+    return holdUnchanged(view);
+  if (!hasResponsiveMajority(view, voters) || !hasResponsiveMajority(view, raft.config.voters))
     return hold("voters-unheard", namesOf(view, voters));
-  return explain(view, { voters, learners });
+  return changeDecision(view, { voters, learners });
 }
 
 /** The largest number of voters. More voters would make every Raft commit slower. */
@@ -59,28 +59,30 @@ const VOTERS_MAX = 7;
  * Returns the number of voters to aim for: the largest odd number that exceeds neither `VOTERS_MAX`, the
  * limit in the spec, nor the number of members that can vote.
  */
-function votersWanted(state: ClusterState, usable: number): number {
-  const most = Math.min(VOTERS_MAX, votersMaxOf(state.spec), usable);
-  return most % 2 === 1 ? most : Math.max(0, most - 1);
+function targetVoterCount(state: ClusterState, eligibleCount: number): number {
+  const limit = Math.min(VOTERS_MAX, votersMaxOf(state.spec), eligibleCount);
+  return limit % 2 === 1 ? limit : Math.max(0, limit - 1);
 }
 
 function chooseVoters(view: GroupView): readonly MemberId[] {
-  const present = usableMembers(view);
-  const ranked = present.toSorted((a, b) => compareMerit(view, a, b)).map(({ id }) => id);
-  return ranked.slice(0, votersWanted(view.state, ranked.length));
+  const eligible = eligibleVoters(view);
+  const ranked = eligible.toSorted((a, b) => compareVoterRank(view, a, b)).map(({ id }) => id);
+  return ranked.slice(0, targetVoterCount(view.state, ranked.length));
 }
 
 /**
  * Returns the members that can vote now: the current voters, and the learners that have caught up. Members
  * that an operator has set to `learner` are included only if there are no others.
  */
-function usableMembers(view: GroupView): readonly Member[] {
+function eligibleVoters(view: GroupView): readonly Member[] {
   const { state, raft } = view;
-  const kept = new Set(staying(view));
-  const members = state.members.filter(({ id }) => kept.has(id));
-  const able = members.filter(({ id }) => raft.config.voters.includes(id) || isSpare(view, id));
-  const willing = able.filter(({ voting }) => voting !== "learner");
-  return willing.length > 0 ? willing : able;
+  const remainingIds = new Set(remainingMemberIds(view));
+  const members = state.members.filter(({ id }) => remainingIds.has(id));
+  const ableToVote = members.filter(
+    ({ id }) => raft.config.voters.includes(id) || isCaughtUpLearner(view, id),
+  );
+  const allowedToVote = ableToVote.filter(({ voting }) => voting !== "learner");
+  return allowedToVote.length > 0 ? allowedToVote : ableToVote;
 }
 
 /**
@@ -88,24 +90,24 @@ function usableMembers(view: GroupView): readonly Member[] {
  * may depend on it, or its PostgreSQL is running. That gives the safe order: it leaves the synchronous
  * standbys, then stops PostgreSQL, and then leaves the group.
  */
-function staying({ state, raft, stoppingIds }: GroupView): readonly MemberId[] {
-  const known = [...raft.config.voters, ...raft.config.learners];
+function remainingMemberIds({ state, raft, stoppingIds }: GroupView): readonly MemberId[] {
+  const groupIds = [...raft.config.voters, ...raft.config.learners];
   return state.members
     .filter(({ id, isLeaving }) => {
-      const isAwaited = isNamedByReign(state, id) || stoppingIds.has(id);
-      return !isLeaving || (known.includes(id) && isAwaited);
+      const isStillNeeded = isNeededByEpoch(state, id) || stoppingIds.has(id);
+      return !isLeaving || (groupIds.includes(id) && isStillNeeded);
     })
     .map(({ id }) => id);
 }
 
 /** Checks whether the member is a learner that responds and has caught up, so that it could vote at once. */
-function isSpare({ raft }: GroupView, id: MemberId): boolean {
+function isCaughtUpLearner({ raft }: GroupView, id: MemberId): boolean {
   const follower = raft.followers.find((each) => each.id === id);
   return raft.config.learners.includes(id) && follower?.isActive === true && follower.isCaughtUp;
 }
 
 /** Returns the members that do not vote but are allowed to, whether or not they have caught up. */
-function spareIds({ state, raft }: GroupView): readonly MemberId[] {
+function voterCandidateIds({ state, raft }: GroupView): readonly MemberId[] {
   return state.members
     .filter(({ id, isLeaving, voting }) => {
       return !isLeaving && voting !== "learner" && !raft.config.voters.includes(id);
@@ -113,7 +115,7 @@ function spareIds({ state, raft }: GroupView): readonly MemberId[] {
     .map(({ id }) => id);
 }
 
-function compareMerit(view: GroupView, a: Member, b: Member): number {
+function compareVoterRank(view: GroupView, a: Member, b: Member): number {
   return rankOf(view, a) - rankOf(view, b) || (a.name < b.name ? -1 : 1);
 }
 
@@ -124,13 +126,13 @@ function compareMerit(view: GroupView, a: Member, b: Member): number {
  */
 function rankOf({ selfId, raft, longSilentIds }: GroupView, { id, kind, voting }: Member): number {
   const isVoter = raft.config.voters.includes(id);
-  const isHeard = id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
+  const isResponsive = id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
   const demerits = [
     longSilentIds.has(id),
     voting !== "voter",
     !isVoter,
     id !== selfId,
-    !isHeard,
+    !isResponsive,
     kind === "witness",
   ];
   return demerits.reduce((rank, isDemerit) => rank * 2 + Number(isDemerit), 0);
@@ -140,19 +142,19 @@ function rankOf({ selfId, raft, longSilentIds }: GroupView, { id, kind, voting }
  * Checks whether a majority of `voters` responds now. Without such a majority, a configuration change would
  * halt the Raft group.
  */
-function isHeardByMost({ selfId, raft }: GroupView, voters: readonly MemberId[]): boolean {
-  const heard = voters.filter((id) => {
+function hasResponsiveMajority({ selfId, raft }: GroupView, voters: readonly MemberId[]): boolean {
+  const responsiveIds = voters.filter((id) => {
     return id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
   });
-  return heard.length * 2 > voters.length;
+  return responsiveIds.length * 2 > voters.length;
 }
 
 /**
  * Checks whether this leader is being removed and another voter can take over. The leader then transfers the
  * leadership first, and leaves the configuration change to the next leader.
  */
-export function mayHandOver(view: GroupView): boolean {
-  return isLeavingLeader(view) && successors(view).length > 0;
+export function shouldTransferLeadership(view: GroupView): boolean {
+  return isLeavingLeader(view) && leadershipCandidates(view).length > 0;
 }
 
 function isLeavingLeader({ state, selfId }: GroupView): boolean {
@@ -163,7 +165,7 @@ function isLeavingLeader({ state, selfId }: GroupView): boolean {
  * Returns the other voters that respond and are not being removed, to which the leadership can be
  * transferred.
  */
-export function successors({ state, selfId, raft }: GroupView): readonly MemberId[] {
+export function leadershipCandidates({ state, selfId, raft }: GroupView): readonly MemberId[] {
   return raft.followers
     .filter(({ id, isActive }) => {
       const member = state.members.find((each) => each.id === id);
@@ -177,23 +179,23 @@ export function successors({ state, selfId, raft }: GroupView): readonly MemberI
  * Returns the decision to change the Raft configuration to `target`, with the reason that describes the
  * change best.
  */
-function explain(view: GroupView, target: ConfigTarget): ConfigDecision {
+function changeDecision(view: GroupView, target: ConfigTarget): ConfigDecision {
   const { voters, learners } = view.raft.config;
-  const told = (reason: Reason, ids: readonly MemberId[]): ConfigDecision => ({
+  const decisionFor = (reason: Reason, ids: readonly MemberId[]): ConfigDecision => ({
     kind: "target",
     target,
     reason,
     detail: namesOf(view, ids),
   });
   const all = [...target.voters, ...target.learners];
-  const gone = [...voters, ...learners].filter((id) => !all.includes(id));
-  if (gone.length > 0) return told("voters-removing", gone);
+  const removedIds = [...voters, ...learners].filter((id) => !all.includes(id));
+  if (removedIds.length > 0) return decisionFor("voters-removing", removedIds);
   const promoted = target.voters.filter((id) => !voters.includes(id));
   const demoted = voters.filter((id) => !target.voters.includes(id));
-  if (promoted.length > 0 && demoted.length > 0) return told("voters-replacing", demoted);
-  if (promoted.length > 0) return told("voters-growing", promoted);
-  if (demoted.length > 0) return told("voters-shrinking", demoted);
-  return told(
+  if (promoted.length > 0 && demoted.length > 0) return decisionFor("voters-replacing", demoted);
+  if (promoted.length > 0) return decisionFor("voters-growing", promoted);
+  if (demoted.length > 0) return decisionFor("voters-shrinking", demoted);
+  return decisionFor(
     "learners-growing",
     target.learners.filter((id) => !learners.includes(id)),
   );
@@ -203,15 +205,15 @@ function explain(view: GroupView, target: ConfigTarget): ConfigDecision {
  * Returns the hold for a configuration that needs no change, with the reason why a possible voter does not
  * vote.
  */
-function settled(view: GroupView): ConfigDecision {
+function holdUnchanged(view: GroupView): ConfigDecision {
   const { state, raft } = view;
-  const spare = spareIds(view);
-  const behind = spare.filter((id) => !isSpare(view, id));
+  const candidateIds = voterCandidateIds(view);
+  const laggingIds = candidateIds.filter((id) => !isCaughtUpLearner(view, id));
   const count = raft.config.voters.length;
   const isFull = count >= Math.min(VOTERS_MAX, votersMaxOf(state.spec));
-  if (spare.length === 0 || isFull) return hold("voters-settled");
-  if (behind.length > 0) return hold("voters-catching-up", namesOf(view, behind));
-  return hold("voters-even", namesOf(view, spare));
+  if (candidateIds.length === 0 || isFull) return hold("voters-settled");
+  if (laggingIds.length > 0) return hold("voters-catching-up", namesOf(view, laggingIds));
+  return hold("voters-even", namesOf(view, candidateIds));
 }
 
 function namesOf({ state }: GroupView, ids: readonly MemberId[]): string | null {

@@ -4,22 +4,26 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
-import { type Ending, type EndingStep, NOT_WHILE_ENDING } from "../../cluster/members/ending.ts";
-import { memberName, type Reign } from "../../cluster/state.ts";
+import {
+  type HostShutdownProgress,
+  type HostShutdownStep,
+  REFUSED_DURING_SHUTDOWN,
+} from "../../cluster/members/ending.ts";
+import { type EpochState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf, viewOf } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait as waitFor } from "../plan.ts";
-import { isSilent } from "../replication/serves-readers.ts";
+import { isMemberUnresponsive } from "../replication/serves-readers.ts";
 
-export interface EndingView {
+export interface HostShutdownView {
   readonly snapshot: ClusterSnapshot;
-  readonly ending: Pick<Ending, "step" | "isCalm" | "isLate">;
+  readonly ending: Pick<HostShutdownProgress, "step" | "isCalm" | "isLate">;
   /** When this member learned of the shutdown. */
   readonly sinceMs: number;
   /** When this member last knew of a Raft leader. */
-  readonly ledAtMs: number;
+  readonly leaderSeenAtMs: number;
   /** When the cluster last had a primary that was not being replaced. */
   readonly settledAtMs: number;
   /** How many switchovers this member has tried to start for this shutdown. */
@@ -28,75 +32,79 @@ export interface EndingView {
   readonly refusal: string | null;
 }
 
-export type EndingDecision =
+export type HostShutdownDecision =
   | { readonly kind: "wait"; readonly why: string }
   /** The shutdown continues. `why` explains why there is no switchover, and is null if none is needed. */
   | { readonly kind: "go-on"; readonly why: string | null }
   | { readonly kind: "hand-over"; readonly target: Member; readonly interrupts: boolean };
 
 /** How long the shutdown waits for a Raft leader. An election is over by then. */
-const LEADERLESS_MS = 3_000;
+const LEADER_WAIT_MS = 3_000;
 /**
  * How long the shutdown waits for a standby that responds and may soon be able to take over, such as one that
  * a rolling update has just started.
  */
-const TARGET_MS = 20_000;
+const TARGET_WAIT_MS = 20_000;
 /** How long the shutdown waits for the next primary once the epoch is ending. */
-const SUCCESSOR_MS = 10_000;
+const SUCCESSOR_WAIT_MS = 10_000;
 /**
  * How many switchovers are attempted. Each attempt makes the poolers' clients wait, so the last one
  * interrupts running transactions.
  */
-const ATTEMPTS_MAX = 3;
+const SWITCHOVER_ATTEMPTS_MAX = 3;
 
-const wait = (why: string): EndingDecision => ({ kind: "wait", why });
-const goOn = (why: string | null = null): EndingDecision => ({ kind: "go-on", why });
+const wait = (why: string): HostShutdownDecision => ({ kind: "wait", why });
+const proceed = (why: string | null = null): HostShutdownDecision => ({ kind: "go-on", why });
 
 /**
  * Returns the member's plan, or a wait if the supervisor would refuse the plan because the host is shutting
  * down. A refused clone or rewind would count as a failed one.
  */
-export function unlessEnding(
+export function unlessShuttingDown(
   { observations, selfId }: Pick<MemberView, "observations" | "selfId">,
   plan: Plan,
 ): Plan {
   if (observations.get(selfId)?.status.ending === undefined) return plan;
-  const isRefused = plan.actions.some(({ kind }) => NOT_WHILE_ENDING.some((each) => each === kind));
+  const isRefused = plan.actions.some(({ kind }) => REFUSED_DURING_SHUTDOWN.some((each) => each === kind));
   return isRefused ? waitFor("shutdown") : plan;
 }
 
 /** Decides the next step of the shutdown. The shutdown waits only for things that can still happen. */
-export function decideEnding(view: EndingView): EndingDecision {
+export function decideHostShutdown(view: HostShutdownView): HostShutdownDecision {
   const { state, selfId, nowMs } = view.snapshot;
   const { reign } = state;
-  if (reign === null || state.following != null) return goOn();
+  if (reign === null || state.following != null) return proceed();
   const isPrimary = reign.primaryId === selfId;
-  if (nowMs - view.ledAtMs >= LEADERLESS_MS) return goOn(isPrimary ? "the cluster has no majority" : null);
+  if (nowMs - view.leaderSeenAtMs >= LEADER_WAIT_MS)
+    return proceed(isPrimary ? "the cluster has no majority" : null);
   // The successor may need this member's vote, its pledge, or its WAL.
   if (reign.fence !== null || reign.lineage === null)
-    return nowMs - view.settledAtMs < SUCCESSOR_MS && staying(view).length > 0
+    return nowMs - view.settledAtMs < SUCCESSOR_WAIT_MS && membersStayingUp(view).length > 0
       ? wait("the next primary")
-      : goOn();
+      : proceed();
   if (state.switchover !== null) return wait("the switchover");
-  const handOver = isPrimary ? decideHandOver(view, reign) : goOn();
-  if (handOver.kind !== "go-on" || view.ending.step !== "in-turn") return handOver;
-  return decideTurn(view, reign) ?? handOver;
+  const switchoverDecision = isPrimary ? decideShutdownSwitchover(view, reign) : proceed();
+  if (switchoverDecision.kind !== "go-on" || view.ending.step !== "in-turn") return switchoverDecision;
+  return decideStopOrder(view, reign) ?? switchoverDecision;
 }
 
-function decideHandOver(view: EndingView, reign: Reign): EndingDecision {
+function decideShutdownSwitchover(view: HostShutdownView, reign: EpochState): HostShutdownDecision {
   const { snapshot, ending, attempts } = view;
-  if (statusOf(snapshot, snapshot.selfId)?.postgres.kind === "stopped") return goOn();
-  if (view.refusal !== null) return goOn(`the before-switchover hook refused it: ${view.refusal}`);
-  if (attempts >= ATTEMPTS_MAX) return goOn(`${attempts} switchovers have failed`);
-  const among = staying(view);
-  if (among.length === 0) return goOn("no other member with PostgreSQL stays in service");
-  const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, { occasion: "needed", among });
+  if (statusOf(snapshot, snapshot.selfId)?.postgres.kind === "stopped") return proceed();
+  if (view.refusal !== null) return proceed(`the before-switchover hook refused it: ${view.refusal}`);
+  if (attempts >= SWITCHOVER_ATTEMPTS_MAX) return proceed(`${attempts} switchovers have failed`);
+  const candidates = membersStayingUp(view);
+  if (candidates.length === 0) return proceed("no other member with PostgreSQL stays in service");
+  const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, {
+    occasion: "needed",
+    among: candidates,
+  });
   if (target === null)
-    return mayImprove && snapshot.nowMs - view.sinceMs < TARGET_MS
+    return mayImprove && snapshot.nowMs - view.sinceMs < TARGET_WAIT_MS
       ? wait("a standby that can take over")
-      : goOn(why);
+      : proceed(why);
   if (!ending.isCalm && !ending.isLate) return wait("running transactions");
-  return { kind: "hand-over", target, interrupts: ending.isLate || attempts === ATTEMPTS_MAX - 1 };
+  return { kind: "hand-over", target, interrupts: ending.isLate || attempts === SWITCHOVER_ATTEMPTS_MAX - 1 };
 }
 
 /**
@@ -105,19 +113,22 @@ function decideHandOver(view: EndingView, reign: Reign): EndingDecision {
  * would be promoted for a few seconds.
  * @returns null if this member need not wait.
  */
-function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | null {
+function decideStopOrder(view: HostShutdownView, { primaryId }: EpochState): HostShutdownDecision | null {
   const { snapshot } = view;
-  const isAt = (id: MemberId, ...steps: readonly EndingStep[]) => {
+  const isAtStep = (id: MemberId, ...steps: readonly HostShutdownStep[]) => {
     const { ending, postgres } = statusOf(snapshot, id) ?? {};
-    const isThere = isHeard(view, id) && !isUnreachable(snapshot, id);
-    return isThere && postgres?.kind !== "stopped" && steps.some((step) => step === ending?.step);
+    const isReachable = hasRecentContact(view, id) && !isUnreachable(snapshot, id);
+    return isReachable && postgres?.kind !== "stopped" && steps.some((step) => step === ending?.step);
   };
   if (primaryId !== snapshot.selfId)
-    return isAt(primaryId, "handing-over", "draining")
+    return isAtStep(primaryId, "handing-over", "draining")
       ? wait(`the primary ${memberName(snapshot.state, primaryId)}, which is also shutting down`)
       : null;
-  const isEarly = ({ id }: Member) => id !== primaryId && isAt(id, "handing-over", "draining", "in-turn");
-  return snapshot.state.members.some(isEarly) ? wait("standbys that are also shutting down") : null;
+  const isStandbyYetToStop = ({ id }: Member) =>
+    id !== primaryId && isAtStep(id, "handing-over", "draining", "in-turn");
+  return snapshot.state.members.some(isStandbyYetToStop)
+    ? wait("standbys that are also shutting down")
+    : null;
 }
 
 /**
@@ -125,13 +136,14 @@ function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | nu
  * excludes a member, not a missing connection: one that has just come back at a new address is in contact
  * before a connection to it exists.
  */
-function staying(view: EndingView): readonly Member[] {
+function membersStayingUp(view: HostShutdownView): readonly Member[] {
   const { snapshot } = view;
   return dataMembers(snapshot.state).filter(
-    ({ id }) => id !== snapshot.selfId && isHeard(view, id) && statusOf(snapshot, id)?.ending === undefined,
+    ({ id }) =>
+      id !== snapshot.selfId && hasRecentContact(view, id) && statusOf(snapshot, id)?.ending === undefined,
   );
 }
 
-function isHeard({ snapshot }: EndingView, id: MemberId): boolean {
-  return snapshot.observations.has(id) && !isSilent(snapshot, id);
+function hasRecentContact({ snapshot }: HostShutdownView, id: MemberId): boolean {
+  return snapshot.observations.has(id) && !isMemberUnresponsive(snapshot, id);
 }

@@ -5,14 +5,14 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { RaftStatus } from "../../cluster/consensus.ts";
-import { noteOf } from "../../cluster/failover/known-data.ts";
+import { dataRecordOf } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Member } from "../../cluster/member.ts";
 import { pendingUpgrade } from "../../cluster/members/upgrade.ts";
-import { isNamedByReign, type Operation } from "../../cluster/state.ts";
+import { isNeededByEpoch, type Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
-import { type ClusterView, isHeard, silentMs } from "../cluster-view.ts";
-import { type GroupView, mayHandOver, successors } from "./decide-config.ts";
+import { type ClusterView, hasRecentContact, silentMs } from "../cluster-view.ts";
+import { type GroupView, leadershipCandidates, shouldTransferLeadership } from "./decide-config.ts";
 
 /** Returns the next piece of that routine work for the members, or null if there is nothing to do. */
 export function decideMembership(view: ClusterView, group: GroupView): ClusterDecision | null {
@@ -20,42 +20,48 @@ export function decideMembership(view: ClusterView, group: GroupView): ClusterDe
     const decision = member.isLeaving ? decideRemoval(view, group.raft, member) : null;
     if (decision !== null) return decision;
   }
-  return decideHandover(view, group) ?? decideLogNote(view) ?? decideFeatureLevel(view);
+  return decideLeadershipTransfer(view, group) ?? decideLogPositionRecord(view) ?? decideFeatureLevel(view);
 }
 
 /** How long a member must be unresponsive to count as away. A member that only restarts is back by then. */
-const AWAY_MS = 2_000;
+const AWAY_AFTER_MS = 2_000;
 /**
  * How often the end of a member's Raft log is recorded. A disk snapshot that is older than this lacks at
  * least one entry, even in an idle cluster: the previous `note-log` entry itself.
  */
-const NOTED_EVERY_MS = 10 * 60_000;
+const LOG_RECORD_INTERVAL_MS = 10 * 60_000;
 /**
  * How often the positions of a member with PostgreSQL data are recorded. A snapshot of its disk is recognised
  * once it is older than this.
  */
-const DATA_NOTED_EVERY_MS = 60_000;
+const DATA_RECORD_INTERVAL_MS = 60_000;
 
 /**
  * Records how far the Raft log on a member's disk and the WAL in its data reach, so that every later leader
  * recognises a disk that was set back to an older state.
  */
-function decideLogNote(view: ClusterView): ClusterDecision | null {
+function decideLogPositionRecord(view: ClusterView): ClusterDecision | null {
   for (const { id, logIndex = 0, logNotedAtMs = 0, noted } of view.state.members) {
     const status = view.observations.get(id)?.status;
     if (status?.logIndex === undefined) continue;
-    const ofLog = { kind: "note-log", memberId: id, index: status.logIndex } as const;
-    const data = noteOf(view, status);
-    const withData = data !== null && isUnderstoodByAll(view.state, { ...ofLog, data });
-    const isAway = silentMs(view, id) >= AWAY_MS;
-    const isOld = view.nowWallMs - logNotedAtMs >= (withData ? DATA_NOTED_EVERY_MS : NOTED_EVERY_MS);
-    const isOfOther = withData && data.dataId !== noted?.dataId;
-    const isDue = isOfOther || (ofLog.index > logIndex && (isAway || isOld));
-    if (!isDue || !isUnderstoodByAll(view.state, ofLog)) continue;
-    const own = withData ? { ...ofLog, data } : ofLog;
-    if (isAway) return propose(own, "departure-noted");
-    const all = { ...own, others: notesBeside(view, id) };
-    return propose(all.others.length > 0 && isUnderstoodByAll(view.state, all) ? all : own, "log-noted");
+    const logChange = { kind: "note-log", memberId: id, index: status.logIndex } as const;
+    const data = dataRecordOf(view, status);
+    const canRecordData = data !== null && isUnderstoodByAll(view.state, { ...logChange, data });
+    const isAway = silentMs(view, id) >= AWAY_AFTER_MS;
+    const isOld =
+      view.nowWallMs - logNotedAtMs >= (canRecordData ? DATA_RECORD_INTERVAL_MS : LOG_RECORD_INTERVAL_MS);
+    const isOtherDataDirectory = canRecordData && data.dataId !== noted?.dataId;
+    const isDue = isOtherDataDirectory || (logChange.index > logIndex && (isAway || isOld));
+    if (!isDue || !isUnderstoodByAll(view.state, logChange)) continue;
+    const memberChange = canRecordData ? { ...logChange, data } : logChange;
+    if (isAway) return propose(memberChange, "departure-noted");
+    const combinedChange = { ...memberChange, others: positionsOfOthers(view, id) };
+    return propose(
+      combinedChange.others.length > 0 && isUnderstoodByAll(view.state, combinedChange)
+        ? combinedChange
+        : memberChange,
+      "log-noted",
+    );
   }
   return null;
 }
@@ -63,12 +69,12 @@ function decideLogNote(view: ClusterView): ClusterDecision | null {
 /**
  * Returns the positions of the other responsive members, so that one log entry a minute covers all of them.
  */
-function notesBeside(view: ClusterView, notedId: MemberId) {
+function positionsOfOthers(view: ClusterView, exceptId: MemberId) {
   return view.state.members.flatMap(({ id: memberId }) => {
     const status = view.observations.get(memberId)?.status;
-    if (memberId === notedId || status?.logIndex === undefined || silentMs(view, memberId) >= AWAY_MS)
+    if (memberId === exceptId || status?.logIndex === undefined || silentMs(view, memberId) >= AWAY_AFTER_MS)
       return [];
-    const data = noteOf(view, status);
+    const data = dataRecordOf(view, status);
     return data === null ? [] : [{ memberId, index: status.logIndex, data }];
   });
 }
@@ -79,35 +85,47 @@ function decideRemoval(
   member: Member,
 ): ClusterDecision | null {
   const { name, id } = member;
-  if (isNamedByReign(view.state, id)) {
-    return tell(view, member, "cohort", `${name} is being removed from the synchronous standbys`);
+  if (isNeededByEpoch(view.state, id)) {
+    return reportRemovalPhase(
+      view,
+      member,
+      "cohort",
+      `${name} is being removed from the synchronous standbys`,
+    );
   }
   if (view.state.following?.headId === id)
-    return tell(view, member, "head", `waiting for another member to replace ${name} as standby leader`);
-  if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL on ${name} is stopping`);
+    return reportRemovalPhase(
+      view,
+      member,
+      "head",
+      `waiting for another member to replace ${name} as standby leader`,
+    );
+  if (isLeavingWithRunningServer(view, member))
+    return reportRemovalPhase(view, member, "postgres", `PostgreSQL on ${name} is stopping`);
   const { voters, outgoing, learners, learnersNext } = raft.config;
   const isInGroup = [...voters, ...outgoing, ...learners, ...learnersNext].includes(id);
   if (isInGroup || raft.isConfigPending) {
-    return tell(view, member, "group", `${name} is being removed from the Raft group`);
+    return reportRemovalPhase(view, member, "group", `${name} is being removed from the Raft group`);
   }
   return propose({ kind: "forget-member", memberId: id }, "member-removed");
 }
 
 /**
  * The age above which a status may be outdated. A member checks its server at least every two seconds
- * (`calmMsOf`), and reports that with its next answer to a heartbeat.
+ * (`idleCheckIntervalMsOf`), and reports that with its next answer to a heartbeat.
  */
-const STATUS_MS_MAX = 5_000;
+const STATUS_AGE_MS_MAX = 5_000;
 
 /**
  * Checks whether a member that is being removed reports that its PostgreSQL is still running. The removal
  * waits for it to stop, so that nobody reads from it afterwards. A member without a recent status is not
  * waited for.
  */
-export function isStopping(view: ClusterView, { id, kind, isLeaving }: Member): boolean {
+export function isLeavingWithRunningServer(view: ClusterView, { id, kind, isLeaving }: Member): boolean {
   const observation = view.observations.get(id);
-  if (!isLeaving || kind === "witness" || observation === undefined || !isHeard(view, id)) return false;
-  if (view.nowMs - observation.statusAtMs > STATUS_MS_MAX) return false;
+  if (!isLeaving || kind === "witness" || observation === undefined || !hasRecentContact(view, id))
+    return false;
+  if (view.nowMs - observation.statusAtMs > STATUS_AGE_MS_MAX) return false;
   const postgres = observation.status.postgres.kind;
   return postgres === "standby" || postgres === "starting" || postgres === "unresponsive";
 }
@@ -115,7 +133,12 @@ export function isStopping(view: ClusterView, { id, kind, isLeaving }: Member): 
 /**
  * Logs a phase of the removal in its operation, once. Returns null if the operation is already in that phase.
  */
-function tell(view: ClusterView, member: Member, phase: string, message: string): ClusterDecision | null {
+function reportRemovalPhase(
+  view: ClusterView,
+  member: Member,
+  phase: string,
+  message: string,
+): ClusterDecision | null {
   const operation = removalOf(view, member);
   if (operation === undefined || operation.phase === phase) return null;
   return progress(operation.id, phase, message);
@@ -131,16 +154,17 @@ function removalOf({ state }: ClusterView, { id }: Member): Operation | undefine
  * Transfers the leadership away from a leader that is being removed. The primary's member is chosen last,
  * because losing its host would then cost an election as well as a failover.
  */
-function decideHandover(view: ClusterView, group: GroupView): ClusterDecision | null {
+function decideLeadershipTransfer(view: ClusterView, group: GroupView): ClusterDecision | null {
   const { reign } = view.state;
-  if (reign?.fence != null || !mayHandOver(group)) return null;
-  const able = successors(group).filter((id) => isHeard(view, id));
-  const to = able.find((id) => id !== reign?.primaryId) ?? able[0];
+  if (reign?.fence != null || !shouldTransferLeadership(group)) return null;
+  const candidateIds = leadershipCandidates(group).filter((id) => hasRecentContact(view, id));
+  const to = candidateIds.find((id) => id !== reign?.primaryId) ?? candidateIds[0];
   return to === undefined ? null : { kind: "transfer-leadership", to, reason: "leader-leaving" };
 }
 
 function decideFeatureLevel(view: ClusterView): ClusterDecision | null {
-  const statusOf = (id: MemberId) => (isHeard(view, id) ? (view.observations.get(id)?.status ?? null) : null);
+  const statusOf = (id: MemberId) =>
+    hasRecentContact(view, id) ? (view.observations.get(id)?.status ?? null) : null;
   const upgrade = pendingUpgrade(view.state, statusOf);
   if (upgrade === null || view.nowWallMs < upgrade.finishesAtMs) return null;
   return propose({ kind: "raise-feature-level", level: upgrade.level }, "feature-level-rising");

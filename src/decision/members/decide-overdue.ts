@@ -10,22 +10,22 @@ import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, finish, progress, propose } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../cluster-view.ts";
+import { type ClusterView, dataMembers, recentStatusOf, silentMs } from "../cluster-view.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { failReinit } from "../replication/failed-copies.ts";
-import { UNWATCHED_CHECKPOINT_MS } from "./planned-stops.ts";
+import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { waitedMs } from "./waits-seen.ts";
 
 /**
  * How long an operation may make no progress. This is longer than the checkpoint and the shutdown may take on
  * a primary that does not report their progress.
  */
-export const STILL_MS_MAX = UNWATCHED_CHECKPOINT_MS.primary + 60_000;
+export const OPERATION_STALL_MS_MAX = UNTRACKED_CHECKPOINT_MS_MAX.primary + 60_000;
 /**
  * The longer limit for work that shows no progress: `initdb`, the checkpoint before a clone, and the replay
  * after a clone. It also applies to hosts that are being set up.
  */
-export const WORK_MS_MAX = 30 * 60_000;
+export const SILENT_WORK_MS_MAX = 30 * 60_000;
 
 /**
  * Fails the first overdue operation, or logs why an adoption is being refused.
@@ -36,16 +36,16 @@ export const WORK_MS_MAX = 30 * 60_000;
 export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   for (const operation of view.state.operations) {
     const { id: operationId, status } = operation;
-    const passedMs = waitedMs(view, operationId);
+    const stalledMs = waitedMs(view, operationId);
     if (status !== "running") continue;
-    const failed = failReinit(view, operation);
-    if (failed !== null) return propose(failed, "operation-overdue");
-    const refusal = passedMs < REFUSED_MS_TOLD ? null : untoldRefusal(view, operation);
+    const failedReinit = failReinit(view, operation);
+    if (failedReinit !== null) return propose(failedReinit, "operation-overdue");
+    const refusal = stalledMs < LOG_REFUSAL_AFTER_MS ? null : unloggedAdoptionRefusal(view, operation);
     if (refusal !== null) return progress(operationId, operation.phase, refusal);
-    if (passedMs < STILL_MS_MAX) continue;
-    const why = whyOverdue(view, operation, { passedMs, otherwise });
+    if (stalledMs < OPERATION_STALL_MS_MAX) continue;
+    const why = whyOverdue(view, operation, { passedMs: stalledMs, otherwise });
     if (why === null) continue;
-    const message = `no progress for ${Math.round(passedMs / 1_000)} s: ${why}`;
+    const message = `no progress for ${Math.round(stalledMs / 1_000)} s: ${why}`;
     const { switchover, reign } = view.state;
     if (switchover?.operationId !== operationId)
       return finish(operationId, "failed", message, "operation-overdue");
@@ -58,57 +58,57 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
 }
 
 /** How long an adoption must make no progress before the reason is written to the operation's log. */
-const REFUSED_MS_TOLD = 5_000;
+const LOG_REFUSAL_AFTER_MS = 5_000;
 
 /**
  * Returns the message on why the first primary's member fails to adopt its server and keeps retrying. Null if
  * there is no such failure, or if the operation's log already has the message.
  */
-function untoldRefusal(view: ClusterView, { id, memberId, log }: Operation): string | null {
+function unloggedAdoptionRefusal(view: ClusterView, { id, memberId, log }: Operation): string | null {
   const { initialization, systemIdentifier } = view.state;
-  const isAwaited = initialization?.operationId === id && initialization.options.isExisting === true;
-  if (!isAwaited || systemIdentifier !== null || statusIfHeard(view, memberId)?.detail == null) return null;
-  const said = memberSays(view, memberId);
-  return log.some(({ message }) => message === said) ? null : said;
+  const isAdoption = initialization?.operationId === id && initialization.options.isExisting === true;
+  if (!isAdoption || systemIdentifier !== null || recentStatusOf(view, memberId)?.detail == null) return null;
+  const refusalMessage = describeMemberReason(view, memberId);
+  return log.some(({ message }) => message === refusalMessage) ? null : refusalMessage;
 }
 
-interface Wait {
+interface Stall {
   readonly passedMs: number;
   readonly otherwise: ClusterDecision;
 }
 
 /** Returns why the operation is overdue, or null if it may continue. */
-function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string | null {
+function whyOverdue(view: ClusterView, operation: Operation, stall: Stall): string | null {
   const { kind, memberId } = operation;
   const name = memberName(view.state, memberId);
-  const isLong = wait.passedMs >= WORK_MS_MAX;
-  if (isHostOperation(kind)) return whyHostWorkOverdue(view, operation, wait.passedMs);
-  const mayWork = !isLong && isAtWork(statusIfHeard(view, memberId));
-  const obstacle = () => leaderSays(wait.otherwise) ?? memberSays(view, memberId);
+  const isPastWorkLimit = stall.passedMs >= SILENT_WORK_MS_MAX;
+  if (isHostOperation(kind)) return whyHostWorkOverdue(view, operation, stall.passedMs);
+  const mayBeWorking = !isPastWorkLimit && isWorkingOnData(recentStatusOf(view, memberId));
+  const obstacle = () => describeLeaderHold(stall.otherwise) ?? describeMemberReason(view, memberId);
   switch (kind) {
     case "initialize":
-      return isLong ? whyNotInitialized(view, memberId) : null;
+      return isPastWorkLimit ? whyNotInitialized(view, memberId) : null;
     case "switchover":
-      return whyNoHandOver(view, operation, obstacle());
+      return whySwitchoverStalled(view, operation, obstacle());
     // Once the primary has stopped for a site switchover, only the other site or an operator can end the
     // wait.
     case "handover":
-      return view.state.reign?.fence === null ? whyNoHandOver(view, operation, obstacle()) : null;
+      return view.state.reign?.fence === null ? whySwitchoverStalled(view, operation, obstacle()) : null;
     // Only the switchover within a major upgrade is limited here. `decide-upgrade.ts` has the limits of all
     // other phases.
     case "upgrade":
       return view.state.switchover?.operationId === operation.id && view.state.reign?.fence === null
-        ? whyNoHandOver(view, operation, obstacle())
+        ? whySwitchoverStalled(view, operation, obstacle())
         : null;
     case "promotion":
     case "rollback":
       return null;
     case "reinitialize":
-      return mayWork || (!isLong && isSourceAtWork(view))
+      return mayBeWorking || (!isPastWorkLimit && isPrimaryServingClone(view))
         ? null
-        : `${name} is not streaming from a new clone yet, and keeps trying. ${memberSays(view, memberId)}`;
+        : `${name} is not streaming from a new clone yet, and keeps trying. ${describeMemberReason(view, memberId)}`;
     case "start":
-      return mayWork ? null : `${name} is not streaming yet, and keeps trying. ${obstacle()}`;
+      return mayBeWorking ? null : `${name} is not streaming yet, and keeps trying. ${obstacle()}`;
     case "stop":
       return `PostgreSQL on ${name} was not stopped, and keeps running. ${obstacle()}`;
     case "remove":
@@ -132,25 +132,26 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
 function whyHostWorkOverdue(
   view: ClusterView,
   { kind, memberId, phase, log }: Operation,
-  passedMs: number,
+  stalledMs: number,
 ): string | null {
   const name = memberName(view.state, memberId);
-  if (silentMs(view, memberId) >= STILL_MS_MAX)
+  if (silentMs(view, memberId) >= OPERATION_STALL_MS_MAX)
     return `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show the result`;
   // The longer a backup takes, the less often it logs its progress (`follow-host-operation.ts`).
-  const toldMs = (log.at(-1)?.atMs ?? 0) - (log[0]?.atMs ?? 0);
-  const isStuck = kind === "backup" && phase !== "checking" && passedMs >= Math.max(WORK_MS_MAX, toldMs / 2);
+  const loggedSpanMs = (log.at(-1)?.atMs ?? 0) - (log[0]?.atMs ?? 0);
+  const isStuck =
+    kind === "backup" && phase !== "checking" && stalledMs >= Math.max(SILENT_WORK_MS_MAX, loggedSpanMs / 2);
   return isStuck
     ? `the backup on ${name} is making no progress (${phase}), so the result is not known. Check its storage and its PostgreSQL; 'guacamole backup list' shows whether the backup has completed`
     : null;
 }
 
-function whyNoHandOver(view: ClusterView, { id, memberId }: Operation, obstacle: string): string {
+function whySwitchoverStalled(view: ClusterView, { id, memberId }: Operation, obstacle: string): string {
   const { reign, switchover } = view.state;
   if (switchover?.operationId !== id)
     return `${memberName(view.state, memberId)} was chosen for promotion, but does not accept writes. ${obstacle}`;
   if (reign === null || reign.fence !== null) return `no standby has been chosen for promotion. ${obstacle}`;
-  return `the primary has not shut down. ${memberSays(view, reign.primaryId)}`;
+  return `the primary has not shut down. ${describeMemberReason(view, reign.primaryId)}`;
 }
 
 /**
@@ -161,20 +162,22 @@ function whyNotInitialized(view: ClusterView, memberId: MemberId): string | null
   const { state } = view;
   if (state.systemIdentifier !== null) {
     const waiting = dataMembers(state).filter(({ data }) => data !== "ready");
-    const said = (waiting.length === 0 ? dataMembers(state) : waiting).map(({ id }) => memberSays(view, id));
-    return `PostgreSQL was created, but not every standby is streaming yet; they keep trying. ${said.join(" ")}`;
+    const memberReports = (waiting.length === 0 ? dataMembers(state) : waiting).map(({ id }) =>
+      describeMemberReason(view, id),
+    );
+    return `PostgreSQL was created, but not every standby is streaming yet; they keep trying. ${memberReports.join(" ")}`;
   }
-  const status = statusIfHeard(view, memberId);
+  const status = recentStatusOf(view, memberId);
   const isUntouched =
     status === undefined
       ? state.initialization?.options.isExisting !== true
       : status.work === null && (status.postgres.kind === "absent" || status.postgres.kind === "foreign");
   return isUntouched
-    ? `the cluster has no PostgreSQL, and can be initialized again. ${memberSays(view, memberId)}`
+    ? `the cluster has no PostgreSQL, and can be initialized again. ${describeMemberReason(view, memberId)}`
     : null;
 }
 
-function isAtWork(status: MemberStatus | undefined): boolean {
+function isWorkingOnData(status: MemberStatus | undefined): boolean {
   return (
     status !== undefined &&
     (status.work !== null || (status.isRebuilt && status.postgres.kind === "starting"))
@@ -185,19 +188,19 @@ function isAtWork(status: MemberStatus | undefined): boolean {
  * Checks whether the primary is serving a clone. A standby reports no work until its clone is known to have
  * started, which needs a checkpoint on the primary.
  */
-function isSourceAtWork(view: ClusterView): boolean {
-  const postgres = view.state.reign && statusIfHeard(view, view.state.reign.primaryId)?.postgres;
+function isPrimaryServingClone(view: ClusterView): boolean {
+  const postgres = view.state.reign && recentStatusOf(view, view.state.reign.primaryId)?.postgres;
   return postgres?.kind === "primary" && postgres.standbys.some(({ name }) => name === "guacamole_clone");
 }
 
-function leaderSays(decision: ClusterDecision): string | null {
+function describeLeaderHold(decision: ClusterDecision): string | null {
   if (decision.kind !== "hold" || decision.reason === "steady") return null;
   return withDetail(REASONS[decision.reason], decision.detail);
 }
 
 /** Returns a sentence with the member's own report on what it waits for, or why it fails. */
-export function memberSays(view: ClusterView, id: MemberId): string {
-  const status = statusIfHeard(view, id);
+export function describeMemberReason(view: ClusterView, id: MemberId): string {
+  const status = recentStatusOf(view, id);
   const name = memberName(view.state, id);
   if (status === undefined) return `${name} does not answer.`;
   return `${name} reports: ${withDetail(REASONS[status.reason as Reason] ?? status.reason, status.detail)}`;

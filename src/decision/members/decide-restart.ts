@@ -11,42 +11,56 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
-import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import { childSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
+import { whyNotSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import { whyRisky } from "../../cluster/failover/risks.ts";
-import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
+import { describeBlockingOperation, holderOf } from "../../cluster/history/admit.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
-import { wantedStep } from "../../cluster/members/apply-restart.ts";
+import { restartStepRequest } from "../../cluster/members/apply-restart.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
 import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/observation.ts";
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
-import { whyInVain, whyNotAtNextStart } from "../../cluster/parameters/values-in-force.ts";
+import {
+  whyPreparedLimitCannotApply,
+  whyRestartIsUseless,
+} from "../../cluster/parameters/values-in-force.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { asFarAsKnown } from "../../cluster/replication/standby-progress.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
+import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
+import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
 import { openOffer } from "../../cluster/site/link.ts";
-import { inPlaceStep, memberById, memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
-import { isWritable, streamingOf } from "../../cluster/status/writable.ts";
+import {
+  type EpochState,
+  inPlaceRestartStep,
+  memberById,
+  memberName,
+  standbyNameOf,
+} from "../../cluster/state.ts";
+import { isWritable, streamingStandbysOf } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, finish, hold, progress, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
-  heardStandby,
-  isHeard,
+  hasRecentContact,
+  recentStatusOf,
+  responsiveStandbyOf,
   runningDataMembers,
-  statusIfHeard,
 } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
-import { handOver } from "../failover/hand-over.ts";
-import { canStayInPlace, lookedFacts, lossesOfSwitchover, restartKey } from "../failover/price-look.ts";
+import { decideSwitchoverStart } from "../failover/hand-over.ts";
+import {
+  canRestartInPlace,
+  lossesOfSwitchover,
+  recentImpactFacts,
+  restartImpactKey,
+} from "../failover/price-look.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
-import { whyNotFollowing } from "../site/back-in-service.ts";
-import { awaitFollowingSite } from "../site/decide-limits.ts";
-import { UNWATCHED_CHECKPOINT_MS } from "./planned-stops.ts";
-import { fromLastAdvance, NO_RESTART_SEEN } from "./restart-seen.ts";
+import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
+import { awaitStandbyClusterLimits } from "../site/decide-limits.ts";
+import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
+import { NO_RESTART_OBSERVATION, timeoutStartsOf } from "./restart-seen.ts";
 import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
 import { waitedMs } from "./waits-seen.ts";
 
@@ -54,21 +68,21 @@ import { waitedMs } from "./waits-seen.ts";
  * How long a primary that restarts in place may be down without progress. After that it counts as lost, and
  * the ordinary failover rules apply.
  */
-export const IN_PLACE_MS_MAX = 30_000;
+export const IN_PLACE_RESTART_MS_MAX = 30_000;
 /** How long a primary that already counts as lost may take to start its planned restart. */
-const SICK_PRIMARY_MS_MAX = 15_000;
+const UNHEALTHY_PRIMARY_MS_MAX = 15_000;
 /**
  * How long a problem must last to be taken seriously. A shorter one may be a server that is reconnecting, or
  * was busy for a moment.
  */
-export const SICK_MS_MIN = 3_000;
+export const LASTING_PROBLEM_MS_MIN = 3_000;
 /**
  * How long after the start of a step a member's refusal to restart is believed. A member reports a refusal at
  * once, but a status from before the step must not count.
  */
 const REFUSAL_MS_MIN = 2_000;
 /** How far a standby may lag and still count as caught up. */
-const CAUGHT_UP_BYTES = 16 * 1024 * 1024;
+const CAUGHT_UP_LAG_BYTES_MAX = 16 * 1024 * 1024;
 /** A standby whose connection the primary reports as stuck for this long has not caught up. */
 const STUCK_MS = 400;
 /**
@@ -85,30 +99,31 @@ const RESTARTS_MAX = 2;
  */
 export function decideRestart(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { restart } = view.state;
-  const reign = restart == null ? null : reignFollowedBy(view.state);
+  const reign = restart == null ? null : followedEpochStateOf(view.state);
   if (restart == null || reign === null) return null;
   if (restart.step !== null) return decideStep(view, reign, restart, restart.step, otherwise);
   if (restart.cancelledBy !== undefined)
-    return end(restart, "failed", `${restart.cancelledBy} cancelled the restart`);
+    return finishRestart(restart, "failed", `${restart.cancelledBy} cancelled the restart`);
   if (view.state.switchover !== null) return null;
-  const trouble = whyNotNow(view, reign, otherwise);
-  const ofWindow = restart.isOfWindow === true ? decideInWindow(view, reign, restart, trouble) : "go-on";
-  if (ofWindow !== "go-on") return ofWindow;
+  const problem = whyNotRestartNow(view, reign, otherwise);
+  const windowDecision =
+    restart.isOfWindow === true ? decideInWindow(view, reign, restart, problem) : "go-on";
+  if (windowDecision !== "go-on") return windowDecision;
   if (restart.isPaused === true) return null;
-  if (trouble === null) return decideNext(view, reign, restart);
+  if (problem === null) return decideNext(view, reign, restart);
   if (otherwise.kind !== "hold") return null;
   if (isComplete(view, reign, restart)) return conclude(view, reign, restart);
   const passedMs = waitedMs(view, restart.operationId);
   // A restart that the maintenance window started leaves an unhealthy member alone, because only an operator
   // can judge whether restarting it helps.
-  const mayRemedy = passedMs >= SICK_MS_MIN && restart.isOfWindow !== true;
-  const remedy = mayRemedy ? decideRemedy(view, reign, restart, otherwise) : null;
+  const mayRemedy = passedMs >= LASTING_PROBLEM_MS_MIN && restart.isOfWindow !== true;
+  const remedy = mayRemedy ? decideUnhealthyRestart(view, reign, restart, otherwise) : null;
   if (remedy !== null) return remedy;
-  if (passedMs < restart.timeoutMs) return tellWaiting(view, restart, trouble, otherwise);
-  return end(
+  if (passedMs < restart.timeoutMs) return reportWaiting(view, restart, problem, otherwise);
+  return finishRestart(
     restart,
     "failed",
-    `the cluster did not become healthy within ${Math.round(passedMs / 1000)} s: ${trouble.replace(/\.$/, "")}. No further member was restarted. Repair it (see 'guacamole status'), then restart again`,
+    `the cluster did not become healthy within ${Math.round(passedMs / 1000)} s: ${problem.replace(/\.$/, "")}. No further member was restarted. Repair it (see 'guacamole status'), then restart again`,
   );
 }
 
@@ -121,12 +136,15 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
  */
 export function whyRestartIsRisky(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   memberIds: readonly MemberId[],
   id = "",
 ): string | null {
-  const moves = view.state.following == null && memberIds.includes(reign.primaryId) && !shrinks(view, reign);
-  const target = moves ? chooseTarget(view, reign, { id, occasion: "optional" }).target : null;
+  const needsSwitchover =
+    view.state.following == null &&
+    memberIds.includes(reign.primaryId) &&
+    !wouldLowerStandbyLimit(view, reign);
+  const target = needsSwitchover ? chooseTarget(view, reign, { id, occasion: "optional" }).target : null;
   return whyRisky(view, reign.primaryId) ?? (target === null ? null : whyRisky(view, target.id));
 }
 
@@ -137,37 +155,41 @@ export function whyRestartIsRisky(
  */
 function decideInWindow(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   restart: PlannedRestart,
-  trouble: string | null,
+  problem: string | null,
 ): ClusterDecision | null | "go-on" {
   const { operationId, isPaused, targets } = restart;
-  const due = targets.filter((target) => isDue(view, reign, restart, target));
-  if (due.length === 0 && isPaused !== true) return "go-on";
-  const dueIds = due.map(({ memberId }) => memberId);
+  const dueTargets = targets.filter((target) => needsRestart(view, reign, restart, target));
+  if (dueTargets.length === 0 && isPaused !== true) return "go-on";
+  const dueIds = dueTargets.map(({ memberId }) => memberId);
   const obstacle =
     whyNotUnattended(view, operationId) ??
-    whyRestartIsRisky(view, reign, dueIds, ownSwitchoverId(operationId, reign.epoch));
+    whyRestartIsRisky(view, reign, dueIds, childSwitchoverId(operationId, reign.epoch));
   if (isWindowOpen(view))
-    return obstacle === null || trouble !== null || isPaused === true
+    return obstacle === null || problem !== null || isPaused === true
       ? "go-on"
-      : tellWaiting(view, restart, obstacle);
+      : reportWaiting(view, restart, obstacle);
   // After the restart's switchover, the old primary counts as the member that is still restarting, so it is
   // waited for.
   const hasSwitched = view.state.operations.some(({ id }) => id.startsWith(`${operationId}-switchover-`));
-  if (hasSwitched && trouble !== null && isPaused !== true) return "go-on";
-  if (due.length === 0) return conclude(view, reign, restart);
-  const names = due.map(({ memberId }) => memberName(view.state, memberId)).join(", ");
-  const why = isPaused === true ? "an operator had paused the restart" : (obstacle ?? trouble);
-  const held = why === null ? "" : ` (${why.replace(/\.$/, "")})`;
-  return end(restart, "failed", `the maintenance window ended before the turn of ${names}${held}`);
+  if (hasSwitched && problem !== null && isPaused !== true) return "go-on";
+  if (dueTargets.length === 0) return conclude(view, reign, restart);
+  const names = dueTargets.map(({ memberId }) => memberName(view.state, memberId)).join(", ");
+  const why = isPaused === true ? "an operator had paused the restart" : (obstacle ?? problem);
+  const reasonSuffix = why === null ? "" : ` (${why.replace(/\.$/, "")})`;
+  return finishRestart(
+    restart,
+    "failed",
+    `the maintenance window ended before the turn of ${names}${reasonSuffix}`,
+  );
 }
 
 /**
  * Logs once that the restart is waiting. Afterwards it returns a hold that shows what the restart waits for,
  * unless the leader has a more urgent reason.
  */
-function tellWaiting(
+function reportWaiting(
   view: ClusterView,
   { operationId }: PlannedRestart,
   why: string,
@@ -176,14 +198,14 @@ function tellWaiting(
   const operation = operationById(view.state, operationId);
   const isSteady = otherwise === null || otherwise.reason === "steady";
   // Nothing is proposed at first, so that a failover has the Raft log to itself.
-  if (!isSteady && waitedMs(view, operationId) < SICK_MS_MIN) return null;
+  if (!isSteady && waitedMs(view, operationId) < LASTING_PROBLEM_MS_MIN) return null;
   if (operation === undefined || operation.phase === "waiting")
     return isSteady ? hold("restart-waiting", why) : null;
   const message = `waiting until the cluster is healthy: ${why}`;
   return progress(operationId, "waiting", message);
 }
 
-function end(
+function finishRestart(
   { operationId }: PlannedRestart,
   status: "succeeded" | "failed",
   message: string,
@@ -195,58 +217,59 @@ function end(
 
 function decideStep(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   restart: PlannedRestart,
   step: RestartStep,
   otherwise: ClusterDecision,
 ): ClusterDecision | null {
   const { memberId, instance, method } = step;
   const name = memberName(view.state, memberId);
-  const done = (message: string) =>
+  const finishStep = (message: string) =>
     propose(
       { kind: "end-restart-step", operationId: restart.operationId, memberId, message },
       "restart-member-back",
     );
   const member = memberById(view.state, memberId);
   if (member === undefined || member.isLeaving)
-    return done(`${name} is being removed, so the restart continues without it`);
+    return finishStep(`${name} is being removed, so the restart continues without it`);
   // A cancelled restart does not wait for an unresponsive standby, because the step would block a switchover
   // until its timeout.
-  if (restart.cancelledBy !== undefined && method === "standby" && !isHeard(view, memberId))
-    return end(
+  if (restart.cancelledBy !== undefined && method === "standby" && !hasRecentContact(view, memberId))
+    return finishRestart(
       restart,
       "failed",
       `${restart.cancelledBy} cancelled the restart, and ${name} does not answer`,
     );
   const status = view.observations.get(memberId)?.status;
-  const isAnother = status?.instance !== undefined && status.instance !== instance;
+  const isNewInstance = status?.instance !== undefined && status.instance !== instance;
   const isPrimary = reign.primaryId === memberId;
-  const isOver = method === "in-place" ? !isPrimary || reign.epoch !== step.epoch : isPrimary;
-  if (isOver && reign.fence === null) return done(`the primary changed during the restart of ${name}`);
-  const missing = isAnother ? whyNotBack(view, reign, member) : notEnded(status);
+  const hasPrimaryChanged = method === "in-place" ? !isPrimary || reign.epoch !== step.epoch : isPrimary;
+  if (hasPrimaryChanged && reign.fence === null)
+    return finishStep(`the primary changed during the restart of ${name}`);
+  const pendingCondition = isNewInstance ? whyNotBack(view, reign, member) : whyNotRestartedYet(status);
   // If the server reports a start problem after its restart, the operation fails, so that no other member is
   // restarted into the same problem. For a primary, the operation first waits until its standbys are back.
   const startProblem = status?.instance === instance ? undefined : status?.startProblem;
-  if (startProblem !== undefined && (method === "standby" || missing === null))
-    return end(
+  if (startProblem !== undefined && (method === "standby" || pendingCondition === null))
+    return finishRestart(
       restart,
       "failed",
       `${name} does not start with the configured parameters: ${startProblem}. No other member was restarted. Do what 'guacamole status' advises, then restart again`,
     );
-  if (missing === null) return done(`${name} is back`);
-  const tooLong = whyGivenUp(view, restart, step, missing);
-  if (tooLong !== null)
-    return end(
+  if (pendingCondition === null) return finishStep(`${name} is back`);
+  const giveUpReason = whyGivenUp(view, restart, step, pendingCondition);
+  if (giveUpReason !== null)
+    return finishRestart(
       restart,
       "failed",
-      `${name} did not come back after its restart: ${tooLong}. The members before it were restarted. Repair it (see 'guacamole status' and its PostgreSQL log), then restart the remaining members`,
+      `${name} did not come back after its restart: ${giveUpReason}. The members before it were restarted. Repair it (see 'guacamole status' and its PostgreSQL log), then restart the remaining members`,
     );
   return otherwise.reason === "steady" || otherwise.reason === "quorum-lost"
-    ? hold("restart-under-way", `${name} ${missing}`)
+    ? hold("restart-under-way", `${name} ${pendingCondition}`)
     : null;
 }
 
-function notEnded(status: MemberStatus | undefined): string {
+function whyNotRestartedYet(status: MemberStatus | undefined): string {
   const kind = status?.postgres.kind;
   const isUp = kind === "primary" || kind === "standby" || kind === "unresponsive";
   return isUp ? "has not stopped yet" : "is not running again";
@@ -260,23 +283,27 @@ function whyGivenUp(
   view: ClusterView,
   { timeoutMs }: PlannedRestart,
   { memberId, method }: RestartStep,
-  missing: string,
+  pendingCondition: string,
 ): string | null {
   const {
     sinceMs,
     downSinceMs,
     advancedAtMs = sinceMs,
-  } = view.restartSeen ?? { ...NO_RESTART_SEEN, sinceMs: view.nowMs };
+  } = view.restartSeen ?? { ...NO_RESTART_OBSERVATION, sinceMs: view.nowMs };
   const status = view.observations.get(memberId)?.status;
-  const said = status?.detail == null ? "" : ` (${status.detail})`;
+  const detailSuffix = status?.detail == null ? "" : ` (${status.detail})`;
   const passedMs = view.nowMs - Math.max(sinceMs, advancedAtMs);
   if (method === "in-place") {
     const isRefused = status?.detail?.startsWith("restart-in-place:") === true && downSinceMs === null;
-    if (isRefused && view.nowMs - sinceMs >= REFUSAL_MS_MIN) return status?.detail ?? missing;
-    const maxMs = UNWATCHED_CHECKPOINT_MS.primary + Math.max(IN_PLACE_MS_MAX, timeoutMs);
-    return passedMs < maxMs ? null : `after ${Math.round(passedMs / 1000)} s it ${missing}${said}`;
+    if (isRefused && view.nowMs - sinceMs >= REFUSAL_MS_MIN) return status?.detail ?? pendingCondition;
+    const maxMs = UNTRACKED_CHECKPOINT_MS_MAX.primary + Math.max(IN_PLACE_RESTART_MS_MAX, timeoutMs);
+    return passedMs < maxMs
+      ? null
+      : `after ${Math.round(passedMs / 1000)} s it ${pendingCondition}${detailSuffix}`;
   }
-  return passedMs < timeoutMs ? null : `after ${Math.round(passedMs / 1000)} s it ${missing}${said}`;
+  return passedMs < timeoutMs
+    ? null
+    : `after ${Math.round(passedMs / 1000)} s it ${pendingCondition}${detailSuffix}`;
 }
 
 /**
@@ -287,18 +314,22 @@ function whyGivenUp(
  */
 export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boolean): ClusterDecision | null {
   const status = view.observations.get(step.memberId)?.status;
-  const { sinceMs, downSinceMs } = fromLastAdvance(view.restartSeen ?? NO_RESTART_SEEN);
+  const { sinceMs, downSinceMs } = timeoutStartsOf(view.restartSeen ?? NO_RESTART_OBSERVATION);
   if (!isDown) {
-    const isThere =
-      isHeard(view, step.memberId) && view.observations.get(step.memberId)?.isConnected === true;
-    const isDue = isThere && status?.instance === step.instance;
-    return isDue && view.nowMs < sinceMs + SICK_PRIMARY_MS_MAX
-      ? hold("primary-started-again", memberName(view.state, step.memberId), sinceMs + SICK_PRIMARY_MS_MAX)
+    const isReachable =
+      hasRecentContact(view, step.memberId) && view.observations.get(step.memberId)?.isConnected === true;
+    const isRestartPending = isReachable && status?.instance === step.instance;
+    return isRestartPending && view.nowMs < sinceMs + UNHEALTHY_PRIMARY_MS_MAX
+      ? hold(
+          "primary-started-again",
+          memberName(view.state, step.memberId),
+          sinceMs + UNHEALTHY_PRIMARY_MS_MAX,
+        )
       : null;
   }
-  const untilMs = (downSinceMs ?? view.nowMs) + IN_PLACE_MS_MAX;
-  const isAtIt = status?.work?.kind === "start" || status?.postgres.kind === "starting";
-  if (!isAtIt || view.nowMs >= untilMs) return null;
+  const untilMs = (downSinceMs ?? view.nowMs) + IN_PLACE_RESTART_MS_MAX;
+  const isStarting = status?.work?.kind === "start" || status?.postgres.kind === "starting";
+  if (!isStarting || view.nowMs >= untilMs) return null;
   return hold("primary-started-again", memberName(view.state, step.memberId), untilMs);
 }
 
@@ -308,17 +339,19 @@ export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boole
  */
 export function awaitStreams(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   primary: PrimaryStatus,
 ): ClusterDecision | null {
-  const { downSinceMs } = fromLastAdvance(view.restartSeen ?? NO_RESTART_SEEN);
-  const isAwaited = inPlaceStep(view.state) !== null && !isWritable(view.state, reign.primaryId, primary);
-  if (!isAwaited || downSinceMs === null || view.nowMs >= downSinceMs + IN_PLACE_MS_MAX) return null;
+  const { downSinceMs } = timeoutStartsOf(view.restartSeen ?? NO_RESTART_OBSERVATION);
+  const isAwaitingStandbys =
+    inPlaceRestartStep(view.state) !== null && !isWritable(view.state, reign.primaryId, primary);
+  if (!isAwaitingStandbys || downSinceMs === null || view.nowMs >= downSinceMs + IN_PLACE_RESTART_MS_MAX)
+    return null;
   const name = memberName(view.state, reign.primaryId);
   return hold(
     "primary-started-again",
     `${name} runs, and its standbys reconnect`,
-    downSinceMs + IN_PLACE_MS_MAX,
+    downSinceMs + IN_PLACE_RESTART_MS_MAX,
   );
 }
 
@@ -330,11 +363,11 @@ export function giveUpInPlace(
   name: string,
   status: MemberStatus | undefined,
 ): ClusterDecision {
-  const said = status?.detail == null ? "" : ` (${status.detail})`;
-  return end(
+  const detailSuffix = status?.detail == null ? "" : ` (${status.detail})`;
+  return finishRestart(
     restart,
     "failed",
-    `${name} did not come back after its restart in place: its PostgreSQL is ${status?.postgres.kind ?? "not reachable"}${said}. A failover follows; afterwards, restart the other members`,
+    `${name} did not come back after its restart in place: its PostgreSQL is ${status?.postgres.kind ?? "not reachable"}${detailSuffix}. A failover follows; afterwards, restart the other members`,
   );
 }
 
@@ -344,17 +377,19 @@ export function giveUpInPlace(
  * Returns why no further member may be stopped now. Null if the cluster is healthy, apart from the standby
  * `exceptId`.
  */
-export function whyNotNow(
+export function whyNotRestartNow(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   otherwise: ClusterDecision,
   exceptId: MemberId | null = null,
 ): string | null {
   const { state } = view;
   if (otherwise.kind !== "hold") return "another change is being committed";
-  const trouble =
-    state.following == null ? whyNotServing(view, reign, otherwise.reason) : whyTakingOver(view, reign);
-  if (trouble !== null) return trouble;
+  const problem =
+    state.following == null
+      ? whyNotServing(view, reign, otherwise.reason)
+      : whyPromotionBlocksRestart(view, reign);
+  if (problem !== null) return problem;
   for (const member of runningDataMembers(state)) {
     if (member.id === reign.primaryId || member.id === exceptId) continue;
     const why = whyNotBack(view, reign, member);
@@ -367,13 +402,13 @@ export function whyNotNow(
  * Returns a reason to wait if this standby cluster is being promoted, or else null. No commit waits for a
  * member of a standby cluster, so an unreachable source does not delay the restart.
  */
-function whyTakingOver({ state: { link } }: ClusterView, { fence }: Reign): string | null {
+function whyPromotionBlocksRestart({ state: { link } }: ClusterView, { fence }: EpochState): string | null {
   return fence !== null || (link != null && openOffer(link) !== null)
     ? "this site is becoming the primary site"
     : null;
 }
 
-function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string | null {
+function whyNotServing(view: ClusterView, reign: EpochState, reason: Reason): string | null {
   const { state } = view;
   if (reason !== "steady") return REASONS[reason];
   if (reign.fence !== null || reign.lineage === null) return "the primary is changing";
@@ -391,23 +426,23 @@ function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string 
  * Returns why a member is not fully back in service, as the rest of a sentence that starts with its name.
  * Null if it is back.
  */
-function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | null {
+function whyNotBack(view: ClusterView, reign: EpochState, member: Member): string | null {
   const { state } = view;
-  const status = statusIfHeard(view, member.id);
+  const status = recentStatusOf(view, member.id);
   if (status === undefined) return "does not answer";
   if (state.following != null)
     return (
-      whyNotFollowing(view, state.following, member) ??
+      whyNotBackInStandbyCluster(view, state.following, member) ??
       (status.limits === undefined ? "has not reported its parameters yet" : null)
     );
   if (member.id === reign.primaryId) {
     const { postgres } = status;
-    const serves = postgres.kind === "primary" && isWritable(state, member.id, postgres);
-    if (!serves) return "does not accept writes yet";
+    const isServing = postgres.kind === "primary" && isWritable(state, member.id, postgres);
+    if (!isServing) return "does not accept writes yet";
     return status.limits === undefined ? "has not reported its parameters yet" : null;
   }
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
-  const standby = heardStandby(view, member.id);
+  const standby = responsiveStandbyOf(view, member.id);
   if (standby === null) return "is not running as a standby";
   if (primary?.kind !== "primary") return "has no primary to follow";
   if (delayOf(state.spec, member.name) !== null)
@@ -419,12 +454,14 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   const connection = primary.standbys.find(({ name }) => name === standbyNameOf(state, member.id));
   // A cascading standby has no connection to the primary, so its own position is used.
   const flushedLsn = connection === undefined ? standby.receivedLsn : (connection.flushedLsn ?? 0);
-  if (primary.writtenLsn - flushedLsn > CAUGHT_UP_BYTES || (connection?.stuckMs ?? 0) >= STUCK_MS)
+  if (primary.writtenLsn - flushedLsn > CAUGHT_UP_LAG_BYTES_MAX || (connection?.stuckMs ?? 0) >= STUCK_MS)
     return "has not caught up";
-  const { replayedLsn } = asFarAsKnown(view, member.id, standby);
-  if (primary.writtenLsn - replayedLsn > CAUGHT_UP_BYTES) return "has not replayed all its WAL";
-  const isAwaited = reign.cohort.isLeased !== true && whyOutside(state, reign.primaryId, member) === null;
-  if (isAwaited && !reign.cohort.standbyIds.includes(member.id)) return "is not a synchronous standby yet";
+  const { replayedLsn } = withLatestKnownPositions(view, member.id, standby);
+  if (primary.writtenLsn - replayedLsn > CAUGHT_UP_LAG_BYTES_MAX) return "has not replayed all its WAL";
+  const shouldBeSynchronous =
+    reign.cohort.isLeased !== true && whyNotSynchronous(state, reign.primaryId, member) === null;
+  if (shouldBeSynchronous && !reign.cohort.standbyIds.includes(member.id))
+    return "is not a synchronous standby yet";
   return status.limits === undefined ? "has not reported its parameters yet" : null;
 }
 
@@ -434,70 +471,77 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
  * Restarts a member although the cluster is unhealthy, if that member is due for a restart and is the cause
  * of the problem, because the restart may cure it. Returns null if there is no such member.
  */
-function decideRemedy(
+function decideUnhealthyRestart(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   restart: PlannedRestart,
   otherwise: ClusterDecision,
 ): ClusterDecision | null {
-  const isFollowing = view.state.following != null;
-  const isCalm = isFollowing
-    ? whyTakingOver(view, reign) === null
-    : reign.fence === null && reign.lineage !== null && isHeard(view, reign.primaryId);
-  if (!isCalm) return null;
-  const due = restart.targets.filter((target) => {
-    const status = statusIfHeard(view, target.memberId);
+  const isStandbyCluster = view.state.following != null;
+  const isPrimarySettled = isStandbyCluster
+    ? whyPromotionBlocksRestart(view, reign) === null
+    : reign.fence === null && reign.lineage !== null && hasRecentContact(view, reign.primaryId);
+  if (!isPrimarySettled) return null;
+  const dueTargets = restart.targets.filter((target) => {
+    const status = recentStatusOf(view, target.memberId);
     const isFree =
-      status?.work === null && holderOf(view.state, wantedStep(restart, target.memberId)) === null;
-    return status?.instance !== undefined && isFree && isDue(view, reign, restart, target);
+      status?.work === null && holderOf(view.state, restartStepRequest(restart, target.memberId)) === null;
+    return status?.instance !== undefined && isFree && needsRestart(view, reign, restart, target);
   });
-  const judgement = isFollowing ? ({ kind: "healthy" } as const) : judgePrimary(view, reign);
+  const judgement = isStandbyCluster ? ({ kind: "healthy" } as const) : judgePrimary(view, reign);
   const status = view.observations.get(reign.primaryId)?.status;
   // Stalled commits do not count against the primary, because the standbys can cause them too.
   const isFailing = judgement.kind !== "healthy" && judgement.reason !== "commits-stalled";
-  if (due.some(({ memberId }) => memberId === reign.primaryId) && status !== undefined) {
+  if (dueTargets.some(({ memberId }) => memberId === reign.primaryId) && status !== undefined) {
     const isStuck = restart.targets.length === 1 && !isWritable(view.state, reign.primaryId, status.postgres);
-    const isSick =
+    const isUnhealthy =
       (isFailing && judgement.reason !== "primary-silent") || isStuck || status.limits === undefined;
-    if (isSick && standbyWithLess(view, reign) === null) return restartPrimary(view, reign, restart, true);
+    if (isUnhealthy && whyStandbyLimitTooLow(view, reign) === null)
+      return restartPrimary(view, reign, restart, true);
   }
-  const sick = inOrder(view, due).filter(({ memberId }) => {
+  const unhealthyTargets = inRestartOrder(view, dueTargets).filter(({ memberId }) => {
     const member = memberById(view.state, memberId);
     // A running standby is not restarted while the primary is failing: it cannot stream then anyway, and the
     // failover needs it.
-    const mayBeNeeded = memberId === reign.primaryId || (isFailing && heardStandby(view, memberId) !== null);
+    const mayBeNeeded =
+      memberId === reign.primaryId || (isFailing && responsiveStandbyOf(view, memberId) !== null);
     // Paused replay is not a fault, and a restart would resume it. So such a standby is restarted only if the
     // request names no other member.
-    const isPaused = heardStandby(view, memberId)?.isPaused === true && restart.targets.length > 1;
+    const isPaused = responsiveStandbyOf(view, memberId)?.isPaused === true && restart.targets.length > 1;
     return member !== undefined && !mayBeNeeded && !isPaused && whyNotBack(view, reign, member) !== null;
   });
-  const spared = sick.find(({ memberId }) => !wouldStall(view, reign, memberId));
-  if (spared !== undefined) return begin(view, restart, spared.memberId, "standby", reign);
-  const [needed] = sick;
-  return needed !== undefined && whyNotNow(view, reign, otherwise, needed.memberId) === null
-    ? restartStandby(view, reign, restart, needed)
+  const dispensableTarget = unhealthyTargets.find(({ memberId }) => !wouldStall(view, reign, memberId));
+  if (dispensableTarget !== undefined)
+    return proposeStep(view, restart, dispensableTarget.memberId, "standby", reign);
+  const [neededTarget] = unhealthyTargets;
+  return neededTarget !== undefined &&
+    whyNotRestartNow(view, reign, otherwise, neededTarget.memberId) === null
+    ? restartStandby(view, reign, restart, neededTarget)
     : null;
 }
 
 // ---- who is next ------------------------------------------------------------------------------------------------------
 
-function decideNext(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision | null {
-  const due = restart.targets.filter((target) => isDue(view, reign, restart, target));
+function decideNext(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision | null {
+  const dueTargets = restart.targets.filter((target) => needsRestart(view, reign, restart, target));
   const statusOf = (id: MemberId) => view.observations.get(id)?.status;
   const servers = restart.targets.map(({ memberId }) => statusOf(memberId));
-  const inVain =
-    restart.isPendingOnly && due.length > 0 ? whyInVain(statusOf(reign.primaryId), servers) : null;
-  if (inVain !== null) return end(restart, "failed", `${inVain}. No further member was restarted`);
-  const standbys = due.filter(({ memberId }) => memberId !== reign.primaryId);
-  const primary = due.find(({ memberId }) => memberId === reign.primaryId);
-  const held = primary === undefined ? null : standbyWithLess(view, reign);
-  if (primary !== undefined && held === null && shrinks(view, reign))
-    return awaitFollowingSite(view, restart) ?? restartPrimary(view, reign, restart);
-  const next = inOrder(view, standbys)[0];
+  const whyPointless =
+    restart.isPendingOnly && dueTargets.length > 0
+      ? whyRestartIsUseless(statusOf(reign.primaryId), servers)
+      : null;
+  if (whyPointless !== null)
+    return finishRestart(restart, "failed", `${whyPointless}. No further member was restarted`);
+  const standbys = dueTargets.filter(({ memberId }) => memberId !== reign.primaryId);
+  const primary = dueTargets.find(({ memberId }) => memberId === reign.primaryId);
+  const limitProblem = primary === undefined ? null : whyStandbyLimitTooLow(view, reign);
+  if (primary !== undefined && limitProblem === null && wouldLowerStandbyLimit(view, reign))
+    return awaitStandbyClusterLimits(view, restart) ?? restartPrimary(view, reign, restart);
+  const next = inRestartOrder(view, standbys)[0];
   if (next !== undefined) return restartStandby(view, reign, restart, next);
   if (primary === undefined) return conclude(view, reign, restart);
-  if (held !== null) return end(restart, "failed", held);
-  return awaitFollowingSite(view, restart) ?? restartPrimary(view, reign, restart);
+  if (limitProblem !== null) return finishRestart(restart, "failed", limitProblem);
+  return awaitStandbyClusterLimits(view, restart) ?? restartPrimary(view, reign, restart);
 }
 
 function limitsOf(view: ClusterView, id: MemberId): ServerLimits | null {
@@ -508,9 +552,9 @@ function limitsOf(view: ClusterView, id: MemberId): ServerLimits | null {
  * Checks whether the member still has to restart: it runs the same server instance as at the time of the
  * request, or a restart would apply a pending parameter.
  */
-function isDue(
+function needsRestart(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   { isPendingOnly }: PlannedRestart,
   { memberId, instance, restarts }: RestartTarget,
 ): boolean {
@@ -518,7 +562,7 @@ function isDue(
   const status = view.observations.get(memberId)?.status;
   if (member === undefined || member.isLeaving || status === undefined) return false;
   if (status.instance === instance && !isPendingOnly) return true;
-  const pending = restarts === 0 ? (status.pendingRestart ?? []) : limitsIn(status);
+  const pending = restarts === 0 ? (status.pendingRestart ?? []) : pendingStandbyLimitsOf(status);
   // A standby cluster needs no second restart, because none of its restarts lowers the standby limits of its
   // source.
   const restartsMax = view.state.following == null ? RESTARTS_MAX : 1;
@@ -529,7 +573,7 @@ function isDue(
  * Returns the standby limits among a member's pending parameters. Only they can still be pending after its
  * restart, because of the primary's higher value.
  */
-function limitsIn({ pendingRestart = [] }: MemberStatus): readonly string[] {
+function pendingStandbyLimitsOf({ pendingRestart = [] }: MemberStatus): readonly string[] {
   return pendingRestart.filter(isStandbyLimit);
 }
 
@@ -537,21 +581,21 @@ function limitsIn({ pendingRestart = [] }: MemberStatus): readonly string[] {
  * Checks whether a restart would apply a pending parameter. On a standby, a standby limit cannot fall below
  * the value with which the primary runs.
  */
-function wouldHelp(view: ClusterView, reign: Reign, id: MemberId, status: MemberStatus): boolean {
+function wouldHelp(view: ClusterView, reign: EpochState, id: MemberId, status: MemberStatus): boolean {
   const { pendingRestart = [], limits } = status;
   const others = pendingRestart.filter((name) => !isStandbyLimit(name));
   if (others.length > 0 || limits === undefined) return others.length > 0;
-  const ofPrimary = limitsOf(view, reign.primaryId);
+  const primaryLimits = limitsOf(view, reign.primaryId);
   return STANDBY_LIMITS.some((name) => {
     const { running, wanted } = limits[name];
     if (!pendingRestart.includes(name) || wanted === running) return false;
-    const floor = id === reign.primaryId ? 0 : (ofPrimary?.[name].running ?? 0);
+    const floor = id === reign.primaryId ? 0 : (primaryLimits?.[name].running ?? 0);
     return wanted > running || Math.max(wanted, floor) < running;
   });
 }
 
 /** Checks whether a restart of the primary would lower a standby limit, such as `max_connections`. */
-export function shrinks(view: ClusterView, reign: Reign): boolean {
+export function wouldLowerStandbyLimit(view: ClusterView, reign: EpochState): boolean {
   const limits = limitsOf(view, reign.primaryId);
   return limits !== null && STANDBY_LIMITS.some((name) => limits[name].wanted < limits[name].running);
 }
@@ -560,14 +604,14 @@ export function shrinks(view: ClusterView, reign: Reign): boolean {
  * Returns a message about a standby whose replay would stop if the primary started with its new standby
  * limits. Null if there is no such standby.
  */
-function standbyWithLess(view: ClusterView, reign: Reign): string | null {
-  const wanted = limitsOf(view, reign.primaryId);
+function whyStandbyLimitTooLow(view: ClusterView, reign: EpochState): string | null {
+  const primaryLimits = limitsOf(view, reign.primaryId);
   for (const { id, name } of runningDataMembers(view.state)) {
     const limits = limitsOf(view, id);
-    if (id === reign.primaryId || limits === null || wanted === null) continue;
-    const less = STANDBY_LIMITS.find((limit) => limits[limit].running < wanted[limit].wanted);
-    if (less !== undefined)
-      return `${name} runs with ${less} = ${limits[less].running}, and ${memberName(view.state, reign.primaryId)} would start with ${wanted[less].wanted}: ${name} would stop replaying WAL. Restart ${name} first`;
+    if (id === reign.primaryId || limits === null || primaryLimits === null) continue;
+    const lowerLimit = STANDBY_LIMITS.find((limit) => limits[limit].running < primaryLimits[limit].wanted);
+    if (lowerLimit !== undefined)
+      return `${name} runs with ${lowerLimit} = ${limits[lowerLimit].running}, and ${memberName(view.state, reign.primaryId)} would start with ${primaryLimits[lowerLimit].wanted}: ${name} would stop replaying WAL. Restart ${name} first`;
   }
   return null;
 }
@@ -576,8 +620,9 @@ function standbyWithLess(view: ClusterView, reign: Reign): string | null {
  * Sorts the members into the order of their restarts. The most likely successor comes last. In a standby
  * cluster the standby leader does, because its restart interrupts the streams of all others.
  */
-function inOrder(view: ClusterView, targets: readonly RestartTarget[]): readonly RestartTarget[] {
-  const isHead = ({ memberId }: RestartTarget) => Number(memberId === view.state.following?.headId);
+function inRestartOrder(view: ClusterView, targets: readonly RestartTarget[]): readonly RestartTarget[] {
+  const standbyLeaderRank = ({ memberId }: RestartTarget) =>
+    Number(memberId === view.state.following?.headId);
   return targets
     .flatMap((target) => {
       const member = memberById(view.state, target.memberId);
@@ -585,38 +630,40 @@ function inOrder(view: ClusterView, targets: readonly RestartTarget[]): readonly
     })
     .toSorted(
       (a, b) =>
-        isHead(a.target) - isHead(b.target) || byPreference(b, a) || a.name.localeCompare(b.name, "en"),
+        standbyLeaderRank(a.target) - standbyLeaderRank(b.target) ||
+        byPreference(b, a) ||
+        a.name.localeCompare(b.name, "en"),
     )
     .map(({ target }) => target);
 }
 
 function restartStandby(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   restart: PlannedRestart,
   { memberId }: RestartTarget,
 ): ClusterDecision | null {
   const name = memberName(view.state, memberId);
-  const left = acknowledging(view, reign).filter((id) => id !== memberId).length;
+  const remaining = acknowledgingStandbyIds(view, reign).filter((id) => id !== memberId).length;
   if (wouldStall(view, reign, memberId) && !restart.mayStall)
-    return end(
+    return finishRestart(
       restart,
       "failed",
-      `a commit needs ${reign.cohort.k} standbys, and without ${name} there are ${left}: commits would wait. Add a standby, or allow it ('--allow-stall')`,
+      `a commit needs ${reign.cohort.k} standbys, and without ${name} there are ${remaining}: commits would wait. Add a standby, or allow it ('--allow-stall')`,
     );
-  return begin(view, restart, memberId, "standby", reign);
+  return proposeStep(view, restart, memberId, "standby", reign);
 }
 
 /** Checks whether commits succeed now, but would stall without this standby. */
-function wouldStall(view: ClusterView, reign: Reign, id: MemberId): boolean {
-  const ids = acknowledging(view, reign);
+function wouldStall(view: ClusterView, reign: EpochState, id: MemberId): boolean {
+  const ids = acknowledgingStandbyIds(view, reign);
   return ids.includes(id) && ids.length === reign.cohort.k;
 }
 
 /** Returns the synchronous standbys that are streaming from the primary. */
-export function acknowledging(view: ClusterView, reign: Reign): readonly MemberId[] {
+export function acknowledgingStandbyIds(view: ClusterView, reign: EpochState): readonly MemberId[] {
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
-  return primary?.kind === "primary" ? streamingOf(view.state, reign.cohort, primary) : [];
+  return primary?.kind === "primary" ? streamingStandbysOf(view.state, reign.cohort, primary) : [];
 }
 
 /**
@@ -625,26 +672,26 @@ export function acknowledging(view: ClusterView, reign: Reign): readonly MemberI
  * standby limit is lowered (every standby still has the higher value), if no member can take over, or if a
  * switchover would lose rows or slots.
  *
- * @param isSick is true if the primary is unhealthy. The impact of a switchover may then never become known,
+ * @param isUnhealthy is true if the primary is unhealthy. The impact of a switchover may then never become known,
  * so only a known loss prevents the switchover.
  */
 function restartPrimary(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   restart: PlannedRestart,
-  isSick = false,
+  isUnhealthy = false,
 ): ClusterDecision | null {
   const { strategy, operationId } = restart;
   const { primaryId, epoch } = reign;
-  if (strategy === "in-place" || (strategy === "auto" && shrinks(view, reign)))
-    return begin(view, restart, primaryId, "in-place", reign);
-  const id = ownSwitchoverId(operationId, epoch);
-  const before = operationById(view.state, id);
-  if (before !== undefined)
-    return end(
+  if (strategy === "in-place" || (strategy === "auto" && wouldLowerStandbyLimit(view, reign)))
+    return proposeStep(view, restart, primaryId, "in-place", reign);
+  const id = childSwitchoverId(operationId, epoch);
+  const earlierSwitchover = operationById(view.state, id);
+  if (earlierSwitchover !== undefined)
+    return finishRestart(
       restart,
       "failed",
-      `the switchover did not succeed: ${before.log.at(-1)?.message ?? before.phase}`,
+      `the switchover did not succeed: ${earlierSwitchover.log.at(-1)?.message ?? earlierSwitchover.phase}`,
     );
   const { target, why } = chooseTarget(view, reign, {
     id,
@@ -652,47 +699,54 @@ function restartPrimary(
   });
   if (target === null)
     return strategy === "auto"
-      ? begin(view, restart, primaryId, "in-place", reign)
-      : end(restart, "failed", `no standby can take over: ${why}`);
+      ? proposeStep(view, restart, primaryId, "in-place", reign)
+      : finishRestart(restart, "failed", `no standby can take over: ${why}`);
   // No operator has reviewed the impact of a restart that the maintenance window started, so such a restart
   // fails rather than lose rows or slots.
-  if (strategy === "auto" && (restart.isOfWindow === true || canStayInPlace(view, reign))) {
-    const facts = lookedFacts(view, restartKey(view));
+  if (strategy === "auto" && (restart.isOfWindow === true || canRestartInPlace(view, reign))) {
+    const facts = recentImpactFacts(view, restartImpactKey(view));
     if (facts === null) return hold("restart-pricing");
-    const losses = lossesOfSwitchover(view, target.id, facts, !isSick);
+    const losses = lossesOfSwitchover(view, target.id, facts, !isUnhealthy);
     if (losses.length > 0) return stayInPlace(view, reign, restart, losses);
   }
-  const giveUp = (refusal: string) => end(restart, "failed", refusal);
-  return handOver(view, reign, { id, targetId: target.id, reason: "restart-by-switchover" }, giveUp);
+  const giveUp = (refusal: string) => finishRestart(restart, "failed", refusal);
+  return decideSwitchoverStart(
+    view,
+    reign,
+    { id, targetId: target.id, reason: "restart-by-switchover" },
+    giveUp,
+  );
 }
 
 /** Restarts the primary in place, after logging once in the operation why there is no switchover. */
 function stayInPlace(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   restart: PlannedRestart,
   losses: readonly string[],
 ): ClusterDecision | null {
   const name = memberName(view.state, reign.primaryId);
-  const lead = `${name} stays primary, so that nothing is lost.`;
-  return operationById(view.state, restart.operationId)?.log.some(({ message }) => message?.startsWith(lead))
-    ? begin(view, restart, reign.primaryId, "in-place", reign)
-    : progress(restart.operationId, name, [lead, ...losses].join(" "));
+  const logPrefix = `${name} stays primary, so that nothing is lost.`;
+  return operationById(view.state, restart.operationId)?.log.some(({ message }) =>
+    message?.startsWith(logPrefix),
+  )
+    ? proposeStep(view, restart, reign.primaryId, "in-place", reign)
+    : progress(restart.operationId, name, [logPrefix, ...losses].join(" "));
 }
 
-function begin(
+function proposeStep(
   view: ClusterView,
   restart: PlannedRestart,
   memberId: MemberId,
   method: RestartStep["method"],
-  { epoch }: Reign,
+  { epoch }: EpochState,
 ): ClusterDecision | null {
   const instance = view.observations.get(memberId)?.status.instance;
   const { operationId } = restart;
-  const holder = holderOf(view.state, wantedStep(restart, memberId));
-  if (holder !== null) return tellWaiting(view, restart, holderRuns(holder));
+  const holder = holderOf(view.state, restartStepRequest(restart, memberId));
+  if (holder !== null) return reportWaiting(view, restart, describeBlockingOperation(holder));
   if (instance === undefined)
-    return tellWaiting(view, restart, `${memberName(view.state, memberId)} has no running PostgreSQL`);
+    return reportWaiting(view, restart, `${memberName(view.state, memberId)} has no running PostgreSQL`);
   return propose(
     { kind: "begin-restart-step", operationId, memberId, instance, method, epoch },
     "restart-member",
@@ -703,16 +757,16 @@ function begin(
  * Checks whether every member of the restart has been restarted and is back. The health of the other members
  * does not matter then.
  */
-function isComplete(view: ClusterView, reign: Reign, restart: PlannedRestart): boolean {
+function isComplete(view: ClusterView, reign: EpochState, restart: PlannedRestart): boolean {
   return restart.targets.every((target) => {
     const member = memberById(view.state, target.memberId);
     if (member === undefined || member.isLeaving) return true;
-    return !isDue(view, reign, restart, target) && whyNotBack(view, reign, member) === null;
+    return !needsRestart(view, reign, restart, target) && whyNotBack(view, reign, member) === null;
   });
 }
 
 /** Returns a sentence that names the members whose server instance has changed since the request. */
-function whoWasRestarted(view: ClusterView, { targets }: PlannedRestart): string {
+function describeRestartedMembers(view: ClusterView, { targets }: PlannedRestart): string {
   const names = targets
     .filter(
       ({ memberId, instance }) => (view.observations.get(memberId)?.status.instance ?? instance) !== instance,
@@ -725,18 +779,19 @@ function whoWasRestarted(view: ClusterView, { targets }: PlannedRestart): string
  * Finishes the operation when no member is left to restart. It succeeds only if no parameter is still
  * pending.
  */
-function conclude(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision {
-  const waiting = restart.targets.flatMap(({ memberId }) => {
+function conclude(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision {
+  const stillPending = restart.targets.flatMap(({ memberId }) => {
     const names = view.observations.get(memberId)?.status.pendingRestart ?? [];
     return names.length === 0 ? [] : [`${memberName(view.state, memberId)} (${names.join(", ")})`];
   });
-  if (waiting.length === 0) return end(restart, "succeeded", whoWasRestarted(view, restart));
+  if (stillPending.length === 0)
+    return finishRestart(restart, "succeeded", describeRestartedMembers(view, restart));
   const why =
-    whyNotAtNextStart(view.observations.get(reign.primaryId)?.status) ??
+    whyPreparedLimitCannotApply(view.observations.get(reign.primaryId)?.status) ??
     "A server keeps a higher value while the primary has one, or while slots, subscriptions or prepared transactions need it";
-  return end(
+  return finishRestart(
     restart,
     "failed",
-    `the restarts are done, but these values are not in effect: ${waiting.join("; ")}. ${why}. See 'guacamole config diff'`,
+    `the restarts are done, but these values are not in effect: ${stillPending.join("; ")}. ${why}. See 'guacamole config diff'`,
   );
 }

@@ -4,19 +4,31 @@
  * synchronous standbys, and the member stops its server itself (`decide-member.ts`).
  */
 
-import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
+import { childSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
-import { isNamedByReign, memberById, memberName, type Operation, type Reign } from "../../cluster/state.ts";
+import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import {
+  type EpochState,
+  isNeededByEpoch,
+  memberById,
+  memberName,
+  type Operation,
+} from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, finish, hold } from "../cluster-decision.ts";
-import { type ClusterView, isHeard, isHostAway, silentMs, statusIfHeard } from "../cluster-view.ts";
+import {
+  type ClusterView,
+  hasRecentContact,
+  isHostInMaintenance,
+  recentStatusOf,
+  silentMs,
+} from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
-import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
-import { handOver } from "../failover/hand-over.ts";
+import { OBSTACLE_WAIT_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
+import { decideSwitchoverStart } from "../failover/hand-over.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
-import { whyNotFollowing } from "../site/back-in-service.ts";
+import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
 
 /**
  * How long a stop waits for an unresponsive member. The operation then succeeds, and the member stops its
@@ -32,7 +44,7 @@ const SILENT_MS_MAX = 10_000;
  */
 export function decideStop(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { operations } = view.state;
-  const reign = reignFollowedBy(view.state);
+  const reign = followedEpochStateOf(view.state);
   if (reign === null || reign.fence !== null) return null;
   for (const operation of operations) {
     const member = operation.status === "running" ? memberById(view.state, operation.memberId) : undefined;
@@ -48,29 +60,41 @@ export function decideStop(view: ClusterView, otherwise: ClusterDecision): Clust
   return null;
 }
 
-interface Stop {
+interface StopContext {
   readonly operation: Operation;
   readonly member: Member;
   readonly otherwise: ClusterDecision;
 }
 
-function decideStopping(view: ClusterView, reign: Reign, stop: Stop): ClusterDecision | null {
+function decideStopping(view: ClusterView, reign: EpochState, stop: StopContext): ClusterDecision | null {
   const { operation, member } = stop;
   if (reign.primaryId === member.id) return stopPrimary(view, reign, stop);
   // A leader whose host goes into maintenance mode is about to transfer the leadership, and the next leader
   // completes the operation.
-  const isLeader = member.id === view.selfId && isHostAway(view.state, member.id) && hasOtherVoter(view);
-  if (isLeader) return null;
-  const isStopped = statusIfHeard(view, member.id)?.reason === "stopped-by-operator";
-  const after = member.stopped?.isHostAway === true ? "; its host can be switched off" : "";
-  if (isStopped) return end(operation, "succeeded", `PostgreSQL on ${member.name} is stopped${after}`);
-  return silentMs(view, member.id) < SILENT_MS_MAX || isNamedByReign(view.state, member.id)
+  const isDepartingLeader =
+    member.id === view.selfId && isHostInMaintenance(view.state, member.id) && hasOtherVoter(view);
+  if (isDepartingLeader) return null;
+  const isStopped = recentStatusOf(view, member.id)?.reason === "stopped-by-operator";
+  const maintenanceSuffix = member.stopped?.isHostAway === true ? "; its host can be switched off" : "";
+  if (isStopped)
+    return finishStopOrStart(
+      operation,
+      "succeeded",
+      `PostgreSQL on ${member.name} is stopped${maintenanceSuffix}`,
+    );
+  return silentMs(view, member.id) < SILENT_MS_MAX || isNeededByEpoch(view.state, member.id)
     ? null
-    : end(operation, "succeeded", `${member.name} does not answer; it stops PostgreSQL when it is back`);
+    : finishStopOrStart(
+        operation,
+        "succeeded",
+        `${member.name} does not answer; it stops PostgreSQL when it is back`,
+      );
 }
 
 function hasOtherVoter(view: ClusterView): boolean {
-  return view.voterIds.some((id) => id !== view.selfId && isHeard(view, id) && !isHostAway(view.state, id));
+  return view.voterIds.some(
+    (id) => id !== view.selfId && hasRecentContact(view, id) && !isHostInMaintenance(view.state, id),
+  );
 }
 
 /**
@@ -79,26 +103,34 @@ function hasOtherVoter(view: ClusterView): boolean {
  */
 function stopPrimary(
   view: ClusterView,
-  reign: Reign,
-  { operation, otherwise }: Stop,
+  reign: EpochState,
+  { operation, otherwise }: StopContext,
 ): ClusterDecision | null {
   const { primaryId, epoch } = reign;
   if (view.state.switchover !== null) return null;
   const giveUp = (why: string) =>
-    end(operation, "failed", `${memberName(view.state, primaryId)} stays primary: ${why}`);
-  const id = ownSwitchoverId(operation.id, epoch);
-  const before = operationById(view.state, id);
-  if (before?.status === "running") return null;
-  if (before !== undefined)
-    return giveUp(`the switchover did not succeed: ${before.log.at(-1)?.message ?? before.phase}`);
-  const isPatient =
-    view.nowWallMs - operation.startedAtMs < PATIENCE_MS || view.nowMs - view.leadingSinceMs < PATIENCE_MS;
-  const trouble = whyNoSwitchover(view, otherwise);
-  if (trouble !== null && !isPatient) return giveUp(trouble);
-  if (trouble !== null) return otherwise.reason === "steady" ? hold("stop-waiting", trouble) : null;
+    finishStopOrStart(operation, "failed", `${memberName(view.state, primaryId)} stays primary: ${why}`);
+  const id = childSwitchoverId(operation.id, epoch);
+  const earlierSwitchover = operationById(view.state, id);
+  if (earlierSwitchover?.status === "running") return null;
+  if (earlierSwitchover !== undefined)
+    return giveUp(
+      `the switchover did not succeed: ${earlierSwitchover.log.at(-1)?.message ?? earlierSwitchover.phase}`,
+    );
+  const mayStillWait =
+    view.nowWallMs - operation.startedAtMs < OBSTACLE_WAIT_MS ||
+    view.nowMs - view.leadingSinceMs < OBSTACLE_WAIT_MS;
+  const problem = whyNoSwitchover(view, otherwise);
+  if (problem !== null && !mayStillWait) return giveUp(problem);
+  if (problem !== null) return otherwise.reason === "steady" ? hold("stop-waiting", problem) : null;
   const { target, why } = chooseTarget(view, reign, { id, occasion: "needed" });
-  if (target === null) return isPatient ? hold("stop-waiting", why) : giveUp(why);
-  return handOver(view, reign, { id, targetId: target.id, reason: "stop-by-switchover" }, giveUp);
+  if (target === null) return mayStillWait ? hold("stop-waiting", why) : giveUp(why);
+  return decideSwitchoverStart(
+    view,
+    reign,
+    { id, targetId: target.id, reason: "stop-by-switchover" },
+    giveUp,
+  );
 }
 
 /**
@@ -108,7 +140,7 @@ function stopPrimary(
  */
 function decideStarting(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   operation: Operation,
   member: Member,
 ): ClusterDecision | null {
@@ -117,14 +149,18 @@ function decideStarting(
   const { following } = view.state;
   const isBack =
     following != null
-      ? whyNotFollowing(view, following, member) === null
+      ? whyNotBackInStandbyCluster(view, following, member) === null
       : primary?.kind === "primary" &&
         (id === reign.primaryId
           ? isWritable(view.state, id, primary)
           : isReceivingWal(view, reign, primary, member));
-  return isBack ? end(operation, "succeeded", `PostgreSQL on ${name} is running`) : null;
+  return isBack ? finishStopOrStart(operation, "succeeded", `PostgreSQL on ${name} is running`) : null;
 }
 
-function end({ id }: Operation, status: "succeeded" | "failed", message: string): ClusterDecision {
+function finishStopOrStart(
+  { id }: Operation,
+  status: "succeeded" | "failed",
+  message: string,
+): ClusterDecision {
   return finish(id, status, message, "stop-ended");
 }

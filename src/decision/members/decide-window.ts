@@ -9,34 +9,39 @@
 
 import type { Member } from "../../cluster/member.ts";
 import { RESTART_TIMEOUT_MS } from "../../cluster/members/restart.ts";
-import { whyStall } from "../../cluster/members/restart-stall.ts";
+import { whyCommitsWouldStall } from "../../cluster/members/restart-stall.ts";
 import {
-  lastStart,
+  lastWindowStart,
   type MaintenanceSpec,
-  openStart,
+  openWindowStart,
   type PendingRestart,
   type WindowRecord,
 } from "../../cluster/members/window.ts";
-import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
-import type { Reign } from "../../cluster/state.ts";
+import { whyRestartIsUseless } from "../../cluster/parameters/values-in-force.ts";
+import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, runningDataMembers, statusIfHeard } from "../cluster-view.ts";
+import { type ClusterView, recentStatusOf, runningDataMembers } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
-import { acknowledging, SICK_MS_MIN, whyNotNow, whyRestartIsRisky } from "./decide-restart.ts";
+import {
+  acknowledgingStandbyIds,
+  LASTING_PROBLEM_MS_MIN,
+  whyNotRestartNow,
+  whyRestartIsRisky,
+} from "./decide-restart.ts";
 import { whyNotUnattended } from "./unattended.ts";
 
 /**
  * How long the leader waits after it first sees a pending restart. Members report it at different times, and
  * the order of the restarts depends on all their reports.
  */
-export const SPREAD_MS = 3_000;
+export const PENDING_REPORT_WAIT_MS = 3_000;
 /**
  * The shortest time between two records of an obstacle, so that one that comes and goes does not fill the
  * Raft log.
  */
-export const NOTES_APART_MS = 5_000;
-const WHY_MAX = 1_000;
+export const OBSTACLE_RECORD_INTERVAL_MS = 5_000;
+const REASON_LENGTH_MAX = 1_000;
 
 /**
  * Starts a restart in the maintenance window, or updates the record of the pending restart.
@@ -48,23 +53,23 @@ export function decideWindow(view: ClusterView, otherwise: ClusterDecision): Clu
   const { spec, windows, restart } = view.state;
   const { maintenance } = spec;
   if (maintenance?.restartPending !== true || windows === undefined) return null;
-  const reign = reignFollowedBy(view.state);
+  const reign = followedEpochStateOf(view.state);
   if (reign === null) return null;
   // Nothing is proposed at the start of a failover, so that the failover has the Raft log to itself.
-  const isFailingOver = view.fenceSinceMs !== null && view.nowMs - view.fenceSinceMs < SICK_MS_MIN;
+  const isFailingOver = view.fenceSinceMs !== null && view.nowMs - view.fenceSinceMs < LASTING_PROBLEM_MS_MIN;
   if (isFailingOver || otherwise.kind !== "hold" || restart?.isOfWindow === true) return null;
   const { pending } = windows;
-  const isPending = runningDataMembers(view.state).some((member) => waits(view, member));
+  const isPending = runningDataMembers(view.state).some((member) => hasPendingRestart(view, member));
   if (pending === undefined)
-    return isPending ? note(view, { sinceMs: view.nowWallMs }, "window-awaited") : null;
-  if (!isPending && haveAllReported(view)) return note(view, null, "window-needless");
+    return isPending ? proposePendingRecord(view, { sinceMs: view.nowWallMs }, "window-awaited") : null;
+  if (!isPending && haveAllReported(view)) return proposePendingRecord(view, null, "window-needless");
   return (
-    decideMissed(view, maintenance, windows, pending) ??
-    decideOpen(view, reign, otherwise, openStart(maintenance, view.nowWallMs), pending)
+    decideMissedWindow(view, maintenance, windows, pending) ??
+    decideInOpenWindow(view, reign, otherwise, openWindowStart(maintenance, view.nowWallMs), pending)
   );
 }
 
-function waits({ observations }: ClusterView, { id }: Member): boolean {
+function hasPendingRestart({ observations }: ClusterView, { id }: Member): boolean {
   return (observations.get(id)?.status.pendingRestart ?? []).length > 0;
 }
 
@@ -73,16 +78,20 @@ function waits({ observations }: ClusterView, { id }: Member): boolean {
  * pending restart, even if it has one.
  */
 function haveAllReported(view: ClusterView): boolean {
-  return runningDataMembers(view.state).every(({ id }) => statusIfHeard(view, id)?.limits !== undefined);
+  return runningDataMembers(view.state).every(({ id }) => recentStatusOf(view, id)?.limits !== undefined);
 }
 
-function note({ state }: ClusterView, pending: PendingRestart | null, reason: Reason): ClusterDecision {
+function proposePendingRecord(
+  { state }: ClusterView,
+  pending: PendingRestart | null,
+  reason: Reason,
+): ClusterDecision {
   return propose({ kind: "note-window", generation: state.generation, pending }, reason);
 }
 
-function decideOpen(
+function decideInOpenWindow(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   otherwise: ClusterDecision,
   startMs: number | null,
   pending: PendingRestart,
@@ -91,44 +100,53 @@ function decideOpen(
   // The absolute difference is used, because the clock may have been set back since `atMs`.
   const isRecent = (atMs: number, withinMs: number) => Math.abs(nowWallMs - atMs) < withinMs;
   if (startMs === null || startMs <= (state.windows?.afterMs ?? startMs)) return null;
-  if (isRecent(pending.sinceMs, SPREAD_MS)) return null;
+  if (isRecent(pending.sinceMs, PENDING_REPORT_WAIT_MS)) return null;
   // For one heartbeat timeout after an election, a member that is gone, such as the former leader, still
   // counts as responsive.
   if (view.nowMs - view.leadingSinceMs < state.spec.timing.suspectMs) return null;
   const why = whyWait(view, reign, otherwise)?.replace(/\.$/, "");
-  if (why === undefined) return begin(view, startMs);
+  if (why === undefined) return proposeWindowRestart(view, startMs);
   const { waited } = pending;
-  if (waited?.startMs === startMs && (waited.why === why || isRecent(waited.atMs, NOTES_APART_MS)))
+  if (
+    waited?.startMs === startMs &&
+    (waited.why === why || isRecent(waited.atMs, OBSTACLE_RECORD_INTERVAL_MS))
+  )
     return null;
-  return note(view, { ...pending, waited: { startMs, why, atMs: nowWallMs } }, "window-waiting");
+  return proposePendingRecord(
+    view,
+    { ...pending, waited: { startMs, why, atMs: nowWallMs } },
+    "window-waiting",
+  );
 }
 
 /**
  * Returns why the restart must wait, or null if it may start. The checks include those of `guacamole restart
  * --pending-only`.
  */
-function whyWait(view: ClusterView, reign: Reign, otherwise: ClusterDecision): string | null {
+function whyWait(view: ClusterView, reign: EpochState, otherwise: ClusterDecision): string | null {
   const { state, observations } = view;
-  const obstacle = whyNotUnattended(view, null) ?? whyNotNow(view, reign, otherwise);
+  const obstacle = whyNotUnattended(view, null) ?? whyNotRestartNow(view, reign, otherwise);
   if (obstacle !== null) return obstacle;
   if (state.restart != null) return "another restart is running";
   const members = runningDataMembers(state);
-  const down = members.find(({ id }) => observations.get(id)?.status.instance === undefined);
-  if (down !== undefined) return `PostgreSQL on ${down.name} does not run`;
-  const waiting = members.filter((member) => waits(view, member));
+  const downMember = members.find(({ id }) => observations.get(id)?.status.instance === undefined);
+  if (downMember !== undefined) return `PostgreSQL on ${downMember.name} does not run`;
+  const pendingMembers = members.filter((member) => hasPendingRestart(view, member));
   const risk = whyRestartIsRisky(
     view,
     reign,
-    waiting.map(({ id }) => id),
+    pendingMembers.map(({ id }) => id),
   );
   if (risk !== null) return risk;
-  const standbys = { acknowledging: acknowledging(view, reign), isReached: () => true };
-  const stall = waiting.map((member) => whyStall(state, reign, member, standbys)).find((why) => why !== null);
-  const servers = waiting.map(({ id }) => observations.get(id)?.status);
-  return stall ?? whyInVain(observations.get(reign.primaryId)?.status, servers);
+  const standbys = { acknowledging: acknowledgingStandbyIds(view, reign), isReached: () => true };
+  const stall = pendingMembers
+    .map((member) => whyCommitsWouldStall(state, reign, member, standbys))
+    .find((why) => why !== null);
+  const servers = pendingMembers.map(({ id }) => observations.get(id)?.status);
+  return stall ?? whyRestartIsUseless(observations.get(reign.primaryId)?.status, servers);
 }
 
-function begin(view: ClusterView, startMs: number): ClusterDecision {
+function proposeWindowRestart(view: ClusterView, startMs: number): ClusterDecision {
   const targets = runningDataMembers(view.state).flatMap(({ id: memberId }) => {
     const instance = view.observations.get(memberId)?.status.instance;
     return instance === undefined ? [] : [{ memberId, instance }];
@@ -147,18 +165,18 @@ function begin(view: ClusterView, startMs: number): ClusterDecision {
 }
 
 /** Records the last window that has closed while the restart was pending. */
-function decideMissed(
+function decideMissedWindow(
   view: ClusterView,
   spec: MaintenanceSpec,
   windows: WindowRecord,
   pending: PendingRestart,
 ): ClusterDecision | null {
   const afterMs = Math.max(pending.sinceMs - spec.durationMs, pending.missed?.startMs ?? 0);
-  const startMs = lastStart(spec, afterMs, view.nowWallMs - spec.durationMs);
+  const startMs = lastWindowStart(spec, afterMs, view.nowWallMs - spec.durationMs);
   const why = startMs === null ? null : whyMissed(view, windows, pending, startMs);
   if (startMs === null || why === null) return null;
-  const missed = { startMs, why: why.slice(0, WHY_MAX).toWellFormed() };
-  return note(view, { ...pending, missed }, "window-missed");
+  const missed = { startMs, why: why.slice(0, REASON_LENGTH_MAX).toWellFormed() };
+  return proposePendingRecord(view, { ...pending, missed }, "window-missed");
 }
 
 /**
@@ -174,16 +192,17 @@ function whyMissed(
   if (startMs < afterMs) return null;
   const operation = state.operations.find(({ id }) => id === operationId);
   // With a slow member, the restart of an earlier window may have lasted into this window.
-  const hasLasted = (operation?.finishedAtMs ?? 0) > startMs && waited?.startMs !== startMs;
-  if (operationId !== undefined && (startMs === afterMs || hasLasted)) {
-    const isLater = operation?.status === "succeeded" || (operation?.finishedAtMs ?? sinceMs) < sinceMs;
-    if (isLater) return null;
-    const last = operation?.log.at(-1);
-    const how = last?.code === "restart.cancelled" ? "an operator cancelled it" : last?.message;
-    return `its restart, operation ${operationId}, did not finish${how === undefined ? "" : `: ${how}`}`;
+  const hasLastedIntoWindow = (operation?.finishedAtMs ?? 0) > startMs && waited?.startMs !== startMs;
+  if (operationId !== undefined && (startMs === afterMs || hasLastedIntoWindow)) {
+    const becamePendingLater =
+      operation?.status === "succeeded" || (operation?.finishedAtMs ?? sinceMs) < sinceMs;
+    if (becamePendingLater) return null;
+    const lastLine = operation?.log.at(-1);
+    const outcome = lastLine?.code === "restart.cancelled" ? "an operator cancelled it" : lastLine?.message;
+    return `its restart, operation ${operationId}, did not finish${outcome === undefined ? "" : `: ${outcome}`}`;
   }
   if (waited?.startMs === startMs) return waited.why;
-  return sinceMs + SPREAD_MS <= startMs
+  return sinceMs + PENDING_REPORT_WAIT_MS <= startMs
     ? "there was no working Raft leader during the window: the members had no majority, or the Raft leader's clock jumped"
     : null;
 }

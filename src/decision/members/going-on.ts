@@ -7,13 +7,13 @@
  * it.
  */
 
-import { endsFor } from "../../cluster/members/recover-group.ts";
+import { isRecoveryPromoting } from "../../cluster/members/recover-group.ts";
 import type { FencingState } from "../../cluster/observation.ts";
 import { isLeased } from "../../cluster/spec/spec.ts";
-import { type Cohort, memberName, type Reign } from "../../cluster/state.ts";
+import { type EpochState, memberName, type SyncStandbys } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, isHeard } from "../cluster-view.ts";
-import { LEASED_COHORT } from "../failover/choose-successor.ts";
+import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
+import { LEASED_SYNC_STANDBYS } from "../failover/choose-successor.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
@@ -26,7 +26,7 @@ type SurvivorView = Pick<
  * The synchronous standbys of the new epoch. As after any promotion without other members, commits wait until
  * the leader has adapted the synchronous standbys to the members.
  */
-const NOBODY_YET: Cohort = { standbyIds: [], k: 1 };
+const NO_SYNC_STANDBYS_YET: SyncStandbys = { standbyIds: [], k: 1 };
 /**
  * How long a busy primary may leave its member's first probes unanswered. After that it is restarted like any
  * other survivor.
@@ -37,29 +37,34 @@ const UNANSWERED_MS_MAX = 30_000;
  * Decides the leader's part for an epoch that a recovery is ending: it chooses the running primary as its own
  * successor. Returns null if the usual steps of a failover apply.
  */
-export function decideAfterRecovery(view: ClusterView, reign: Reign): ClusterDecision | null {
+export function decideAfterRecovery(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const memberId = reign.fence?.preferredId ?? null;
-  if (memberId === null || !endsFor(reign, memberId) || !isHeard(view, memberId)) return null;
+  if (memberId === null || !isRecoveryPromoting(reign, memberId) || !hasRecentContact(view, memberId))
+    return null;
   const status = view.observations.get(memberId)?.status;
   if (status === undefined) return null;
   const { postgres, promises } = status;
-  const isOurs = postgres.kind === "primary" && postgres.systemIdentifier === view.state.systemIdentifier;
-  if (!isOurs || !mayGoOn(status)) {
+  const isClusterPrimary =
+    postgres.kind === "primary" && postgres.systemIdentifier === view.state.systemIdentifier;
+  if (!isClusterPrimary || !mayContinueAsPrimary(status)) {
     // If the data is of a later epoch than the state knew, other members have been primary since, and this
     // member may lack their commits.
     const isOutdated = reign.knownEpoch !== undefined && promises.walEpoch > reign.knownEpoch;
     return isOutdated ? hold("reign-abandoned", memberName(view.state, memberId)) : null;
   }
-  const began = postgres.ancestors.at(-1);
+  const parentTimeline = postgres.ancestors.at(-1);
   return propose(
     {
       kind: "appoint",
       memberId,
       previousEpoch: reign.epoch,
-      cohort: isLeased(view.state.spec) ? LEASED_COHORT : NOBODY_YET,
+      cohort: isLeased(view.state.spec) ? LEASED_SYNC_STANDBYS : NO_SYNC_STANDBYS_YET,
       // The position is that of the server's promotion, because its current position may not be on its disk
       // yet.
-      position: began === undefined ? null : { timeline: began.timeline, lsn: began.endLsn },
+      position:
+        parentTimeline === undefined
+          ? null
+          : { timeline: parentTimeline.timeline, lsn: parentTimeline.endLsn },
       timelines: promises.timelines,
       reason: "recovered",
       passedOver: [],
@@ -73,17 +78,17 @@ export function decideAfterRecovery(view: ClusterView, reign: Reign): ClusterDec
  * Plans the member's part, which keeps the primary running. It must be checked before pledging, because a
  * pledge would stop the server. Returns null if the usual steps apply.
  */
-export function decideGoingOn(view: SurvivorView): Plan | null {
+export function decideSurvivingPrimary(view: SurvivorView): Plan | null {
   const { state, selfId, postgres, promises } = view;
   const { reign } = state;
-  if (reign === null || !mayGoOn(view)) return null;
-  const last = reign.renumbered?.at(-1);
+  if (reign === null || !mayContinueAsPrimary(view)) return null;
+  const lastRenumbering = reign.renumbered?.at(-1);
   const isAppointed =
     reign.primaryId === selfId &&
     reign.fence === null &&
-    last?.to === reign.epoch &&
-    last.from === promises.walEpoch;
-  if (!isAppointed && !endsFor(reign, selfId)) return null;
+    lastRenumbering?.to === reign.epoch &&
+    lastRenumbering.from === promises.walEpoch;
+  if (!isAppointed && !isRecoveryPromoting(reign, selfId)) return null;
   if (postgres.kind === "primary" && isAppointed) {
     // On a running primary, `promote` only records the new epoch. No lease is needed yet: a primary that is
     // to commit without standbys gets its lease before that is configured.
@@ -101,6 +106,12 @@ export function decideGoingOn(view: SurvivorView): Plan | null {
  * Checks whether the server may continue as primary: its data is what its supervisor has recorded, and it has
  * not pledged to end its epoch.
  */
-function mayGoOn({ promises, isRestored }: { promises: FencingState; isRestored?: boolean }): boolean {
+function mayContinueAsPrimary({
+  promises,
+  isRestored,
+}: {
+  promises: FencingState;
+  isRestored?: boolean;
+}): boolean {
   return isRestored !== true && promises.pledgedEpoch < promises.walEpoch;
 }

@@ -1,11 +1,11 @@
 /** Plans what a member does while it is being removed from the cluster. */
-import { isNamedByReign, memberById } from "../../cluster/state.ts";
+import { isNeededByEpoch, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
 /** Checks whether this member is being removed, and no commit depends on it any more. */
-export function isReleased({ state, selfId }: MemberView): boolean {
-  return memberById(state, selfId)?.isLeaving === true && !isNamedByReign(state, selfId);
+export function isFreeToLeave({ state, selfId }: MemberView): boolean {
+  return memberById(state, selfId)?.isLeaving === true && !isNeededByEpoch(state, selfId);
 }
 
 /** Stops PostgreSQL, so that nobody reads outdated data from it. The data directory stays. */

@@ -3,65 +3,69 @@
  * an unhealthy server, so they must work without its cooperation: the supervisor stops the server with
  * signals, and the preceding checkpoint is only an attempt.
  */
-import { isOpen } from "../../cluster/observation.ts";
-import { type Reign, restartStepOf } from "../../cluster/state.ts";
-import { followingSettings, reignOf, standbySettings } from "../desired-settings.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
+import { type EpochState, restartStepOf } from "../../cluster/state.ts";
+import { epochFieldsOf, followingSettings, standbySettings } from "../desired-settings.ts";
 import { needsLease } from "../failover/quorum.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan } from "../plan.ts";
-import { drainFirst } from "../pooler/planned-stop.ts";
+import { planPoolerDrain } from "../pooler/planned-stop.ts";
 
 /**
  * How long a clean shutdown may make no progress before it becomes an immediate shutdown. A switchover then
  * continues as an ordinary failover, and a primary is not restarted in place. With an older supervisor or
  * leader, these times limit the whole shutdown.
  */
-const STOP_STILL_MS = { handOver: 3_000, inPlace: 5_000, standby: 20_000 } as const;
+const STOP_STALL_MS_MAX = { handOver: 3_000, inPlace: 5_000, standby: 20_000 } as const;
 /** How long the checkpoint before a shutdown may make no progress before it is skipped. */
-const CHECKPOINT_STILL_MS = 10_000;
+const CHECKPOINT_STALL_MS_MAX = 10_000;
 /** The limit on the whole checkpoint, for an older supervisor or leader that does not track its progress. */
-export const UNWATCHED_CHECKPOINT_MS = { primary: 120_000, standby: 30_000 } as const;
+export const UNTRACKED_CHECKPOINT_MS_MAX = { primary: 120_000, standby: 30_000 } as const;
 /** The timeout for a checkpoint or a clean shutdown of a server that does not answer its member. */
-const SICK_MS_MAX = 3_000;
+const UNRESPONSIVE_SERVER_MS_MAX = 3_000;
 
-type Watching = Pick<MemberView, "state" | "tellsHeadway">;
+type ProgressView = Pick<MemberView, "state" | "tellsHeadway">;
 
 /**
  * Checks whether timeouts can count from the last progress. An older supervisor detects no progress, and an
  * older leader would give up on a member even though it reports progress.
  */
-function isWatched({ state, tellsHeadway }: Watching): boolean {
+function isProgressTracked({ state, tellsHeadway }: ProgressView): boolean {
   return tellsHeadway === true && state.featureLevel >= 7;
 }
 
-function limitOf(view: Watching, stop: keyof typeof STOP_STILL_MS) {
-  return { withinMs: STOP_STILL_MS[stop], ...(isWatched(view) ? ({ whileAdvancing: true } as const) : {}) };
+function stopTimeoutOf(view: ProgressView, stop: keyof typeof STOP_STALL_MS_MAX) {
+  return {
+    withinMs: STOP_STALL_MS_MAX[stop],
+    ...(isProgressTracked(view) ? ({ whileAdvancing: true } as const) : {}),
+  };
 }
 
 /**
  * Returns the action that stops a standby cleanly. That writes a restartpoint, without which the standby
  * would have more WAL to replay at its next start.
  */
-export function stopStandby(view: Watching): Action {
-  return { kind: "stop", mode: "fast", ...limitOf(view, "standby") };
+export function stopStandby(view: ProgressView): Action {
+  return { kind: "stop", mode: "fast", ...stopTimeoutOf(view, "standby") };
 }
 
 /**
  * Returns the checkpoint that precedes a shutdown to make it short. The shutdown follows even if the
  * checkpoint fails or makes no progress.
  */
-export function checkpointFirst(view: Watching & Pick<MemberView, "postgres">): Action {
-  if (!isOpen(view.postgres)) return { kind: "checkpoint", attemptMs: SICK_MS_MAX };
-  if (isWatched(view)) return { kind: "checkpoint", attemptMs: CHECKPOINT_STILL_MS, whileAdvancing: true };
+export function checkpointFirst(view: ProgressView & Pick<MemberView, "postgres">): Action {
+  if (!acceptsSessions(view.postgres)) return { kind: "checkpoint", attemptMs: UNRESPONSIVE_SERVER_MS_MAX };
+  if (isProgressTracked(view))
+    return { kind: "checkpoint", attemptMs: CHECKPOINT_STALL_MS_MAX, whileAdvancing: true };
   const role = view.postgres.kind === "primary" ? "primary" : "standby";
-  return { kind: "checkpoint", attemptMs: UNWATCHED_CHECKPOINT_MS[role] };
+  return { kind: "checkpoint", attemptMs: UNTRACKED_CHECKPOINT_MS_MAX[role] };
 }
 
 /**
  * Checks whether the current step of a planned restart is this member's, and the server instance to restart
  * is still running.
  */
-export function isToRestart(
+export function isDueForRestart(
   { state, selfId, instance }: MemberView,
   method: "standby" | "in-place",
 ): boolean {
@@ -74,7 +78,7 @@ export function isToRestart(
  * Plans the restart of a responsive standby. It starts with the primary as its upstream only if it has
  * already followed this epoch.
  */
-export function restartStandby(view: MemberView, reign: Reign): Plan {
+export function restartStandby(view: MemberView, reign: EpochState): Plan {
   const { walEpoch, pledgedEpoch } = view.promises;
   const mayFollow = walEpoch === reign.epoch && pledgedEpoch < reign.epoch;
   const settings = mayFollow ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
@@ -82,9 +86,9 @@ export function restartStandby(view: MemberView, reign: Reign): Plan {
     "restarting",
     checkpointFirst(view),
     // The pooler is not drained during a failover, which must not wait for it.
-    ...(reign.fence === null && isToRestart(view, "standby") ? drainFirst(view) : []),
+    ...(reign.fence === null && isDueForRestart(view, "standby") ? planPoolerDrain(view) : []),
     stopStandby(view),
-    { kind: "configure", ...reignOf(reign), settings },
+    { kind: "configure", ...epochFieldsOf(reign), settings },
     { kind: "start", epoch: reign.epoch },
   );
 }
@@ -93,15 +97,15 @@ export function restartStandby(view: MemberView, reign: Reign): Plan {
  * Plans the stop of a standby that is `starting` or `unresponsive`. Afterwards it is started like any other
  * stopped standby.
  */
-export function stopSickStandby(): Plan {
-  return act("restarting", { kind: "stop", mode: "fast", withinMs: SICK_MS_MAX });
+export function stopUnresponsiveStandby(): Plan {
+  return act("restarting", { kind: "stop", mode: "fast", withinMs: UNRESPONSIVE_SERVER_MS_MAX });
 }
 
 /**
  * Plans the primary's part of a switchover, whether or not its server responds. Returns null if no switchover
  * has started in this epoch.
  */
-export function decideHandOver(view: MemberView, { epoch }: Reign): Plan | null {
+export function decideSwitchoverStop(view: MemberView, { epoch }: EpochState): Plan | null {
   if (view.state.switchover?.epoch !== epoch) return null;
   // `pg_upgrade` refuses a logical slot whose consumer has not confirmed all WAL, so the stop waits for the
   // consumers.
@@ -109,20 +113,23 @@ export function decideHandOver(view: MemberView, { epoch }: Reign): Plan | null 
   const consumers = isUpgrade ? ({ awaitsConsumers: true } as const) : {};
   // After the pledge, the shutdown checkpoint is the primary's last record. That proves which standbys have
   // all WAL, without asking the other standbys.
-  const stop: Action = { kind: "stop", mode: "fast", ...limitOf(view, "handOver"), ...consumers };
-  return act("handing-over", checkpointFirst(view), ...drainFirst(view), stop, { kind: "pledge", epoch });
+  const stop: Action = { kind: "stop", mode: "fast", ...stopTimeoutOf(view, "handOver"), ...consumers };
+  return act("handing-over", checkpointFirst(view), ...planPoolerDrain(view), stop, {
+    kind: "pledge",
+    epoch,
+  });
 }
 
 /**
  * Plans the primary's restart in place, whether or not its server responds. Returns null if it is not due for
  * such a restart.
  */
-export function decideRestartInPlace(view: MemberView, { epoch }: Reign): Plan | null {
-  if (!isToRestart(view, "in-place")) return null;
-  return act("restarting", checkpointFirst(view), ...drainFirst(view), {
+export function decideRestartInPlace(view: MemberView, { epoch }: EpochState): Plan | null {
+  if (!isDueForRestart(view, "in-place")) return null;
+  return act("restarting", checkpointFirst(view), ...planPoolerDrain(view), {
     kind: "restart-in-place",
     epoch,
-    ...limitOf(view, "inPlace"),
+    ...stopTimeoutOf(view, "inPlace"),
     needsLease: needsLease(view.state),
   });
 }

@@ -7,7 +7,7 @@ import { advancedAtMs } from "../../cluster/status/headway.ts";
  * What the leader has observed of the current step of a planned restart. All times are by its monotonic
  * clock.
  */
-export interface RestartSeen {
+export interface RestartObservation {
   /** Identifies the step by its member and server instance. Null if no step is in progress. */
   readonly step: string | null;
   /** When the leader first saw the step. */
@@ -25,30 +25,33 @@ export interface RestartSeen {
 }
 
 /** The value for a leader that has observed no step yet. */
-export const NO_RESTART_SEEN: RestartSeen = { step: null, sinceMs: 0, downSinceMs: null };
+export const NO_RESTART_OBSERVATION: RestartObservation = { step: null, sinceMs: 0, downSinceMs: null };
 
 /** Updates what the leader has observed of the current step from the members' latest statuses. */
-export function seeRestart(
-  seen: RestartSeen,
+export function observeRestart(
+  observation: RestartObservation,
   step: RestartStep | null,
   observations: ReadonlyMap<MemberId, Observation>,
   nowMs: number,
-): RestartSeen {
-  if (step === null) return seen.step === null ? seen : NO_RESTART_SEEN;
-  const name = `${step.memberId} ${step.instance}`;
-  const before: RestartSeen = name === seen.step ? seen : { step: name, sinceMs: nowMs, downSinceMs: null };
+): RestartObservation {
+  if (step === null) return observation.step === null ? observation : NO_RESTART_OBSERVATION;
+  const stepKey = `${step.memberId} ${step.instance}`;
+  const before: RestartObservation =
+    stepKey === observation.step ? observation : { step: stepKey, sinceMs: nowMs, downSinceMs: null };
   const status = observations.get(step.memberId)?.status;
-  const isThere = status === undefined || status.instance === step.instance;
-  const toldMs = advancedAtMs(observations.get(step.memberId));
+  const isOldInstanceRunning = status === undefined || status.instance === step.instance;
+  const progressAtMs = advancedAtMs(observations.get(step.memberId));
   return {
     ...before,
-    downSinceMs: before.downSinceMs ?? (isThere ? null : nowMs),
-    ...(toldMs > (before.advancedAtMs ?? before.sinceMs) ? { advancedAtMs: toldMs } : {}),
+    downSinceMs: before.downSinceMs ?? (isOldInstanceRunning ? null : nowMs),
+    ...(progressAtMs > (before.advancedAtMs ?? before.sinceMs) ? { advancedAtMs: progressAtMs } : {}),
   };
 }
 
 /** Returns the times from which the step's timeouts count. Each report of progress moves them forward. */
-export function fromLastAdvance(seen: RestartSeen): Pick<RestartSeen, "sinceMs" | "downSinceMs"> {
-  const { sinceMs, downSinceMs, advancedAtMs: atMs = sinceMs } = seen;
+export function timeoutStartsOf(
+  observation: RestartObservation,
+): Pick<RestartObservation, "sinceMs" | "downSinceMs"> {
+  const { sinceMs, downSinceMs, advancedAtMs: atMs = sinceMs } = observation;
   return { sinceMs: atMs, downSinceMs: downSinceMs === null ? null : Math.max(downSinceMs, atMs) };
 }

@@ -10,60 +10,60 @@
  */
 
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
-import { doubtOf } from "../../cluster/failover/known-data.ts";
+import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type MemberStatus, type PrimaryStatus, positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
-import { isReigning, isWritable } from "../../cluster/status/writable.ts";
+import { commitRulesOf, type EpochState, memberName } from "../../cluster/state.ts";
+import { isUnfencedPrimary, isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
-  heardStandby,
+  recentStatusOf,
+  responsiveStandbyOf,
   runningDataMembers,
   silentMs,
-  statusIfHeard,
 } from "../cluster-view.ts";
 import { holdsLease } from "../decide-primary.ts";
-import { primarySettings, reignOf } from "../desired-settings.ts";
-import type { Lost } from "../failover/judgement.ts";
+import { epochFieldsOf, primarySettings } from "../desired-settings.ts";
+import type { LostVerdict } from "../failover/judgement.ts";
 import { needsLease } from "../failover/quorum.ts";
 import { STANDBY_RECOVERY_MS_MAX, STANDBY_START_MS_MAX } from "../failover/recovering.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
 /** How long the leader waits for a shutdown or a start that is under way but shows no progress. */
-const UNDER_WAY_MS_MAX = 30_000;
+const NO_PROGRESS_MS_MAX = 30_000;
 /**
  * The least time that the leader waits for an allowed start to begin, even with a shorter heartbeat timeout.
  * The primary may have to get a lease first.
  */
-const BEGIN_MS_MIN = 5_000;
+const START_WAIT_MS_MIN = 5_000;
 /**
  * How long the leader waits for the standbys to connect to a resumed primary, counted from when the start was
  * allowed.
  */
-const CONNECT_MS_MAX = 3_000;
+const STANDBY_CONNECT_MS_MAX = 3_000;
 
 /**
  * Decides the member's part of a resume, for its own stopped server: wait for the leader's permission, and
  * then start as primary. Returns null if the server cannot resume, so that the usual steps apply.
  */
-export function decideOwnResume(view: MemberView, reign: Reign): Plan | null {
+export function decideOwnResume(view: MemberView, reign: EpochState): Plan | null {
   const { state, selfId, postgres, promises } = view;
   // A supervisor that reports PostgreSQL's progress can also resume a stopped primary, because both came with
   // the same release.
   if (state.featureLevel < 7 || view.tellsHeadway !== true || view.needsClone !== null) return null;
   if (postgres.kind !== "stopped" || postgres.isFinal !== true || view.hasStandbySignal) return null;
-  if (!isItsEpoch(reign, { memberId: selfId, promises })) return null;
+  if (!isPrimaryOfEpoch(reign, { memberId: selfId, promises })) return null;
   const fromLsn = postgres.checkpointLsn;
-  if (!isAllowed(reign, view.bootId, fromLsn)) return wait("ended-cleanly");
+  if (!isResumeAllowed(reign, view.bootId, fromLsn)) return wait("ended-cleanly");
   const isLeaseNeeded = needsLease(state);
   if (isLeaseNeeded && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
   return act(
     "starting",
-    { kind: "configure", ...reignOf(reign), settings: primarySettings(view) },
+    { kind: "configure", ...epochFieldsOf(reign), settings: primarySettings(view) },
     { kind: "restart-in-place", epoch: reign.epoch, withinMs: 0, needsLease: isLeaseNeeded, fromLsn },
   );
 }
@@ -72,15 +72,17 @@ export function decideOwnResume(view: MemberView, reign: Reign): Plan | null {
  * Checks whether the member is the promoted primary of this epoch, has this epoch's WAL, and has not given
  * the epoch up.
  */
-function isItsEpoch(reign: Reign, status: Pick<MemberStatus, "memberId" | "promises">): boolean {
-  return reign.lineage !== null && status.promises.walEpoch === reign.epoch && isReigning(reign, status);
+function isPrimaryOfEpoch(reign: EpochState, status: Pick<MemberStatus, "memberId" | "promises">): boolean {
+  return (
+    reign.lineage !== null && status.promises.walEpoch === reign.epoch && isUnfencedPrimary(reign, status)
+  );
 }
 
 /**
  * Checks whether the Raft log has an unused permission for this member process to start from the checkpoint
  * at `fromLsn`.
  */
-function isAllowed({ resume }: Reign, bootId: string | undefined, fromLsn: Lsn): boolean {
+function isResumeAllowed({ resume }: EpochState, bootId: string | undefined, fromLsn: Lsn): boolean {
   return resume?.isUsed === false && resume.bootId === bootId && resume.fromLsn === fromLsn;
 }
 
@@ -90,18 +92,23 @@ function isAllowed({ resume }: Reign, bootId: string | undefined, fromLsn: Lsn):
  * @returns a command or a hold; or a sentence that explains why the epoch ends although the primary has shut
  * down cleanly; or null if the usual steps apply.
  */
-export function decideResume(view: ClusterView, reign: Reign, lost: Lost): ClusterDecision | string | null {
+export function decideResume(
+  view: ClusterView,
+  reign: EpochState,
+  lost: LostVerdict,
+): ClusterDecision | string | null {
   if (view.state.featureLevel < 7) return null;
   if (lost.reason === "member-gone" || lost.reason === "member-lost") return awaitMember(view, reign);
-  const status = statusIfHeard(view, reign.primaryId);
-  if (status === undefined || !isItsEpoch(reign, status) || doubtOf(view, status) !== null) return null;
+  const status = recentStatusOf(view, reign.primaryId);
+  if (status === undefined || !isPrimaryOfEpoch(reign, status) || whyDataUnknown(view, status) !== null)
+    return null;
   if (lost.reason !== "postmaster-died" && lost.reason !== "lease-ended") return null;
   const { postgres } = status;
-  const isOpen = reign.resume?.isUsed === false && reign.resume.bootId === status.bootId;
+  const hasUnusedPermission = reign.resume?.isUsed === false && reign.resume.bootId === status.bootId;
   if (postgres.kind === "starting")
-    return isOpen ? awaitStart(view, reign, status) : awaitShutdown(view, reign, status);
+    return hasUnusedPermission ? awaitStart(view, reign, status) : awaitShutdown(view, reign, status);
   if (postgres.kind !== "stopped" || postgres.isFinal !== true) return null;
-  if (isAllowed(reign, status.bootId, postgres.checkpointLsn)) return awaitStart(view, reign, status);
+  if (isResumeAllowed(reign, status.bootId, postgres.checkpointLsn)) return awaitStart(view, reign, status);
   const isOfEpoch =
     postgres.systemIdentifier === view.state.systemIdentifier &&
     postgres.timeline === reign.lineage?.timeline;
@@ -109,11 +116,11 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
   if (status.ending !== undefined)
     return hasSuccessor(view, reign) ? null : hold("primary-ended", memberName(view.state, reign.primaryId));
   // Somebody who stops the server while its member is running does not want the server to come back at once.
-  const wasStopped = status.afterCleanStopMs === undefined && lost.reason !== "lease-ended";
+  const wasStoppedByHand = status.afterCleanStopMs === undefined && lost.reason !== "lease-ended";
   const isPaused = (view.state.pauses ?? []).length > 0;
-  if (wasStopped && (isPaused || hasSuccessor(view, reign))) return null;
-  const objection = allow(view, reign, status, postgres.checkpointLsn);
-  return typeof objection === "string" ? `the primary had shut down cleanly, but ${objection}` : objection;
+  if (wasStoppedByHand && (isPaused || hasSuccessor(view, reign))) return null;
+  const decision = decideAllowResume(view, reign, status, postgres.checkpointLsn);
+  return typeof decision === "string" ? `the primary had shut down cleanly, but ${decision}` : decision;
 }
 
 /**
@@ -121,9 +128,9 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
  * while it waits for the standbys' WAL positions.
  * @returns that decision, or a clause that says why the primary must not resume.
  */
-function allow(
+function decideAllowResume(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   status: MemberStatus,
   fromLsn: Lsn,
 ): ClusterDecision | string {
@@ -136,25 +143,30 @@ function allow(
     return "its WAL was reset (pg_resetwal, or wal_level minimal), and no standby can follow that";
   if (hasRunSince(reign, fromLsn)) return "it has run again since that shutdown";
   const endLsn = Math.max(fromLsn, status.reach?.wholeLsn ?? fromLsn) as Lsn;
-  const further = dataMembers(view.state).find(
-    ({ id }) => id !== reign.primaryId && isBeyond(view.observations.get(id)?.status, status, reign, endLsn),
+  const memberAhead = dataMembers(view.state).find(
+    ({ id }) =>
+      id !== reign.primaryId && hasWalBeyond(view.observations.get(id)?.status, status, reign, endLsn),
   );
-  if (further !== undefined) return `${further.name} has WAL beyond that shutdown at ${formatLsn(endLsn)}`;
+  if (memberAhead !== undefined)
+    return `${memberAhead.name} has WAL beyond that shutdown at ${formatLsn(endLsn)}`;
   // If a start from this checkpoint was allowed before, an earlier member process may have started the server
   // unnoticed. Only the standbys' WAL can reveal that, so all standbys are asked, and not only the
   // synchronous ones.
   const isRepeated = fromLsn === resume?.fromLsn;
-  const unknown = standbysOf(view, reign).filter(({ id }) => {
-    const standby = heardStandby(view, id);
-    const isAsked = isRepeated || rulesOf(reign).some(({ standbyIds }) => standbyIds.includes(id));
-    return isAsked && (standby === null || positionOf(standby) === null);
+  const withoutPosition = standbysOf(view, reign).filter(({ id }) => {
+    const standby = responsiveStandbyOf(view, id);
+    const isPositionNeeded =
+      isRepeated || commitRulesOf(reign).some(({ standbyIds }) => standbyIds.includes(id));
+    return isPositionNeeded && (standby === null || positionOf(standby) === null);
   });
   const sinceMs = downSinceMs(view, reign, status);
   const absentMs = isRepeated ? view.state.spec.timing.suspectMs : 0;
-  const untilMs = sinceMs + Math.max(0, ...unknown.map((each) => recoveryMs(view, each) ?? absentMs));
-  const names = unknown.map(({ name }) => name).join(", ");
-  if (unknown.length > 0 && view.nowMs < untilMs) return hold("resume-comparing", names, untilMs);
-  if (unknown.length > 0 && isRepeated) return `it may have run again since, and ${names} cannot tell`;
+  const untilMs =
+    sinceMs + Math.max(0, ...withoutPosition.map((each) => positionWaitMsOf(view, each) ?? absentMs));
+  const names = withoutPosition.map(({ name }) => name).join(", ");
+  if (withoutPosition.length > 0 && view.nowMs < untilMs) return hold("resume-comparing", names, untilMs);
+  if (withoutPosition.length > 0 && isRepeated)
+    return `it may have run again since, and ${names} cannot tell`;
   return propose({ kind: "allow-resume", epoch, fromLsn, bootId: status.bootId }, "primary-resuming");
 }
 
@@ -162,19 +174,20 @@ function allow(
  * Checks whether the Raft log shows that the primary has run again after the shutdown checkpoint at
  * `stopLsn`.
  */
-function hasRunSince({ resume }: Reign, stopLsn: Lsn): boolean {
+function hasRunSince({ resume }: EpochState, stopLsn: Lsn): boolean {
   return resume !== undefined && (stopLsn < resume.fromLsn || (stopLsn === resume.fromLsn && resume.isUsed));
 }
 
 /**
  * Checks whether the primary's data is a volume snapshot of an earlier clean shutdown. The evidence
  * disappears once that data is started as a standby, so the fence records the finding as its reason, and
- * `doubtOf` reads it there. The result is false for the only member with PostgreSQL, because there is no
+ * `whyDataUnknown` reads it there. The result is false for the only member with PostgreSQL, because there is no
  * better data to wait for.
  */
-export function isPrimarySetBack(view: ClusterView, reign: Reign): boolean {
-  const status = statusIfHeard(view, reign.primaryId);
-  if (status === undefined || !isItsEpoch(reign, status) || dataMembers(view.state).length < 2) return false;
+export function isPrimaryFromSnapshot(view: ClusterView, reign: EpochState): boolean {
+  const status = recentStatusOf(view, reign.primaryId);
+  if (status === undefined || !isPrimaryOfEpoch(reign, status) || dataMembers(view.state).length < 2)
+    return false;
   // A status from before this leader's election may be outdated, and show a shutdown after which the primary
   // has started again.
   if ((view.observations.get(reign.primaryId)?.statusAtMs ?? 0) < view.leadingSinceMs) return false;
@@ -188,9 +201,14 @@ export function isPrimarySetBack(view: ClusterView, reign: Reign): boolean {
  * Checks whether another member has WAL beyond `endLsn`, or knows a later epoch. If that member's server does
  * not report its position, the position in its files is used.
  */
-function isBeyond(other: MemberStatus | undefined, own: MemberStatus, reign: Reign, endLsn: Lsn): boolean {
+function hasWalBeyond(
+  other: MemberStatus | undefined,
+  primary: MemberStatus,
+  reign: EpochState,
+  endLsn: Lsn,
+): boolean {
   if (other === undefined || other.isRestored === true) return false;
-  if (other.promises.newestEpoch > own.promises.walEpoch) return true;
+  if (other.promises.newestEpoch > primary.promises.walEpoch) return true;
   // An older epoch may have written a timeline with the same number, so only WAL of this epoch is compared.
   if (other.promises.walEpoch !== reign.epoch) return false;
   const { timeline, wholeLsn: lsn = 0 } = other.reach ?? {};
@@ -202,9 +220,10 @@ function isBeyond(other: MemberStatus | undefined, own: MemberStatus, reign: Rei
  * Returns how long a standby may take to report the end of its WAL, with the same limits as in a failover.
  * Returns null if the standby is not expected to report it soon.
  */
-function recoveryMs(view: ClusterView, { id }: Member): number | null {
-  const status = statusIfHeard(view, id);
-  if (status === undefined || status.awaitsClone === true || doubtOf(view, status) !== null) return null;
+function positionWaitMsOf(view: ClusterView, { id }: Member): number | null {
+  const status = recentStatusOf(view, id);
+  if (status === undefined || status.awaitsClone === true || whyDataUnknown(view, status) !== null)
+    return null;
   const { postgres } = status;
   if (postgres.kind === "stopped" || postgres.kind === "unknown") return STANDBY_START_MS_MAX;
   const isRecovering =
@@ -217,22 +236,22 @@ function recoveryMs(view: ClusterView, { id }: Member): number | null {
  * There is no limit while the server is stopped and no other member could take over, because a fence would
  * gain nothing and would cost the rows of unlogged tables.
  */
-function awaitStart(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
+function awaitStart(view: ClusterView, reign: EpochState, status: MemberStatus): ClusterDecision | null {
   const isStopped = status.postgres.kind === "stopped";
   const name = memberName(view.state, reign.primaryId);
   if (isStopped && !hasSuccessor(view, reign))
     return hold("primary-resuming", status.detail === null ? name : `${name}: ${status.detail}`);
   const isUnderWay = !isStopped || status.work?.kind === "start";
-  const beginMs = Math.max(BEGIN_MS_MIN, view.state.spec.timing.suspectMs);
-  const leftMs = (isUnderWay ? UNDER_WAY_MS_MAX : beginMs) - allowedForMs(view, reign);
-  return leftMs > 0 ? hold("primary-resuming", name, view.nowMs + leftMs) : null;
+  const startWaitMs = Math.max(START_WAIT_MS_MIN, view.state.spec.timing.suspectMs);
+  const remainingMs = (isUnderWay ? NO_PROGRESS_MS_MAX : startWaitMs) - allowedForMs(view, reign);
+  return remainingMs > 0 ? hold("primary-resuming", name, view.nowMs + remainingMs) : null;
 }
 
 /**
  * Returns the time since the start was allowed. It uses the wall clock, because another leader may have
  * allowed the start. A clock that jumps can only shorten a wait.
  */
-function allowedForMs({ nowWallMs }: ClusterView, { resume }: Reign): number {
+function allowedForMs({ nowWallMs }: ClusterView, { resume }: EpochState): number {
   return Math.abs(nowWallMs - (resume?.atMs ?? 0));
 }
 
@@ -240,9 +259,9 @@ function allowedForMs({ nowWallMs }: ClusterView, { resume }: Reign): number {
  * Holds while the primary shuts down and no standby could take over, because a fence would abort the clean
  * shutdown.
  */
-function awaitShutdown(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
+function awaitShutdown(view: ClusterView, reign: EpochState, status: MemberStatus): ClusterDecision | null {
   const advancedAtMs = view.nowMs - (status.headway?.advancedAgoMs ?? Number.POSITIVE_INFINITY);
-  const untilMs = Math.max(downSinceMs(view, reign, status), advancedAtMs) + UNDER_WAY_MS_MAX;
+  const untilMs = Math.max(downSinceMs(view, reign, status), advancedAtMs) + NO_PROGRESS_MS_MAX;
   if (hasSuccessor(view, reign)) return null;
   const name = memberName(view.state, reign.primaryId);
   // The shutdown of a host has its own deadline, so this hold needs none.
@@ -256,24 +275,25 @@ function awaitShutdown(view: ClusterView, reign: Reign, status: MemberStatus): C
  * of one standby does not fit that pattern, for example because the standby has crashed or has seen the
  * primary run.
  */
-function awaitMember(view: ClusterView, reign: Reign): ClusterDecision | null {
-  const heard = standbysOf(view, reign).flatMap(({ id }) => statusIfHeard(view, id) ?? []);
-  const areAll = (test: (status: MemberStatus) => boolean) => heard.length > 0 && heard.every(test);
+function awaitMember(view: ClusterView, reign: EpochState): ClusterDecision | null {
+  const standbyStatuses = standbysOf(view, reign).flatMap(({ id }) => recentStatusOf(view, id) ?? []);
+  const areAll = (test: (status: MemberStatus) => boolean) =>
+    standbyStatuses.length > 0 && standbyStatuses.every(test);
   const { nowMs, leadingSinceMs, state } = view;
   const untilMs = areAll(({ afterCleanStopMs }) => afterCleanStopMs !== undefined)
     ? leadingSinceMs + state.spec.timing.suspectMs
-    : nowMs + (areAll(isEnding) ? UNDER_WAY_MS_MAX - silentMs(view, reign.primaryId) : 0);
+    : nowMs + (areAll(isShuttingDown) ? NO_PROGRESS_MS_MAX - silentMs(view, reign.primaryId) : 0);
   return nowMs < untilMs ? hold("primary-awaited", memberName(state, reign.primaryId), untilMs) : null;
 }
 
-function isEnding({ postgres, ending, reason }: MemberStatus): boolean {
+function isShuttingDown({ postgres, ending, reason }: MemberStatus): boolean {
   // A standby that waits for a primary to be cloned from starts only after a fence, so it is not taken for
   // one that was shut down.
   const isDown = postgres.kind === "stopped" && postgres.isClean && reason !== "waiting-for-primary";
   return isDown || ending !== undefined;
 }
 
-function standbysOf(view: ClusterView, { primaryId }: Reign): readonly Member[] {
+function standbysOf(view: ClusterView, { primaryId }: EpochState): readonly Member[] {
   return runningDataMembers(view.state).filter(({ id, data }) => id !== primaryId && data === "ready");
 }
 
@@ -281,17 +301,19 @@ function standbysOf(view: ClusterView, { primaryId }: Reign): readonly Member[] 
  * Checks whether a standby could take over. A standby whose host is shutting down is left out, because it
  * would be primary for only a few seconds.
  */
-function hasSuccessor(view: ClusterView, reign: Reign): boolean {
+function hasSuccessor(view: ClusterView, reign: EpochState): boolean {
   return standbysOf(view, reign).some((member) => {
-    const stays = statusIfHeard(view, member.id)?.ending === undefined;
+    const isHostStaying = recentStatusOf(view, member.id)?.ending === undefined;
     return (
-      stays && heardStandby(view, member.id) !== null && whyNeverPrimary(view.state.spec, member) === null
+      isHostStaying &&
+      responsiveStandbyOf(view, member.id) !== null &&
+      whyNeverPrimary(view.state.spec, member) === null
     );
   });
 }
 
 /** Returns the time since which the primary has been down, but no time before this leader's election. */
-function downSinceMs(view: ClusterView, { primaryId }: Reign, status: MemberStatus): number {
+function downSinceMs(view: ClusterView, { primaryId }: EpochState, status: MemberStatus): number {
   const atMs = view.observations.get(primaryId)?.statusAtMs ?? view.nowMs;
   const forMs = status.downMs ?? status.afterCleanStopMs ?? Number.POSITIVE_INFINITY;
   return Math.max(view.leadingSinceMs, atMs - forMs);
@@ -304,7 +326,7 @@ function downSinceMs(view: ClusterView, { primaryId }: Reign, status: MemberStat
  */
 export function decideResumed(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   primary: PrimaryStatus,
 ): ClusterDecision | null {
   const { resume, epoch, primaryId } = reign;
@@ -312,8 +334,8 @@ export function decideResumed(
   // resume.
   if (resume === undefined || primary.writtenLsn <= resume.fromLsn) return null;
   if (!resume.isUsed) return propose({ kind: "record-resumed", epoch }, "primary-resumed");
-  const leftMs = CONNECT_MS_MAX - allowedForMs(view, reign);
-  if (leftMs <= 0 || isWritable(view.state, primaryId, primary)) return null;
+  const remainingMs = STANDBY_CONNECT_MS_MAX - allowedForMs(view, reign);
+  if (remainingMs <= 0 || isWritable(view.state, primaryId, primary)) return null;
   const detail = `${memberName(view.state, primaryId)} runs, and its standbys connect`;
-  return hold("primary-resuming", detail, view.nowMs + leftMs);
+  return hold("primary-resuming", detail, view.nowMs + remainingMs);
 }

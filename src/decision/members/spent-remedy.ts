@@ -16,13 +16,13 @@ export interface TriedRemedy {
 }
 
 /** The reasons for which a plan stops PostgreSQL in order to restart it as a remedy. */
-const RESTARTS: readonly Reason[] = [
+const RESTART_REASONS: readonly Reason[] = [
   "not-answering",
   "restarting-sick",
   "restarting-stuck",
   "freeing-replay",
 ];
-const TRIES = 2;
+const ATTEMPTS_BEFORE_BACKOFF = 2;
 const FIRST_PAUSE_MS = 60_000;
 const PAUSE_MS_MAX = 3_600_000;
 
@@ -33,7 +33,7 @@ const PAUSE_MS_MAX = 3_600_000;
  */
 export function remedyOf({ reason, actions }: Plan): string | null {
   for (const action of actions) {
-    if (action.kind === "stop" && RESTARTS.includes(reason)) return `a restart (${reason})`;
+    if (action.kind === "stop" && RESTART_REASONS.includes(reason)) return `a restart (${reason})`;
     if (action.kind === "clone" && action.replace !== null && action.replace !== CLONE_REASONS.requested)
       return `a clone (${action.replace.replace(/[0-9A-F]+\/[0-9A-F]+|\d+/g, "…")})`;
   }
@@ -44,9 +44,9 @@ export function remedyOf({ reason, actions }: Plan): string | null {
  * Returns the plan unchanged, unless it repeats a failed remedy whose next attempt is not due yet. Then the
  * result is a plan to wait, with that reason.
  */
-export function unlessSpent(plan: Plan, tried: TriedRemedy | null | undefined): Plan {
-  if (tried == null || tried.count < TRIES || tried.name !== remedyOf(plan)) return plan;
-  const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (tried.count - TRIES), PAUSE_MS_MAX);
+export function withRemedyBackoff(plan: Plan, tried: TriedRemedy | null | undefined): Plan {
+  if (tried == null || tried.count < ATTEMPTS_BEFORE_BACKOFF || tried.name !== remedyOf(plan)) return plan;
+  const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (tried.count - ATTEMPTS_BEFORE_BACKOFF), PAUSE_MS_MAX);
   if (tried.agoMs >= pauseMs) return plan;
   const minutes = Math.ceil((pauseMs - tried.agoMs) / 60_000);
   return wait(

@@ -9,7 +9,7 @@ import type { ClusterState, Operation } from "../../cluster/state.ts";
 import { advancedAtMs } from "../../cluster/status/headway.ts";
 
 /** The last observed progress of an operation, and its time (`sinceMs`) by the leader's monotonic clock. */
-export interface WaitSeen {
+export interface OperationWait {
   /**
    * A fingerprint of the operation's phase and log, the epoch and the switchover. Any change of it is
    * progress.
@@ -29,42 +29,44 @@ export interface WaitSeen {
 }
 
 /** The last observed progress of each running operation, by the operation's id. */
-export type WaitsSeen = ReadonlyMap<string, WaitSeen>;
+export type OperationWaits = ReadonlyMap<string, OperationWait>;
 
-export const NO_WAITS_SEEN: WaitsSeen = new Map();
+export const NO_OPERATION_WAITS: OperationWaits = new Map();
 
 /**
  * How many setbacks, in addition to one for each member's copy, it takes until copied bytes are no progress
  * any more.
  */
-const ATTEMPTS_MAX = 3;
+const EXTRA_COPIES_MAX = 3;
 
 /**
  * Returns the record of progress, updated with the latest observations. Operations that have ended are
  * dropped.
  */
-export function seeWaits(
-  seen: WaitsSeen,
+export function updateOperationWaits(
+  waits: OperationWaits,
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
   nowMs: number,
-): WaitsSeen {
+): OperationWaits {
   const running = state.operations.filter(({ status }) => status === "running");
-  if (running.length === 0) return NO_WAITS_SEEN;
+  if (running.length === 0) return NO_OPERATION_WAITS;
   return new Map(
     running.map((operation) => {
-      const before = seen.get(operation.id);
+      const before = waits.get(operation.id);
       const progress = progressOf(state, operation, observations);
       if (before?.stage !== progress.stage)
         return [operation.id, { ...progress, setbacks: 0, sinceMs: nowMs }];
       const setbacks = before.setbacks + Number((progress.copiedBytes ?? 0) < (before.copiedBytes ?? 0));
       // A copy that starts again and again without finishing is no progress.
-      const mayCopy = setbacks < state.members.length + ATTEMPTS_MAX;
+      const isCopyingProgress = setbacks < state.members.length + EXTRA_COPIES_MAX;
       const hasAdvanced =
-        (mayCopy && grew(before.copiedBytes, progress.copiedBytes)) ||
-        grew(before.replayedLsn, progress.replayedLsn);
-      const toldMs = awaitedIds(state, operation).map((id) => advancedAtMs(observations.get(id)));
-      const sinceMs = hasAdvanced ? nowMs : Math.max(before.sinceMs, ...toldMs);
+        (isCopyingProgress && hasGrown(before.copiedBytes, progress.copiedBytes)) ||
+        hasGrown(before.replayedLsn, progress.replayedLsn);
+      const reportedProgressAtMs = awaitedIds(state, operation).map((id) =>
+        advancedAtMs(observations.get(id)),
+      );
+      const sinceMs = hasAdvanced ? nowMs : Math.max(before.sinceMs, ...reportedProgressAtMs);
       return [operation.id, { ...progress, setbacks, sinceMs }];
     }),
   );
@@ -78,20 +80,21 @@ function awaitedIds({ members, reign }: ClusterState, { kind, memberId }: Operat
   return reign === null ? [memberId] : [memberId, reign.primaryId];
 }
 
-function grew(was: number | null, is: number | null): boolean {
-  return was !== null && is !== null && is > was;
+function hasGrown(before: number | null, after: number | null): boolean {
+  return before !== null && after !== null && after > before;
 }
 
 function progressOf(
   { reign, switchover, members }: ClusterState,
   { kind, memberId, log, phase }: Operation,
   observations: ReadonlyMap<MemberId, Observation>,
-): Omit<WaitSeen, "sinceMs" | "setbacks"> {
-  const last = log.at(-1);
+): Omit<OperationWait, "sinceMs" | "setbacks"> {
+  const lastEntry = log.at(-1);
   // The member that takes the backup repeats the same log line while nothing advances, so only a different
   // message is progress.
-  if (kind === "backup") return { stage: `${phase} ${last?.message}`, copiedBytes: null, replayedLsn: null };
-  const stage = `${phase} ${log.length} ${last?.atMs} ${reign?.epoch} ${switchover?.operationId}`;
+  if (kind === "backup")
+    return { stage: `${phase} ${lastEntry?.message}`, copiedBytes: null, replayedLsn: null };
+  const stage = `${phase} ${log.length} ${lastEntry?.atMs} ${reign?.epoch} ${switchover?.operationId}`;
   // An initialization or a restart may wait for the clone of any member.
   const ids = kind === "initialize" || kind === "restart" ? members.map(({ id }) => id) : [memberId];
   const copied = ids.flatMap((id) => observations.get(id)?.status.work?.doneBytes ?? []);
@@ -108,7 +111,7 @@ function progressOf(
 
 /** Returns how long this leader has observed the operation without progress. */
 export function waitedMs(
-  { waitsSeen, nowMs }: { readonly waitsSeen?: WaitsSeen; readonly nowMs: number },
+  { waitsSeen, nowMs }: { readonly waitsSeen?: OperationWaits; readonly nowMs: number },
   operationId: string,
 ): number {
   return nowMs - (waitsSeen?.get(operationId)?.sinceMs ?? nowMs);

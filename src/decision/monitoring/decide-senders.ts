@@ -2,30 +2,30 @@
  * Decides which member sends the cluster's events to a receiver, and which receivers are removed from the
  * cluster state.
  */
-import { type Hearing, heardStatus } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf, type ObservationView } from "../../cluster/monitoring/hearing.ts";
 
 /**
  * Checks whether this member sends to a receiver, which it must have configured itself. The first member by
  * name that has the receiver sends. While that member reports a failure, the next one tries too, because the
  * fault may be on the first one's host.
  */
-export function isSender(view: Hearing, receiverId: string): boolean {
-  const first = view.state.members.find(
+export function isSender(view: ObservationView, receiverId: string): boolean {
+  const sender = view.state.members.find(
     ({ id }) =>
       id === view.selfId ||
-      heardStatus(view, id)?.receivers?.some((each) => each.id === receiverId && each.problem === null),
+      currentStatusOf(view, id)?.receivers?.some((each) => each.id === receiverId && each.problem === null),
   );
-  return first?.id === view.selfId;
+  return sender?.id === view.selfId;
 }
 
 /**
  * Returns the ids of the recorded receivers that no host has configured. Returns none while any member's
  * current status is missing, because that member may have any of them.
  */
-export function forgottenReceivers(view: Hearing): readonly string[] {
+export function unconfiguredReceivers(view: ObservationView): readonly string[] {
   const { members, deliveries = [] } = view.state;
-  const statuses = members.map(({ id }) => heardStatus(view, id));
+  const statuses = members.map(({ id }) => currentStatusOf(view, id));
   if (statuses.includes(null)) return [];
-  const named = statuses.flatMap((status) => status?.receivers ?? []).map(({ id }) => id);
-  return deliveries.map(({ receiverId }) => receiverId).filter((id) => !named.includes(id));
+  const configuredIds = statuses.flatMap((status) => status?.receivers ?? []).map(({ id }) => id);
+  return deliveries.map(({ receiverId }) => receiverId).filter((id) => !configuredIds.includes(id));
 }

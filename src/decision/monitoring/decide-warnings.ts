@@ -4,9 +4,9 @@
  */
 import {
   type BegunWarning,
-  keyOf,
   mayBegin,
   type OpenWarning,
+  warningKeyOf,
 } from "../../cluster/monitoring/open-warnings.ts";
 
 export const BEGINS_AFTER_MS = 10_000;
@@ -18,7 +18,7 @@ export const ENDS_AFTER_MS = 20_000;
 /**
  * The limit on begun warnings, and on ended warnings, in one command. The others follow at the next check.
  */
-const AT_ONCE_MAX = 25;
+const CHANGES_PER_COMMAND_MAX = 25;
 
 export interface WarningsView {
   /** The warnings that are recorded as open. */
@@ -26,7 +26,7 @@ export interface WarningsView {
   /** The warnings whose conditions hold at this check. */
   readonly found: readonly BegunWarning[];
   /** Checks whether an open warning would be among `found` if its condition still held. */
-  readonly canTell: (warning: OpenWarning) => boolean;
+  readonly isObservable: (warning: OpenWarning) => boolean;
   /** The `differsSinceMs` of the previous decision. */
   readonly differsSinceMs: ReadonlyMap<string, number>;
   readonly nowMs: number;
@@ -45,22 +45,31 @@ export interface WarningsDecision {
  * Compares the warnings that are found now with the recorded ones, and returns the differences that have
  * lasted long enough.
  */
-export function decideWarnings({ open, found, canTell, nowMs, ...view }: WarningsView): WarningsDecision {
+export function decideWarnings({
+  open,
+  found,
+  isObservable,
+  nowMs,
+  ...view
+}: WarningsView): WarningsDecision {
   const differsSinceMs = new Map<string, number>();
-  const lasts = (warning: BegunWarning | OpenWarning, forMs: number): boolean => {
-    const sinceMs = view.differsSinceMs.get(keyOf(warning)) ?? nowMs;
-    differsSinceMs.set(keyOf(warning), sinceMs);
+  const hasDifferedFor = (warning: BegunWarning | OpenWarning, forMs: number): boolean => {
+    const sinceMs = view.differsSinceMs.get(warningKeyOf(warning)) ?? nowMs;
+    differsSinceMs.set(warningKeyOf(warning), sinceMs);
     return nowMs - sinceMs >= forMs;
   };
-  const standing = new Set(found.map(keyOf));
+  const foundKeys = new Set(found.map(warningKeyOf));
   const ended = open.filter(
-    (each) => !standing.has(keyOf(each)) && canTell(each) && lasts(each, ENDS_AFTER_MS),
+    (each) => !foundKeys.has(warningKeyOf(each)) && isObservable(each) && hasDifferedFor(each, ENDS_AFTER_MS),
   );
   const begun: BegunWarning[] = [];
   for (const each of found)
-    if (mayBegin([...open, ...begun], each) && lasts(each, BEGINS_AFTER_MS)) begun.push(each);
-  const decided = { begun: begun.slice(0, AT_ONCE_MAX), ended: ended.slice(0, AT_ONCE_MAX) };
+    if (mayBegin([...open, ...begun], each) && hasDifferedFor(each, BEGINS_AFTER_MS)) begun.push(each);
+  const changes = {
+    begun: begun.slice(0, CHANGES_PER_COMMAND_MAX),
+    ended: ended.slice(0, CHANGES_PER_COMMAND_MAX),
+  };
   // Once a change is recorded, the timer for the opposite change starts from zero.
-  for (const each of [...decided.begun, ...decided.ended]) differsSinceMs.delete(keyOf(each));
-  return { ...decided, differsSinceMs };
+  for (const each of [...changes.begun, ...changes.ended]) differsSinceMs.delete(warningKeyOf(each));
+  return { ...changes, differsSinceMs };
 }

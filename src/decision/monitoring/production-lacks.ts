@@ -2,20 +2,26 @@
  * Finds what a cluster still lacks for production use, for `guacamole doctor`. None of these gaps is a
  * warning, because a test cluster needs none of these things.
  */
-import { STANZA } from "../../cluster/backup/backup-tool.ts";
-import { hasProtection, withArchivingOff } from "../../cluster/backup/protections.ts";
+import { STANZA_NAME_PATTERN } from "../../cluster/backup/backup-tool.ts";
+import { hasProtection, membersWithArchivingOff } from "../../cluster/backup/protections.ts";
 import { covers } from "../../cluster/hba/hba-lint.ts";
-import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
+import { accessForMembers, accessInForce } from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { lacksChosenMode } from "../../cluster/pooler/unchosen-mode.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { isOwed } from "../backup/decide-job.ts";
+import { isJobPending } from "../backup/decide-job.ts";
 
-export const LACKS = ["rehearsed-backup", "somebody-told", "tls", "pool-mode", "failure-domains"] as const;
+export const PRODUCTION_GAP_CODES = [
+  "rehearsed-backup",
+  "somebody-told",
+  "tls",
+  "pool-mode",
+  "failure-domains",
+] as const;
 
-export interface Lack {
-  readonly code: (typeof LACKS)[number];
+export interface ProductionGap {
+  readonly code: (typeof PRODUCTION_GAP_CODES)[number];
   readonly text: string;
   /** The shell command that closes the gap. Words in capitals are placeholders. */
   readonly command: string;
@@ -23,26 +29,33 @@ export interface Lack {
   readonly note: string | null;
 }
 
-const SCHEDULES = "--full '0 2 * * *' --rehearse '0 4 * * sun'";
+const SCHEDULE_OPTIONS = "--full '0 2 * * *' --rehearse '0 4 * * sun'";
 /** The smallest number of failure domains with which a majority survives the loss of any one. */
-const DOMAINS_MIN = 3;
+const FAILURE_DOMAINS_MIN = 3;
 /** Matches the addresses of a `pg_hba.conf` rule that admit only clients on the server's own host. */
-const OWN_HOST = /^(?:samehost|localhost|127\.[\d.]+\/(?:[89]|[1-3]\d)|::1\/128)$/;
+const LOCAL_ADDRESS = /^(?:samehost|localhost|127\.[\d.]+\/(?:[89]|[1-3]\d)|::1\/128)$/;
 
 /**
  * Returns the cluster's gaps. On a standby cluster, it returns only the ones that can be closed on that site.
  * @param statuses the last status of each member that has reported.
  */
-export function productionLacks(state: ClusterState, statuses: readonly MemberStatus[]): readonly Lack[] {
+export function productionGaps(
+  state: ClusterState,
+  statuses: readonly MemberStatus[],
+): readonly ProductionGap[] {
   // A drill cluster is discarded afterwards, and must not write to the backups of the running cluster.
   if (state.isDrill === true) return [];
-  return [backup(state, statuses), told(statuses), tls(state), poolMode(state), domains(state)].filter(
-    (lack) => lack !== null,
-  );
+  return [
+    backupGap(state, statuses),
+    notificationGap(statuses),
+    tlsGap(state),
+    poolModeGap(state),
+    failureDomainGap(state),
+  ].filter((gap) => gap !== null);
 }
 
-function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | null {
-  const lack = (why: string, command: string, note: string | null = null): Lack => ({
+function backupGap(state: ClusterState, statuses: readonly MemberStatus[]): ProductionGap | null {
+  const gap = (why: string, command: string, note: string | null = null): ProductionGap => ({
     code: "rehearsed-backup",
     text: `No backup has been shown to be restorable: ${why}.`,
     command,
@@ -53,63 +66,67 @@ function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | 
   const tools = statuses.flatMap(({ backupTool }) => backupTool ?? []);
   // The statuses are checked too, because `archive_command` may be set in PostgreSQL's own files and not in
   // the spec.
-  const isRun = statuses.some(({ archive }) => archive !== undefined) && withArchivingOff(state).length === 0;
-  const isArchiving = isRun || hasProtection(state, "archive");
+  const isArchivingObserved =
+    statuses.some(({ archive }) => archive !== undefined) && membersWithArchivingOff(state).length === 0;
+  const isArchiving = isArchivingObserved || hasProtection(state, "archive");
   // The remedy is not `guacamole backup set`, which would move the archive away from the backups that need
   // it.
   if (isArchiving && !hasProtection(state, "restore-command"))
-    return lack(
+    return gap(
       "WAL is archived, but no restore_command is set",
       "guacamole config set restore_command='COMMAND'",
       "It has to read what your archive_command writes.",
     );
   if (!isArchiving) {
-    const [place, note] = tools.includes("pg_basebackup")
+    const [archiveOption, note] = tools.includes("pg_basebackup")
       ? ["--archive-dir DIRECTORY", "Every host must have mounted that directory."]
       : [
-          `--archive-stanza ${STANZA.test(name) ? name : "NAME"}`,
+          `--archive-stanza ${STANZA_NAME_PATTERN.test(name) ? name : "NAME"}`,
           "Each host needs pgBackRest, and the repository in /etc/pgbackrest.conf.",
         ];
-    const schedules = isScheduled ? "" : ` ${SCHEDULES}`;
-    return lack("WAL is not archived", `guacamole backup set ${place}${schedules} --restart`, note);
+    const schedules = isScheduled ? "" : ` ${SCHEDULE_OPTIONS}`;
+    return gap("WAL is not archived", `guacamole backup set ${archiveOption}${schedules} --restart`, note);
   }
   if (statuses.some(({ pendingRestart }) => pendingRestart?.includes("archive_mode")))
-    return lack("archive_mode waits for a restart", "guacamole restart");
+    return gap("archive_mode waits for a restart", "guacamole restart");
   if (tools.length > 0 && tools.every((tool) => tool === "none"))
-    return lack(
+    return gap(
       "no host has a backup destination",
       "systemctl restart guacamole",
       "First set [postgres] backup-dir, or [backup] tool and stanza, in guacamole.toml on each host.",
     );
-  const unscheduled = isScheduled
+  const scheduleGap = isScheduled
     ? null
-    : lack("no backups are scheduled", `guacamole backup set ${SCHEDULES}`);
+    : gap("no backups are scheduled", `guacamole backup set ${SCHEDULE_OPTIONS}`);
   // A standby cluster cannot run a restore test before it is promoted.
-  if (following != null) return unscheduled;
-  const made = jobs?.backup?.succeeded;
-  const { succeeded: passed, failed } = jobs?.rehearsal ?? {};
+  if (following != null) return scheduleGap;
+  const lastBackup = jobs?.backup?.succeeded;
+  const { succeeded: passedRestoreTest, failed: failedRestoreTest } = jobs?.rehearsal ?? {};
   const isRunning = state.operations.some(
     ({ kind, status }) => (kind === "backup" || kind === "rehearsal") && status === "running",
   );
   // The schedule comes first, because the first backup gets an automatic restore test only if the cluster has
   // a schedule.
-  if (made === undefined && passed === undefined && unscheduled !== null) return unscheduled;
-  const isSeen = statuses.some(({ archive }) => archive?.check?.newestBackupAtMs != null);
-  const lacksBackup = isOwed({ state, statuses }, "backup") || (made === undefined && !isSeen);
-  if (!lacksBackup && passed !== undefined && failed === undefined) return null;
-  if (isRunning) return lack("a backup or a restore test is still running", "guacamole operation list");
-  if (lacksBackup) return lack("none can be recovered up to the present", "guacamole backup create");
-  return lack(
-    failed === undefined ? "no restore test has run" : "the last restore test failed",
+  if (lastBackup === undefined && passedRestoreTest === undefined && scheduleGap !== null) return scheduleGap;
+  const hasVisibleBackup = statuses.some(({ archive }) => archive?.check?.newestBackupAtMs != null);
+  const lacksBackup =
+    isJobPending({ state, statuses }, "backup") || (lastBackup === undefined && !hasVisibleBackup);
+  if (!lacksBackup && passedRestoreTest !== undefined && failedRestoreTest === undefined) return null;
+  if (isRunning) return gap("a backup or a restore test is still running", "guacamole operation list");
+  if (lacksBackup) return gap("none can be recovered up to the present", "guacamole backup create");
+  return gap(
+    failedRestoreTest === undefined ? "no restore test has run" : "the last restore test failed",
     "guacamole backup rehearse",
-    failed === undefined ? null : `'guacamole operation show ${failed.operationId}' says why.`,
+    failedRestoreTest === undefined
+      ? null
+      : `'guacamole operation show ${failedRestoreTest.operationId}' says why.`,
   );
 }
 
-function told(statuses: readonly MemberStatus[]): Lack | null {
+function notificationGap(statuses: readonly MemberStatus[]): ProductionGap | null {
   const receivers = statuses.flatMap((status) => status.receivers ?? []);
-  const failing = new Set(receivers.flatMap(({ id, isFailingLong }) => (isFailingLong ? [id] : [])));
-  if (receivers.some(({ id }) => !failing.has(id)) || statuses.some(({ isScraped }) => isScraped))
+  const failingIds = new Set(receivers.flatMap(({ id, isFailingLong }) => (isFailingLong ? [id] : [])));
+  if (receivers.some(({ id }) => !failingIds.has(id)) || statuses.some(({ isScraped }) => isScraped))
     return null;
   const code = "somebody-told";
   if (receivers.length > 0)
@@ -127,29 +144,29 @@ function told(statuses: readonly MemberStatus[]): Lack | null {
   };
 }
 
-function tls(state: ClusterState): Lack | null {
+function tlsGap(state: ClusterState): ProductionGap | null {
   // A linked standby cluster gets its `pg_hba.conf` rules from the primary site.
   if (state.following != null && state.link != null) return null;
   const rules = accessInForce(state).hba;
-  const isOpen = (rule: HbaRule, at: number) =>
+  const allowsUnencrypted = (rule: HbaRule, at: number) =>
     ["host", "hostnossl", "hostnogssenc"].includes(rule.type) &&
     rule.method !== "reject" &&
-    !OWN_HOST.test(rule.address ?? "") &&
+    !LOCAL_ADDRESS.test(rule.address ?? "") &&
     !rules.slice(0, at).some((earlier) => covers(earlier, { ...rule, type: "hostnossl" }));
-  const number = rules.findIndex(isOpen) + 1;
-  if (number === 0) return null;
+  const ruleNumber = rules.findIndex(allowsUnencrypted) + 1;
+  if (ruleNumber === 0) return null;
   return {
     code: "tls",
-    text: `TLS is not required: rule ${number} lets clients on other hosts send their data unencrypted.`,
+    text: `TLS is not required: rule ${ruleNumber} lets clients on other hosts send their data unencrypted.`,
     command:
-      givenAccess(state) === undefined
-        ? `guacamole hba change ${number} hostssl all all all scram-sha-256`
-        : `guacamole hba add hostnossl all,replication all all reject --at ${number}`,
+      accessForMembers(state) === undefined
+        ? `guacamole hba change ${ruleNumber} hostssl all all all scram-sha-256`
+        : `guacamole hba add hostnossl all,replication all all reject --at ${ruleNumber}`,
     note: "Clients without TLS are refused then.",
   };
 }
 
-function poolMode(state: ClusterState): Lack | null {
+function poolModeGap(state: ClusterState): ProductionGap | null {
   if (!lacksChosenMode(state)) return null;
   return {
     code: "pool-mode",
@@ -163,20 +180,22 @@ function poolMode(state: ClusterState): Lack | null {
  * Checks for three failure domains. Only the zone tags show which hosts fail together. A linked site is not
  * included, because no automatic failover promotes it.
  */
-function domains({ members }: ClusterState): Lack | null {
-  const staying = members.filter(({ isLeaving }) => isLeaving !== true);
-  const zones = new Set(staying.flatMap(({ tags }) => tags.zone ?? []));
-  if (zones.size >= DOMAINS_MIN) return null;
+function failureDomainGap({ members }: ClusterState): ProductionGap | null {
+  const remainingMembers = members.filter(({ isLeaving }) => isLeaving !== true);
+  const zones = new Set(remainingMembers.flatMap(({ tags }) => tags.zone ?? []));
+  if (zones.size >= FAILURE_DOMAINS_MIN) return null;
   const code = "failure-domains";
-  const unplaced = staying.filter(({ tags }) => tags.zone === undefined).map(({ name }) => name);
-  if (zones.size + unplaced.length >= DOMAINS_MIN)
+  const namesWithoutZone = remainingMembers
+    .filter(({ tags }) => tags.zone === undefined)
+    .map(({ name }) => name);
+  if (zones.size + namesWithoutZone.length >= FAILURE_DOMAINS_MIN)
     return {
       code,
-      text: `guacamole cannot tell whether there are three failure domains: no zone is set for ${unplaced.join(", ")}.`,
-      command: unplaced.map((name) => `guacamole member set ${name} --zone ZONE`).join(" && "),
+      text: `guacamole cannot tell whether there are three failure domains: no zone is set for ${namesWithoutZone.join(", ")}.`,
+      command: namesWithoutZone.map((name) => `guacamole member set ${name} --zone ZONE`).join(" && "),
       note: "Hosts that can fail together get the same zone.",
     };
-  const count = zones.size + unplaced.length;
+  const count = zones.size + namesWithoutZone.length;
   return {
     code,
     text: `There is no third failure domain: the members are in ${count === 1 ? "one place" : "two places"}, and the loss of one can leave no majority for a failover.`,

@@ -3,11 +3,11 @@
  * warning become events.
  */
 
-import { heardStatus } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
 import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import type { WarningCode } from "../../cluster/monitoring/warning-codes.ts";
 import { memberByName, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, seenPrimary } from "../cluster-snapshot.ts";
+import { type ClusterSnapshot, reachablePrimaryOf } from "../cluster-snapshot.ts";
 
 /**
  * A warning as a check finds it. A warning is identified by its `code`, `member` and `about`, so a change of
@@ -32,7 +32,7 @@ export interface FoundWarning {
 }
 
 /** The warnings that a member can detect while its PostgreSQL is down. */
-const OF_HOST: ReadonlySet<string> = new Set<WarningCode>([
+const HOST_WARNING_CODES: ReadonlySet<string> = new Set<WarningCode>([
   ...(["disk-full", "disk-low", "name-unresolved", "certificate", "audit-syslog", "loop-failing"] as const),
   ...(["notifications-failing", "releases-differ", "postgres-untested", "member-unreachable"] as const),
   "host-file-ignored",
@@ -43,22 +43,22 @@ const OF_HOST: ReadonlySet<string> = new Set<WarningCode>([
  * reporting member has no current status, or if the warning needs a PostgreSQL that does not answer. A
  * `disk-low` warning also stays open while the same disk has `disk-full`.
  */
-export function canTell(
+export function canConfirmCleared(
   snapshot: ClusterSnapshot,
-  found: readonly BegunWarning[],
-  open: OpenWarning,
+  foundWarnings: readonly BegunWarning[],
+  openWarning: OpenWarning,
 ): boolean {
-  const isFull = ({ code, member, about }: BegunWarning) =>
-    code === "disk-full" && member === open.member && about === open.about;
-  if (open.code === "disk-low" && found.some(isFull)) return false;
-  if (open.reporters === null) return seenPrimary(snapshot) !== null;
-  return open.reporters.every((name) => {
+  const isSameDiskFull = ({ code, member, about }: BegunWarning) =>
+    code === "disk-full" && member === openWarning.member && about === openWarning.about;
+  if (openWarning.code === "disk-low" && foundWarnings.some(isSameDiskFull)) return false;
+  if (openWarning.reporters === null) return reachablePrimaryOf(snapshot) !== null;
+  return openWarning.reporters.every((name) => {
     const member = memberByName(snapshot.state, name);
     if (member === undefined) return true;
-    const status = heardStatus(snapshot, member.id);
-    if (status === null || OF_HOST.has(open.code)) return status !== null;
+    const status = currentStatusOf(snapshot, member.id);
+    if (status === null || HOST_WARNING_CODES.has(openWarning.code)) return status !== null;
     const isServing = status.postgres.kind === "primary" || status.postgres.kind === "standby";
-    return isServing && status.checks?.refusal === undefined && seenPrimary(snapshot) !== null;
+    return isServing && status.checks?.refusal === undefined && reachablePrimaryOf(snapshot) !== null;
   });
 }
 
@@ -67,30 +67,33 @@ export function canTell(
  * `guacamole status` if that has such a warning. It may have none, because the connections to the other
  * members may still be open.
  */
-export function leaderlessWarning(snapshot: ClusterSnapshot, [told]: readonly FoundWarning[]): BegunWarning {
+export function leaderlessWarning(
+  snapshot: ClusterSnapshot,
+  [statusWarning]: readonly FoundWarning[],
+): BegunWarning {
   const member = memberName(snapshot.state, snapshot.selfId);
-  return recorded({
+  return toBegunWarning({
     code: "majority-lost",
     member,
-    text: `${member}: ${told?.text ?? "This member cannot reach a Raft leader. Unless the other members have one, failover and configuration changes are impossible."}`,
-    hint: told?.hint ?? "'guacamole consensus' on each host shows which members it can reach.",
+    text: `${member}: ${statusWarning?.text ?? "This member cannot reach a Raft leader. Unless the other members have one, failover and configuration changes are impossible."}`,
+    hint: statusWarning?.hint ?? "'guacamole consensus' on each host shows which members it can reach.",
   });
 }
 
-const TEXT_MAX = 1_000;
+const TEXT_LENGTH_MAX = 1_000;
 
 /** Converts a warning to the form that the cluster state stores, and truncates long texts. */
-export function recorded({ code, member, about, reporters, text, hint }: FoundWarning): BegunWarning {
+export function toBegunWarning({ code, member, about, reporters, text, hint }: FoundWarning): BegunWarning {
   return {
     code,
     member: member ?? null,
-    about: about === undefined ? null : cut(about),
+    about: about === undefined ? null : truncate(about),
     reporters: reporters ?? (member === undefined ? null : [member]),
-    text: cut(text),
-    hint: cut(hint),
+    text: truncate(text),
+    hint: truncate(hint),
   };
 }
 
-function cut(text: string): string {
-  return text.length <= TEXT_MAX ? text : `${text.slice(0, TEXT_MAX).toWellFormed()}…`;
+function truncate(text: string): string {
+  return text.length <= TEXT_LENGTH_MAX ? text : `${text.slice(0, TEXT_LENGTH_MAX).toWellFormed()}…`;
 }

@@ -4,8 +4,8 @@
  * 2. The server presents the new certificate.
  * 3. The poolers stop trusting the old certificate.
  */
-import type { ShownTrust } from "../../cluster/member.ts";
-import { takes, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
+import type { ServerCertificateTrust } from "../../cluster/member.ts";
+import { acceptsCertificate, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
 
 /**
  * How long the old certificate stays trusted after PostgreSQL was given the new one. PostgreSQL reloads in
@@ -16,18 +16,18 @@ const RELOAD_MS = 3_000;
  * The longest that the new certificate is held back. Without a leader nothing can be recorded, a pooler's
  * host may be gone, and the old certificate may be about to expire.
  */
-const HELD_MS_MAX = 60_000;
+const HOLD_BACK_MS_MAX = 60_000;
 
 export interface CertificateView {
   /**
    * The trust record for this server by which the poolers verify it. Null if nothing is recorded, so that the
    * poolers verify no server.
    */
-  readonly recorded: ShownTrust | null;
+  readonly recorded: ServerCertificateTrust | null;
   /** True if every pooler that may be running has read the CAs that the cluster state calls for. */
   readonly isSpread: boolean;
   /** What verifies the certificate in the owner's files. */
-  readonly needed: ShownTrust;
+  readonly needed: ServerCertificateTrust;
   /** True if the supervisor has given the certificate in the owner's files to PostgreSQL. */
   readonly isShown: boolean;
   /** The phase of the last decision. Null if there was no decision, or its phase was `settled`. */
@@ -47,24 +47,26 @@ export interface CertificateStep extends Phase {
   /** True if PostgreSQL must keep its current certificate for the time being. */
   readonly isHeld: boolean;
   /** The trust record that the cluster state should have for this server. */
-  readonly record: ShownTrust | null;
+  readonly record: ServerCertificateTrust | null;
 }
 
 export function announceCertificate(
   { recorded, isSpread, needed, isShown, phase }: CertificateView,
   nowMs: number,
 ): CertificateStep {
-  const both = recorded === null ? null : trustOfBoth(recorded, needed);
+  const combinedTrust = recorded === null ? null : trustOfBoth(recorded, needed);
   const ageOf = (reason: Phase["reason"]) => (phase?.reason === reason ? nowMs - phase.sinceMs : 0);
   const step = (reason: Phase["reason"], isHeld = false) => ({
     reason,
     sinceMs: nowMs - ageOf(reason),
     isHeld,
-    record: both,
+    record: combinedTrust,
   });
-  const isKnown =
-    (recorded === null || takes(recorded, needed)) && (isSpread || phase?.reason !== "announcing");
-  if (!isShown) return isKnown ? step("showing") : step("announcing", ageOf("announcing") < HELD_MS_MAX);
+  const isTrustedByPoolers =
+    (recorded === null || acceptsCertificate(recorded, needed)) &&
+    (isSpread || phase?.reason !== "announcing");
+  if (!isShown)
+    return isTrustedByPoolers ? step("showing") : step("announcing", ageOf("announcing") < HOLD_BACK_MS_MAX);
   if (phase !== null && ageOf("shown") < RELOAD_MS) return step("shown");
   return { ...step("settled"), record: needed };
 }

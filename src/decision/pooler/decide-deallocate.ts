@@ -11,14 +11,14 @@ import {
   type LoggedFailure,
   roleOfLogin,
 } from "../../cluster/pooler/failed-deallocate.ts";
-import { type Pool, WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import { PGBOUNCER_NAME_PATTERN, type Pool } from "../../cluster/pooler/pooler.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import {
-  byLoginOf,
   isModeChosen,
   modeOf,
   ownModesOf,
   type PoolerSpec,
+  poolerSpecByLogin,
 } from "../../cluster/pooler/pooler-spec.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
@@ -27,19 +27,22 @@ import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
  * How long a process id in the log is assumed to mean the same session. After that time, the id may belong to
  * another session.
  */
-const SAME_PID_MS = 60_000;
+const PID_TRUSTED_MS = 60_000;
 
 /** Returns the spec's pooler settings, and the settings that each pooler last reported to be running with. */
 export function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
   const { members, spec } = snapshot.state;
-  return [byLoginOf(spec), ...members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler?.spec ?? [])];
+  return [
+    poolerSpecByLogin(spec),
+    ...members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler?.spec ?? []),
+  ];
 }
 
 /**
  * Checks whether any writer may use transaction pooling, and so can lose commits. The clients of a standby
  * cluster write nothing.
  */
-export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
+export function hasTransactionPooledWriters(snapshot: ClusterSnapshot): boolean {
   if (!hasPoolers(snapshot.state) || snapshot.state.following != null) return false;
   return specsInUse(snapshot).some(
     (spec) => spec.mode === "transaction" || ownModesOf(spec).some(([, mode]) => mode === "transaction"),
@@ -47,7 +50,7 @@ export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
 }
 
 /** The failures that one read of PostgreSQL's log has found, with their context. */
-export interface Sighting {
+export interface LogFindings {
   readonly failures: readonly LoggedFailure[];
   /** The processes of the failures that are still running. */
   readonly backends: readonly Backend[];
@@ -73,14 +76,14 @@ export type PooledFailure = FailedDeallocate & { readonly mayMove: boolean };
  */
 export function pooledFailures(
   snapshot: ClusterSnapshot,
-  { failures, backends, sinceMs, formerSpecs }: Sighting,
+  { failures, backends, sinceMs, formerSpecs }: LogFindings,
   nowMs: number,
 ): readonly PooledFailure[] {
-  const lateMs = nowMs - sinceMs;
-  const trusted = backends.filter(({ ageMs }) => lateMs < SAME_PID_MS || ageMs >= lateMs);
-  const byPid = new Map<number | null, Backend>(trusted.map((each) => [each.pid, each]));
+  const elapsedMs = nowMs - sinceMs;
+  const trustedBackends = backends.filter(({ ageMs }) => elapsedMs < PID_TRUSTED_MS || ageMs >= elapsedMs);
+  const byPid = new Map<number | null, Backend>(trustedBackends.map((each) => [each.pid, each]));
   const specs = [...formerSpecs, ...specsInUse(snapshot)];
-  const found = new Map<string | null, PooledFailure>();
+  const failuresByRole = new Map<string | null, PooledFailure>();
   // A role that already has a record is included. Its last failures before a move are read after the move,
   // and belong to the period in the warning.
   const mayFail = (role: string) =>
@@ -89,22 +92,22 @@ export function pooledFailures(
   for (const { pid, statement, needsSession, mayBeHarmless } of failures) {
     const backend = byPid.get(pid);
     const role = backend?.role ?? null;
-    const mayMove = !mayBeHarmless || found.get(role)?.mayMove === true;
+    const mayMove = !mayBeHarmless || failuresByRole.get(role)?.mayMove === true;
     if (backend === undefined ? !needsSession : backend.isPooled && mayFail(backend.role))
-      found.set(role, { role, statement, sinceMs, untilMs: nowMs, mayMove });
+      failuresByRole.set(role, { role, statement, sinceMs, untilMs: nowMs, mayMove });
   }
-  return [...found.values()];
+  return [...failuresByRole.values()];
 }
 
-export type Hindrance = "mode-chosen" | "name-unwritable";
+export type MoveObstacle = "mode-chosen" | "name-unwritable";
 
 /**
  * Returns why guacamole does not move the role to session pooling, however few clients the role has. Returns
  * null if the role may be moved.
  */
-export function hindranceOf(spec: ClusterSpec, role: string): Hindrance | null {
-  if (isModeChosen(byLoginOf(spec), role)) return "mode-chosen";
-  return new RegExp(WRITABLE_NAME).test(role) ? null : "name-unwritable";
+export function whyNotMoveToSessions(spec: ClusterSpec, role: string): MoveObstacle | null {
+  if (isModeChosen(poolerSpecByLogin(spec), role)) return "mode-chosen";
+  return new RegExp(PGBOUNCER_NAME_PATTERN).test(role) ? null : "name-unwritable";
 }
 
 /**
@@ -115,23 +118,26 @@ export function hindranceOf(spec: ClusterSpec, role: string): Hindrance | null {
  * @returns the number of clients and the capacity if the clients do not fit. Null if they fit, or if no
  * pooler has counted the connections, because waiting for a count would lose commits.
  */
-export function excessOf(
+export function clientExcessOf(
   snapshot: ClusterSnapshot,
   role: string,
   pools: readonly Pool[],
 ): NonNullable<FailedDeallocate["excess"]> | null {
   const { state } = snapshot;
-  const own = pools.filter((pool) => roleOfLogin(state.spec, pool.role) === roleOfLogin(state.spec, role));
-  const sum = (of: (pool: Pool) => number) => own.reduce((total, pool) => total + of(pool), 0);
-  const before = failedDeallocates(state).find((each) => each.role === role)?.excess?.clients ?? 0;
+  const rolePools = pools.filter(
+    (pool) => roleOfLogin(state.spec, pool.role) === roleOfLogin(state.spec, role),
+  );
+  const sum = (of: (pool: Pool) => number) => rolePools.reduce((total, pool) => total + of(pool), 0);
+  const earlierClientCount =
+    failedDeallocates(state).find((each) => each.role === role)?.excess?.clients ?? 0;
   const clients = Math.max(
     1,
-    before,
+    earlierClientCount,
     sum((pool) => pool.activeClients + pool.waitingClients),
   );
   const poolers = state.members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler ?? []);
-  const use = budgetUseOf(poolers);
+  const budgetUse = budgetUseOf(poolers);
   const held = sum((pool) => pool.activeServers + pool.idleServers);
-  if (use === null || sessionsFit(use, clients, held)) return null;
-  return { clients, room: Math.max(0, use.available - Math.max(0, use.used - held)) };
+  if (budgetUse === null || sessionsFit(budgetUse, clients, held)) return null;
+  return { clients, room: Math.max(0, budgetUse.available - Math.max(0, budgetUse.used - held)) };
 }

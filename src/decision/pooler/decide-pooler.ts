@@ -8,15 +8,15 @@
  */
 
 import type { LogIndex, MemberId } from "../../base/ids.ts";
-import { hasPhase, recordOf } from "../../cluster/failover/failover-history.ts";
+import { failoverRecordOf, hasPhase } from "../../cluster/failover/failover-history.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { PauseRequest } from "../../cluster/pooler/calls.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
-import type { Following } from "../../cluster/site/following.ts";
-import { type ClusterState, inPlaceStep, memberById, type Reign } from "../../cluster/state.ts";
+import type { StandbyClusterState } from "../../cluster/site/following.ts";
+import { type ClusterState, type EpochState, inPlaceRestartStep, memberById } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import { isSilent, servesReaders } from "../replication/serves-readers.ts";
+import { isMemberUnresponsive, servesReaders } from "../replication/serves-readers.ts";
 import { plannedStopOf } from "./planned-stop.ts";
 
 export interface PoolerView {
@@ -51,20 +51,23 @@ const UPGRADE_PAUSE_MS_MAX = 120_000;
 /** Returns null if there is no primary to route clients to. */
 export function decidePooler(view: PoolerView): PoolerDecision | null {
   const { reign, following } = view.state;
-  if (following != null) return decideFollowingPooler(view, following);
+  if (following != null) return decideStandbyClusterPooler(view, following);
   if (reign === null || memberById(view.state, reign.primaryId) === undefined) return null;
-  const paused = decidePause(view, reign);
-  const standbyId = chooseStandby(view, reign.primaryId, paused.pause !== null) ?? reign.primaryId;
+  const pauseDecision = decidePause(view, reign);
+  const standbyId = chooseStandby(view, reign.primaryId, pauseDecision.pause !== null) ?? reign.primaryId;
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
-  const isPrimaryAway = isSilent(view, reign.primaryId) || primary?.kind !== "primary";
-  return { primaryId: reign.primaryId, standbyId, isPrimaryAway, ...paused };
+  const isPrimaryAway = isMemberUnresponsive(view, reign.primaryId) || primary?.kind !== "primary";
+  return { primaryId: reign.primaryId, standbyId, isPrimaryAway, ...pauseDecision };
 }
 
 /**
  * In a standby cluster, every database name leads to a standby, which serves reads and refuses writes.
  * Clients are paused only while this site is being promoted.
  */
-function decideFollowingPooler(view: PoolerView, { headId, ending }: Following): PoolerDecision | null {
+function decideStandbyClusterPooler(
+  view: PoolerView,
+  { headId, ending }: StandbyClusterState,
+): PoolerDecision | null {
   if (memberById(view.state, headId) === undefined) return null;
   const standbyId = chooseStandby(view, null, ending !== null) ?? headId;
   const route = { primaryId: standbyId, standbyId, isPrimaryAway: false };
@@ -72,38 +75,43 @@ function decideFollowingPooler(view: PoolerView, { headId, ending }: Following):
   return { ...route, pause: { id: ending.operationId, ms: PAUSE_MS_MAX }, reason: "primary-changes" };
 }
 
-function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "pause" | "reason"> {
-  const { state, asked } = view;
-  const after = (epoch: number) =>
+function decidePause(view: PoolerView, reign: EpochState): Pick<PoolerDecision, "pause" | "reason"> {
+  const { state, asked: pauseRequest } = view;
+  const pauseAfterEpoch = (epoch: number) =>
     ({ pause: { id: `epoch ${epoch}`, ms: PAUSE_MS_MAX }, reason: "primary-changes" }) as const;
   const primary = view.observations.get(reign.primaryId)?.status;
-  const serves =
+  const isPrimaryServing =
     primary?.promises.walEpoch === reign.epoch && isWritable(state, reign.primaryId, primary.postgres);
   const { upgrade } = state;
   const isUpgrading = upgrade != null && !["checking", "rehearsing", "completing"].includes(upgrade.phase);
-  if (isUpgrading && (reign.fence !== null || (!serves && reign.epoch > upgrade.epoch)))
+  if (isUpgrading && (reign.fence !== null || (!isPrimaryServing && reign.epoch > upgrade.epoch)))
     return {
       pause: { id: `upgrade ${upgrade.operationId}`, ms: UPGRADE_PAUSE_MS_MAX },
       reason: "primary-changes",
     };
-  if (reign.fence !== null) return after(reign.epoch);
-  const record = recordOf(state, reign.epoch);
-  if (record !== undefined && !hasPhase(record, "writable") && !serves) return after(record.epoch);
-  const promotion = serves
+  if (reign.fence !== null) return pauseAfterEpoch(reign.epoch);
+  const record = failoverRecordOf(state, reign.epoch);
+  if (record !== undefined && !hasPhase(record, "writable") && !isPrimaryServing)
+    return pauseAfterEpoch(record.epoch);
+  const promotion = isPrimaryServing
     ? undefined
     : state.operations.find(({ kind, status }) => kind === "promotion" && status === "running");
   if (promotion !== undefined)
     return { pause: { id: promotion.id, ms: PAUSE_MS_MAX }, reason: "primary-changes" };
 
-  const step = inPlaceStep(state);
-  const isBack = step !== null && serves && primary.instance !== step.instance;
-  const stopId = isBack ? null : plannedStopOf(state);
+  const restartStep = inPlaceRestartStep(state);
+  const hasRestarted = restartStep !== null && isPrimaryServing && primary.instance !== restartStep.instance;
+  const stopId = hasRestarted ? null : plannedStopOf(state);
   // The request of an unresponsive primary is ignored, because its member can neither withdraw the request
   // nor stop its server.
-  const isAway = isSilent(view, reign.primaryId);
-  if (asked !== null && !isAway && (asked.stopId === stopId || view.appliedIndex < asked.logIndex)) {
+  const isPrimaryUnresponsive = isMemberUnresponsive(view, reign.primaryId);
+  if (
+    pauseRequest !== null &&
+    !isPrimaryUnresponsive &&
+    (pauseRequest.stopId === stopId || view.appliedIndex < pauseRequest.logIndex)
+  ) {
     const ms = poolerOf(state.spec).pauseTimeoutMs + PAUSE_MS_MAX;
-    return { pause: { id: asked.id, ms, isPlanned: true }, reason: "primary-asks" };
+    return { pause: { id: pauseRequest.id, ms, isPlanned: true }, reason: "primary-asks" };
   }
   // The primary has stopped without a known pause request. The request was lost, or went to this member's
   // previous process.
@@ -118,14 +126,14 @@ function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "paus
  * hosts as their clients are. Otherwise readers stay on their current standby if it can serve them.
  */
 function chooseStandby(view: PoolerView, primaryId: MemberId | null, isPaused: boolean): MemberId | null {
-  const able = view.state.members
+  const candidateIds = view.state.members
     .filter((member) => member.id !== primaryId && servesReaders(view, member, isPaused))
     .map(({ id }) => id);
-  const place = view.state.members.findIndex(({ id }) => id === view.selfId);
+  const selfIndex = view.state.members.findIndex(({ id }) => id === view.selfId);
   return (
-    able.find((id) => id === view.selfId) ??
-    able.find((id) => id === view.standbyId) ??
-    able[Math.max(0, place) % able.length] ??
+    candidateIds.find((id) => id === view.selfId) ??
+    candidateIds.find((id) => id === view.standbyId) ??
+    candidateIds[Math.max(0, selfIndex) % candidateIds.length] ??
     null
   );
 }

@@ -11,7 +11,7 @@ import {
 } from "../../cluster/pooler/pooler-spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
-export type FirstMode =
+export type FirstModeDecision =
   | { readonly reason: "first-pooler"; readonly change: Change }
   | { readonly reason: "chosen" | "poolers-run" | "level-low" };
 
@@ -22,15 +22,15 @@ export type FirstMode =
 export function decideFirstMode(
   { spec, members, generation, featureLevel }: ClusterState,
   mode: PoolMode,
-): FirstMode {
+): FirstModeDecision {
   if (isModeChosen(poolerOf(spec))) return { reason: "chosen" };
   if (members.some(({ hasPooler }) => hasPooler === true)) return { reason: "poolers-run" };
   if (mode === "transaction" && featureLevel < CHOICE_FEATURE_LEVEL) return { reason: "level-low" };
   const pooler = { ...poolerOf(spec), mode, ...(mode === "transaction" ? { isChosen: true as const } : {}) };
   const { declared, ...rest } = spec;
-  const kept = declared === undefined ? {} : { keepsDeclared: true as const };
+  const declaredFlag = declared === undefined ? {} : { keepsDeclared: true as const };
   return {
     reason: "first-pooler",
-    change: { kind: "change-spec", generation, spec: { ...rest, pooler }, ...kept },
+    change: { kind: "change-spec", generation, spec: { ...rest, pooler }, ...declaredFlag },
   };
 }

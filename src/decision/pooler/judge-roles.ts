@@ -5,12 +5,12 @@
 import { READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import {
   type JudgedChange,
+  type RoleAccess,
   type RolesQuestion,
   refusalOf,
-  type Standing,
 } from "../../cluster/pooler/refusals.ts";
 import type { CatalogStatement, ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
-import { changedDeclaration, type DeclaredSpec, EVERYBODY } from "../../cluster/roles/declared.ts";
+import { changedDeclaration, type DeclaredSpec, PUBLIC_ROLE } from "../../cluster/roles/declared.ts";
 import { planRoles } from "../roles/plan-roles.ts";
 import { groupsOf, powerfulRoles } from "../roles/powerful-roles.ts";
 
@@ -31,18 +31,19 @@ export function judgeChange(
   { names, roles = {}, databases = {}, used = [], admitted = [...admissions.keys()] }: RolesQuestion,
 ): readonly JudgedChange[] {
   const changed = new Set(Object.keys(roles));
-  const wanted = changed.size === 0 ? null : changedDeclaration(declared, { roles }, generation + 1);
-  const withRoles = wanted === null ? observed : afterDeclaring(observed, wanted, changed);
-  const after = standingsOf(
-    { ...withRoles, databases: afterGranting(observed.databases, databases) },
+  const newDeclarations = changed.size === 0 ? null : changedDeclaration(declared, { roles }, generation + 1);
+  const catalogAfterRoles =
+    newDeclarations === null ? observed : afterDeclaring(observed, newDeclarations, changed);
+  const after = roleAccessOf(
+    { ...catalogAfterRoles, databases: afterGranting(observed.databases, databases) },
     new Map(admitted.map((name) => [name, admissions.get(name) ?? true])),
     names,
     used,
   );
-  return standingsOf(observed, admissions, names, used).map((now, at) => ({
-    name: names[at] ?? "",
+  return roleAccessOf(observed, admissions, names, used).map((now, index) => ({
+    name: names[index] ?? "",
     now,
-    after: after[at] ?? now,
+    after: after[index] ?? now,
   }));
 }
 
@@ -51,21 +52,21 @@ export function judgeChange(
  * @param admissions for each admitted name, whether the admission is for the role that has this name at
  * present.
  */
-export function standingsOf(
+export function roleAccessOf(
   observed: ObservedCatalog,
   admissions: ReadonlyMap<string, boolean>,
   names: readonly string[],
   used: readonly string[] = [],
-): readonly Standing[] {
-  const powerful = powerfulRoles(observed);
+): readonly RoleAccess[] {
+  const privilegedRoles = powerfulRoles(observed);
   return names.map((name) => {
-    const [role, isPowerful] = [observed.roles.get(name), powerful.has(name)];
+    const [role, isPowerful] = [observed.roles.get(name), privilegedRoles.has(name)];
     const admission = !admissions.has(name) ? "none" : admissions.get(name) === true ? "own" : "former";
     const refusal = refusalOf(
       role === undefined ? null : { ...role, name, isPowerful, admission },
       observed.now,
     );
-    const closed = role?.superuser === true ? [] : closedTo(name, observed, used);
+    const closed = role?.superuser === true ? [] : databasesWithoutConnect(name, observed, used);
     return {
       refusal,
       isPowerful,
@@ -77,18 +78,26 @@ export function standingsOf(
 }
 
 /** Returns the database names in `used` on which the role has no `CONNECT` privilege. */
-function closedTo(name: string, { roles, databases }: ObservedCatalog, used: readonly string[]): string[] {
+function databasesWithoutConnect(
+  name: string,
+  { roles, databases }: ObservedCatalog,
+  used: readonly string[],
+): string[] {
   // The loop also visits inherited groups, because iterating a `Set` reaches the entries that are added
   // meanwhile.
-  const held = new Set([EVERYBODY, name]);
-  for (const each of held) {
+  const effectiveRoles = new Set([PUBLIC_ROLE, name]);
+  for (const each of effectiveRoles) {
     const role = roles.get(each);
-    if (role?.inherit === true) for (const { role: group } of role.memberOf) held.add(group);
+    if (role?.inherit === true) for (const { role: group } of role.memberOf) effectiveRoles.add(group);
   }
-  return used.filter((asked) => {
-    const isReader = !databases.has(asked) && asked.endsWith(READ_SUFFIX);
-    const privileges = databases.get(isReader ? asked.slice(0, -READ_SUFFIX.length) : asked)?.privileges;
-    return privileges !== undefined && ![...held].some((each) => privileges.get(each)?.has("connect"));
+  return used.filter((requestedName) => {
+    const isReaderName = !databases.has(requestedName) && requestedName.endsWith(READ_SUFFIX);
+    const privileges = databases.get(
+      isReaderName ? requestedName.slice(0, -READ_SUFFIX.length) : requestedName,
+    )?.privileges;
+    return (
+      privileges !== undefined && ![...effectiveRoles].some((each) => privileges.get(each)?.has("connect"))
+    );
   });
 }
 
@@ -97,19 +106,20 @@ function closedTo(name: string, { roles, databases }: ObservedCatalog, used: rea
  * privileges of the former owner.
  */
 function afterGranting(
-  present: ObservedCatalog["databases"],
+  currentDatabases: ObservedCatalog["databases"],
   changes: NonNullable<RolesQuestion["databases"]>,
 ): ObservedCatalog["databases"] {
-  const after = new Map(present);
+  const after = new Map(currentDatabases);
   for (const [name, spec] of Object.entries(changes)) {
-    const database = present.get(name);
+    const database = currentDatabases.get(name);
     if (spec === null || database === undefined) continue;
     const { owner = database.owner } = spec;
     const privileges = new Map(database.privileges);
-    const owned = [database.owner, owner].flatMap((role) => [...(privileges.get(role) ?? [])]);
+    const ownerPrivileges = [database.owner, owner].flatMap((role) => [...(privileges.get(role) ?? [])]);
     privileges.delete(database.owner);
-    privileges.set(owner, new Set(owned));
-    for (const [role, wanted] of Object.entries(spec.privileges ?? {})) privileges.set(role, new Set(wanted));
+    privileges.set(owner, new Set(ownerPrivileges));
+    for (const [role, wantedPrivileges] of Object.entries(spec.privileges ?? {}))
+      privileges.set(role, new Set(wantedPrivileges));
     after.set(name, { ...database, owner, privileges });
   }
   return after;
@@ -127,7 +137,7 @@ function afterDeclaring(
   const { attributes, memberships, drops } = planRoles(declared, observed);
   const roles = new Map(observed.roles);
   for (const { item, statement } of [...attributes, ...memberships, ...drops])
-    if (changed.has(item.name)) carryOut(roles, statement);
+    if (changed.has(item.name)) simulateStatement(roles, statement);
   for (const [name, role] of drops.length === 0 ? [] : roles)
     roles.set(name, { ...role, memberOf: role.memberOf.filter((each) => roles.has(each.role)) });
   return { ...observed, roles };
@@ -141,17 +151,17 @@ const NEW_ROLE: ObservedRole = {
   ...{ memberOf: [], settings: new Map(), databaseSettings: new Map() },
 };
 
-function carryOut(roles: Map<string, ObservedRole>, statement: CatalogStatement): void {
-  const present = (name: string) => roles.get(name) ?? NEW_ROLE;
+function simulateStatement(roles: Map<string, ObservedRole>, statement: CatalogStatement): void {
+  const roleOrDefault = (name: string) => roles.get(name) ?? NEW_ROLE;
   if (statement.kind === "drop-role") roles.delete(statement.role);
   else if (statement.kind === "create-role" || statement.kind === "alter-role")
-    roles.set(statement.role, { ...present(statement.role), ...statement.attributes });
+    roles.set(statement.role, { ...roleOrDefault(statement.role), ...statement.attributes });
   else if (statement.kind === "grant-role") {
     const { role, member, isAdmin } = statement;
-    const memberOf = [...present(member).memberOf, { role, isAdmin, grantor: "" }];
-    roles.set(member, { ...present(member), memberOf });
+    const memberOf = [...roleOrDefault(member).memberOf, { role, isAdmin, grantor: "" }];
+    roles.set(member, { ...roleOrDefault(member), memberOf });
   } else if (statement.kind === "revoke-role" && !statement.isAdminOnly) {
-    const memberOf = present(statement.member).memberOf.filter(({ role }) => role !== statement.role);
-    roles.set(statement.member, { ...present(statement.member), memberOf });
+    const memberOf = roleOrDefault(statement.member).memberOf.filter(({ role }) => role !== statement.role);
+    roles.set(statement.member, { ...roleOrDefault(statement.member), memberOf });
   }
 }

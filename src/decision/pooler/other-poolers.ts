@@ -9,7 +9,7 @@ import type { OtherPoolers } from "../../cluster/pooler/listening.ts";
 import type { PoolerStatus } from "../../cluster/pooler/pooler.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
-import { isSilent, type ReaderView } from "../replication/serves-readers.ts";
+import { isMemberUnresponsive, type ReaderView } from "../replication/serves-readers.ts";
 
 export interface OtherPoolersView extends ReaderView {
   readonly hasLeader: boolean;
@@ -43,19 +43,23 @@ export function othersHaveNoReaders({ state, selfId, observations }: Omit<Reader
  */
 export function judgeOtherPoolers(view: OtherPoolersView): OtherPoolers {
   const { state, selfId, observations, voterIds } = view;
-  const isUnheard = (id: MemberId) =>
-    id !== selfId && (!observations.has(id) || isUnreachable(view, id) || isSilent(view, id));
+  const isOutOfContact = (id: MemberId) =>
+    id !== selfId && (!observations.has(id) || isUnreachable(view, id) || isMemberUnresponsive(view, id));
   const statusOf = (id: MemberId) => observations.get(id)?.status.pooler;
-  const others = state.members.filter(({ id, hasPooler }) => hasPooler === true && id !== selfId);
-  const heard = others.flatMap(({ id }) => (isUnheard(id) ? [] : (statusOf(id) ?? [])));
-  if (heard.some((status) => isWorking(status) && status.hasFailed !== true)) return "serve";
-  if (heard.some((status) => isWorking(status) || ["starting", "paused"].includes(status.state)))
+  const otherPoolerMembers = state.members.filter(({ id, hasPooler }) => hasPooler === true && id !== selfId);
+  const reachableStatuses = otherPoolerMembers.flatMap(({ id }) =>
+    isOutOfContact(id) ? [] : (statusOf(id) ?? []),
+  );
+  if (reachableStatuses.some((status) => isWorking(status) && status.hasFailed !== true)) return "serve";
+  if (reachableStatuses.some((status) => isWorking(status) || ["starting", "paused"].includes(status.state)))
     return "wait";
 
   const primaryId = state.reign?.primaryId ?? selfId;
-  const mayHavePrimary = isUnheard(primaryId) || 2 * voterIds.filter(isUnheard).length > voterIds.length;
-  if (view.hasLeader || !mayHavePrimary || !others.some(({ id }) => isUnheard(id))) return "fail";
-  const mayServe = ({ id }: Member) => isUnheard(id) && !view.refusing.has(statusOf(id)?.address ?? "");
+  const mayOtherSideHavePrimary =
+    isOutOfContact(primaryId) || 2 * voterIds.filter(isOutOfContact).length > voterIds.length;
+  if (view.hasLeader || !mayOtherSideHavePrimary || !otherPoolerMembers.some(({ id }) => isOutOfContact(id)))
+    return "fail";
+  const mayServe = ({ id }: Member) => isOutOfContact(id) && !view.refusing.has(statusOf(id)?.address ?? "");
   return laterPoolers(state, selfId).some(mayServe) ? "unheard" : "unheard-before";
 }
 

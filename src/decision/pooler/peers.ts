@@ -8,10 +8,10 @@ import { hashJson } from "../../base/json-hash.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { PoolerPeers } from "../../cluster/pooler/pooler.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { placeOf } from "../desired-settings.ts";
+import { parseHostAndPort } from "../desired-settings.ts";
 
 /** The highest `peer_id` that PgBouncer accepts. */
-const ID_MAX = 16_383;
+const PEER_ID_MAX = 16_383;
 
 /**
  * Returns this host's peer id, and the ids and addresses of the other poolers. An id is derived from the
@@ -23,15 +23,15 @@ export function peersOf(
   observations: ReadonlyMap<MemberId, Observation>,
   selfId: MemberId,
 ): PoolerPeers {
-  const ids = new Map<MemberId, number>();
+  const peerIds = new Map<MemberId, number>();
   for (const member of members) {
-    let id = 1 + (Number.parseInt(hashJson(member.name).slice(0, 8), 16) % ID_MAX);
-    while ([...ids.values()].includes(id)) id = 1 + (id % ID_MAX);
-    ids.set(member.id, id);
+    let id = 1 + (Number.parseInt(hashJson(member.name).slice(0, 8), 16) % PEER_ID_MAX);
+    while ([...peerIds.values()].includes(id)) id = 1 + (id % PEER_ID_MAX);
+    peerIds.set(member.id, id);
   }
-  const others = [...ids].flatMap(([memberId, id]) => {
+  const others = [...peerIds].flatMap(([memberId, id]) => {
     const address = observations.get(memberId)?.status.pooler?.address;
-    return memberId === selfId || address === undefined ? [] : [{ id, ...placeOf(address) }];
+    return memberId === selfId || address === undefined ? [] : [{ id, ...parseHostAndPort(address) }];
   });
-  return { ownId: ids.get(selfId) ?? 0, others };
+  return { ownId: peerIds.get(selfId) ?? 0, others };
 }

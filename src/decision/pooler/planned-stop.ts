@@ -7,7 +7,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
-import { type ClusterState, inPlaceStep } from "../../cluster/state.ts";
+import { type ClusterState, inPlaceRestartStep } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Action } from "../plan.ts";
@@ -16,8 +16,8 @@ import type { Action } from "../plan.ts";
  * How long a standby waits for its readers before it stops. That wait blocks no other client, so readers get
  * as long as PostgreSQL gives them by default at a conflict with WAL replay.
  */
-const READERS_MS_MAX = 30_000;
-const NAMED_MAX = 3;
+const READER_DRAIN_MS_MAX = 30_000;
+const TRANSACTIONS_LISTED_MAX = 3;
 
 /**
  * Returns an id for the switchover, or the restart in place, for which the current primary stops. Returns
@@ -27,7 +27,7 @@ export function plannedStopOf(state: ClusterState): string | null {
   const { reign, switchover, restart } = state;
   if (reign === null || reign.fence !== null) return null;
   if (switchover?.epoch === reign.epoch) return switchover.operationId;
-  const step = inPlaceStep(state);
+  const step = inPlaceRestartStep(state);
   return step === null ? null : `${restart?.operationId} ${step.instance}`;
 }
 
@@ -36,7 +36,7 @@ export function plannedStopOf(state: ClusterState): string | null {
  * without poolers. A primary that cannot commit does not give its stop up for a running transaction, because
  * the stop may be the remedy.
  */
-export function drainFirst({
+export function planPoolerDrain({
   state,
   selfId,
   postgres,
@@ -44,7 +44,7 @@ export function drainFirst({
 }: Pick<MemberView, "state" | "selfId" | "postgres" | "observations">): readonly Action[] {
   if (![...observations.values()].some(({ status }) => status.pooler !== undefined)) return [];
   const stopId = state.reign?.primaryId === selfId ? plannedStopOf(state) : null;
-  if (stopId === null) return [{ kind: "drain-poolers", withinMs: READERS_MS_MAX, mayGiveUp: false }];
+  if (stopId === null) return [{ kind: "drain-poolers", withinMs: READER_DRAIN_MS_MAX, mayGiveUp: false }];
   const mayGiveUp = state.switchover?.interrupts !== true && isWritable(state, selfId, postgres);
   return [{ kind: "drain-poolers", withinMs: poolerOf(state.spec).pauseTimeoutMs, stopId, mayGiveUp }];
 }
@@ -53,30 +53,36 @@ export function drainFirst({
  * A transaction that blocks a planned stop. `pooler` is the name of the member through whose pooler the
  * transaction runs.
  */
-export interface HoldUp extends PooledTransaction {
+export interface BlockingTransaction extends PooledTransaction {
   readonly pooler: string;
 }
 
 /** Lists the first few of the transactions, for a message to the user. */
-export function describeHoldUps(holdUps: readonly HoldUp[]): string {
-  const named = holdUps.slice(0, NAMED_MAX).map(({ pid, role, database, client, application, pooler }) => {
-    const from = [application, client === "" ? "" : `from ${client}`, `through ${pooler}`];
-    return `pid ${pid} (${role} on ${database}, ${from.filter((each) => each !== "").join(" ")})`;
-  });
-  const more = holdUps.length - named.length;
-  return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+export function describeBlockers(blockers: readonly BlockingTransaction[]): string {
+  const listed = blockers
+    .slice(0, TRANSACTIONS_LISTED_MAX)
+    .map(({ pid, role, database, client, application, pooler }) => {
+      const originParts = [application, client === "" ? "" : `from ${client}`, `through ${pooler}`];
+      return `pid ${pid} (${role} on ${database}, ${originParts.filter((each) => each !== "").join(" ")})`;
+    });
+  const unlistedCount = blockers.length - listed.length;
+  return `${listed.join(", ")}${unlistedCount > 0 ? ` and ${unlistedCount} more` : ""}`;
 }
 
 /**
  * Returns the change that fails the operation whose stop these transactions have blocked, or null if that
  * stop is already over.
  */
-export function giveUpStop(state: ClusterState, stopId: string, holdUps: readonly HoldUp[]): Change | null {
+export function giveUpStop(
+  state: ClusterState,
+  stopId: string,
+  blockers: readonly BlockingTransaction[],
+): Change | null {
   if (plannedStopOf(state) !== stopId) return null;
   const seconds = poolerOf(state.spec).pauseTimeoutMs / 1_000;
-  const which = holdUps.length === 1 ? "a transaction" : "transactions";
+  const subject = blockers.length === 1 ? "a transaction" : "transactions";
   const why =
-    `${which} did not end within ${seconds} s of the poolers' pause: ${describeHoldUps(holdUps)}. ` +
+    `${subject} did not end within ${seconds} s of the poolers' pause: ${describeBlockers(blockers)}. ` +
     "The primary was not stopped, and the poolers have resumed. Try again later, end it with pg_terminate_backend(pid), " +
     "wait longer ('guacamole pooler set --pause-timeout'), or let it fail ('guacamole switchover --interrupt')";
   const { switchover, restart } = state;
@@ -91,7 +97,7 @@ export function giveUpStop(state: ClusterState, stopId: string, holdUps: readonl
  * Returns the change that adds `message` to the log of the operation that stops this member's server, or null
  * if no such operation runs.
  */
-export function noteOfStop(state: ClusterState, selfId: MemberId, message: string): Change | null {
+export function stopLogChangeOf(state: ClusterState, selfId: MemberId, message: string): Change | null {
   const id = state.switchover?.operationId ?? state.restart?.operationId;
   const running = state.operations.filter(({ status }) => status === "running");
   const operation =

@@ -4,12 +4,12 @@ import { groupsIn, withMembers } from "../../cluster/pooler/group-members.ts";
 import { rulesOfPoolers } from "../../cluster/pooler/pooled-rules.ts";
 import { type Pool, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PooledRule } from "../../cluster/pooler/pooler-access.ts";
-import { byLoginOf, modeOf } from "../../cluster/pooler/pooler-spec.ts";
+import { modeOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
 import { type JudgedChange, PASSWORD_CHANGED, type Refusal } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
 /** A role that a change locks out of the poolers, or whose clients the change disconnects. */
-export interface PutOut {
+export interface Lockout {
   readonly role: string;
   /** The number of affected clients that are connected now. */
   readonly clients: number;
@@ -28,66 +28,75 @@ export interface PutOut {
  * @param pools the pools of all hosts.
  * @returns the roles with the most clients first.
  */
-export function putOut(
+export function findLockouts(
   [before, after]: readonly [before: ClusterState, after: ClusterState],
   pools: readonly Pool[],
-  judged: readonly JudgedChange[],
-): readonly PutOut[] {
+  judgedRoles: readonly JudgedChange[],
+): readonly Lockout[] {
   const [rulesBefore, rulesAfter] = [rulesOfPoolers(before), rulesOfPoolers(after)];
-  const byRole = Map.groupBy(pools, ({ role }) => role);
-  const found = judged.flatMap(({ name: role, now, after: next }): PutOut[] => {
+  const poolsByRole = Map.groupBy(pools, ({ role }) => role);
+  const lockouts = judgedRoles.flatMap(({ name: role, now, after: next }): Lockout[] => {
     if (now.refusal !== null) return [];
-    const own = byRole.get(role) ?? [];
-    const out = (why: PutOut["why"], those: readonly Pool[]) => {
-      const clients = those.reduce((sum, pool) => sum + pool.activeClients + pool.waitingClients, 0);
-      return { role, clients, why, databases: [...new Set(those.map(({ database }) => database))].sort() };
+    const rolePools = poolsByRole.get(role) ?? [];
+    const lockoutOf = (why: Lockout["why"], affectedPools: readonly Pool[]) => {
+      const clients = affectedPools.reduce((sum, pool) => sum + pool.activeClients + pool.waitingClients, 0);
+      return {
+        role,
+        clients,
+        why,
+        databases: [...new Set(affectedPools.map(({ database }) => database))].sort(),
+      };
     };
-    if (next.refusal !== null) return [out(next.refusal, own)];
-    const closed = own.filter(
+    if (next.refusal !== null) return [lockoutOf(next.refusal, rolePools)];
+    const losingConnect = rolePools.filter(
       ({ database }) => next.closed.includes(database) && !now.closed.includes(database),
     );
-    if (closed.length > 0) return [out("connect", closed)];
-    const shut = own.filter(
-      (pool) => mayCome(rulesBefore, pool, now.groups) && !mayCome(rulesAfter, pool, next.groups),
+    if (losingConnect.length > 0) return [lockoutOf("connect", losingConnect)];
+    const losingRule = rolePools.filter(
+      (pool) =>
+        isAdmittedByRules(rulesBefore, pool, now.groups) && !isAdmittedByRules(rulesAfter, pool, next.groups),
     );
-    if (shut.length > 0) return [out("rules", shut)];
+    if (losingRule.length > 0) return [lockoutOf("rules", losingRule)];
     // With session pooling a client keeps its server connection, so a change of the password does not
     // disconnect it.
-    const isCut = next.password !== now.password && modeOf(byLoginOf(after.spec), role) === "transaction";
-    return [out(PASSWORD_CHANGED, own)].filter(({ clients }) => isCut && clients > 0);
+    const disconnectsClients =
+      next.password !== now.password && modeOf(poolerSpecByLogin(after.spec), role) === "transaction";
+    return [lockoutOf(PASSWORD_CHANGED, rolePools)].filter(
+      ({ clients }) => disconnectsClients && clients > 0,
+    );
   });
-  return found.toSorted((a, b) => b.clients - a.clients);
+  return lockouts.toSorted((a, b) => b.clients - a.clients);
 }
 
 /**
  * Checks whether the rules admit the pool's role to its database from at least one address. The addresses of
  * the actual clients are not known.
  */
-function mayCome(
+function isAdmittedByRules(
   rules: ReturnType<typeof rulesOfPoolers>,
   { role, database: name }: Pool,
   groups: readonly string[],
 ): boolean {
   const isReader = name.endsWith(READ_SUFFIX);
-  const [given, database] = isReader
+  const [serverRules, database] = isReader
     ? [rules.standbyRules, name.slice(0, -READ_SUFFIX.length)]
     : [rules.primaryRules, name];
-  const asked = groupsIn(given);
+  const asked = groupsIn(serverRules);
   const found = [role, ...groups].map((group) => ({
     name: group,
     members: [role],
     isWhole: true,
     isDatabase: group === database,
   }));
-  const met = withMembers(given, asked && { asked, found }).filter(
+  const matchingRules = withMembers(serverRules, asked && { asked, found }).filter(
     ({ users, databases, isSameUser }) =>
       (users?.includes(role) ?? true) &&
       ((databases?.includes(database) ?? true) || (isSameUser === true && database === role)),
   );
-  const refusals: PooledRule[] = [];
-  for (const rule of met) {
-    if (rule.method === "reject") refusals.push(rule);
-    else if (!refusals.some((refusal) => covers(refusal, rule))) return true;
+  const rejectRules: PooledRule[] = [];
+  for (const rule of matchingRules) {
+    if (rule.method === "reject") rejectRules.push(rule);
+    else if (!rejectRules.some((refusal) => covers(refusal, rule))) return true;
   }
   return false;
 }

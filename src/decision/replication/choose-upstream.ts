@@ -2,8 +2,8 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
 import { synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
-import { streamingOf } from "../../cluster/status/writable.ts";
+import { type EpochState, isNeededByEpoch, memberById } from "../../cluster/state.ts";
+import { streamingStandbysOf } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 
 /**
@@ -14,42 +14,47 @@ import type { MemberView } from "../member-view.ts";
  * few synchronous standbys stream. Its acknowledgements are needed then, and only the primary receives
  * acknowledgements.
  */
-export function chooseUpstream(view: MemberView, reign: Reign): MemberId {
+export function chooseUpstream(view: MemberView, reign: EpochState): MemberId {
   const { state, selfId, avoidedUpstreamId = null } = view;
   const member = memberById(state, selfId);
-  const isNew = member?.data !== "ready";
+  const lacksReadyData = member?.data !== "ready";
   if (
     member === undefined ||
-    isNew ||
+    lacksReadyData ||
     state.following != null ||
-    isNamedByReign(state, selfId) ||
-    isNeeded(view, reign)
+    isNeededByEpoch(state, selfId) ||
+    areTooFewSyncStandbysStreaming(view, reign)
   )
     return reign.primaryId;
-  const able = preferredUpstreams(state, reign.primaryId, member).find((id) => {
+  const usableUpstreamId = preferredUpstreams(state, reign.primaryId, member).find((id) => {
     const observation = view.observations.get(id);
-    return id !== avoidedUpstreamId && observation !== undefined && standbyOf(observation, reign) !== null;
+    return (
+      id !== avoidedUpstreamId && observation !== undefined && streamingStandbyOf(observation, reign) !== null
+    );
   });
-  return able ?? reign.primaryId;
+  return usableUpstreamId ?? reign.primaryId;
 }
 
-function isNeeded({ state, primary }: MemberView, reign: Reign): boolean {
-  const seen = primary?.status.postgres;
-  if (seen?.kind !== "primary") return false;
-  return streamingOf(state, reign.cohort, seen).length < synchronousStandbysOf(state.spec);
+function areTooFewSyncStandbysStreaming({ state, primary }: MemberView, reign: EpochState): boolean {
+  const primaryPostgres = primary?.status.postgres;
+  if (primaryPostgres?.kind !== "primary") return false;
+  return streamingStandbysOf(state, reign.cohort, primaryPostgres).length < synchronousStandbysOf(state.spec);
 }
 
 /**
  * Returns the status of a standby that streams WAL of this epoch on the epoch's timeline, so that other
  * members can stream from it. Null if the observed member is not such a standby.
  */
-export function standbyOf({ status, isConnected }: Observation, reign: Reign): StandbyStatus | null {
+export function streamingStandbyOf(
+  { status, isConnected }: Observation,
+  reign: EpochState,
+): StandbyStatus | null {
   const { postgres, promises } = status;
   if (!isConnected || postgres.kind !== "standby") return null;
-  const follows =
+  const isStreamingEpoch =
     promises.walEpoch === reign.epoch &&
     promises.pledgedEpoch < reign.epoch &&
     postgres.timeline === reign.lineage?.timeline &&
     postgres.walReceiver?.status === "streaming";
-  return follows ? postgres : null;
+  return isStreamingEpoch ? postgres : null;
 }

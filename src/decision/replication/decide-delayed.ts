@@ -4,11 +4,11 @@
  */
 import { formatDuration } from "../../base/duration.ts";
 import type { TimelineId } from "../../base/ids.ts";
-import type { LateReplay } from "../../cluster/managed-settings.ts";
+import type { DelayedReplay } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { DELAY_MS_MAX, hasPassed } from "../../cluster/replication/delays.ts";
-import { IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
+import { DELAY_MS_MAX, hasReplayedPast } from "../../cluster/replication/delays.ts";
+import { STAY_IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
 import type { Delay } from "../../cluster/spec/spec.ts";
 import { restartStepOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
@@ -25,25 +25,25 @@ import { type Plan, wait } from "../plan.ts";
  * - `restart`: after a restart PostgreSQL would find both the timeline and the segment.
  * - `retry-later`: PostgreSQL was started, and did not find the new timeline.
  */
-export type ForkStep = "halt" | "restart" | "retry-later";
+export type TimelineSwitchStep = "halt" | "restart" | "retry-later";
 
-export interface DelayInForce extends Delay {
+export interface EffectiveDelay extends Delay {
   /** The pending step of a timeline switch. If absent, the standby may replay whatever the archive has. */
-  readonly fork?: ForkStep;
+  readonly fork?: TimelineSwitchStep;
 }
 
 /**
  * Returns the step that a delayed standby must take because of a timeline switch, or null if no step is
  * needed.
  */
-export function forkStep(view: MemberView, delay: Delay): ForkStep | null {
+export function timelineSwitchStepOf(view: MemberView, delay: Delay): TimelineSwitchStep | null {
   const { state, postgres, promises, reignKnownMs } = view;
-  const own = timelineOf(postgres);
-  if (state.reign === null || own === null || isAtTarget(postgres, delay)) return null;
+  const standbyTimeline = timelineOf(postgres);
+  if (state.reign === null || standbyTimeline === null || isAtTarget(postgres, delay)) return null;
   const { lineage, epoch } = state.reign;
   if (lineage === null) return "halt";
-  if (own >= lineage.timeline) return null;
-  const isSafe = isArchived(view, lineage.timeline) || endsBeforeReign(view, delay);
+  if (standbyTimeline >= lineage.timeline) return null;
+  const isSafe = isTimelineArchived(view, lineage.timeline) || isTargetBeforeEpoch(view, delay);
   if (!isSafe || promises.walEpoch !== epoch) return "halt";
   if (postgres.kind !== "standby" || postgres.late?.knownTimeline === undefined) return null;
   const { isHalted, knownTimeline, upMs = 0 } = postgres.late;
@@ -64,7 +64,7 @@ function timelineOf(postgres: PostgresStatus): TimelineId | null {
  * Checks whether the archive has a segment of the given timeline, and thus all earlier segments. The statuses
  * of standbys are used too, because they repeat what the primary has reported.
  */
-function isArchived({ primary, observations }: MemberView, timeline: TimelineId): boolean {
+function isTimelineArchived({ primary, observations }: MemberView, timeline: TimelineId): boolean {
   return [primary, ...observations.values()].some(
     (each) => Number.parseInt(each?.status.archive?.lastWal?.slice(0, 8) ?? "0", 16) >= timeline,
   );
@@ -74,7 +74,7 @@ function isArchived({ primary, observations }: MemberView, timeline: TimelineId)
  * Checks whether the target time is before the present primary was chosen. Replay to such a target needs
  * nothing of the new timeline, so recovering deleted data does not have to wait for that timeline.
  */
-function endsBeforeReign({ state }: MemberView, { untilMs }: Delay): boolean {
+function isTargetBeforeEpoch({ state }: MemberView, { untilMs }: Delay): boolean {
   return untilMs !== undefined && untilMs < (state.reign?.appointedAtWallMs ?? 0);
 }
 
@@ -88,7 +88,7 @@ function isAtTarget(postgres: PostgresStatus, { untilMs }: Delay): boolean {
 /**
  * A `restore_command` that finds no file. Unlike an absent command, it lets the supervisor record the epoch.
  */
-const NO_WAL = "exit 1";
+const NO_WAL_COMMAND = "exit 1";
 
 /**
  * A `restore_command` that prevents a promotion. At the recovery target PostgreSQL treats
@@ -97,31 +97,41 @@ const NO_WAL = "exit 1";
  * 2. This command fails with an exit code above 125, which makes PostgreSQL exit.
  * 3. PostgreSQL is started again, and replays to the same target.
  */
-const NO_PROMOTION = "echo 'guacamole: a delayed standby is not promoted' >&2; exit 255";
+const BLOCK_PROMOTION_COMMAND = "echo 'guacamole: a delayed standby is not promoted' >&2; exit 255";
 
 /**
  * Returns the recovery settings of a delayed standby.
  * @param restoreCommand empty if the standby must get no WAL from the archive, as during a failover.
  */
-export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand: string): LateReplay {
-  const { ms, untilMs, fork } = delay;
-  const isHeldBack = fork === "halt" && !endsBeforeReign(view, delay);
-  const hasTarget = untilMs !== undefined && !isHeldBack && !mayBePassed(view, untilMs);
-  const isHalted = fork === "halt" || restoreCommand === "" || (untilMs !== undefined && !hasTarget);
+export function delayedReplaySettingsOf(
+  view: MemberView,
+  delay: EffectiveDelay,
+  restoreCommand: string,
+): DelayedReplay {
+  const { ms, untilMs, fork: timelineStep } = delay;
+  const isTargetDeferred = timelineStep === "halt" && !isTargetBeforeEpoch(view, delay);
+  const hasTarget = untilMs !== undefined && !isTargetDeferred && !mayBePastTarget(view, untilMs);
+  const isHalted = timelineStep === "halt" || restoreCommand === "" || (untilMs !== undefined && !hasTarget);
   // The step `restart` also moves on, because the restart starts the server with these settings.
-  const movesOn = untilMs === undefined || fork === "restart" || (hasTarget && fork === undefined);
-  const stays =
-    isAtTarget(view.postgres, delay) || (!movesOn && isAtTarget(view.postgres, { ms, untilMs: IN_PLACE_MS }));
-  const isGuarded = stays && restartStepOf(view.state, view.selfId) === null;
-  const getsNoWal = fork === "halt" || fork === "retry-later";
-  const command = isGuarded ? NO_PROMOTION : getsNoWal ? NO_WAL : restoreCommand;
+  const mayReplayFurther =
+    untilMs === undefined || timelineStep === "restart" || (hasTarget && timelineStep === undefined);
+  const staysAtTarget =
+    isAtTarget(view.postgres, delay) ||
+    (!mayReplayFurther && isAtTarget(view.postgres, { ms, untilMs: STAY_IN_PLACE_MS }));
+  const shouldBlockPromotion = staysAtTarget && restartStepOf(view.state, view.selfId) === null;
+  const getsNoWal = timelineStep === "halt" || timelineStep === "retry-later";
+  const command = shouldBlockPromotion
+    ? BLOCK_PROMOTION_COMMAND
+    : getsNoWal
+      ? NO_WAL_COMMAND
+      : restoreCommand;
   return {
     // With the maximum delay the standby replays no further commit, and a reload is enough to let it
     // continue.
     ms: isHalted ? DELAY_MS_MAX : ms,
     ...(restoreCommand === "" ? {} : { restoreCommand: command }),
     ...(hasTarget ? { untilMs } : {}),
-    ...(untilMs === undefined ? {} : { ahead: aheadOf(view, untilMs) }),
+    ...(untilMs === undefined ? {} : { ahead: walScanOptionsOf(view, untilMs) }),
   };
 }
 
@@ -130,7 +140,10 @@ export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand
  * status shows that the standby has stopped before a transaction that locks or drops something, a later
  * target time passes that one transaction. Without this rule no target could pass it.
  */
-function aheadOf({ state, postgres }: MemberView, untilMs: number): NonNullable<LateReplay["ahead"]> {
+function walScanOptionsOf(
+  { state, postgres }: MemberView,
+  untilMs: number,
+): NonNullable<DelayedReplay["ahead"]> {
   const late = postgres.kind === "standby" && postgres.isPaused === true ? postgres.late : undefined;
   const passesXid = untilMs > (late?.untilMs ?? Infinity) ? late?.shortOfXid : undefined;
   return { restoreCommand: restoreCommandOf(state.spec), ...(passesXid === undefined ? {} : { passesXid }) };
@@ -140,9 +153,9 @@ function aheadOf({ state, postgres }: MemberView, untilMs: number): NonNullable<
  * Checks whether replay may already be past the target time. PostgreSQL does not start with a target that it
  * has passed, and only a running server shows its position, so a failed start is taken as evidence.
  */
-function mayBePassed({ postgres, failedStarts }: MemberView, untilMs: number): boolean {
+function mayBePastTarget({ postgres, failedStarts }: MemberView, untilMs: number): boolean {
   if (postgres.kind !== "standby") return failedStarts > 0;
-  return postgres.late === undefined || hasPassed(postgres.late, untilMs);
+  return postgres.late === undefined || hasReplayedPast(postgres.late, untilMs);
 }
 
 /**
@@ -152,32 +165,33 @@ function mayBePassed({ postgres, failedStarts }: MemberView, untilMs: number): b
  */
 export function decideDelayed(
   { isPaused, late, walReceiver }: StandbyStatus,
-  delay: DelayInForce | null,
+  delay: EffectiveDelay | null,
 ): Plan | "restart" | null {
-  const present = late?.untilMs ?? null;
-  if (delay === null) return present === null ? null : "restart";
-  const { ms, untilMs = null, fork } = delay;
-  const told = (detail: string) => wait("delayed", detail);
-  if (fork === "restart" || (untilMs === null && present !== null)) return "restart";
-  if (fork === "halt") return told("replay is paused until the archive has WAL from the new primary");
-  if (fork === "retry-later")
-    return told("its restore_command does not find the timeline of the new primary");
-  const isBeginning = walReceiver !== null && late?.isWaiting !== true;
+  const activeTargetMs = late?.untilMs ?? null;
+  if (delay === null) return activeTargetMs === null ? null : "restart";
+  const { ms, untilMs = null, fork: timelineStep } = delay;
+  const waitWith = (detail: string) => wait("delayed", detail);
+  if (timelineStep === "restart" || (untilMs === null && activeTargetMs !== null)) return "restart";
+  if (timelineStep === "halt")
+    return waitWith("replay is paused until the archive has WAL from the new primary");
+  if (timelineStep === "retry-later")
+    return waitWith("its restore_command does not find the timeline of the new primary");
+  const isDelayPending = walReceiver !== null && late?.isWaiting !== true;
   if (untilMs === null)
-    return told(isBeginning ? "its delay begins with the next commit" : `${formatDuration(ms)} late`);
-  if (late === undefined || hasPassed(late, untilMs))
-    return told("replay is already past the target time and cannot go back, so it stays paused");
-  if (present !== untilMs || late.lacksWal === "no-more") return "restart";
-  if (late.lacksWal === "still") return told("waiting for the archive to have WAL up to the target time");
-  if (isPaused !== true) return told("replaying up to the target time");
-  const locked =
+    return waitWith(isDelayPending ? "its delay begins with the next commit" : `${formatDuration(ms)} late`);
+  if (late === undefined || hasReplayedPast(late, untilMs))
+    return waitWith("replay is already past the target time and cannot go back, so it stays paused");
+  if (activeTargetMs !== untilMs || late.lacksWal === "no-more") return "restart";
+  if (late.lacksWal === "still") return waitWith("waiting for the archive to have WAL up to the target time");
+  if (isPaused !== true) return waitWith("replaying up to the target time");
+  const lockNotice =
     late.hasLocks === true
       ? "; a transaction that is open at that point locks a table, so that table cannot be read"
       : "";
-  if (late.shortOfXid === undefined) return told(`paused at the chosen moment (--until)${locked}`);
-  const early =
+  if (late.shortOfXid === undefined) return waitWith(`paused at the chosen moment (--until)${lockNotice}`);
+  const shortfallText =
     late.replayedAtMs === null ? "" : ` ${formatDuration(Math.max(1, untilMs - late.replayedAtMs))}`;
-  return told(
-    `paused${early} before the chosen moment (--until), just before a transaction that is still open at that time locks or drops something; choose a later time to replay past it${locked}`,
+  return waitWith(
+    `paused${shortfallText} before the chosen moment (--until), just before a transaction that is still open at that time locks or drops something; choose a later time to replay past it${lockNotice}`,
   );
 }

@@ -5,14 +5,18 @@ import { type ClusterView, stayingDataMembers } from "../cluster-view.ts";
  * Proposes to remove slots from `droppedSlots` once every member with PostgreSQL has reported that it no
  * longer has them.
  */
-export function decideSlots({ state, observations }: ClusterView): ClusterDecision | null {
-  const gone = (state.droppedSlots ?? []).filter(({ name, generation }) =>
+export function decideForgetSlots({ state, observations }: ClusterView): ClusterDecision | null {
+  const droppedEverywhere = (state.droppedSlots ?? []).filter(({ name, generation }) =>
     stayingDataMembers(state).every(({ id }) => {
-      const seen = observations.get(id)?.status.slots;
+      const slotsStatus = observations.get(id)?.status.slots;
       return (
-        seen !== undefined && seen.generation >= generation && !seen.slots.some((slot) => slot.name === name)
+        slotsStatus !== undefined &&
+        slotsStatus.generation >= generation &&
+        !slotsStatus.slots.some((slot) => slot.name === name)
       );
     }),
   );
-  return gone.length === 0 ? null : propose({ kind: "forget-slots", slots: gone }, "slots-dropped");
+  return droppedEverywhere.length === 0
+    ? null
+    : propose({ kind: "forget-slots", slots: droppedEverywhere }, "slots-dropped");
 }

@@ -8,45 +8,51 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
-import { doubtOf } from "../../cluster/failover/known-data.ts";
+import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import { copyWayOut, type FailedCopy, NO_ROOM_FOR_REWIND } from "../../cluster/replication/copies.ts";
-import { type ClusterState, isNamedByReign, memberName, type Operation } from "../../cluster/state.ts";
+import { copyRemedyOf, type FailedCopy, NO_SPACE_FOR_REWIND } from "../../cluster/replication/copies.ts";
+import { type ClusterState, isNeededByEpoch, memberName, type Operation } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 
-const TRIES = 2;
+const SAME_ERROR_ATTEMPTS_MAX = 2;
 /** A source is also exhausted after this number of failures with different errors. */
-const TRIES_MAX = 4;
-const FIRST_PAUSE_MS = 10_000;
-const PAUSE_MS_MAX = 10 * 60_000;
+const ATTEMPTS_MAX = 4;
+const FIRST_BACKOFF_MS = 10_000;
+const BACKOFF_MS_MAX = 10 * 60_000;
 /**
  * A rewind that lacks disk space is attempted this number of times, which takes about ten minutes. A clone
  * follows, because it may be the only way to free space.
  */
-const ROOM_TRIES = 60;
+const NO_SPACE_ATTEMPTS_MAX = 60;
 
 /** Returns the address of a source as `host:port`. */
-export function nameOfSource({ host, port }: Upstream): string {
+export function sourceAddressOf({ host, port }: Upstream): string {
   return `${host}:${port}`;
 }
 
 /** Checks whether a copy has failed so often that its source is skipped. */
-export function isSpent({ sameCount, count }: FailedCopy): boolean {
-  return sameCount >= TRIES || count >= TRIES_MAX;
+export function isSourceExhausted({ sameCount, count }: FailedCopy): boolean {
+  return sameCount >= SAME_ERROR_ATTEMPTS_MAX || count >= ATTEMPTS_MAX;
 }
 
 /**
  * Returns the failure that has exhausted a source for this kind of copy, or null if the source should be
  * tried again.
  */
-export function spentCopy(view: MemberView, kind: FailedCopy["kind"], source: Upstream): FailedCopy | null {
-  const name = nameOfSource(source);
+export function exhaustingFailureOf(
+  view: MemberView,
+  kind: FailedCopy["kind"],
+  source: Upstream,
+): FailedCopy | null {
+  const name = sourceAddressOf(source);
   return (
-    view.failedCopies?.find((each) => each.kind === kind && each.source === name && isSpent(each)) ?? null
+    view.failedCopies?.find(
+      (each) => each.kind === kind && each.source === name && isSourceExhausted(each),
+    ) ?? null
   );
 }
 
@@ -55,14 +61,17 @@ export function spentCopy(view: MemberView, kind: FailedCopy["kind"], source: Up
  * of space is retried after each interval, also between clones that fail. A member for which commits may be
  * waiting tries a clone immediately.
  */
-export function afterSpentRewind(view: MemberView, spent: FailedCopy): "rewind" | "wait" | "clone" {
-  if (!spent.why.includes(NO_ROOM_FOR_REWIND)) return "clone";
-  const isCloneDue = spent.count >= ROOM_TRIES || mayCommitsWait(view);
+export function decideAfterFailedRewind(
+  view: MemberView,
+  rewindFailure: FailedCopy,
+): "rewind" | "wait" | "clone" {
+  if (!rewindFailure.why.includes(NO_SPACE_FOR_REWIND)) return "clone";
+  const isCloneDue = rewindFailure.count >= NO_SPACE_ATTEMPTS_MAX || mayCommitsWait(view);
   const hasCloneFailed =
-    view.failedCopies?.some(({ kind, agoMs }) => kind === "clone" && agoMs <= spent.agoMs) === true;
+    view.failedCopies?.some(({ kind, agoMs }) => kind === "clone" && agoMs <= rewindFailure.agoMs) === true;
   // Starting PostgreSQL after a refused rewind may take longer than the retry interval. So a clone that is
   // due is tried before the next rewind.
-  if (spent.agoMs >= FIRST_PAUSE_MS && (!isCloneDue || hasCloneFailed)) return "rewind";
+  if (rewindFailure.agoMs >= FIRST_BACKOFF_MS && (!isCloneDue || hasCloneFailed)) return "rewind";
   return isCloneDue ? "clone" : "wait";
 }
 
@@ -71,10 +80,11 @@ export function afterSpentRewind(view: MemberView, spent: FailedCopy): "rewind" 
  * former primary is not listed as a synchronous standby, and yet no commit succeeds without it.
  */
 function mayCommitsWait({ state, selfId, primary }: MemberView): boolean {
-  const theirs = primary?.status;
+  const primaryStatus = primary?.status;
   const lacksStandbys =
-    theirs?.postgres.kind === "primary" && !isWritable(state, theirs.memberId, theirs.postgres);
-  return lacksStandbys || isNamedByReign(state, selfId);
+    primaryStatus?.postgres.kind === "primary" &&
+    !isWritable(state, primaryStatus.memberId, primaryStatus.postgres);
+  return lacksStandbys || isNeededByEpoch(state, selfId);
 }
 
 /** Describes a failed copy in one clause. */
@@ -87,21 +97,21 @@ export function describeFailure({ kind, source, count, why }: FailedCopy): strin
  * @param failures at least one failure, with the latest last.
  */
 export function describeFailures(failures: readonly FailedCopy[]): string {
-  const told = failures.map((each) =>
+  const descriptions = failures.map((each) =>
     each === failures.at(-1) ? describeFailure(each) : `the ${each.kind} from ${each.source} was abandoned`,
   );
-  return told.join(", and ");
+  return descriptions.join(", and ");
 }
 
 /**
  * Returns the plan to wait after all sources have failed, or null if the wait is over. The wait doubles with
  * each further failure.
  */
-export function pauseAfter(failures: readonly FailedCopy[]): Plan | null {
+export function backoffAfter(failures: readonly FailedCopy[]): Plan | null {
   const [last] = failures.toSorted((one, other) => one.agoMs - other.agoMs);
   if (last === undefined) return null;
-  const repeats = failures.reduce((sum, { count }) => sum + count - TRIES, 0);
-  const isOver = last.agoMs >= Math.min(FIRST_PAUSE_MS * 2 ** repeats, PAUSE_MS_MAX);
+  const extraFailures = failures.reduce((sum, { count }) => sum + count - SAME_ERROR_ATTEMPTS_MAX, 0);
+  const isOver = last.agoMs >= Math.min(FIRST_BACKOFF_MS * 2 ** extraFailures, BACKOFF_MS_MAX);
   return isOver ? null : wait("clone-failed", describeFailure(last));
 }
 
@@ -110,7 +120,7 @@ export function reinitOf({ state, selfId }: Pick<MemberView, "state" | "selfId">
   return state.operations.findLast(({ kind, memberId }) => kind === "reinitialize" && memberId === selfId);
 }
 
-interface Seen {
+interface ObservedCluster {
   readonly state: ClusterState;
   readonly observations: ReadonlyMap<MemberId, Observation>;
 }
@@ -119,17 +129,18 @@ interface Seen {
  * Returns the command that fails a `member reinit` operation whose member has exhausted all sources. Null if
  * the member does not report that for this operation.
  */
-export function failReinit(seen: Seen, { id, memberId }: Operation): Change | null {
-  const status = seen.observations.get(memberId)?.status;
+export function failReinit(cluster: ObservedCluster, { id, memberId }: Operation): Change | null {
+  const status = cluster.observations.get(memberId)?.status;
   if (status?.copyTrouble?.failsOperationId !== id) return null;
   const { why } = status.copyTrouble;
-  const name = memberName(seen.state, memberId);
+  const name = memberName(cluster.state, memberId);
   // Data of unknown origin that an operator has discarded stays discarded.
-  const mayKeep = hasOwnData(seen, memberId) && doubtOf(seen, status) === null;
+  const mayKeepData = hasUsableClusterData(cluster, memberId) && whyDataUnknown(cluster, status) === null;
   const failed = { kind: "finish-operation", operationId: id, status: "failed" } as const;
-  const keepsData = mayKeep && isUnderstoodByAll(seen.state, { ...failed, message: why, keepsData: true });
-  const then = keepsData ? "keeps its data, unless that is unusable" : "keeps retrying at intervals";
-  const message = `${why}. ${name} ${then}. ${copyWayOut(why, name)}`;
+  const keepsData =
+    mayKeepData && isUnderstoodByAll(cluster.state, { ...failed, message: why, keepsData: true });
+  const outcomeText = keepsData ? "keeps its data, unless that is unusable" : "keeps retrying at intervals";
+  const message = `${why}. ${name} ${outcomeText}. ${copyRemedyOf(why, name)}`;
   return { ...failed, message, ...(keepsData ? { keepsData } : {}) };
 }
 
@@ -137,11 +148,11 @@ export function failReinit(seen: Seen, { id, memberId }: Operation): Change | nu
  * Returns the command that cancels a `member reinit` operation and withdraws its request for a clone. Data of
  * unknown origin then waits for an operator's decision again.
  */
-export function cancelReinit(seen: Seen, { id, memberId }: Operation, by: string): Change {
-  const name = memberName(seen.state, memberId);
-  const keepsData = hasOwnData(seen, memberId);
-  const then = keepsData ? "keeps its data. If that is unusable, it" : "has no usable data, so it";
-  const message = `${by} cancelled it. ${name} ${then} is still cloned automatically; 'guacamole member stop ${name}' prevents that`;
+export function cancelReinit(cluster: ObservedCluster, { id, memberId }: Operation, by: string): Change {
+  const name = memberName(cluster.state, memberId);
+  const keepsData = hasUsableClusterData(cluster, memberId);
+  const outcomeText = keepsData ? "keeps its data. If that is unusable, it" : "has no usable data, so it";
+  const message = `${by} cancelled it. ${name} ${outcomeText} is still cloned automatically; 'guacamole member stop ${name}' prevents that`;
   return {
     kind: "finish-operation",
     operationId: id,
@@ -156,9 +167,9 @@ export function cancelReinit(seen: Seen, { id, memberId }: Operation, by: string
  * starting or unresponsive qualifies, because the supervisor never starts data that is half rewound or half
  * removed.
  */
-function hasOwnData({ state, observations }: Seen, id: MemberId): boolean {
+function hasUsableClusterData({ state, observations }: ObservedCluster, id: MemberId): boolean {
   const postgres = observations.get(id)?.status.postgres;
   if (postgres?.kind === "starting" || postgres?.kind === "unresponsive") return true;
-  const isKnown = postgres?.kind === "stopped" || postgres?.kind === "standby";
-  return isKnown && postgres.systemIdentifier === state.systemIdentifier;
+  const hasSystemIdentifier = postgres?.kind === "stopped" || postgres?.kind === "standby";
+  return hasSystemIdentifier && postgres.systemIdentifier === state.systemIdentifier;
 }

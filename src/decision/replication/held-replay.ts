@@ -11,10 +11,10 @@ import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { isReceivingFrom, type PostgresStatus, type StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
+import { type EpochState, isNeededByEpoch, memberById } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, postgresAddress, statusIfHeard } from "../cluster-view.ts";
+import { type ClusterView, dataMembers, postgresAddress, recentStatusOf } from "../cluster-view.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
@@ -22,22 +22,22 @@ import { act, type Plan, wait } from "../plan.ts";
  * How long other standbys are given to connect before this standby's replay is unblocked. It is less than the
  * time for which commits may wait before the primary is replaced.
  */
-const OTHERS_MS_MAX = 2_000;
+const WAIT_FOR_OTHERS_MS_MAX = 2_000;
 /**
  * How long other standbys are given to connect before a planned change resumes paused replay. Resuming cannot
  * be undone, so the time is long enough for a former primary to come back.
  */
-const OTHERS_BEFORE_PAUSE_MS_MAX = 10_000;
+const WAIT_BEFORE_RESUME_MS_MAX = 10_000;
 /** If replay is still blocked at the same position after this time, PostgreSQL is restarted. */
-const FREEING_MS_MAX = 10_000;
+const UNBLOCK_MS_MAX = 10_000;
 /** Replay that has advanced within this time is regarded as making progress. */
-const MOVING_MS = 2_000;
+const RECENT_PROGRESS_MS = 2_000;
 
 /**
  * Checks whether a query or a pause blocks a standby's replay. The pause of a delayed standby is excluded,
  * because it may be all that preserves a dropped table.
  */
-export function isReplayHeld(postgres: PostgresStatus): boolean {
+export function isReplayBlocked(postgres: PostgresStatus): boolean {
   if (postgres.kind !== "standby") return false;
   return postgres.isHeldUp === true || (postgres.isPaused === true && postgres.late === undefined);
 }
@@ -46,27 +46,29 @@ export function isReplayHeld(postgres: PostgresStatus): boolean {
  * Checks whether commits are waiting for this standby: the primary runs but has too few standbys to commit,
  * and this standby could be one of them but receives no WAL from it.
  */
-export function isAwaitedByCommits(view: Pick<MemberView, Awaiting>): boolean {
+export function isAwaitedByCommits(view: Pick<MemberView, CommitWaitFields>): boolean {
   const { state, selfId, postgres, primary } = view;
   const { reign } = state;
   if (postgres.kind !== "standby" || reign === null || reign.fence !== null || primary === null) return false;
-  const theirs = primary.status.postgres;
-  const isServing = theirs.kind === "primary" && primary.status.promises.walEpoch === reign.epoch;
-  if (!primary.isConnected || !isServing || isWritable(state, reign.primaryId, theirs)) return false;
+  const primaryPostgres = primary.status.postgres;
+  const isServing = primaryPostgres.kind === "primary" && primary.status.promises.walEpoch === reign.epoch;
+  if (!primary.isConnected || !isServing || isWritable(state, reign.primaryId, primaryPostgres)) return false;
   const member = memberById(state, selfId);
-  return member !== undefined && mayAcknowledge(view, member) && !isFedByPrimary(view, reign, postgres);
+  return (
+    member !== undefined && mayAcknowledge(view, member) && !isStreamingFromPrimary(view, reign, postgres)
+  );
 }
 
-type Awaiting = "state" | "selfId" | "postgres" | "primary";
+type CommitWaitFields = "state" | "selfId" | "postgres" | "primary";
 
 function mayAcknowledge({ state }: Pick<MemberView, "state">, member: Member): boolean {
-  if (isNamedByReign(state, member.id)) return true;
+  if (isNeededByEpoch(state, member.id)) return true;
   return shouldRun(member) && !isNeverSynchronous(state, member);
 }
 
-function isFedByPrimary(
+function isStreamingFromPrimary(
   { state }: Pick<MemberView, "state">,
-  reign: Reign,
+  reign: EpochState,
   postgres: StandbyStatus,
 ): boolean {
   return isReceivingFrom(postgres, postgresAddress(state, reign.primaryId) ?? "");
@@ -77,24 +79,34 @@ function isFedByPrimary(
  * replay.
  * @returns null if its replay does not delay any commit.
  */
-export function decideHeldReplay(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
+export function decideBlockedReplay(
+  view: MemberView,
+  reign: EpochState,
+  postgres: StandbyStatus,
+): Plan | null {
   if (!isAwaitedByCommits(view)) return null;
-  const { awaitedMs = 0, replayStillMs = MOVING_MS } = view;
-  if (!isReplayHeld(postgres)) {
-    const isBusy = postgres.walReceiver === null || postgres.isReplayingOwnWal === true;
-    return isBusy && replayStillMs < MOVING_MS ? wait("replaying-first", null, "soon") : null;
+  const { awaitedMs = 0, replayStalledMs: replayStillMs = RECENT_PROGRESS_MS } = view;
+  if (!isReplayBlocked(postgres)) {
+    const isReplayingLocalWal = postgres.walReceiver === null || postgres.isReplayingOwnWal === true;
+    return isReplayingLocalWal && replayStillMs < RECENT_PROGRESS_MS
+      ? wait("replaying-first", null, "soon")
+      : null;
   }
   const isPlanned = reign.reason === "switchover" || view.state.restart != null;
-  const patienceMs = isPlanned && postgres.isPaused === true ? OTHERS_BEFORE_PAUSE_MS_MAX : OTHERS_MS_MAX;
-  const othersMs = mayOthersDo(view, reign) ? patienceMs : 0;
+  const gracePeriodMs =
+    isPlanned && postgres.isPaused === true ? WAIT_BEFORE_RESUME_MS_MAX : WAIT_FOR_OTHERS_MS_MAX;
+  const waitForOthersMs = canOthersAcknowledge(view, reign) ? gracePeriodMs : 0;
   // The reason `replaying-first` keeps the leader from blaming the primary for the waiting commits.
-  if (awaitedMs < othersMs)
+  if (awaitedMs < waitForOthersMs)
     return wait(
-      awaitedMs < OTHERS_MS_MAX ? "connecting" : "replaying-first",
+      awaitedMs < WAIT_FOR_OTHERS_MS_MAX ? "connecting" : "replaying-first",
       "its WAL replay is blocked; waiting to see whether other standbys can acknowledge commits",
       "soon",
     );
-  if (Math.min(awaitedMs - Math.max(0, othersMs - OTHERS_MS_MAX), replayStillMs) >= FREEING_MS_MAX)
+  if (
+    Math.min(awaitedMs - Math.max(0, waitForOthersMs - WAIT_FOR_OTHERS_MS_MAX), replayStillMs) >=
+    UNBLOCK_MS_MAX
+  )
     return act("freeing-replay", { kind: "stop", mode: "immediate", freesReplay: true });
   // If the standby accepts no sessions, only the restart can unblock its replay.
   return postgres.whyShut === undefined
@@ -106,21 +118,26 @@ export function decideHeldReplay(view: MemberView, reign: Reign, postgres: Stand
  * Checks whether enough other standbys can acknowledge commits instead of this one. A standby qualifies if it
  * can connect as it is, or if its replay is also blocked and it comes earlier in the list of members.
  */
-function mayOthersDo(view: MemberView, reign: Reign): boolean {
+function canOthersAcknowledge(view: MemberView, reign: EpochState): boolean {
   const members = dataMembers(view.state);
-  const place = members.findIndex(({ id }) => id === view.selfId);
-  const able = members.filter((member, at) => {
-    const seen = view.observations.get(member.id);
-    const postgres = seen?.status.postgres;
-    if (at === place || member.id === reign.primaryId || seen?.isConnected !== true || postgres === undefined)
+  const ownIndex = members.findIndex(({ id }) => id === view.selfId);
+  const alternativeStandbys = members.filter((member, index) => {
+    const observation = view.observations.get(member.id);
+    const postgres = observation?.status.postgres;
+    if (
+      index === ownIndex ||
+      member.id === reign.primaryId ||
+      observation?.isConnected !== true ||
+      postgres === undefined
+    )
       return false;
     if (!mayAcknowledge(view, member) || delayOf(view.state.spec, member.name) !== null) return false;
     // A stopped or starting server qualifies, because it may be a former primary that is rejoining.
     if (postgres.kind !== "standby")
-      return ["stopped", "starting"].includes(postgres.kind) && seen.status.startProblem === undefined;
-    return at < place || !isReplayHeld(postgres) || isFedByPrimary(view, reign, postgres);
+      return ["stopped", "starting"].includes(postgres.kind) && observation.status.startProblem === undefined;
+    return index < ownIndex || !isReplayBlocked(postgres) || isStreamingFromPrimary(view, reign, postgres);
   });
-  return able.length >= (reign.pendingCohort ?? reign.cohort).k;
+  return alternativeStandbys.length >= (reign.pendingCohort ?? reign.cohort).k;
 }
 
 /**
@@ -129,9 +146,9 @@ function mayOthersDo(view: MemberView, reign: Reign): boolean {
  * same WAL.
  * @returns null if no standby reports that state.
  */
-export function awaitReplay(view: ClusterView): ClusterDecision | null {
+export function holdForReplay(view: ClusterView): ClusterDecision | null {
   const names = dataMembers(view.state).flatMap(({ id, name }) => {
-    const status = statusIfHeard(view, id);
+    const status = recentStatusOf(view, id);
     return status?.reason === "freeing-replay" || status?.reason === "replaying-first" ? [name] : [];
   });
   return names.length === 0 ? null : hold("replay-awaited", names.join(", "));

@@ -2,9 +2,9 @@
  * Decides whether a slot on a publisher is still the one that a dropped subscription left there, so that it
  * is safe to drop. The decision is a pure function.
  */
-import type { LeftSlot, ObservedPublisher } from "../../cluster/replication/subscriptions.ts";
+import type { LeftoverSlot, ObservedPublisher } from "../../cluster/replication/subscriptions.ts";
 
-export interface LeftSlotVerdict {
+export interface LeftoverSlotVerdict {
   /** The slots that provably belong to the dropped subscription, and can be dropped. */
   readonly drops: readonly string[];
   /** A clause that says why a slot cannot be dropped. Null if no slot remains once `drops` are dropped. */
@@ -23,28 +23,34 @@ export interface LeftSlotVerdict {
  * beyond it. So a slot is the subscription's only if its confirmed position is not past the received one.
  * `restart_lsn` would prove nothing, because it follows a consumer with a long delay.
  *
- * @param isHeld true if a subscription of this cluster uses the slot.
+ * @param isUsedByCluster true if a subscription of this cluster uses the slot.
  */
-export function judgeLeftSlot(
-  left: LeftSlot,
+export function judgeLeftoverSlot(
+  leftover: LeftoverSlot,
   { system, isStandby, slots }: Pick<ObservedPublisher, "system" | "isStandby" | "slots">,
-  isHeld: boolean,
-): LeftSlotVerdict {
-  const stays = (why: string) => ({ drops: [], stays: why });
-  if (isStandby) return stays("that server is a standby");
-  if (system !== (left.system ?? system)) return stays("a different server answers at that address now");
+  isUsedByCluster: boolean,
+): LeftoverSlotVerdict {
+  const keepBecause = (why: string) => ({ drops: [], stays: why });
+  if (isStandby) return keepBecause("that server is a standby");
+  if (system !== (leftover.system ?? system))
+    return keepBecause("a different server answers at that address now");
   // A hand-written connection string with a Unix socket may lead to a server other than this one.
-  if (left.system === null && left.source.hosts === undefined) return stays("its publisher is not known");
-  if (isHeld) return stays("a subscription of this cluster uses the slot");
+  if (leftover.system === null && leftover.source.hosts === undefined)
+    return keepBecause("its publisher is not known");
+  if (isUsedByCluster) return keepBecause("a subscription of this cluster uses the slot");
   // Invalidated slots are ignored, because they retain nothing.
-  const keeping = slots.filter(({ database, isLost }) => database === left.source.database && !isLost);
-  const slot = keeping.find(({ name }) => name === left.slot);
-  if (slot?.isInUse === true) return { ...stays("the slot is in use"), isTaken: true };
-  const isProven =
-    left.system !== null && (slot?.confirmedLsn ?? Number.POSITIVE_INFINITY) <= left.receivedLsn;
-  if (slot !== undefined && !isProven)
-    return stays("the slot may belong to another subscriber by now, so guacamole leaves it alone");
-  const copies = keeping.filter(({ name }) => new RegExp(left.copySlots).test(name));
-  if (copies.some(({ isInUse }) => isInUse)) return stays("a table sync worker still uses a slot");
-  return { drops: [...(slot === undefined ? [] : [slot]), ...copies].map(({ name }) => name), stays: null };
+  const validSlots = slots.filter(({ database, isLost }) => database === leftover.source.database && !isLost);
+  const slot = validSlots.find(({ name }) => name === leftover.slot);
+  if (slot?.isInUse === true) return { ...keepBecause("the slot is in use"), isTaken: true };
+  const isOwnershipProven =
+    leftover.system !== null && (slot?.confirmedLsn ?? Number.POSITIVE_INFINITY) <= leftover.receivedLsn;
+  if (slot !== undefined && !isOwnershipProven)
+    return keepBecause("the slot may belong to another subscriber by now, so guacamole leaves it alone");
+  const tableSyncSlots = validSlots.filter(({ name }) => new RegExp(leftover.copySlots).test(name));
+  if (tableSyncSlots.some(({ isInUse }) => isInUse))
+    return keepBecause("a table sync worker still uses a slot");
+  return {
+    drops: [...(slot === undefined ? [] : [slot]), ...tableSyncSlots].map(({ name }) => name),
+    stays: null,
+  };
 }

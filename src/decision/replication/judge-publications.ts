@@ -5,61 +5,63 @@
 import { PUBLISHED_OPERATIONS } from "../../cluster/replication/logical-replication.ts";
 import { type TableName, tableKey } from "../../cluster/replication/publications.ts";
 import type {
-  IdentifiedTable,
+  IdentityMismatch,
+  IdentityMismatches,
   ObservedIdentities,
   PublicationChanges,
   PublicationEffects,
   PublicationEntry,
   PublicationFacts,
   PublicationShape,
-  Refusals,
-  RefusingTable,
-  Widening,
+  PublicationWidening,
+  TableWithIdentity,
 } from "../../cluster/replication/replica-identity.ts";
 import { type WantedTable, wantedTables } from "./plan-publications.ts";
 
-const NAMED_MAX = 10;
+const TABLES_LISTED_MAX = 10;
 
 /** A table's replica identity: the columns of a key, `full`, or null if the table has none. */
-type Identity = readonly string[] | "full" | null;
+type ReplicaIdentity = readonly string[] | "full" | null;
 
 /**
  * Finds the tables whose replica identity does not suit a publication.
- * @param isMeant selects the publications to report on. A suggested identity (`cure`) suits the other
+ * @param shouldReport selects the publications to report on. A suggested identity (`cure`) suits the other
  * publications too.
  */
-export function refusalsIn(
+export function findIdentityMismatches(
   database: string,
   { publications, tables }: ObservedIdentities,
-  isMeant: (publication: string) => boolean = () => true,
-): Refusals {
-  const demanding = publications.flatMap((shape) => {
+  shouldReport: (publication: string) => boolean = () => true,
+): IdentityMismatches {
+  const publicationsNeedingIdentity = publications.flatMap((shape) => {
     const operations = shape.operations.filter((each) => each === "update" || each === "delete");
     return operations.length === 0 ? [] : [{ shape, operations, entryOf: entryFinder(shape) }];
   });
-  const flawsOf = (table: IdentifiedTable, identity: Identity) =>
-    demanding.flatMap(({ shape, operations, entryOf }) => {
+  const flawsOf = (table: TableWithIdentity, identity: ReplicaIdentity) =>
+    publicationsNeedingIdentity.flatMap(({ shape, operations, entryOf }) => {
       const entry = entryOf(table);
       const flaw = entry === null ? null : flawOf(identity, table, entry, shape);
       return flaw === null ? [] : [{ ...flaw, publication: shape.name, operations }];
     });
-  const meantOf = (table: IdentifiedTable) =>
-    flawsOf(table, identityOf(table)).filter(({ publication }) => isMeant(publication));
-  const found = tables.filter((table) => meantOf(table).length > 0);
-  const named = found.slice(0, NAMED_MAX).flatMap((table): readonly RefusingTable[] => {
-    const flaws = meantOf(table);
-    const key = table.keys.find(({ columns }) => flawsOf(table, columns).length === 0);
-    const full = flawsOf(table, "full").length === 0 ? "FULL" : null;
-    const cure = key === undefined ? full : key.isPrimary ? "DEFAULT" : { index: key.name };
-    const operations = [...new Set(flaws.flatMap((flaw) => flaw.operations))];
-    return flaws
-      .slice(0, 1)
-      .map((first) => ({ schema: table.schema, table: table.table, ...first, operations, cure }));
-  });
-  return { database, tables: named, count: found.length };
+  const reportedFlawsOf = (table: TableWithIdentity) =>
+    flawsOf(table, identityOf(table)).filter(({ publication }) => shouldReport(publication));
+  const mismatchedTables = tables.filter((table) => reportedFlawsOf(table).length > 0);
+  const listedTables = mismatchedTables
+    .slice(0, TABLES_LISTED_MAX)
+    .flatMap((table): readonly IdentityMismatch[] => {
+      const flaws = reportedFlawsOf(table);
+      const key = table.keys.find(({ columns }) => flawsOf(table, columns).length === 0);
+      const fullIdentityRemedy = flawsOf(table, "full").length === 0 ? "FULL" : null;
+      const cure = key === undefined ? fullIdentityRemedy : key.isPrimary ? "DEFAULT" : { index: key.name };
+      const operations = [...new Set(flaws.flatMap((flaw) => flaw.operations))];
+      return flaws
+        .slice(0, 1)
+        .map((first) => ({ schema: table.schema, table: table.table, ...first, operations, cure }));
+    });
+  return { database, tables: listedTables, count: mismatchedTables.length };
 }
 
-function identityOf({ identity, keys }: IdentifiedTable): Identity {
+function identityOf({ identity, keys }: TableWithIdentity): ReplicaIdentity {
   if (identity === "f") return "full";
   const key = keys.find((each) => (identity === "d" ? each.isPrimary : identity === "i" && each.isChosen));
   return key?.columns ?? null;
@@ -71,9 +73,9 @@ function identityOf({ identity, keys }: IdentifiedTable): Identity {
  */
 function entryFinder({ allTables, schemas, tables, viaRoot }: PublicationShape) {
   const entries = new Map(tables.map((each) => [tableKey(each), each]));
-  const isIn = (name: TableName) => entries.has(tableKey(name)) || schemas.includes(name.schema);
-  return (table: IdentifiedTable): PublicationEntry | null => {
-    const topmost = [table, ...table.ancestors].findLast(isIn);
+  const isListed = (name: TableName) => entries.has(tableKey(name)) || schemas.includes(name.schema);
+  return (table: TableWithIdentity): PublicationEntry | null => {
+    const topmost = [table, ...table.ancestors].findLast(isListed);
     // In a publication of all tables, the listed tables are the exceptions (`EXCEPT`, since PostgreSQL 19).
     if (allTables ? topmost !== undefined : topmost === undefined) return null;
     const name = viaRoot ? (topmost ?? table) : table;
@@ -82,25 +84,27 @@ function entryFinder({ allTables, schemas, tables, viaRoot }: PublicationShape) 
 }
 
 function flawOf(
-  identity: Identity,
-  { generated }: IdentifiedTable,
-  { columns: listed, filtered }: PublicationEntry,
+  identity: ReplicaIdentity,
+  { generated }: TableWithIdentity,
+  { columns: columnList, filtered }: PublicationEntry,
   { sendsGenerated }: PublicationShape,
-): Pick<RefusingTable, "flaw" | "columns"> | null {
-  const lacking = (flaw: RefusingTable["flaw"], columns: readonly string[]) =>
+): Pick<IdentityMismatch, "flaw" | "columns"> | null {
+  const flawIfAny = (flaw: IdentityMismatch["flaw"], columns: readonly string[]) =>
     columns.length === 0 ? null : { flaw, columns };
-  const unsent = generated.filter(({ isVirtual }) => isVirtual || !sendsGenerated).map(({ name }) => name);
+  const unpublishedGenerated = generated
+    .filter(({ isVirtual }) => isVirtual || !sendsGenerated)
+    .map(({ name }) => name);
   if (identity === null) return { flaw: "keyless", columns: [] };
   if (identity === "full")
-    return listed === null ? lacking("generated", unsent) : { flaw: "full", columns: [] };
+    return columnList === null ? flawIfAny("generated", unpublishedGenerated) : { flaw: "full", columns: [] };
   return (
-    lacking("filter", without(filtered ?? [], identity)) ??
-    (listed === null
-      ? lacking(
+    flawIfAny("filter", without(filtered ?? [], identity)) ??
+    (columnList === null
+      ? flawIfAny(
           "generated",
-          unsent.filter((name) => identity.includes(name)),
+          unpublishedGenerated.filter((name) => identity.includes(name)),
         )
-      : lacking("columns", without(identity, listed)))
+      : flawIfAny("columns", without(identity, columnList)))
   );
 }
 
@@ -112,14 +116,14 @@ function without<Item>(all: readonly Item[], others: readonly Item[]): readonly 
  * Predicts the effects of changes to a database's publications. A publication with a row filter that
  * PostgreSQL rejects is left unchanged, so it has no effects.
  */
-export function effectsOf(
+export function publicationEffectsOf(
   database: string,
   changes: PublicationChanges,
   facts: PublicationFacts,
 ): PublicationEffects {
   const after = new Map(facts.publications.map((each) => [each.name, each]));
-  const set = new Set<string>();
-  const widenings: Widening[] = [];
+  const changedNames = new Set<string>();
+  const widenings: PublicationWidening[] = [];
   for (const [name, spec] of Object.entries(changes)) {
     const tables = wantedTables(facts.changed.declared.get(name) ?? []);
     if (spec === null) after.delete(name);
@@ -131,11 +135,11 @@ export function effectsOf(
     const sendsGenerated = before?.allTables === allTables && before.sendsGenerated;
     const shape = { name, allTables, schemas, viaRoot, operations, sendsGenerated, tables: tables.value };
     after.set(name, shape);
-    set.add(name);
+    changedNames.add(name);
     if (before !== undefined && facts.hasConsumers) widenings.push(...wideningOf(before, shape, facts));
   }
   const identities = { publications: [...after.values()], tables: facts.tables };
-  return { ...refusalsIn(database, identities, (name) => set.has(name)), widenings };
+  return { ...findIdentityMismatches(database, identities, (name) => changedNames.has(name)), widenings };
 }
 
 /**
@@ -147,22 +151,26 @@ function wideningOf(
   before: PublicationShape,
   after: Omit<PublicationShape, "tables"> & { readonly tables: readonly WantedTable[] },
   { tables, changed }: PublicationFacts,
-): readonly Widening[] {
-  const written = new Map(
+): readonly PublicationWidening[] {
+  const presentFilters = new Map(
     changed.present.get(before.name)?.tables.map((each) => [tableKey(each), each.where]),
   );
-  const wanted = new Map(after.tables.map((each) => [tableKey(each), [each.where, each.shown]]));
-  const [formerOf, nextOf] = [entryFinder(before), entryFinder(after)];
+  const wantedFilters = new Map(after.tables.map((each) => [tableKey(each), [each.where, each.shown]]));
+  const [oldEntryOf, newEntryOf] = [entryFinder(before), entryFinder(after)];
   const [rows, columns] = [new Set<string>(), new Set<string>()];
   for (const table of tables) {
-    const [was, is] = [formerOf(table), nextOf(table)];
-    if (was === null || is === null) continue;
-    const name = `${was.schema}.${was.table}`;
-    const isKept = wanted.get(tableKey(is))?.includes(written.get(tableKey(was)) ?? "") === true;
+    const [oldEntry, newEntry] = [oldEntryOf(table), newEntryOf(table)];
+    if (oldEntry === null || newEntry === null) continue;
+    const name = `${oldEntry.schema}.${oldEntry.table}`;
+    const isFilterUnchanged =
+      wantedFilters.get(tableKey(newEntry))?.includes(presentFilters.get(tableKey(oldEntry)) ?? "") === true;
     // PostgreSQL ignores a table's row filter if the table's schema is published too.
-    const wasFiltered = was.filtered !== null && !before.schemas.includes(was.schema);
-    if (wasFiltered && (!isKept || after.schemas.includes(is.schema))) rows.add(name);
-    if (was.columns !== null && (is.columns === null || without(is.columns, was.columns).length > 0))
+    const wasFiltered = oldEntry.filtered !== null && !before.schemas.includes(oldEntry.schema);
+    if (wasFiltered && (!isFilterUnchanged || after.schemas.includes(newEntry.schema))) rows.add(name);
+    if (
+      oldEntry.columns !== null &&
+      (newEntry.columns === null || without(newEntry.columns, oldEntry.columns).length > 0)
+    )
       columns.add(name);
   }
   const operations = without(after.operations, before.operations);

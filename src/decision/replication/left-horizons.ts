@@ -12,7 +12,7 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { HoldingSlot } from "../../cluster/status/obstacles.ts";
 import { ABSENT_MS_MAX } from "./wal-needs.ts";
 
-export interface LeftHorizon {
+export interface StaleHorizon {
   readonly name: string;
   readonly reason: "follows-primary" | "unused-since-promotion" | "unused-for-long";
 }
@@ -21,7 +21,7 @@ export interface LeftHorizon {
 export type IdleSince = ReadonlyMap<string, number>;
 
 /** Returns the times since which slots are inactive, updated with a new observation of the slots. */
-export function seeIdle(before: IdleSince, slots: readonly HoldingSlot[], nowMs: number): IdleSince {
+export function updateIdleSince(before: IdleSince, slots: readonly HoldingSlot[], nowMs: number): IdleSince {
   return new Map(
     slots.flatMap(({ name, isActive }) => (isActive ? [] : [[name, before.get(name) ?? nowMs]])),
   );
@@ -42,9 +42,9 @@ export interface HorizonsView {
  * on purpose. Such a slot is given as long as an unreachable member. If it has a `catalog_xmin` it is never
  * released, because its consumer would lose its logical slots.
  */
-export function leftHorizons(view: HorizonsView, nowMs: number): readonly LeftHorizon[] {
+export function findStaleHorizons(view: HorizonsView, nowMs: number): readonly StaleHorizon[] {
   const { spec, slots, idleSince, timelineLsn } = view;
-  return slots.flatMap(({ name, restartLsn, holdsCatalogs }): readonly LeftHorizon[] => {
+  return slots.flatMap(({ name, restartLsn, holdsCatalogs }): readonly StaleHorizon[] => {
     const sinceMs = idleSince.get(name);
     if (sinceMs === undefined) return [];
     if (isMemberSlot(name) || declaredSlots(spec).includes(name))

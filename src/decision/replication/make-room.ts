@@ -5,16 +5,16 @@
 import type { MemberId } from "../../base/ids.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
-import { type ClusterState, isNamedByReign, standbyNameOf } from "../../cluster/state.ts";
+import { type ClusterState, isNeededByEpoch, standbyNameOf } from "../../cluster/state.ts";
 import {
-  type Crowd,
+  type ConnectionUsage,
+  type ForeignClient,
   lacksConnection,
-  type Occupant,
-  SENDERS_OF_CLONE,
+  SENDERS_PER_CLONE,
 } from "../../cluster/status/crowding.ts";
 
 /** A member's need for WAL senders or connections on the primary. */
-export interface Claim {
+export interface CapacityClaim {
   readonly member: string;
   /** Whether the member needs WAL senders or ordinary connections. */
   readonly of: "sender" | "connection";
@@ -26,8 +26,8 @@ export interface Claim {
   readonly name: string | null;
 }
 
-export interface Eviction extends Occupant {
-  readonly of: Claim["of"];
+export interface Eviction extends ForeignClient {
+  readonly of: CapacityClaim["of"];
   /** The name of the member that needs the freed WAL sender or connection. */
   readonly member: string;
 }
@@ -36,22 +36,22 @@ export interface Eviction extends Occupant {
  * Matches the error for a lack of WAL senders in any language, because the parameter's name is never
  * translated.
  */
-const NO_SENDER = /max_wal_senders/;
+const NO_WAL_SENDER_ERROR = /max_wal_senders/;
 
 /**
  * Returns what the other members need on the primary, judging by their statuses. The list is empty while the
  * epoch is fenced.
  */
-export function claimsOn(
+export function capacityClaimsOn(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
   primaryId: MemberId,
-): readonly Claim[] {
+): readonly CapacityClaim[] {
   if (state.reign?.primaryId !== primaryId || state.reign.fence !== null) return [];
   return state.members.flatMap((member) => {
-    const seen = observations.get(member.id);
-    if (member.id === primaryId || !shouldRun(member) || seen?.isConnected !== true) return [];
-    const claim = claimOf(state, seen.status);
+    const observation = observations.get(member.id);
+    if (member.id === primaryId || !shouldRun(member) || observation?.isConnected !== true) return [];
+    const claim = claimOf(state, observation.status);
     return claim === null ? [] : [{ member: member.name, ...claim }];
   });
 }
@@ -60,7 +60,7 @@ export function claimsOn(
  * Checks whether a standby that commits may wait for has failed to log in to this primary. That can be a
  * deadlock: logins wait for a lock, and the lock's holder waits at its commit for the standby.
  */
-export function isStandbyKeptOut(
+export function isSyncStandbyUnableToLogIn(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
   primaryId: MemberId,
@@ -68,7 +68,7 @@ export function isStandbyKeptOut(
   if (state.reign?.primaryId !== primaryId || state.reign.fence !== null) return false;
   return [...observations.values()].some(
     ({ isConnected, status }) =>
-      isConnected && status.obstacles?.upstream !== undefined && isNamedByReign(state, status.memberId),
+      isConnected && status.obstacles?.upstream !== undefined && isNeededByEpoch(state, status.memberId),
   );
 }
 
@@ -79,38 +79,39 @@ export function isStandbyKeptOut(
  * @param isFull true if the primary's own member finds that no connection is left. A stream that fails for
  * any reason then qualifies.
  */
-export function memberCrowdedOut(
+export function memberRefusedForCapacity(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
   primaryId: MemberId,
   isFull: boolean,
 ): string | null {
   if (state.reign?.primaryId !== primaryId || state.reign.fence !== null) return null;
-  const refused = state.members.find((member) => {
-    const seen = observations.get(member.id);
-    if (member.id === primaryId || !shouldRun(member) || seen?.isConnected !== true) return false;
-    const { obstacles, detail } = seen.status;
+  const refusedMember = state.members.find((member) => {
+    const observation = observations.get(member.id);
+    if (member.id === primaryId || !shouldRun(member) || observation?.isConnected !== true) return false;
+    const { obstacles, detail } = observation.status;
     if (obstacles?.upstream !== undefined) return isFull || lacksConnection(obstacles.upstream.why);
     return /pg_rewind|pg_basebackup/.test(detail ?? "") && lacksConnection(detail ?? "");
   });
-  return refused?.name ?? null;
+  return refusedMember?.name ?? null;
 }
 
-function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member"> | null {
+function claimOf(state: ClusterState, status: MemberStatus): Omit<CapacityClaim, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
   if (detail?.includes("pg_rewind") === true && lacksConnection(detail))
     return { of: "connection", count: 1, name: "guacamole_rewind" };
-  if (NO_SENDER.test(detail ?? "")) return { of: "sender", count: SENDERS_OF_CLONE, name: "guacamole_clone" };
+  if (NO_WAL_SENDER_ERROR.test(detail ?? ""))
+    return { of: "sender", count: SENDERS_PER_CLONE, name: "guacamole_clone" };
   if (obstacles?.upstream !== undefined)
-    return NO_SENDER.test(obstacles.upstream.why) ? { of: "sender", count: 1, name: null } : null;
+    return NO_WAL_SENDER_ERROR.test(obstacles.upstream.why) ? { of: "sender", count: 1, name: null } : null;
   // A synchronous standby that is still connecting claims a WAL sender in advance. It would take seconds to
   // find out why it is refused, and commits must not wait that long.
-  const isAwaited =
+  const isSyncStandbyConnecting =
     reason === "connecting" &&
     postgres.kind === "standby" &&
     postgres.isReplayingOwnWal !== true &&
-    isNamedByReign(state, memberId);
-  return isAwaited ? { of: "sender", count: 1, name: standbyNameOf(state, memberId) } : null;
+    isNeededByEpoch(state, memberId);
+  return isSyncStandbyConnecting ? { of: "sender", count: 1, name: standbyNameOf(state, memberId) } : null;
 }
 
 /**
@@ -118,23 +119,26 @@ function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member
  * capacity. If another client takes the freed capacity first, that client is then the newest, and is
  * terminated in the next iteration.
  */
-export function decideEvictions(claims: readonly Claim[], crowd: Crowd): readonly Eviction[] {
-  const unmet = (of: Claim["of"]) =>
+export function decideEvictions(
+  claims: readonly CapacityClaim[],
+  crowd: ConnectionUsage,
+): readonly Eviction[] {
+  const unmetClaimantsOf = (of: CapacityClaim["of"]) =>
     claims
       .filter((claim) => claim.of === of)
       .flatMap(({ member, count, name }) => {
-        const held = crowd.ownNames.filter((each) => each === name).length;
-        return Array.from({ length: Math.max(0, count - held) }, () => member);
+        const obtainedCount = crowd.ownNames.filter((each) => each === name).length;
+        return Array.from({ length: Math.max(0, count - obtainedCount) }, () => member);
       });
   const { senders, connections, foreignSenders, idleSession } = crowd;
-  const ofSenders = unmet("sender")
+  const senderEvictions = unmetClaimantsOf("sender")
     .slice(Math.max(0, senders.allowed - senders.used))
     .flatMap((member, index): Eviction[] => {
       const occupant = foreignSenders[index];
       return occupant === undefined ? [] : [{ ...occupant, of: "sender", member }];
     });
-  const [member] = connections.used < connections.allowed ? [] : unmet("connection");
+  const [member] = connections.used < connections.allowed ? [] : unmetClaimantsOf("connection");
   return member === undefined || idleSession === null
-    ? ofSenders
-    : [...ofSenders, { ...idleSession, of: "connection", member }];
+    ? senderEvictions
+    : [...senderEvictions, { ...idleSession, of: "connection", member }];
 }

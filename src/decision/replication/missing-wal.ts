@@ -4,26 +4,29 @@
  */
 import { formatLsn } from "../../base/lsn.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import type { Reign } from "../../cluster/state.ts";
-import type { MemberView, WalReach } from "../member-view.ts";
+import type { EpochState } from "../../cluster/state.ts";
+import type { MemberView, WalGapEvidence } from "../member-view.ts";
 import type { Action } from "../plan.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 
 /** WAL that a standby needs and that the primary no longer has. */
-export interface Lack {
+export interface MissingWal {
   readonly why: string;
   /**
    * The missing range, from the end of the standby's WAL to the primary's oldest WAL. Null if the range is
    * unknown.
    */
-  readonly wal: Pick<WalReach, "untilLsn" | "primaryFromLsn"> | null;
+  readonly wal: Pick<WalGapEvidence, "untilLsn" | "primaryFromLsn"> | null;
 }
 
 /**
  * Returns the WAL that this standby needs and the primary has removed, or null if no WAL is known to be
  * missing. Waiting does not help, because removed WAL never comes back.
  */
-export function whatIsGone({ walReach, isRefusedWal = false }: MemberView, reign: Reign): Lack | null {
+export function missingWalOf(
+  { walReach, isRefusedWal = false }: MemberView,
+  reign: EpochState,
+): MissingWal | null {
   if (isRefusedWal)
     return { why: "the primary accepts its connections, but no longer has the WAL that it needs", wal: null };
   if (walReach == null || walReach.epoch !== reign.epoch) return null;
@@ -37,7 +40,11 @@ export function whatIsGone({ walReach, isRefusedWal = false }: MemberView, reign
  * Returns the action that fetches the missing WAL from the archive, or null if the archive cannot help. The
  * archive should have that WAL, because a primary removes only archived segments.
  */
-export function fetchOf(view: MemberView, { epoch, lineage }: Reign, { wal }: Lack): Action | null {
+export function archiveFetchOf(
+  view: MemberView,
+  { epoch, lineage }: EpochState,
+  { wal }: MissingWal,
+): Action | null {
   const restoreCommand = restoreCommandOf(view.state.spec);
   const isPledged = view.promises.pledgedEpoch >= epoch;
   if (restoreCommand === "" || view.isArchiveOfNoHelp === true || isPledged) return null;

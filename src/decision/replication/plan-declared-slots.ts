@@ -9,14 +9,14 @@
 import {
   DEFAULT_PLUGIN,
   type LogicalSlotSpec,
-  slotMark,
+  slotOriginOf,
 } from "../../cluster/replication/logical-replication.ts";
 import type { SlotStatement } from "../../cluster/replication/subscriptions.ts";
 import type { DeclaredProblem, ObservedLogical } from "../../cluster/roles/catalog.ts";
 import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 
-export interface SlotView {
+export interface DeclaredSlotView {
   /** The name of the slot's database. */
   readonly inside: string;
   readonly slot: string;
@@ -31,49 +31,55 @@ export interface SlotView {
 }
 
 /** Plans the next step for one declared logical slot. @param spec null if the slot is to be dropped. */
-export function planDeclaredSlot(view: SlotView, spec: LogicalSlotSpec | null): LogicalPlan {
+export function planDeclaredSlot(view: DeclaredSlotView, spec: LogicalSlotSpec | null): LogicalPlan {
   const what = `logical slot ${view.slot}`;
-  const next = spec === null ? removalOf(view) : nextOf(view, spec);
+  const next = spec === null ? removalStepOf(view) : nextStepOf(view, spec);
   if (typeof next === "string") return { steps: [], unmet: [{ what, reason: `The ${what} ${next}.` }] };
   const upkeep = next?.kind === "mark-logical-slot" ? ({ isUpkeep: true } as const) : {};
   return { steps: next === null ? [] : [{ statement: next, what, ...upkeep }], unmet: [] };
 }
 
-function removalOf({ inside, slot, observed, declaredSlots }: SlotView): SlotStatement | string | null {
-  const present = observed.slots.find(({ name }) => name === slot);
-  const isHere = present?.database === inside;
+function removalStepOf({
+  inside,
+  slot,
+  observed,
+  declaredSlots,
+}: DeclaredSlotView): SlotStatement | string | null {
+  const existingSlot = observed.slots.find(({ name }) => name === slot);
+  const isInThisDatabase = existingSlot?.database === inside;
   // The slot gets its replication origin when its creation finishes, and is dropped after that.
-  if (isHere && present.confirmedLsn === null && !present.isLost)
+  if (isInThisDatabase && existingSlot.confirmedLsn === null && !existingSlot.isLost)
     return "is still being created, and is dropped after that";
-  const isOwn = present === undefined ? !declaredSlots.has(slot) : isHere;
-  if (!isOwn || !observed.slotMarks.has(slotMark(slot))) return null;
-  return { kind: "drop-logical-slot", inside, slot, isThere: isHere };
+  const belongsToDeclaration = existingSlot === undefined ? !declaredSlots.has(slot) : isInThisDatabase;
+  if (!belongsToDeclaration || !observed.slotMarks.has(slotOriginOf(slot))) return null;
+  return { kind: "drop-logical-slot", inside, slot, isThere: isInThisDatabase };
 }
 
 /**
  * Returns the next statement for a slot that should exist, or null if none is needed. A string is the reason
  * why the slot is not as declared.
  */
-function nextOf(
-  { inside, slot, observed, isBeforeLoss }: SlotView,
+function nextStepOf(
+  { inside, slot, observed, isBeforeLoss }: DeclaredSlotView,
   { plugin = DEFAULT_PLUGIN }: LogicalSlotSpec,
 ): SlotStatement | string | null {
-  const present = observed.slots.find(({ name }) => name === slot);
-  const isMarked = observed.slotMarks.has(slotMark(slot));
-  const anew = `drop it ('guacamole slot remove ${slot}'), add it again, and resynchronize the consumer from scratch`;
-  if (present !== undefined && present.database !== inside)
-    return `has the name of ${present.database === null ? "a physical slot" : `a slot of the database ${present.database}`}: choose another`;
-  if (!isMarked && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
+  const existingSlot = observed.slots.find(({ name }) => name === slot);
+  const hasOrigin = observed.slotMarks.has(slotOriginOf(slot));
+  const recreateAdvice = `drop it ('guacamole slot remove ${slot}'), add it again, and resynchronize the consumer from scratch`;
+  if (existingSlot !== undefined && existingSlot.database !== inside)
+    return `has the name of ${existingSlot.database === null ? "a physical slot" : `a slot of the database ${existingSlot.database}`}: choose another`;
+  if (!hasOrigin && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
     return "has the name of a subscription's slot: choose another";
-  if (present === undefined && (isMarked || isBeforeLoss))
-    return `was lost in a failover, switchover, major upgrade or restore, or was dropped with SQL. Its consumer has missed changes: ${anew}`;
-  if (present === undefined || (present.confirmedLsn === null && !present.isLost))
+  if (existingSlot === undefined && (hasOrigin || isBeforeLoss))
+    return `was lost in a failover, switchover, major upgrade or restore, or was dropped with SQL. Its consumer has missed changes: ${recreateAdvice}`;
+  if (existingSlot === undefined || (existingSlot.confirmedLsn === null && !existingSlot.isLost))
     return { kind: "create-logical-slot", inside, slot, plugin };
-  if (!isMarked) return { kind: "mark-logical-slot", inside, slot };
-  if (present.isLost) return `needs WAL that PostgreSQL has removed. Its consumer missed changes: ${anew}`;
-  return present.plugin === plugin
+  if (!hasOrigin) return { kind: "mark-logical-slot", inside, slot };
+  if (existingSlot.isLost)
+    return `needs WAL that PostgreSQL has removed. Its consumer missed changes: ${recreateAdvice}`;
+  return existingSlot.plugin === plugin
     ? null
-    : `has the plugin ${present.plugin}, which cannot be changed: ${anew}`;
+    : `has the plugin ${existingSlot.plugin}, which cannot be changed: ${recreateAdvice}`;
 }
 
 /**
@@ -84,19 +90,29 @@ export function withoutRemovedSlots(
   { databases = {} }: DeclaredSpec,
   problems: readonly DeclaredProblem[],
 ): DeclaredChanges | null {
-  const changed = Object.entries(databases).flatMap(([name, { since: _, logicalSlots = {}, ...spec }]) => {
-    const own = problems.filter((each) => each.kind === "database" && each.name === name);
-    // A removal also stays in the spec while its database has drift, because changing the database's
-    // declaration would revert drift that was only meant to be reported.
-    const isOpen = (slot: string) =>
-      own.some(
-        ({ what, state }) => state === "drift" || what === undefined || what === `logical slot ${slot}`,
+  const changedDatabases = Object.entries(databases).flatMap(
+    ([name, { since: _, logicalSlots = {}, ...spec }]) => {
+      const databaseProblems = problems.filter((each) => each.kind === "database" && each.name === name);
+      // A removal also stays in the spec while its database has drift, because changing the database's
+      // declaration would revert drift that was only meant to be reported.
+      const isRemovalPending = (slot: string) =>
+        databaseProblems.some(
+          ({ what, state }) => state === "drift" || what === undefined || what === `logical slot ${slot}`,
+        );
+      const remainingSlots = Object.entries(logicalSlots).filter(
+        ([slot, each]) => each !== null || isRemovalPending(slot),
       );
-    const kept = Object.entries(logicalSlots).filter(([slot, each]) => each !== null || isOpen(slot));
-    if (kept.length === Object.keys(logicalSlots).length) return [];
-    return [
-      [name, { ...spec, ...(kept.length === 0 ? {} : { logicalSlots: Object.fromEntries(kept) }) }] as const,
-    ];
-  });
-  return changed.length === 0 ? null : { databases: Object.fromEntries(changed) };
+      if (remainingSlots.length === Object.keys(logicalSlots).length) return [];
+      return [
+        [
+          name,
+          {
+            ...spec,
+            ...(remainingSlots.length === 0 ? {} : { logicalSlots: Object.fromEntries(remainingSlots) }),
+          },
+        ] as const,
+      ];
+    },
+  );
+  return changedDatabases.length === 0 ? null : { databases: Object.fromEntries(changedDatabases) };
 }

@@ -10,8 +10,8 @@ import {
   type LogicalSlot,
   type LogicalStatus,
   memberSlotOf,
-  type SeenLogicalSlots,
-  whyNoCopies,
+  type ObservedLogicalSlots,
+  whyNoSlotSync,
 } from "../../cluster/replication/logical-slots.ts";
 import type { SlotStep } from "../../cluster/replication/replication-slots.ts";
 import { FEEDBACK_MS_MAX, SITE_SLOT } from "../../cluster/site/carried-slots.ts";
@@ -19,7 +19,7 @@ import { FEEDBACK_MS_MAX, SITE_SLOT } from "../../cluster/site/carried-slots.ts"
 export interface LogicalSlotsView {
   /** The other members that have PostgreSQL. */
   readonly others: readonly MemberId[];
-  readonly seen: SeenLogicalSlots;
+  readonly seen: ObservedLogicalSlots;
   /** On a standby, the logical slots of the present primary. Null if this member is the primary. */
   readonly primary: readonly LogicalSlot[] | null;
   /** True if a linked standby cluster may synchronize the logical slots too. */
@@ -30,25 +30,34 @@ export interface LogicalSlotsView {
  * How much WAL a member's physical slot may retain while that member is unreachable. Beyond this limit the
  * member needs the archive or a clone, as it would without slots.
  */
-const KEPT_BYTES_MAX = 512 * 2 ** 20;
+const RETAINED_BYTES_MAX = 512 * 2 ** 20;
 
-export function planLogicalSlots({ others, seen, primary, hasSite }: LogicalSlotsView): readonly SlotStep[] {
-  const isForSite =
-    hasSite === true && (primary ?? seen.logical).some(({ isKept, isLost }) => isKept && !isLost);
-  const wanted = [...others.map(memberSlotOf), ...(isForSite ? [SITE_SLOT] : [])];
+export function planLogicalSlots({
+  others: otherMemberIds,
+  seen: observed,
+  primary: primarySlots,
+  hasSite,
+}: LogicalSlotsView): readonly SlotStep[] {
+  const needsSiteSlot =
+    hasSite === true && (primarySlots ?? observed.logical).some(({ isKept, isLost }) => isKept && !isLost);
+  const wantedNames = [...otherMemberIds.map(memberSlotOf), ...(needsSiteSlot ? [SITE_SLOT] : [])];
   // On a standby nobody streams through the member slots, so any WAL that they retain dates from when the
   // server was primary. The slot of a disconnected standby cluster retains neither WAL nor rows, because the
   // logical slots themselves retain what their synchronized copies need.
-  const keptMax = (name: string) => (primary === null && name !== SITE_SLOT ? KEPT_BYTES_MAX : 0);
-  const idle = seen.members.filter(({ isActive }) => !isActive);
-  const gone = idle.filter(
-    ({ name, isLost, keptBytes }) => !wanted.includes(name) || isLost || keptBytes > keptMax(name),
+  const retainedBytesMaxOf = (name: string) =>
+    primarySlots === null && name !== SITE_SLOT ? RETAINED_BYTES_MAX : 0;
+  const inactiveSlots = observed.members.filter(({ isActive }) => !isActive);
+  const slotsToDrop = inactiveSlots.filter(
+    ({ name, isLost, keptBytes }) =>
+      !wantedNames.includes(name) || isLost || keptBytes > retainedBytesMaxOf(name),
   );
-  const missing = wanted.filter((name) => !seen.members.some((slot) => slot.name === name));
+  const missingNames = wantedNames.filter((name) => !observed.members.some((slot) => slot.name === name));
   return [
-    ...[...gone, ...outlivedSlots(seen, primary)].map(({ name }) => ({ kind: "drop", name }) as const),
+    ...[...slotsToDrop, ...supersededSlots(observed, primarySlots)].map(
+      ({ name }) => ({ kind: "drop", name }) as const,
+    ),
     // A new member slot retains no WAL until its member uses it.
-    ...missing.map((name) => ({ kind: "create", name, isReserving: false }) as const),
+    ...missingNames.map((name) => ({ kind: "create", name, isReserving: false }) as const),
   ];
 }
 
@@ -56,7 +65,7 @@ export function planLogicalSlots({ others, seen, primary, hasSite }: LogicalSlot
  * Plans the slot changes on a member of a linked standby cluster: every inactive slot that is not a
  * synchronized copy is dropped. Dropping the copies needs a restart (`site/left-by-reign.ts`).
  */
-export function planFollowerSlots({ logical, members }: SeenLogicalSlots): readonly SlotStep[] {
+export function planStandbyClusterSlots({ logical, members }: ObservedLogicalSlots): readonly SlotStep[] {
   return [...logical.filter(({ isCopy }) => !isCopy), ...members]
     .filter(({ isActive }) => !isActive)
     .map(({ name }) => ({ kind: "drop", name }));
@@ -67,14 +76,14 @@ export function planFollowerSlots({ logical, members }: SeenLogicalSlots): reado
  * synchronizing the present primary's slots of the same names. A slot that the present primary lacks is
  * retained, so that its consumer can continue if this member becomes primary again.
  */
-function outlivedSlots(
-  { logical }: SeenLogicalSlots,
-  primary: readonly LogicalSlot[] | null,
+function supersededSlots(
+  { logical }: ObservedLogicalSlots,
+  primarySlots: readonly LogicalSlot[] | null,
 ): readonly LogicalSlot[] {
-  if (primary === null) return [];
+  if (primarySlots === null) return [];
   return logical.filter(
     ({ name, isCopy, isKept, isActive }) =>
-      isKept && !isCopy && !isActive && primary.some((slot) => slot.name === name && slot.isKept),
+      isKept && !isCopy && !isActive && primarySlots.some((slot) => slot.name === name && slot.isKept),
   );
 }
 
@@ -84,18 +93,18 @@ function outlivedSlots(
  * @param failure the reason why a step failed, or null if none failed.
  */
 export function describeLogicalSlots(
-  { others, seen, primary }: LogicalSlotsView,
+  { others: otherMemberIds, seen: observed, primary: primarySlots }: LogicalSlotsView,
   failure: string | null = null,
 ): LogicalStatus {
-  const problem = whyNoCopies(seen.version) ?? failure;
-  const usable = new Set(seen.members.filter(({ isLost }) => !isLost).map(({ name }) => name));
+  const problem = whyNoSlotSync(observed.version) ?? failure;
+  const usableSlotNames = new Set(observed.members.filter(({ isLost }) => !isLost).map(({ name }) => name));
   return {
-    membersWithSlot: others.filter((id) => usable.has(memberSlotOf(id))),
-    slots: seen.logical
+    membersWithSlot: otherMemberIds.filter((id) => usableSlotNames.has(memberSlotOf(id))),
+    slots: observed.logical
       .filter(({ name }) => !isMemberSlot(name))
       .map(({ isCopy, reach: _reach, ...slot }) => ({
         ...slot,
-        isKept: slot.isKept && !slot.isLost && (primary === null || isCopy),
+        isKept: slot.isKept && !slot.isLost && (primarySlots === null || isCopy),
       })),
     ...(problem === null ? {} : { problem }),
   };
@@ -105,15 +114,15 @@ export function describeLogicalSlots(
  * Returns what a member of a linked standby cluster reports about its logical slots. Only synchronized copies
  * have a `reach`.
  */
-export function describeFollowerSlots({
+export function describeStandbyClusterSlots({
   version,
   logical,
   queryMs,
   replayMs,
-}: SeenLogicalSlots): LogicalStatus {
+}: ObservedLogicalSlots): LogicalStatus {
   const isOld = (ms?: number | null) => (ms ?? 0) > FEEDBACK_MS_MAX;
   const overdue = isOld(queryMs) ? "query" : isOld(replayMs) ? "replay" : null;
-  const problem = whyNoCopies(version);
+  const problem = whyNoSlotSync(version);
   const slots = logical
     .filter(({ isCopy, isKept }) => isKept || !isCopy)
     .map(({ isCopy, reach, ...slot }) => ({
@@ -133,9 +142,9 @@ export function describeFollowerSlots({
  * Returns what a primary reports about logical slots that were created although the spec's `wal_level` is not
  * `logical`. Null if there are no such slots.
  */
-export function describeUncopiedSlots(seen: SeenLogicalSlots): LogicalStatus | null {
+export function describeUnsyncedSlots(observed: ObservedLogicalSlots): LogicalStatus | null {
   const problem =
     "standbys synchronize logical slots only with wal_level = logical ('guacamole config set wal_level=logical --restart')";
-  const status = describeLogicalSlots({ others: [], seen, primary: null }, problem);
+  const status = describeLogicalSlots({ others: [], seen: observed, primary: null }, problem);
   return status.slots.length === 0 ? null : status;
 }

@@ -3,7 +3,10 @@
  * state, with pure functions.
  */
 
-import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import {
+  includesSubscription,
+  type SubscriptionRef,
+} from "../../cluster/replication/paused-subscriptions.ts";
 import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
@@ -16,7 +19,7 @@ export interface LogicalView {
   readonly major: number;
   readonly featureLevel: number;
   /** The subscriptions that a restore has paused. */
-  readonly held: readonly SubscriptionPlace[];
+  readonly held: readonly SubscriptionRef[];
   /** The names of the logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
   /** The names of the logical slots that were already declared when commits were last lost. */
@@ -38,7 +41,7 @@ export function planLogical(
     planPublications(inside, publications, observed.publications),
     ...Object.entries(subscriptions).map(([name, spec]) =>
       planSubscription(
-        { ...view, subscription: name, isHeld: isAmong(held, { database: inside, name }) },
+        { ...view, subscription: name, isHeld: includesSubscription(held, { database: inside, name }) },
         spec,
       ),
     ),

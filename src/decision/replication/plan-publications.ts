@@ -3,7 +3,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { isSameSet } from "../../base/same-set.ts";
 import { PUBLISHED_OPERATIONS, type PublicationSpec } from "../../cluster/replication/logical-replication.ts";
 import {
-  type JudgedTable,
+  type CheckedPublicationTable,
   type ObservedPublication,
   type ObservedPublications,
   type PublicationStatement,
@@ -50,15 +50,20 @@ export interface WantedTable extends PublishedTable, PublicationEntry {
  * Returns the tables that a publication should contain. As with `TABLE t` in SQL, a table that inherits from
  * a listed table gets that table's columns and row filter, unless it is listed itself.
  */
-export function wantedTables(judged: readonly JudgedTable[]): Result<readonly WantedTable[], string> {
-  const named = new Set(judged.map(tableKey));
+export function wantedTables(
+  checkedTables: readonly CheckedPublicationTable[],
+): Result<readonly WantedTable[], string> {
+  const listedKeys = new Set(checkedTables.map(tableKey));
   const wanted = new Map<string, WantedTable>();
-  for (const { schema, table, columns, filter, heirs } of judged) {
+  for (const { schema, table, columns, filter, heirs } of checkedTables) {
     if (filter?.ok === false) return err(`the row filter of ${schema}.${table}: ${filter.error}`);
     const { written: where = null, rewritten: shown = null, filtered = null } = filter?.value ?? {};
-    const form = { columns, where, shown, filtered };
-    for (const name of [{ schema, table }, ...heirs.filter((heir) => !named.has(tableKey(heir)))]) {
-      const each = { ...name, ...form };
+    const columnsAndFilter = { columns, where, shown, filtered };
+    for (const name of [
+      { schema, table },
+      ...heirs.filter((descendant) => !listedKeys.has(tableKey(descendant))),
+    ]) {
+      const each = { ...name, ...columnsAndFilter };
       const other = wanted.get(tableKey(name));
       if (other !== undefined && !isAsWanted(other, each))
         return err(
@@ -71,41 +76,47 @@ export function wantedTables(judged: readonly JudgedTable[]): Result<readonly Wa
 }
 
 function statementFor(
-  place: Pick<PublicationStatement, "inside" | "publication">,
+  target: Pick<PublicationStatement, "inside" | "publication">,
   spec: PublicationSpec | null,
   tables: readonly WantedTable[],
   present: ObservedPublication | undefined,
 ): PublicationStatement | null {
-  if (spec === null) return present === undefined ? null : { kind: "drop-publication", ...place };
+  if (spec === null) return present === undefined ? null : { kind: "drop-publication", ...target };
   const { allTables = false, schemas = [], viaRoot = false, operations = PUBLISHED_OPERATIONS } = spec;
   const wanted = { allTables, schemas, tables, viaRoot, operations };
-  if (present === undefined) return { kind: "create-publication", ...place, wanted };
+  if (present === undefined) return { kind: "create-publication", ...target, wanted };
   // ALTER PUBLICATION cannot change whether a publication covers all tables.
-  if (allTables !== present.allTables) return { kind: "replace-publication", ...place, wanted };
-  const own = new Map(present.tables.map((each) => [tableKey(each), each]));
-  const kept = new Set(tables.filter((each) => isAsWanted(own.get(tableKey(each)), each)).map(tableKey));
+  if (allTables !== present.allTables) return { kind: "replace-publication", ...target, wanted };
+  const presentTables = new Map(present.tables.map((each) => [tableKey(each), each]));
+  const unchangedKeys = new Set(
+    tables.filter((each) => isAsWanted(presentTables.get(tableKey(each)), each)).map(tableKey),
+  );
   const dropped = {
     schemas: present.schemas.filter((each) => !schemas.includes(each)),
-    tables: present.tables.filter((each) => !kept.has(tableKey(each))),
+    tables: present.tables.filter((each) => !unchangedKeys.has(tableKey(each))),
   };
   const added = {
     schemas: schemas.filter((each) => !present.schemas.includes(each)),
-    tables: tables.filter((each) => !kept.has(tableKey(each))),
+    tables: tables.filter((each) => !unchangedKeys.has(tableKey(each))),
   };
   const isSame =
     viaRoot === present.viaRoot &&
     isSameSet(operations, present.operations) &&
     [dropped, added].every((each) => each.schemas.length + each.tables.length === 0);
   if (isSame) return null;
-  return { kind: "set-publication", ...place, dropped, options: { viaRoot, operations }, added };
+  return { kind: "set-publication", ...target, dropped, options: { viaRoot, operations }, added };
 }
 
 /**
  * Checks whether a published table has the wanted columns and row filter. A filter that was set from the
  * declared text, by release 0.3.0 or by hand, is printed as `where` instead of `shown`, so both are accepted.
  */
-function isAsWanted(own: PublishedTable | undefined, { columns, where, shown }: WantedTable): boolean {
-  if (own === undefined) return false;
-  const hasColumns = columns === null ? own.columns === null : isSameSet(columns, own.columns ?? []);
-  return hasColumns && (own.where === where || own.where === shown);
+function isAsWanted(
+  presentTable: PublishedTable | undefined,
+  { columns, where, shown }: WantedTable,
+): boolean {
+  if (presentTable === undefined) return false;
+  const hasSameColumns =
+    columns === null ? presentTable.columns === null : isSameSet(columns, presentTable.columns ?? []);
+  return hasSameColumns && (presentTable.where === where || presentTable.where === shown);
 }

@@ -10,7 +10,7 @@
  * simulation shows this with the theme `slots` and seed 35.)
  */
 import type { Lsn } from "../../base/lsn.ts";
-import type { SeenSlot, SlotStatus, SlotStep } from "../../cluster/replication/replication-slots.ts";
+import type { ObservedSlot, SlotStatus, SlotStep } from "../../cluster/replication/replication-slots.ts";
 
 export interface SlotsView {
   readonly declared: readonly string[];
@@ -22,35 +22,44 @@ export interface SlotsView {
    */
   readonly awaited?: readonly string[];
   /** The slots that exist on the server. */
-  readonly seen: readonly SeenSlot[];
+  readonly seen: readonly ObservedSlot[];
   /**
    * The position of each slot's consumer, where it is known. Null if the consumers advance the slots
    * themselves, as on the primary.
    */
   readonly positions: ReadonlyMap<string, Lsn> | null;
   /** The slots for which another member retains WAL. */
-  readonly heldElsewhere: ReadonlySet<string>;
-  /** True if every other member has recently reported its slots, so that `heldElsewhere` is complete. */
+  readonly retainedElsewhere: ReadonlySet<string>;
+  /** True if every other member has recently reported its slots, so that `retainedElsewhere` is complete. */
   readonly areOthersKnown?: boolean;
   /** The position from which a slot that is created now would retain WAL. */
   readonly redoLsn: Lsn;
 }
 
 export function planSlots(view: SlotsView): readonly SlotStep[] {
-  const { declared, dropped, awaited = [], seen, positions, heldElsewhere, areOthersKnown, redoLsn } = view;
-  const slotOf = (name: string) => seen.find((slot) => slot.name === name);
-  const mayDrop = (slot: SeenSlot | undefined) => slot?.isPhysical === true && !slot.isActive;
-  const gone = dropped.filter((name) => !awaited.includes(name) && mayDrop(slotOf(name)));
+  const {
+    declared,
+    dropped,
+    awaited: neededForAdoption = [],
+    seen: observedSlots,
+    positions,
+    retainedElsewhere,
+    areOthersKnown,
+    redoLsn,
+  } = view;
+  const slotOf = (name: string) => observedSlots.find((slot) => slot.name === name);
+  const mayDrop = (slot: ObservedSlot | undefined) => slot?.isPhysical === true && !slot.isActive;
+  const namesToDrop = dropped.filter((name) => !neededForAdoption.includes(name) && mayDrop(slotOf(name)));
   return [
-    ...gone.map((name) => ({ kind: "drop", name }) as const),
+    ...namesToDrop.map((name) => ({ kind: "drop", name }) as const),
     ...declared.flatMap((name): readonly SlotStep[] => {
       const slot = slotOf(name);
       const wantedLsn = positions?.get(name);
       if (slot === undefined) {
-        if (positions === null) return [{ kind: "create", name, isReserving: !heldElsewhere.has(name) }];
+        if (positions === null) return [{ kind: "create", name, isReserving: !retainedElsewhere.has(name) }];
         // A slot that starts after its consumer's position would be of no use to that consumer.
-        const isCovering = wantedLsn !== undefined && redoLsn <= wantedLsn;
-        return isCovering ? [{ kind: "create", name, isReserving: true }] : [];
+        const wouldCoverConsumer = wantedLsn !== undefined && redoLsn <= wantedLsn;
+        return wouldCoverConsumer ? [{ kind: "create", name, isReserving: true }] : [];
       }
       if (!mayDrop(slot)) return [];
       // An invalidated slot never works again, and its consumer has to start over in any case.
@@ -58,8 +67,9 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
       // A slot on the primary was created without a position because another member retained WAL for it. If
       // no member does any more, as after a restore and the clones that follow, the slot is dropped. Its
       // replacement then retains WAL.
-      const isIdle = positions === null && slot.restartLsn === null;
-      if (isIdle && areOthersKnown === true && !heldElsewhere.has(name)) return [{ kind: "drop", name }];
+      const isUnreservedOnPrimary = positions === null && slot.restartLsn === null;
+      if (isUnreservedOnPrimary && areOthersKnown === true && !retainedElsewhere.has(name))
+        return [{ kind: "drop", name }];
       const isBehind = wantedLsn !== undefined && slot.restartLsn !== null && slot.restartLsn < wantedLsn;
       return isBehind ? [{ kind: "advance", name, toLsn: wantedLsn }] : [];
     }),
@@ -73,10 +83,10 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
  */
 export function lostSlots(
   before: readonly string[],
-  { declared, seen }: Pick<SlotsView, "declared" | "seen">,
+  { declared, seen: observedSlots }: Pick<SlotsView, "declared" | "seen">,
 ): readonly string[] {
   return declared.filter((name) => {
-    const slot = seen.find((each) => each.name === name && each.isPhysical);
+    const slot = observedSlots.find((each) => each.name === name && each.isPhysical);
     return slot?.isLost === true || (before.includes(name) && slot?.isActive !== true);
   });
 }
@@ -86,18 +96,20 @@ export function lostSlots(
  * be created.
  */
 export function describeSlots(
-  { declared, dropped, seen }: Pick<SlotsView, "declared" | "dropped" | "seen">,
+  { declared, dropped, seen: observedSlots }: Pick<SlotsView, "declared" | "dropped" | "seen">,
   failures: ReadonlyMap<string, string>,
 ): readonly SlotStatus[] {
-  const none = { restartLsn: null, keptBytes: 0, isActive: false };
+  const emptyStatus = { restartLsn: null, keptBytes: 0, isActive: false };
   return [...declared, ...dropped].flatMap((name): readonly SlotStatus[] => {
-    const slot = seen.find((each) => each.name === name);
+    const slot = observedSlots.find((each) => each.name === name);
     const isDeclared = declared.includes(name);
     if (slot?.isPhysical === false)
-      return isDeclared ? [{ name, ...none, problem: "a logical replication slot has this name" }] : [];
+      return isDeclared
+        ? [{ name, ...emptyStatus, problem: "a logical replication slot has this name" }]
+        : [];
     const failure = failures.get(name);
     if (slot === undefined)
-      return isDeclared && failure !== undefined ? [{ name, ...none, problem: failure }] : [];
+      return isDeclared && failure !== undefined ? [{ name, ...emptyStatus, problem: failure }] : [];
     const { restartLsn, keptBytes, isActive } = slot;
     const problem = failure ?? (isDeclared || !isActive ? null : "it is dropped when its client disconnects");
     return [{ name, restartLsn, keptBytes, isActive, ...(problem === null ? {} : { problem }) }];

@@ -2,9 +2,9 @@ import { isCascaded } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type Reign, standbyNameOf } from "../../cluster/state.ts";
-import { type ClusterView, heardStandby, isHeard } from "../cluster-view.ts";
-import { standbyOf } from "./choose-upstream.ts";
+import { type EpochState, standbyNameOf } from "../../cluster/state.ts";
+import { type ClusterView, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
+import { streamingStandbyOf } from "./choose-upstream.ts";
 
 /**
  * Checks whether a standby receives WAL of the epoch, from the primary or from its configured upstream. For a
@@ -12,7 +12,7 @@ import { standbyOf } from "./choose-upstream.ts";
  */
 export function isReceivingWal(
   view: ClusterView,
-  reign: Reign,
+  reign: EpochState,
   { standbys }: PrimaryStatus,
   member: Member,
 ): boolean {
@@ -20,11 +20,13 @@ export function isReceivingWal(
   if (standbys.some((each) => each.name === name && each.state === "streaming")) return true;
   const observation = view.observations.get(member.id);
   if (delayOf(view.state.spec, member.name) !== null)
-    return heardStandby(view, member.id) !== null && observation?.status.promises.walEpoch === reign.epoch;
+    return (
+      responsiveStandbyOf(view, member.id) !== null && observation?.status.promises.walEpoch === reign.epoch
+    );
   return (
     isCascaded(view.state, reign.primaryId, member) &&
-    isHeard(view, member.id) &&
+    hasRecentContact(view, member.id) &&
     observation !== undefined &&
-    standbyOf(observation, reign) !== null
+    streamingStandbyOf(observation, reign) !== null
   );
 }

@@ -1,9 +1,9 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import type { SeenSlots } from "../../cluster/replication/replication-slots.ts";
+import type { ObservedSlots } from "../../cluster/replication/replication-slots.ts";
 import {
   isRetentionSlot,
-  neededFrom,
+  neededWalStartOf,
   retainingMembers,
   retentionSlotOf,
 } from "../../cluster/replication/retention-slots.ts";
@@ -18,19 +18,19 @@ export function retentionView(
   state: ClusterState,
   selfId: MemberId,
   observations: ReadonlyMap<MemberId, Observation>,
-  { slots: seen, redoLsn }: SeenSlots,
+  { slots: observedSlots, redoLsn }: ObservedSlots,
 ): SlotsView {
-  const ids = retainingMembers(state).map(({ id }) => id);
-  const owners = ids.includes(selfId) ? ids.filter((id) => id !== selfId) : [];
-  const declared = owners.map(retentionSlotOf);
+  const retainingIds = retainingMembers(state).map(({ id }) => id);
+  const otherMemberIds = retainingIds.includes(selfId) ? retainingIds.filter((id) => id !== selfId) : [];
+  const declared = otherMemberIds.map(retentionSlotOf);
   const positions = new Map(
-    owners.flatMap((id) => {
-      const lsn = neededFrom(state, observations.get(id)?.status);
+    otherMemberIds.flatMap((id) => {
+      const lsn = neededWalStartOf(state, observations.get(id)?.status);
       return lsn === null ? [] : [[retentionSlotOf(id), lsn]];
     }),
   );
-  const dropped = seen
+  const dropped = observedSlots
     .map(({ name }) => name)
     .filter((name) => isRetentionSlot(name) && !declared.includes(name));
-  return { declared, dropped, seen, positions, redoLsn, heldElsewhere: new Set() };
+  return { declared, dropped, seen: observedSlots, positions, redoLsn, retainedElsewhere: new Set() };
 }

@@ -1,11 +1,11 @@
 /** Decides to which standbys a pooler or a Kubernetes Service sends read-only clients. */
 import type { MemberId } from "../../base/ids.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
-import { isOpen, type Observation } from "../../cluster/observation.ts";
+import { acceptsSessions, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, restartStepOf, standbyNameOf } from "../../cluster/state.ts";
-import { turnsReadersAway } from "../../cluster/status/fitness.ts";
+import { refusesSomeReaders } from "../../cluster/status/fitness.ts";
 
 export interface ReaderView {
   readonly state: ClusterState;
@@ -14,30 +14,34 @@ export interface ReaderView {
   readonly nowMs: number;
 }
 
-const SILENT_MS_MIN = 3_000;
+const UNRESPONSIVE_MS_MIN = 3_000;
 /**
  * An allowance for the age of relayed statuses: a Raft follower learns about the other members only twice a
  * second.
  */
-const HEARSAY_MS = 1_000;
+const RELAY_DELAY_MS = 1_000;
 
 /**
  * Checks whether read-only clients may be sent to a standby.
  * @param isPaused true while the primary is unavailable, so that no standby can be expected to stream.
  */
-export function servesReaders(view: ReaderView, member: Member, isPaused: boolean): boolean {
+export function servesReaders(view: ReaderView, member: Member, isPrimaryUnavailable: boolean): boolean {
   const { state } = view;
   const observation = view.observations.get(member.id);
   if (observation === undefined || !shouldRun(member) || member.isLeaving || member.data !== "ready")
     return false;
   const { status } = observation;
-  if (isSilent(view, member.id)) return false;
+  if (isMemberUnresponsive(view, member.id)) return false;
   if (restartStepOf(state, member.id) !== null || delayOf(state.spec, member.name) !== null) return false;
   if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
   const { postgres } = status;
   if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
-  if (!isOpen(postgres) || turnsReadersAway(view, status)) return false;
-  return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
+  if (!acceptsSessions(postgres) || refusesSomeReaders(view, status)) return false;
+  return (
+    isPrimaryUnavailable ||
+    postgres.walReceiver?.status === "streaming" ||
+    !isMissingFromPrimary(view, member)
+  );
 }
 
 /**
@@ -45,9 +49,9 @@ export function servesReaders(view: ReaderView, member: Member, isPaused: boolea
  * notice a dead primary, so a lost stream alone must not send its readers to the primary. A primary that has
  * become unresponsive since its report cannot take the readers either.
  */
-function isLeftOut(view: ReaderView, { id }: Member): boolean {
+function isMissingFromPrimary(view: ReaderView, { id }: Member): boolean {
   const { state, observations } = view;
-  if (state.reign === null || isSilent(view, state.reign.primaryId)) return false;
+  if (state.reign === null || isMemberUnresponsive(view, state.reign.primaryId)) return false;
   const primary = observations.get(state.reign.primaryId)?.status.postgres;
   return (
     primary?.kind === "primary" && primary.standbys.every(({ name }) => name !== standbyNameOf(state, id))
@@ -58,7 +62,10 @@ function isLeftOut(view: ReaderView, { id }: Member): boolean {
  * Checks whether another member has been unresponsive for too long. The result is false for a member from
  * which nothing was ever received.
  */
-export function isSilent({ state, selfId, observations, nowMs }: ReaderView, id: MemberId): boolean {
-  const limitMs = Math.max(SILENT_MS_MIN, patienceOf(state.spec).hostMs + HEARSAY_MS);
+export function isMemberUnresponsive(
+  { state, selfId, observations, nowMs }: ReaderView,
+  id: MemberId,
+): boolean {
+  const limitMs = Math.max(UNRESPONSIVE_MS_MIN, failureTimeoutsOf(state.spec).hostMs + RELAY_DELAY_MS);
   return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > limitMs;
 }

@@ -1,7 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import { memberSlotOf, NOBODYS_SLOT } from "../../cluster/replication/logical-slots.ts";
-import { type ClusterState, type Reign, standbyNameOf } from "../../cluster/state.ts";
+import { memberSlotOf, NONEXISTENT_SLOT } from "../../cluster/replication/logical-slots.ts";
+import { type ClusterState, type EpochState, standbyNameOf } from "../../cluster/state.ts";
 
 /**
  * Returns the slots for `synchronized_standby_slots`: those of the standbys that must have a change before a
@@ -13,23 +13,23 @@ import { type ClusterState, type Reign, standbyNameOf } from "../../cluster/stat
  */
 export function slotsToAwait(
   state: ClusterState,
-  { cohort, pendingCohort }: Reign,
+  { cohort, pendingCohort }: EpochState,
   postgres: PostgresStatus,
 ): readonly string[] {
   const standbys = postgres.kind === "primary" ? postgres.standbys : [];
-  const isReady = (id: MemberId) => {
+  const streamsThroughSlot = (id: MemberId) => {
     const name = standbyNameOf(state, id).toLowerCase();
     return standbys.some((each) => each.name.toLowerCase() === name && each.usesSlot === true);
   };
-  const chosen = new Set<MemberId>();
-  const rank = (id: MemberId) => Number(isReady(id)) * 2 + Number(chosen.has(id));
-  const rules = pendingCohort === null ? [cohort] : [cohort, pendingCohort];
-  for (const { k, standbyIds } of rules) {
+  const chosenIds = new Set<MemberId>();
+  const rank = (id: MemberId) => Number(streamsThroughSlot(id)) * 2 + Number(chosenIds.has(id));
+  const syncStandbySets = pendingCohort === null ? [cohort] : [cohort, pendingCohort];
+  for (const { k, standbyIds } of syncStandbySets) {
     // A standby that is in both the present and the pending set of synchronous standbys is preferred, so that
     // one slot serves both sets.
     const ranked = standbyIds.toSorted((a, b) => rank(b) - rank(a) || (a < b ? -1 : 1));
-    for (const id of ranked.slice(0, k)) chosen.add(id);
+    for (const id of ranked.slice(0, k)) chosenIds.add(id);
   }
-  const isAnyMissing = rules.some(({ k, standbyIds }) => standbyIds.length < k);
-  return [...[...chosen].map(memberSlotOf), ...(isAnyMissing ? [NOBODYS_SLOT] : [])].sort();
+  const isAnyMissing = syncStandbySets.some(({ k, standbyIds }) => standbyIds.length < k);
+  return [...[...chosenIds].map(memberSlotOf), ...(isAnyMissing ? [NONEXISTENT_SLOT] : [])].sort();
 }

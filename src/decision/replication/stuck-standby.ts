@@ -6,13 +6,13 @@ import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Observation, Recovery, StandbyStatus } from "../../cluster/observation.ts";
-import type { Reign } from "../../cluster/state.ts";
-import { forkOf } from "../failover/lineage.ts";
+import type { EpochState } from "../../cluster/state.ts";
+import { switchPointOf } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
 import { stopStandby } from "../members/planned-stops.ts";
 import { act, type Plan } from "../plan.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
-import { isReplayHeld } from "./held-replay.ts";
+import { isReplayBlocked } from "./held-replay.ts";
 
 /**
  * How long an obstacle must last before a restart. A standby that is just switching its timeline briefly has
@@ -20,7 +20,7 @@ import { isReplayHeld } from "./held-replay.ts";
  */
 const RESTART_AFTER_MS = 1_000;
 
-const WHY_RESTART = {
+const RESTART_REASONS = {
   "lost-timeline": "it waits for a timeline whose primary was lost",
   "torn-record": "it waits for the rest of a WAL record that the old primary did not finish",
   "damaged-wal": "it waits at damaged WAL that is not part of the new timeline",
@@ -30,22 +30,22 @@ const WHY_RESTART = {
  * Returns the plan that stops a stuck standby, which the member's next iteration starts again. Null if the
  * standby does not need a restart.
  */
-export function restartIfStuck(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
+export function restartIfStuck(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan | null {
   const { obstacle } = view;
   if (obstacle == null || obstacle.forMs < RESTART_AFTER_MS) return null;
-  if (obstacle.kind === "damaged-wal" && !isLeftBehind(reign, postgres, obstacle.atLsn)) return null;
+  if (obstacle.kind === "damaged-wal" && !isPastTimelineSwitch(reign, postgres, obstacle.atLsn)) return null;
   // A restart would resume paused replay, and the pause may be all that preserves a dropped table.
-  if (isReplayHeld(postgres)) return null;
-  return { ...act("restarting-stuck", stopStandby(view)), detail: WHY_RESTART[obstacle.kind] };
+  if (isReplayBlocked(postgres)) return null;
+  return { ...act("restarting-stuck", stopStandby(view)), detail: RESTART_REASONS[obstacle.kind] };
 }
 
 /**
  * Checks whether the primary's timeline branches off the standby's at or before the given position, so that
  * nobody needs the WAL from there on.
  */
-function isLeftBehind(reign: Reign, { timeline }: StandbyStatus, lsn: Lsn): boolean {
-  const fork = forkOf(reign, timeline);
-  return fork !== null && fork.lsn <= lsn;
+function isPastTimelineSwitch(reign: EpochState, { timeline }: StandbyStatus, lsn: Lsn): boolean {
+  const switchPoint = switchPointOf(reign, timeline);
+  return switchPoint !== null && switchPoint.lsn <= lsn;
 }
 
 /**
@@ -53,19 +53,23 @@ function isLeftBehind(reign: Reign, { timeline }: StandbyStatus, lsn: Lsn): bool
  * copy of the segment. The primary will not: a running standby never asks for WAL that it has already
  * received.
  */
-const RESTORE_MS = 3_000;
+const ARCHIVE_REPAIR_WAIT_MS = 3_000;
 
 /**
  * Returns why only a clone can help a standby of this epoch that cannot replay WAL which it has acknowledged.
  * Null if the standby can replay that WAL, or if the problem may still resolve itself.
  */
-export function whyBeyondReplay(view: MemberView, reign: Reign, postgres: StandbyStatus): string | null {
+export function whyDamageNeedsClone(
+  view: MemberView,
+  reign: EpochState,
+  postgres: StandbyStatus,
+): string | null {
   const { state, obstacle, promises, reignKnownMs } = view;
   if (obstacle?.kind !== "damaged-wal" || promises.walEpoch !== reign.epoch) return null;
   // A member of a standby cluster is not cloned, because the source may have the same damage, and the
   // member's data would be the only copy left.
-  if (state.following != null || isLeftBehind(reign, postgres, obstacle.atLsn)) return null;
-  if (Math.min(obstacle.forMs, reignKnownMs) < RESTORE_MS) return null;
+  if (state.following != null || isPastTimelineSwitch(reign, postgres, obstacle.atLsn)) return null;
+  if (Math.min(obstacle.forMs, reignKnownMs) < ARCHIVE_REPAIR_WAIT_MS) return null;
   return `${CLONE_REASONS.walDamaged} ${formatLsn(obstacle.atLsn)}`;
 }
 
@@ -81,7 +85,7 @@ export function whyBeyondReplay(view: MemberView, reign: Reign, postgres: Standb
  */
 export function mayRefetchDamage(
   { confirmedWal, promises, state }: MemberView,
-  { epoch, lineage }: Reign,
+  { epoch, lineage }: EpochState,
   reachedLsn = 0,
 ): boolean {
   if (confirmedWal == null || promises.walEpoch !== epoch || state.following != null) return false;
@@ -100,7 +104,7 @@ const KEEP_PAUSE_MS = 5_000;
  */
 export function mustReplayDoubtedWal(
   { fenceKnownMs }: MemberView,
-  { doubtedLsn }: Reign,
+  { doubtedLsn }: EpochState,
   postgres: StandbyStatus,
 ): boolean {
   const { replayedLsn, receivedLsn, damagedAtLsn, late, isPaused, walReceiver } = postgres;
@@ -113,14 +117,14 @@ export function mustReplayDoubtedWal(
  * How long a starting standby may wait for WAL before it is cloned. A standby that has just started sleeps
  * briefly even though it has WAL left to replay.
  */
-const INCONSISTENT_MS = 10_000;
+const CONSISTENCY_WAIT_MS = 10_000;
 
 /**
  * Returns why only a clone can help a standby with damaged WAL that waits for more WAL before it can become
  * consistent. Null if the wait may still end by itself.
  */
 export function whyNeverConsistent({ startingMs }: MemberView, { consistentAt }: Recovery): string | null {
-  return (startingMs ?? 0) < INCONSISTENT_MS
+  return (startingMs ?? 0) < CONSISTENCY_WAIT_MS
     ? null
     : `${CLONE_REASONS.walDamaged} ${formatLsn(consistentAt.lsn)}`;
 }
@@ -133,16 +137,18 @@ export function whyNeverConsistent({ startingMs }: MemberView, { consistentAt }:
  *
  * @returns the name of the member that goes first, or null if this member may be cloned now.
  */
-export function clonedBefore({ state, selfId, observations }: MemberView): string | null {
-  const isAside = (member: Member) => isNeverSynchronous(state, member);
-  const members = state.members.toSorted((one, other) => Number(isAside(one)) - Number(isAside(other)));
-  const place = members.findIndex(({ id }) => id === selfId);
-  const self = members[place];
-  const first = members.find((member, at) => {
-    const seen = observations.get(member.id);
-    if (at === place || seen?.isConnected !== true) return false;
-    if (isAside(member) && self !== undefined && !isAside(self)) return false;
-    return seen.status.work?.kind === "clone" || (at < place && isAboutToBeCloned(seen));
+export function memberToCloneFirst({ state, selfId, observations }: MemberView): string | null {
+  const isNeverSync = (member: Member) => isNeverSynchronous(state, member);
+  const members = state.members.toSorted(
+    (one, other) => Number(isNeverSync(one)) - Number(isNeverSync(other)),
+  );
+  const ownIndex = members.findIndex(({ id }) => id === selfId);
+  const self = members[ownIndex];
+  const first = members.find((member, index) => {
+    const observation = observations.get(member.id);
+    if (index === ownIndex || observation?.isConnected !== true) return false;
+    if (isNeverSync(member) && self !== undefined && !isNeverSync(self)) return false;
+    return observation.status.work?.kind === "clone" || (index < ownIndex && isAboutToBeCloned(observation));
   });
   return first?.name ?? null;
 }

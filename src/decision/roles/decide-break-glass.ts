@@ -10,7 +10,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import {
-  APPROVAL_MS_MAX,
+  APPROVAL_WAIT_MS_MAX,
   type BreakGlassGrant,
   type BreakGlassRole,
   type BreakGlassStatus,
@@ -49,7 +49,7 @@ export type BreakGlassStep =
 /**
  * How long an ended grant is still sent to the supervisor, so that `pg_hba.conf` keeps rejecting its role.
  */
-const REMEMBERED_MS = 3_600_000;
+const REJECT_AFTER_END_MS = 3_600_000;
 
 /** Returns the member's next steps, in order. Each step can be repeated without harm. */
 export function decideBreakGlass(view: BreakGlassView): readonly BreakGlassStep[] {
@@ -62,65 +62,65 @@ export function decideBreakGlass(view: BreakGlassView): readonly BreakGlassStep[
  */
 function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): readonly BreakGlassStep[] {
   if (guarded === null) return [];
-  const wanted = grants.flatMap((grant) => {
-    const until = expiresAtMs(grant);
-    const isForgotten = grant.ended !== null && nowWallMs - grant.ended.atMs > REMEMBERED_MS;
-    if (until === null || isForgotten) return [];
+  const grantsToGuard = grants.flatMap((grant) => {
+    const expiryMs = expiresAtMs(grant);
+    const hasEndedLongAgo = grant.ended !== null && nowWallMs - grant.ended.atMs > REJECT_AFTER_END_MS;
+    if (expiryMs === null || hasEndedLongAgo) return [];
     const { id, role, address, durationMs, ended } = grant;
     return [
-      { id, role, address, durationMs, expiresAtMs: until, isOver: ended !== null, knownMs: knownMs(id) },
+      { id, role, address, durationMs, expiresAtMs: expiryMs, isOver: ended !== null, knownMs: knownMs(id) },
     ];
   });
   const isSame =
-    guarded.length === wanted.length &&
-    wanted.every((grant) =>
-      isAsWanted(
+    guarded.length === grantsToGuard.length &&
+    grantsToGuard.every((grant) =>
+      isGuardedAsExpected(
         grant,
         guarded.find(({ id }) => id === grant.id),
       ),
     );
   return isSame
     ? []
-    : [{ kind: "guard", grants: wanted, reason: "the supervisor's list of access is out of date" }];
+    : [{ kind: "guard", grants: grantsToGuard, reason: "the supervisor's list of access is out of date" }];
 }
 
-function isAsWanted(wanted: GuardedGrant, status: GuardedStatus | undefined): boolean {
-  if (status === undefined || status.durationMs !== wanted.durationMs) return false;
-  return status.expiresAtMs === wanted.expiresAtMs && (!wanted.isOver || status.remainingMs === null);
+function isGuardedAsExpected(expected: GuardedGrant, status: GuardedStatus | undefined): boolean {
+  if (status === undefined || status.durationMs !== expected.durationMs) return false;
+  return status.expiresAtMs === expected.expiresAtMs && (!expected.isOver || status.remainingMs === null);
 }
 
 function decideRoles(view: BreakGlassView): readonly BreakGlassStep[] {
   const { isPrimary, roles, grants } = view;
   if (!isPrimary || roles === null) return [];
-  const standing = grants.filter((grant) => stands(view, grant));
-  const closing = roles.flatMap(({ name }): BreakGlassStep[] =>
-    standing.some(({ role }) => role === name)
+  const activeGrants = grants.filter((grant) => isActive(view, grant));
+  const closeSteps = roles.flatMap(({ name }): BreakGlassStep[] =>
+    activeGrants.some(({ role }) => role === name)
       ? []
-      : [{ kind: "close-role", role: name, reason: whyNone(view, name) }],
+      : [{ kind: "close-role", role: name, reason: whyNoActiveGrant(view, name) }],
   );
-  const opening = standing.flatMap((grant): BreakGlassStep[] => {
+  const openSteps = activeGrants.flatMap((grant): BreakGlassStep[] => {
     const validUntilMs = expiresAtMs(grant);
-    const found = roles.find(({ name }) => name === grant.role);
+    const existingRole = roles.find(({ name }) => name === grant.role);
     if (grant.verifier === null || validUntilMs === null) return [];
-    if (found?.isOpen === true && found.validUntilMs === validUntilMs) return [];
+    if (existingRole?.isOpen === true && existingRole.validUntilMs === validUntilMs) return [];
     const reason =
-      found === undefined ? "the access was granted" : "the role differs from the granted access";
+      existingRole === undefined ? "the access was granted" : "the role differs from the granted access";
     return [{ kind: "open-role", role: grant.role, verifier: grant.verifier, validUntilMs, reason }];
   });
-  return [...closing, ...opening];
+  return [...closeSteps, ...openSteps];
 }
 
 /**
  * Checks whether a grant is open and unexpired, and this host's supervisor is enforcing an expiry that is
  * still in the future.
  */
-function stands({ guarded, nowWallMs }: BreakGlassView, grant: BreakGlassGrant): boolean {
-  const held = guarded?.find(({ id }) => id === grant.id);
-  return isOpen(grant) && nowWallMs < (expiresAtMs(grant) ?? 0) && held?.remainingMs != null;
+function isActive({ guarded, nowWallMs }: BreakGlassView, grant: BreakGlassGrant): boolean {
+  const guardStatus = guarded?.find(({ id }) => id === grant.id);
+  return isOpen(grant) && nowWallMs < (expiresAtMs(grant) ?? 0) && guardStatus?.remainingMs != null;
 }
 
 /** Returns why a break-glass role has no active grant, as the reason for removing the role. */
-function whyNone({ grants, guarded }: BreakGlassView, role: string): string {
+function whyNoActiveGrant({ grants, guarded }: BreakGlassView, role: string): string {
   const grant = grants.find((each) => each.role === role);
   if (grant === undefined) return "no break-glass access is known for this role";
   if (grant.ended !== null) return `its break-glass access has ended: ${grant.ended.why}`;
@@ -133,19 +133,19 @@ function whyNone({ grants, guarded }: BreakGlassView, role: string): string {
  * grant ends if it was not approved in time, or if its time is over by the leader's wall clock or by the
  * clock of the primary's host.
  */
-export function decideEnd(
+export function decideGrantEnd(
   grants: readonly BreakGlassGrant[],
   primary: BreakGlassStatus | undefined,
   nowWallMs: number,
 ): Change | null {
   for (const grant of grants) {
     if (grant.ended !== null) continue;
-    const until = expiresAtMs(grant);
-    if (until === null && nowWallMs - grant.requestedAtMs >= APPROVAL_MS_MAX)
+    const expiryMs = expiresAtMs(grant);
+    if (expiryMs === null && nowWallMs - grant.requestedAtMs >= APPROVAL_WAIT_MS_MAX)
       return { kind: "end-break-glass", grantId: grant.id, why: "not-approved" };
-    const held = primary?.grants.find(({ id }) => id === grant.id);
-    const isOverThere = held?.remainingMs === null && held.durationMs === grant.durationMs;
-    if (until !== null && (nowWallMs >= until || isOverThere))
+    const guardStatus = primary?.grants.find(({ id }) => id === grant.id);
+    const isOverOnPrimary = guardStatus?.remainingMs === null && guardStatus.durationMs === grant.durationMs;
+    if (expiryMs !== null && (nowWallMs >= expiryMs || isOverOnPrimary))
       return { kind: "end-break-glass", grantId: grant.id, why: "expired" };
   }
   return null;
@@ -158,13 +158,13 @@ export function decideEnd(
 export function decideLocalAccess(
   { localAccess = [] }: ClusterState,
   memberId: MemberId,
-  found: readonly LocalAccess[],
+  records: readonly LocalAccess[],
 ): { readonly told: readonly string[]; readonly changes: readonly Change[] } {
-  const isNoted = ({ id }: LocalAccess) => localAccess.some((noted) => noted.id === id);
+  const isRecorded = ({ id }: LocalAccess) => localAccess.some((recorded) => recorded.id === id);
   return {
-    told: found.filter(isNoted).map(({ id }) => id),
-    changes: found
-      .filter((access) => !isNoted(access))
+    told: records.filter(isRecorded).map(({ id }) => id),
+    changes: records
+      .filter((access) => !isRecorded(access))
       .map((access) => ({ kind: "note-local-access", access: { ...access, memberId } })),
   };
 }

@@ -8,8 +8,8 @@ import {
   type DeclaredDrop,
   type DropTargets,
   declaredDrops,
-  meansOneObject,
-  placeOfDrop,
+  isForOneObject,
+  objectKeyOfDrop,
 } from "../../cluster/roles/drop-targets.ts";
 import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
 
@@ -21,14 +21,15 @@ import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
 export function newTargets(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
-  noted: DropTargets,
+  recordedTargets: DropTargets,
   isStale: (drop: DeclaredDrop) => boolean,
 ): DropTargets {
-  const found = declaredDrops(declared).flatMap((drop) => {
-    const oid = meansOneObject(drop) && noted[drop.key] === undefined ? oidOf(drop, observed) : undefined;
+  const entries = declaredDrops(declared).flatMap((drop) => {
+    const oid =
+      isForOneObject(drop) && recordedTargets[drop.key] === undefined ? oidOf(drop, observed) : undefined;
     return oid === undefined ? [] : [[drop.key, isStale(drop) ? null : oid] as const];
   });
-  return Object.fromEntries(found);
+  return Object.fromEntries(entries);
 }
 
 /**
@@ -43,20 +44,22 @@ export function withDropsGuarded(
   observed: ObservedCatalog,
   targets: DropTargets,
 ): CatalogPlan & { readonly replaced: readonly string[] } {
-  const isKept = (drop: DeclaredDrop) =>
-    targets[drop.key] === null || (meansOneObject(drop) && targets[drop.key] !== oidOf(drop, observed));
-  const kept = new Map(
+  const isSpared = (drop: DeclaredDrop) =>
+    targets[drop.key] === null || (isForOneObject(drop) && targets[drop.key] !== oidOf(drop, observed));
+  const sparedDrops = new Map(
     declaredDrops(declared)
-      .filter(isKept)
-      .map((drop) => [placeOfDrop(drop), drop]),
+      .filter(isSpared)
+      .map((drop) => [objectKeyOfDrop(drop), drop]),
   );
   const impossible = [...plan.impossible];
   const replaced = new Set<string>();
   const steps = plan.steps.filter((step) => {
-    const drop = step.statement.kind.startsWith("drop-") ? kept.get(placeOf(step, declared)) : undefined;
+    const drop = step.statement.kind.startsWith("drop-")
+      ? sparedDrops.get(objectKeyOfStep(step, declared))
+      : undefined;
     if (drop?.isOnce === true && targets[drop.key] !== null) replaced.add(step.item.name);
     else if (drop !== undefined)
-      impossible.push({ ...step.item, what: step.what, state: "drift", reason: whyKept(drop) });
+      impossible.push({ ...step.item, what: step.what, state: "drift", reason: whyNotDropped(drop) });
     return drop === undefined;
   });
   for (const { item } of steps) if (item.kind === "role") replaced.delete(item.name);
@@ -75,11 +78,11 @@ function oidOf({ sort, name, inside }: DeclaredDrop, { roles, databases }: Obser
 }
 
 /**
- * Returns the key of the object that a drop step removes, in the form of `placeOfDrop`. A role's logins are
+ * Returns the key of the object that a drop step removes, in the form of `objectKeyOfDrop`. A role's logins are
  * dropped with the role, so they use the key of the role's declaration. With `isOnce`, however, each login
  * has its own target and its own key.
  */
-function placeOf({ item, statement }: CatalogStep, declared: DeclaredSpec): string {
+function objectKeyOfStep({ item, statement }: CatalogStep, declared: DeclaredSpec): string {
   if (statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce === true)
     return JSON.stringify(["role", statement.role, null]);
   if (!("inside" in statement)) return JSON.stringify([item.kind, item.name, null]);
@@ -87,10 +90,10 @@ function placeOf({ item, statement }: CatalogStep, declared: DeclaredSpec): stri
   return JSON.stringify([sort, Reflect.get(statement, sort), statement.inside]);
 }
 
-function whyKept({ sort, name, inside }: DeclaredDrop): string {
-  const wayOut =
+function whyNotDropped({ sort, name, inside }: DeclaredDrop): string {
+  const remedy =
     inside === null
       ? `'guacamole ${sort} forget NAME' keeps it; 'guacamole ${sort} drop NAME' drops it.`
       : "To keep it, add it to the spec. Otherwise drop it with SQL.";
-  return `The ${sort} ${name} is not dropped: it may have been restored or created after the drop was requested. ${wayOut}`;
+  return `The ${sort} ${name} is not dropped: it may have been restored or created after the drop was requested. ${remedy}`;
 }

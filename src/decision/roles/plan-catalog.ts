@@ -1,5 +1,5 @@
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
-import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
 import type { CatalogPlan } from "./catalog-step.ts";
@@ -12,19 +12,19 @@ import { planRoles } from "./plan-roles.ts";
  *
  * The function is pure, so the same input gives the same plan. Once a plan and its follow-up plans have been
  * carried out, only impossible declarations remain.
- * @param held the subscriptions that a restore has paused.
+ * @param pausedSubscriptions the subscriptions that a restore has paused.
  * @param slotsBeforeLoss the logical slots that were declared when commits were last lost, and that must not
  * be created again.
  */
 export function planCatalog(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
-  held: readonly SubscriptionPlace[] = [],
+  pausedSubscriptions: readonly SubscriptionRef[] = [],
   slotsBeforeLoss: readonly string[] = [],
   featureLevel: number = FEATURE_LEVEL,
 ): CatalogPlan {
   const roles = planRoles(declared, observed);
-  const databases = planDatabases(declared, observed, held, slotsBeforeLoss, featureLevel);
+  const databases = planDatabases(declared, observed, pausedSubscriptions, slotsBeforeLoss, featureLevel);
   return {
     steps: [
       ...roles.attributes,

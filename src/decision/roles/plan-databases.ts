@@ -2,29 +2,29 @@
  * Plans the statements that bring databases and their contents in line with their declarations. All functions
  * are pure.
  */
-import { nothingLeft } from "../../base/assert.ts";
+import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { isSameSetting } from "../../cluster/parameters/setting-list.ts";
-import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
   DatabaseStatement,
   DeclaredProblem,
-  InsideStatement,
+  InDatabaseStatement,
   ObservedCatalog,
   ObservedDatabase,
-  ObservedInside,
+  ObservedDatabaseContents,
   ObservedPrivileges,
 } from "../../cluster/roles/catalog.ts";
 import {
   type DatabaseSpec,
   type DeclaredSpec,
   declaredLogicalSlots,
-  EVERYBODY,
   type ExtensionSpec,
-  OWN_DATABASES,
+  PUBLIC_ROLE,
   roleSpecOf,
   type SchemaSpec,
+  SYSTEM_DATABASES,
 } from "../../cluster/roles/declared.ts";
-import { MADE_KINDS, OBJECT_KINDS } from "../../cluster/roles/grants.ts";
+import { CREATABLE_KINDS, OBJECT_KINDS } from "../../cluster/roles/grants.ts";
 import { planLogical } from "../replication/plan-logical.ts";
 import type { CatalogStep } from "./catalog-step.ts";
 import { planGrants } from "./plan-grants.ts";
@@ -38,7 +38,8 @@ interface DatabasePlan {
   readonly impossible: readonly DeclaredProblem[];
 }
 
-const UNREAD = "The database cannot be read: it accepts no connections, or its catalogs are locked.";
+const UNREADABLE_REASON =
+  "The database cannot be read: it accepts no connections, or its catalogs are locked.";
 
 /**
  * Returns the steps for all declared databases. The contents of a database that does not exist yet are
@@ -47,7 +48,7 @@ const UNREAD = "The database cannot be read: it accepts no connections, or its c
 export function planDatabases(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
-  held: readonly SubscriptionPlace[],
+  pausedSubscriptions: readonly SubscriptionRef[],
   slotsBeforeLoss: readonly string[],
   featureLevel: number,
 ): DatabasePlan {
@@ -57,14 +58,20 @@ export function planDatabases(
   const drops: CatalogStep[] = [];
   const impossible: DeclaredProblem[] = [];
   const declaredSlots = new Set(declaredLogicalSlots(declared).map(({ name }) => name));
-  const shared = { major: observed.major, featureLevel, held, declaredSlots, slotsBeforeLoss };
-  let found: ReadonlySet<string> | null = null;
-  const powerful = () => {
-    found ??= powerfulRoles(observed, declared.roles);
-    return found;
+  const logicalContext = {
+    major: observed.major,
+    featureLevel,
+    held: pausedSubscriptions,
+    declaredSlots,
+    slotsBeforeLoss,
+  };
+  let cachedPowerfulRoles: ReadonlySet<string> | null = null;
+  const getPowerfulRoles = () => {
+    cachedPowerfulRoles ??= powerfulRoles(observed, declared.roles);
+    return cachedPowerfulRoles;
   };
   for (const [name, spec] of Object.entries(declared.databases ?? {})) {
-    requireSteps(spec);
+    requireAllFieldsPlanned(spec);
     const present = observed.databases.get(name);
     const why = whyImpossible({ name, spec, present, declared, observed });
     if (why !== null) {
@@ -76,27 +83,27 @@ export function planDatabases(
         drops.push(step(name, { kind: "drop-database", database: name }, "it exists"));
       continue;
     }
-    if (present === undefined) creations.push(creation(name, spec));
+    if (present === undefined) creations.push(creationStep(name, spec));
     changes.push(...changeSteps(name, spec, present));
     const isReplicated = (spec.publications ?? spec.subscriptions ?? spec.logicalSlots) !== undefined;
     if (present?.inside === null && isReplicated)
-      impossible.push({ kind: "database", name, state: "pending", reason: UNREAD });
+      impossible.push({ kind: "database", name, state: "pending", reason: UNREADABLE_REASON });
     if (present === undefined || present.inside === null) continue;
     const grants = planGrants(spec, {
       database: name,
       inside: present.inside,
       major: observed.major,
       isTrusted: spec.isTrusted === true,
-      isPowerful: (role) => powerful().has(role),
+      isPowerful: (role) => getPowerfulRoles().has(role),
     });
-    const granted = grants.steps.map(({ statement, what }) => within(name, statement, what));
-    inside.push(...insideSteps(name, spec, present.inside, granted));
+    const grantSteps = grants.steps.map(({ statement, what }) => inDatabaseStep(name, statement, what));
+    inside.push(...contentSteps(name, spec, present.inside, grantSteps));
     const { logical } = present.inside;
-    const replicated = logical === undefined ? null : planLogical(name, spec, logical, shared);
+    const logicalPlan = logical === undefined ? null : planLogical(name, spec, logical, logicalContext);
     inside.push(
-      ...(replicated?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
+      ...(logicalPlan?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
     );
-    const reasons = [...grants.unmet.map((reason) => ({ reason })), ...(replicated?.unmet ?? [])];
+    const reasons = [...grants.unmet.map((reason) => ({ reason })), ...(logicalPlan?.unmet ?? [])];
     impossible.push(
       ...reasons.map((each) => ({ kind: "database" as const, name, state: "impossible" as const, ...each })),
     );
@@ -108,7 +115,7 @@ export function planDatabases(
  * Ensures at compile time that every field of `DatabaseSpec` is handled by one of the functions below. A new
  * field does not compile until it is named here.
  */
-function requireSteps({
+function requireAllFieldsPlanned({
   since,
   isTrusted,
   isAbsent,
@@ -127,10 +134,10 @@ function requireSteps({
   logicalSlots,
   ...rest
 }: DatabaseSpec): void {
-  nothingLeft(rest);
+  assertAllFieldsHandled(rest);
 }
 
-interface Declared {
+interface DatabaseContext {
   readonly name: string;
   readonly spec: DatabaseSpec;
   readonly present: ObservedDatabase | undefined;
@@ -138,10 +145,10 @@ interface Declared {
   readonly observed: ObservedCatalog;
 }
 
-function whyImpossible({ name, spec, present, declared, observed }: Declared): string | null {
-  if (OWN_DATABASES.has(name) && spec.isTrusted !== true)
+function whyImpossible({ name, spec, present, declared, observed }: DatabaseContext): string | null {
+  if (SYSTEM_DATABASES.has(name) && spec.isTrusted !== true)
     return "guacamole or CREATE DATABASE depends on this database: only a token of scope 'admin' may manage it.";
-  const missing = rolesNamed(spec).find((role) => !isKnown(role, declared, observed));
+  const missing = requiredRolesOf(spec).find((role) => !willRoleExist(role, declared, observed));
   if (missing !== undefined)
     return `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
   if (present === undefined) return null;
@@ -155,7 +162,7 @@ function whyImpossible({ name, spec, present, declared, observed }: Declared): s
 
 function whyNotExtension(
   { extensions = {}, isTrusted }: DatabaseSpec,
-  inside: ObservedInside,
+  inside: ObservedDatabaseContents,
 ): string | null {
   for (const [name, spec] of Object.entries(extensions)) {
     if (spec === null || inside.extensions.has(name)) continue;
@@ -168,30 +175,30 @@ function whyNotExtension(
   return null;
 }
 
-function rolesNamed({
+function requiredRolesOf({
   owner,
   privileges = {},
   schemas = {},
   defaultPrivileges,
 }: DatabaseSpec): readonly string[] {
-  const ofSchemas = Object.values(schemas).flatMap((spec) => [
+  const schemaRoles = Object.values(schemas).flatMap((spec) => [
     ...(spec?.owner === undefined ? [] : [spec.owner]),
-    ...namedIn(spec?.privileges),
-    ...OBJECT_KINDS.flatMap((kind) => Object.values(spec?.[kind] ?? {}).flatMap(namedIn)),
-    ...namedInDefaults(spec?.defaultPrivileges),
+    ...granteesIn(spec?.privileges),
+    ...OBJECT_KINDS.flatMap((kind) => Object.values(spec?.[kind] ?? {}).flatMap(granteesIn)),
+    ...rolesInDefaults(spec?.defaultPrivileges),
   ]);
   return [
     ...(owner === undefined ? [] : [owner]),
-    ...namedIn(privileges),
-    ...ofSchemas,
-    ...namedInDefaults(defaultPrivileges),
+    ...granteesIn(privileges),
+    ...schemaRoles,
+    ...rolesInDefaults(defaultPrivileges),
   ];
 }
 
-function namedInDefaults(defaults: DatabaseSpec["defaultPrivileges"] = {}): readonly string[] {
+function rolesInDefaults(defaults: DatabaseSpec["defaultPrivileges"] = {}): readonly string[] {
   return Object.entries(defaults).flatMap(([creator, grants]) => [
     creator,
-    ...MADE_KINDS.flatMap((kind) => namedIn(grants[kind])),
+    ...CREATABLE_KINDS.flatMap((kind) => granteesIn(grants[kind])),
   ]);
 }
 
@@ -199,9 +206,9 @@ function namedInDefaults(defaults: DatabaseSpec["defaultPrivileges"] = {}): read
  * Returns the roles that must exist to receive these privileges. A role whose list of privileges is empty
  * need not exist.
  */
-function namedIn(privileges: Readonly<Record<string, readonly string[]>> = {}): readonly string[] {
+function granteesIn(privileges: Readonly<Record<string, readonly string[]>> = {}): readonly string[] {
   return Object.entries(privileges).flatMap(([role, wanted]) =>
-    role === EVERYBODY || wanted.length === 0 ? [] : [role],
+    role === PUBLIC_ROLE || wanted.length === 0 ? [] : [role],
   );
 }
 
@@ -209,19 +216,20 @@ function namedIn(privileges: Readonly<Record<string, readonly string[]>> = {}): 
  * Checks whether a role exists, or will exist after the plan. A role that is declared to be dropped is
  * treated as missing.
  */
-function isKnown(role: string, declared: DeclaredSpec, { roles }: ObservedCatalog): boolean {
+function willRoleExist(role: string, declared: DeclaredSpec, { roles }: ObservedCatalog): boolean {
   const spec = roleSpecOf(declared, role);
   return spec === null ? roles.has(role) : spec.isAbsent !== true;
 }
 
-function creation(name: string, { owner, template, encoding, locale }: DatabaseSpec): CatalogStep {
+function creationStep(name: string, { owner, template, encoding, locale }: DatabaseSpec): CatalogStep {
   // An encoding or locale that differs from the default template's needs the empty template `template0`.
-  const from = template ?? (encoding === undefined && locale === undefined ? undefined : "template0");
+  const sourceTemplate =
+    template ?? (encoding === undefined && locale === undefined ? undefined : "template0");
   const statement: DatabaseStatement = {
     kind: "create-database",
     database: name,
     ...(owner === undefined ? {} : { owner }),
-    ...(from === undefined ? {} : { template: from }),
+    ...(sourceTemplate === undefined ? {} : { template: sourceTemplate }),
     ...(encoding === undefined ? {} : { encoding }),
     ...(locale === undefined ? {} : { locale }),
   };
@@ -244,15 +252,16 @@ function changeSteps(
   if (connectionLimit !== undefined && connectionLimit !== (present?.connectionLimit ?? -1))
     steps.push(step(database, { kind: "limit-database", database, connectionLimit }, "connectionLimit"));
   for (const [name, value] of Object.entries(spec.settings ?? {})) {
-    const now = present?.settings.get(name) ?? null;
-    const isSame = value === null || now === null ? value === now : isSameSetting(name, value, now);
+    const current = present?.settings.get(name) ?? null;
+    const isSame =
+      value === null || current === null ? value === current : isSameSetting(name, value, current);
     if (!isSame)
       steps.push(step(database, { kind: "set-database", database, name, value }, `settings ${name}`));
   }
   // The initial privileges of a new database are known only once it exists.
   if (present === undefined) return steps;
-  const granted = differences(spec.privileges ?? {}, present.privileges);
-  for (const { role, missing, surplus } of granted) {
+  const privilegeDifferences = privilegeDifferencesOf(spec.privileges ?? {}, present.privileges);
+  for (const { role, missing, surplus } of privilegeDifferences) {
     const what = `privileges of ${role}`;
     if (missing.length > 0)
       steps.push(step(database, { kind: "grant-database", database, role, privileges: missing }, what));
@@ -262,13 +271,16 @@ function changeSteps(
   return steps;
 }
 
-function differences(wanted: Readonly<Record<string, readonly string[]>>, present: ObservedPrivileges) {
+function privilegeDifferencesOf(
+  wanted: Readonly<Record<string, readonly string[]>>,
+  present: ObservedPrivileges,
+) {
   return Object.entries(wanted).map(([role, privileges]) => {
-    const now = present.get(role) ?? NO_PRIVILEGES;
+    const current = present.get(role) ?? NO_PRIVILEGES;
     return {
       role,
-      missing: privileges.filter((each) => !now.has(each)),
-      surplus: [...now].filter((each) => !privileges.includes(each)).sort(),
+      missing: privileges.filter((each) => !current.has(each)),
+      surplus: [...current].filter((each) => !privileges.includes(each)).sort(),
     };
   });
 }
@@ -279,51 +291,64 @@ const NO_PRIVILEGES: ReadonlySet<string> = new Set();
  * Returns the steps inside a database. Schemas are created before the extensions in them, and are dropped
  * after them.
  */
-function insideSteps(
+function contentSteps(
   database: string,
   spec: DatabaseSpec,
-  inside: ObservedInside,
-  granted: readonly CatalogStep[],
+  inside: ObservedDatabaseContents,
+  grantSteps: readonly CatalogStep[],
 ): readonly CatalogStep[] {
   const schemas = Object.entries(spec.schemas ?? {});
   const extensions = Object.entries(spec.extensions ?? {});
-  const wanted = schemas.flatMap(([name, each]) =>
+  const schemaChanges = schemas.flatMap(([name, each]) =>
     each === null ? [] : schemaSteps(database, name, each, inside),
   );
-  const installed = extensions.flatMap(([name, each]) =>
+  const extensionChanges = extensions.flatMap(([name, each]) =>
     each === null ? [] : extensionSteps(database, name, each, inside),
   );
-  const goneExtensions = extensions.flatMap(([extension, each]) =>
+  const extensionDrops = extensions.flatMap(([extension, each]) =>
     each === null && inside.extensions.has(extension)
-      ? [within(database, { kind: "drop-extension", inside: database, extension }, `extension ${extension}`)]
+      ? [
+          inDatabaseStep(
+            database,
+            { kind: "drop-extension", inside: database, extension },
+            `extension ${extension}`,
+          ),
+        ]
       : [],
   );
-  const goneSchemas = schemas.flatMap(([schema, each]) =>
+  const schemaDrops = schemas.flatMap(([schema, each]) =>
     each === null && inside.schemas.has(schema)
-      ? [within(database, { kind: "drop-schema", inside: database, schema }, `schema ${schema}`)]
+      ? [inDatabaseStep(database, { kind: "drop-schema", inside: database, schema }, `schema ${schema}`)]
       : [],
   );
-  return [...wanted, ...installed, ...granted, ...goneExtensions, ...goneSchemas];
+  return [...schemaChanges, ...extensionChanges, ...grantSteps, ...extensionDrops, ...schemaDrops];
 }
 
 function schemaSteps(
   inside: string,
   schema: string,
   { owner, privileges = {} }: SchemaSpec,
-  observed: ObservedInside,
+  observed: ObservedDatabaseContents,
 ): readonly CatalogStep[] {
   const present = observed.schemas.get(schema);
   const what = `schema ${schema}`;
   const steps: CatalogStep[] = [];
   if (present === undefined)
-    steps.push(within(inside, { kind: "create-schema", inside, schema, owner: owner ?? null }, what));
+    steps.push(inDatabaseStep(inside, { kind: "create-schema", inside, schema, owner: owner ?? null }, what));
   else if (owner !== undefined && owner !== present.owner)
-    steps.push(within(inside, { kind: "own-schema", inside, schema, owner }, what));
-  for (const { role, missing, surplus } of differences(privileges, present?.privileges ?? new Map())) {
+    steps.push(inDatabaseStep(inside, { kind: "own-schema", inside, schema, owner }, what));
+  for (const { role, missing, surplus } of privilegeDifferencesOf(
+    privileges,
+    present?.privileges ?? new Map(),
+  )) {
     if (missing.length > 0)
-      steps.push(within(inside, { kind: "grant-schema", inside, schema, role, privileges: missing }, what));
+      steps.push(
+        inDatabaseStep(inside, { kind: "grant-schema", inside, schema, role, privileges: missing }, what),
+      );
     if (surplus.length > 0)
-      steps.push(within(inside, { kind: "revoke-schema", inside, schema, role, privileges: surplus }, what));
+      steps.push(
+        inDatabaseStep(inside, { kind: "revoke-schema", inside, schema, role, privileges: surplus }, what),
+      );
   }
   return steps;
 }
@@ -332,19 +357,21 @@ function extensionSteps(
   inside: string,
   extension: string,
   { schema, version }: ExtensionSpec,
-  observed: ObservedInside,
+  observed: ObservedDatabaseContents,
 ): readonly CatalogStep[] {
   const present = observed.extensions.get(extension);
   const what = `extension ${extension}`;
   if (present === undefined) {
-    const where = { schema: schema ?? null, version: version ?? null };
-    return [within(inside, { kind: "create-extension", inside, extension, ...where }, what)];
+    const extensionOptions = { schema: schema ?? null, version: version ?? null };
+    return [
+      inDatabaseStep(inside, { kind: "create-extension", inside, extension, ...extensionOptions }, what),
+    ];
   }
   const steps: CatalogStep[] = [];
   if (version !== undefined && version !== present.version)
-    steps.push(within(inside, { kind: "update-extension", inside, extension, version }, what));
+    steps.push(inDatabaseStep(inside, { kind: "update-extension", inside, extension, version }, what));
   if (schema !== undefined && schema !== present.schema)
-    steps.push(within(inside, { kind: "move-extension", inside, extension, schema }, what));
+    steps.push(inDatabaseStep(inside, { kind: "move-extension", inside, extension, schema }, what));
   return steps;
 }
 
@@ -352,6 +379,6 @@ function step(name: string, statement: DatabaseStatement, what: string): Catalog
   return { item: { kind: "database", name }, statement, what };
 }
 
-function within(name: string, statement: InsideStatement, what: string): CatalogStep {
+function inDatabaseStep(name: string, statement: InDatabaseStatement, what: string): CatalogStep {
   return { item: { kind: "database", name }, statement, what };
 }

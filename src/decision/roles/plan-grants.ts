@@ -3,19 +3,19 @@
  * The functions are pure.
  */
 import type {
-  InsideStatement,
+  InDatabaseStatement,
   ObjectName,
-  ObservedInside,
+  ObservedDatabaseContents,
   ObservedObject,
   ObservedPrivileges,
 } from "../../cluster/roles/catalog.ts";
-import { type DatabaseSpec, EVERYBODY, type SchemaSpec } from "../../cluster/roles/declared.ts";
+import { type DatabaseSpec, PUBLIC_ROLE, type SchemaSpec } from "../../cluster/roles/declared.ts";
 import {
+  CREATABLE_KINDS,
   type DefaultGrants,
-  detailedKey,
   EVERY_OBJECT,
   type Grants,
-  MADE_KINDS,
+  normalizeDetailedName,
   OBJECT_KINDS,
   type ObjectGrants,
   type ObjectKind,
@@ -23,7 +23,7 @@ import {
 } from "../../cluster/roles/grants.ts";
 
 interface GrantPlan {
-  readonly steps: readonly { readonly statement: InsideStatement; readonly what: string }[];
+  readonly steps: readonly { readonly statement: InDatabaseStatement; readonly what: string }[];
   /**
    * One sentence for each part of the declaration that cannot be applied. The other parts are applied all the
    * same.
@@ -35,7 +35,7 @@ interface GrantPlan {
 export interface GrantContext {
   readonly database: string;
   /** The observed contents of the database. */
-  readonly inside: ObservedInside;
+  readonly inside: ObservedDatabaseContents;
   /** PostgreSQL's major version. */
   readonly major: number;
   /** Whether the database was declared with the scope `admin`. */
@@ -45,13 +45,13 @@ export interface GrantContext {
 }
 
 /** The first major version of PostgreSQL that has the privilege `MAINTAIN`. */
-const MAINTAIN_FROM = 17;
+const MAINTAIN_MAJOR_MIN = 17;
 /** The maximum number of objects that one statement names. */
-const NAMES_MAX = 50;
+const OBJECTS_PER_STATEMENT_MAX = 50;
 /** The maximum number of names that a message lists. */
-const NAMES_TOLD = 5;
-const ONLY_ADMIN = "only a token of scope 'admin' may grant this";
-const NOUNS: Readonly<Record<ObjectKind, string>> = {
+const NAMES_LISTED_MAX = 5;
+const ONLY_ADMIN_TEXT = "only a token of scope 'admin' may grant this";
+const OBJECT_NOUNS: Readonly<Record<ObjectKind, string>> = {
   tables: "table",
   sequences: "sequence",
   functions: "function",
@@ -64,19 +64,22 @@ const NOUNS: Readonly<Record<ObjectKind, string>> = {
  * privileges for future objects.
  */
 export function planGrants(spec: DatabaseSpec, context: GrantContext): GrantPlan {
-  const plans = Object.entries(spec.schemas ?? {}).flatMap(([schema, each]) => {
+  const schemaPlans = Object.entries(spec.schemas ?? {}).flatMap(([schema, each]) => {
     if (each === null || !context.inside.schemas.has(schema)) return [];
     return [
       ...planInSchema(schema, each, context),
       ...Object.entries(each.defaultPrivileges ?? {}).map(([creator, grants]) =>
-        planDefaults({ schema, creator, grants, above: spec.defaultPrivileges?.[creator] ?? {} }, context),
+        planDefaults(
+          { schema, creator, grants, databaseDefaults: spec.defaultPrivileges?.[creator] ?? {} },
+          context,
+        ),
       ),
     ];
   });
-  const everywhere = Object.entries(spec.defaultPrivileges ?? {}).map(([creator, grants]) =>
-    planDefaults({ schema: null, creator, grants, above: {} }, context),
+  const databasePlans = Object.entries(spec.defaultPrivileges ?? {}).map(([creator, grants]) =>
+    planDefaults({ schema: null, creator, grants, databaseDefaults: {} }, context),
   );
-  const all = [...plans, ...everywhere];
+  const all = [...schemaPlans, ...databasePlans];
   return { steps: all.flatMap(({ steps }) => steps), unmet: all.flatMap(({ unmet }) => unmet) };
 }
 
@@ -84,8 +87,8 @@ function planInSchema(schema: string, spec: SchemaSpec, context: GrantContext): 
   const plans: GrantPlan[] = [];
   for (const kind of OBJECT_KINDS) {
     const present = context.inside.objects.get(schema)?.[kind] ?? [];
-    const left = kind === "columns" ? leftOfColumns(present, plans) : present;
-    plans.push(planObjects({ schema, kind, wanted: spec[kind] ?? {}, present: left }, context));
+    const remaining = kind === "columns" ? columnsAfterTableRevokes(present, plans) : present;
+    plans.push(planObjects({ schema, kind, wanted: spec[kind] ?? {}, present: remaining }, context));
   }
   return plans;
 }
@@ -95,22 +98,22 @@ function planInSchema(schema: string, spec: SchemaSpec, context: GrantContext): 
  * PostgreSQL revokes a column's privileges together with the table's, so the declared ones must be granted
  * again.
  */
-function leftOfColumns(
+function columnsAfterTableRevokes(
   columns: readonly ObservedObject[],
   plans: readonly GrantPlan[],
 ): readonly ObservedObject[] {
-  const revoked = plans.flatMap(({ steps }) =>
+  const tableRevokes = plans.flatMap(({ steps }) =>
     steps.flatMap(({ statement }) =>
       statement.kind === "revoke-objects" && statement.objects === "tables" ? [statement] : [],
     ),
   );
   return columns.map((column) => {
     const privileges = new Map(column.privileges);
-    for (const { names, role, privileges: taken } of revoked)
+    for (const { names, role, privileges: revokedPrivileges } of tableRevokes)
       if (names.some(({ name }) => name === column.name))
         privileges.set(
           role,
-          new Set([...(privileges.get(role) ?? [])].filter((each) => !taken.includes(each))),
+          new Set([...(privileges.get(role) ?? [])].filter((each) => !revokedPrivileges.includes(each))),
         );
     return { ...column, privileges };
   });
@@ -125,18 +128,18 @@ interface ObjectsSpec {
 
 function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: GrantContext): GrantPlan {
   const { database } = context;
-  const unmet = new Set(missing(schema, kind, wanted, present));
-  const groups = new Map<string, { readonly names: ObjectName[]; readonly change: Change }>();
-  const dangerous = new Map<string, Set<string>>();
+  const unmet = new Set(describeMissingObjects(schema, kind, wanted, present));
+  const groups = new Map<string, { readonly names: ObjectName[]; readonly change: PrivilegeChange }>();
+  const withheldObjects = new Map<string, Set<string>>();
   for (const object of present) {
-    for (const [role, asked] of grantsOf(object, wanted)) {
-      const { possible, reason } = known(asked, context);
+    for (const [role, requested] of grantsOf(object, wanted)) {
+      const { possible, reason } = supportedPrivilegesOf(requested, context);
       if (reason !== null) unmet.add(reason);
-      for (const change of changes(role, possible, object.privileges)) {
-        const held = change.isGrant ? whyHeld(kind, object, change.privileges, context) : [];
-        for (const what of held.map((each) => `${each} on ${NOUNS[kind]}`))
-          dangerous.set(what, (dangerous.get(what) ?? new Set<string>()).add(object.name));
-        const privileges = change.privileges.filter((each) => !held.includes(each));
+      for (const change of privilegeChangesOf(role, possible, object.privileges)) {
+        const withheld = change.isGrant ? withheldPrivilegesOf(kind, object, change.privileges, context) : [];
+        for (const what of withheld.map((each) => `${each} on ${OBJECT_NOUNS[kind]}`))
+          withheldObjects.set(what, (withheldObjects.get(what) ?? new Set<string>()).add(object.name));
+        const privileges = change.privileges.filter((each) => !withheld.includes(each));
         if (privileges.length === 0) continue;
         // A statement about columns can name only one table, so columns are grouped by their table.
         const table = kind === "columns" ? object.name : null;
@@ -147,20 +150,22 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
       }
     }
   }
-  for (const [what, names] of dangerous)
-    unmet.add(`${what} ${told([...names])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN}.`);
+  for (const [what, names] of withheldObjects)
+    unmet.add(
+      `${what} ${formatNames([...names])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN_TEXT}.`,
+    );
   const steps = [...groups.values()].flatMap(({ names, change: { role, isGrant, privileges } }) =>
-    chunks(names).map((some) => ({
+    chunks(names).map((chunk) => ({
       statement: {
         kind: isGrant ? ("grant-objects" as const) : ("revoke-objects" as const),
         inside: database,
         schema,
         objects: kind,
-        names: some,
+        names: chunk,
         role,
         privileges,
       },
-      what: `privileges of ${role} on ${kind} in ${schema}: ${told(some.map(textOf))}`,
+      what: `privileges of ${role} on ${kind} in ${schema}: ${formatNames(chunk.map(formatObjectName))}`,
     })),
   );
   return { steps, unmet: [...unmet] };
@@ -176,30 +181,30 @@ function grantsOf(
 ): ReadonlyMap<string, readonly ObjectPrivilege[]> {
   const { name } = object;
   const entries = Object.entries(wanted);
-  const said = [
+  const matchingEntries = [
     ...entries.filter(([key]) => key === EVERY_OBJECT),
     ...entries.filter(([key]) => key === name),
-    ...entries.filter(([key]) => isExactly(key, object)),
+    ...entries.filter(([key]) => isDetailedKeyOf(key, object)),
   ];
-  return new Map(said.flatMap(([, grants]) => Object.entries(grants)));
+  return new Map(matchingEntries.flatMap(([, grants]) => Object.entries(grants)));
 }
 
 /** Returns a sentence for each declared object that does not exist. */
-function missing(
+function describeMissingObjects(
   schema: string,
   kind: ObjectKind,
   wanted: ObjectGrants,
   present: readonly ObservedObject[],
 ): readonly string[] {
   return Object.keys(wanted).flatMap((key) => {
-    const isThere = present.some((object) => object.name === key || isExactly(key, object));
-    if (key === EVERY_OBJECT || isThere) return [];
-    const asked = detailedKey(key);
-    const others = present.flatMap((object) =>
-      object.detail !== null && asked.startsWith(`${object.name}(`) ? [textOf(object)] : [],
+    const isPresent = present.some((object) => object.name === key || isDetailedKeyOf(key, object));
+    if (key === EVERY_OBJECT || isPresent) return [];
+    const normalizedKey = normalizeDetailedName(key);
+    const similarNames = present.flatMap((object) =>
+      object.detail !== null && normalizedKey.startsWith(`${object.name}(`) ? [formatObjectName(object)] : [],
     );
-    const hint = others.length === 0 ? "" : `; there is ${told(others)}`;
-    return [`There is no ${NOUNS[kind]} ${key} in schema ${schema}${hint}.`];
+    const hint = similarNames.length === 0 ? "" : `; there is ${formatNames(similarNames)}`;
+    return [`There is no ${OBJECT_NOUNS[kind]} ${key} in schema ${schema}${hint}.`];
   });
 }
 
@@ -207,21 +212,21 @@ function missing(
  * Formats the name of an object: `total(integer)` for a function, `orders(total)` for a column, and `orders`
  * for a table.
  */
-function textOf({ name, detail }: ObjectName): string {
+function formatObjectName({ name, detail }: ObjectName): string {
   return detail === null ? name : `${name}(${detail})`;
 }
 
 /** Checks whether the key names this function with its argument types, or this column with its table. */
-function isExactly(key: string, object: ObjectName): boolean {
-  const text = textOf(object);
-  return object.detail !== null && (key === text || detailedKey(key) === text);
+function isDetailedKeyOf(key: string, object: ObjectName): boolean {
+  const text = formatObjectName(object);
+  return object.detail !== null && (key === text || normalizeDetailedName(key) === text);
 }
 
 /**
  * Returns the requested privileges that must be withheld, because they would give the rights of a privileged
  * owner and the declaration was not made with the scope `admin`.
  */
-function whyHeld(
+function withheldPrivilegesOf(
   kind: ObjectKind,
   { owner, isDangerous, privileges }: ObservedObject,
   granted: readonly ObjectPrivilege[],
@@ -231,8 +236,8 @@ function whyHeld(
   // A trigger runs with the rights of the role that writes to the table, and the privileged owner writes to
   // it too.
   if (kind === "tables") return granted.filter((each) => each === "trigger");
-  const isForAll = privileges.get(EVERYBODY)?.has("execute") === true;
-  return kind === "functions" && isDangerous && !isForAll ? granted : [];
+  const isExecutableByAll = privileges.get(PUBLIC_ROLE)?.has("execute") === true;
+  return kind === "functions" && isDangerous && !isExecutableByAll ? granted : [];
 }
 
 interface DefaultsSpec {
@@ -241,10 +246,13 @@ interface DefaultsSpec {
   readonly creator: string;
   readonly grants: DefaultGrants;
   /** The default privileges that are declared for all schemas of the database. Empty if `schema` is null. */
-  readonly above: DefaultGrants;
+  readonly databaseDefaults: DefaultGrants;
 }
 
-function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context: GrantContext): GrantPlan {
+function planDefaults(
+  { schema, creator, grants, databaseDefaults }: DefaultsSpec,
+  context: GrantContext,
+): GrantPlan {
   const { database, inside, isTrusted, isPowerful } = context;
   const present = inside.defaults.get(creator);
   // The role `creator` does not exist yet. Its default privileges are planned at the first check after it was
@@ -255,23 +263,27 @@ function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context:
     return {
       steps: [],
       unmet: [
-        `The default privileges for what ${creator} creates${where} need the rights of a superuser: ${ONLY_ADMIN}.`,
+        `The default privileges for what ${creator} creates${where} need the rights of a superuser: ${ONLY_ADMIN_TEXT}.`,
       ],
     };
   const unmet = new Set<string>();
-  const steps = MADE_KINDS.flatMap((objects) =>
-    Object.entries(grants[objects] ?? {}).flatMap(([role, asked]) => {
-      const { possible, reason } = known(asked, context);
+  const steps = CREATABLE_KINDS.flatMap((objects) =>
+    Object.entries(grants[objects] ?? {}).flatMap(([role, requested]) => {
+      const { possible, reason } = supportedPrivilegesOf(requested, context);
       if (reason !== null) unmet.add(reason);
-      const everywhere = above[objects]?.[role] ?? [...(present.everywhere[objects].get(role) ?? [])];
-      const kept = everywhere.filter((each) => !(possible as readonly string[]).includes(each));
-      if (schema !== null && kept.length > 0)
+      const databaseWide = databaseDefaults[objects]?.[role] ?? [
+        ...(present.everywhere[objects].get(role) ?? []),
+      ];
+      const irrevocable = databaseWide.filter((each) => !(possible as readonly string[]).includes(each));
+      if (schema !== null && irrevocable.length > 0)
         unmet.add(
-          `${role} has ${kept.join(", ")} on ${objects} that ${creator} creates in any schema. That cannot be revoked for ${schema} alone: set the default privileges for the whole database.`,
+          `${role} has ${irrevocable.join(", ")} on ${objects} that ${creator} creates in any schema. That cannot be revoked for ${schema} alone: set the default privileges for the whole database.`,
         );
-      const now =
-        schema === null ? present.everywhere[objects] : (present.schemas.get(schema)?.[objects] ?? NONE);
-      return changes(role, possible, now).map(({ isGrant, privileges }) => ({
+      const presentPrivileges =
+        schema === null
+          ? present.everywhere[objects]
+          : (present.schemas.get(schema)?.[objects] ?? NO_PRIVILEGES);
+      return privilegeChangesOf(role, possible, presentPrivileges).map(({ isGrant, privileges }) => ({
         statement: {
           kind: isGrant ? ("grant-default" as const) : ("revoke-default" as const),
           inside: database,
@@ -288,9 +300,9 @@ function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context:
   return { steps, unmet: [...unmet] };
 }
 
-const NONE: ObservedPrivileges = new Map();
+const NO_PRIVILEGES: ObservedPrivileges = new Map();
 
-interface Change {
+interface PrivilegeChange {
   readonly role: string;
   readonly isGrant: boolean;
   readonly privileges: readonly ObjectPrivilege[];
@@ -300,11 +312,17 @@ interface Change {
  * Returns the grant and the revocation, as far as needed, that leave the role with exactly the wanted
  * privileges.
  */
-function changes(role: string, wanted: Grants[string], present: ObservedPrivileges): readonly Change[] {
-  const now = present.get(role) ?? new Set();
-  const asked: readonly string[] = wanted;
-  const absent = wanted.filter((each) => !now.has(each));
-  const surplus = [...now].filter((each) => !asked.includes(each)).sort() as ObjectPrivilege[];
+function privilegeChangesOf(
+  role: string,
+  wanted: Grants[string],
+  present: ObservedPrivileges,
+): readonly PrivilegeChange[] {
+  const presentPrivileges = present.get(role) ?? new Set();
+  const wantedNames: readonly string[] = wanted;
+  const absent = wanted.filter((each) => !presentPrivileges.has(each));
+  const surplus = [...presentPrivileges]
+    .filter((each) => !wantedNames.includes(each))
+    .sort() as ObjectPrivilege[];
   return [
     ...(absent.length > 0 ? [{ role, isGrant: true, privileges: absent }] : []),
     ...(surplus.length > 0 ? [{ role, isGrant: false, privileges: surplus }] : []),
@@ -315,21 +333,22 @@ function changes(role: string, wanted: Grants[string], present: ObservedPrivileg
  * Returns the requested privileges that this version of PostgreSQL supports, and the reason if one was left
  * out.
  */
-function known(asked: Grants[string], { major }: GrantContext) {
-  if (major >= MAINTAIN_FROM || !asked.includes("maintain")) return { possible: asked, reason: null };
+function supportedPrivilegesOf(requested: Grants[string], { major }: GrantContext) {
+  if (major >= MAINTAIN_MAJOR_MIN || !requested.includes("maintain"))
+    return { possible: requested, reason: null };
   return {
-    possible: asked.filter((each) => each !== "maintain"),
-    reason: `The privilege maintain needs PostgreSQL ${MAINTAIN_FROM}; this is ${major}.`,
+    possible: requested.filter((each) => each !== "maintain"),
+    reason: `The privilege maintain needs PostgreSQL ${MAINTAIN_MAJOR_MIN}; this is ${major}.`,
   };
 }
 
 function chunks<T>(all: readonly T[]): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(all.length / NAMES_MAX) }, (_, at) =>
-    all.slice(at * NAMES_MAX, (at + 1) * NAMES_MAX),
+  return Array.from({ length: Math.ceil(all.length / OBJECTS_PER_STATEMENT_MAX) }, (_, at) =>
+    all.slice(at * OBJECTS_PER_STATEMENT_MAX, (at + 1) * OBJECTS_PER_STATEMENT_MAX),
   );
 }
 
-function told(names: readonly string[]): string {
-  const more = names.length > NAMES_TOLD ? ` and ${names.length - NAMES_TOLD} more` : "";
-  return `${names.slice(0, NAMES_TOLD).join(", ")}${more}`;
+function formatNames(names: readonly string[]): string {
+  const more = names.length > NAMES_LISTED_MAX ? ` and ${names.length - NAMES_LISTED_MAX} more` : "";
+  return `${names.slice(0, NAMES_LISTED_MAX).join(", ")}${more}`;
 }

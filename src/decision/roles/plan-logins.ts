@@ -4,10 +4,10 @@
  */
 import type { ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
 import type { Login, LoginPair, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
-import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
+import { loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
 
 /** A role on the server, with its desired state. */
-export interface RoleSubject {
+export interface ServerRoleSpec {
   /** The name of the declared role that this server role belongs to. */
   readonly item: string;
   readonly name: string;
@@ -23,48 +23,63 @@ export interface RoleSubject {
  * Returns the server roles that a declared role needs. Without password rotation, that is only the role
  * itself.
  */
-export function subjectsOf(item: string, spec: RoleSpec, observed: ObservedCatalog): readonly RoleSubject[] {
+export function serverRolesOf(
+  item: string,
+  spec: RoleSpec,
+  observed: ObservedCatalog,
+): readonly ServerRoleSpec[] {
   const { logins, ...rest } = spec;
   if (logins === undefined) return [{ item, name: item, spec }];
   if (spec.isAbsent === true)
-    return [...usedNames(item, logins), item].map((name) => ({ item, name, spec: rest }));
-  const end = previousState(logins, observed.now);
-  const ended = { ...ENDED, since: spec.since, ...trustOf(spec) };
+    return [...usedLoginNames(item, logins), item].map((name) => ({ item, name, spec: rest }));
+  const overlapState = previousLoginState(logins, observed.now);
+  const lockedSpec = { ...LOCKED_ATTRIBUTES, since: spec.since, ...trustOf(spec) };
   const dueAt = logins.previous.until;
-  const subjects: RoleSubject[] = [];
-  if (logins.previous.login !== "self") subjects.push({ item, name: item, spec: { ...rest, ...ENDED } });
-  else if (end === "ended") subjects.push({ item, name: item, spec: { ...rest, ...ENDED }, dueAt });
-  else subjects.push({ item, name: item, spec: { ...rest, ...good(logins, "self") } });
-  const owner = observed.roles.get(item);
+  const serverRoles: ServerRoleSpec[] = [];
+  if (logins.previous.login !== "self")
+    serverRoles.push({ item, name: item, spec: { ...rest, ...LOCKED_ATTRIBUTES } });
+  else if (overlapState === "ended")
+    serverRoles.push({ item, name: item, spec: { ...rest, ...LOCKED_ATTRIBUTES }, dueAt });
+  else serverRoles.push({ item, name: item, spec: { ...rest, ...passwordAttributesOf(logins, "self") } });
+  const observedRole = observed.roles.get(item);
   for (const login of ["a", "b"] as const) {
     const name = loginName(item, login);
     const isPrevious = login === logins.previous.login;
-    if (login === logins.newest || (isPrevious && end === "overlapping"))
-      subjects.push({ item, name, spec: loginSpec(item, { ...rest, ...good(logins, login) }, owner) });
+    if (login === logins.newest || (isPrevious && overlapState === "overlapping"))
+      serverRoles.push({
+        item,
+        name,
+        spec: loginSpec(item, { ...rest, ...passwordAttributesOf(logins, login) }, observedRole),
+      });
     // The old login has expired, and is locked. If somebody has dropped it, it is not created again.
-    else if (isPrevious && observed.roles.has(name)) subjects.push({ item, name, spec: ended, dueAt });
+    else if (isPrevious && observed.roles.has(name))
+      serverRoles.push({ item, name, spec: lockedSpec, dueAt });
   }
-  return subjects;
+  return serverRoles;
 }
 
 /**
  * Returns a sentence if an unrelated role has the name that a login needs. Returns null if no role has the
  * name, or if the existing role is this login.
  */
-export function whyForeign({ item, name, spec }: RoleSubject, { roles }: ObservedCatalog): string | null {
+export function whyLoginNameTaken(
+  { item, name, spec }: ServerRoleSpec,
+  { roles }: ObservedCatalog,
+): string | null {
   const present = roles.get(name);
   if (name === item || present === undefined || spec.password == null) return null;
-  const isOurs = present.password === spec.password || present.memberOf.some(({ role }) => role === item);
-  return isOurs
+  const isLoginOfRole =
+    present.password === spec.password || present.memberOf.some(({ role }) => role === item);
+  return isLoginOfRole
     ? null
     : `Another role has the name ${name}, which a login of ${item} needs for password rotation. Rename or drop that role. If it is meant to be that login, grant ${item} to it.`;
 }
 
 /** The attributes of a role that can no longer log in. */
-const ENDED = { login: false, password: null } as const;
+const LOCKED_ATTRIBUTES = { login: false, password: null } as const;
 
 /** Returns the expiry and, if it is known, the verifier of a login whose password still works. */
-function good(logins: LoginPair, login: Login) {
+function passwordAttributesOf(logins: LoginPair, login: Login) {
   const password = logins[`${login}Verifier` as const];
   return {
     validUntil: login === logins.newest ? null : logins.previous.until,
@@ -76,10 +91,10 @@ function good(logins: LoginPair, login: Login) {
  * Returns the desired state of a login. A login starts its sessions as the declared role, and has all
  * settings of that role.
  */
-function loginSpec(role: string, spec: RoleSpec, owner: ObservedRole | undefined): RoleSpec {
+function loginSpec(role: string, spec: RoleSpec, observedRole: ObservedRole | undefined): RoleSpec {
   const { since, validUntil, password, settings, databaseSettings = {} } = spec;
   const databases: Record<string, RoleSettings> = {};
-  for (const [name, each] of owner?.databaseSettings ?? []) databases[name] = Object.fromEntries(each);
+  for (const [name, each] of observedRole?.databaseSettings ?? []) databases[name] = Object.fromEntries(each);
   for (const [name, each] of Object.entries(databaseSettings))
     databases[name] = { ...databases[name], ...each };
   return {
@@ -87,11 +102,11 @@ function loginSpec(role: string, spec: RoleSpec, owner: ObservedRole | undefined
     ...trustOf(spec),
     login: true,
     inherit: true,
-    connectionLimit: spec.connectionLimit ?? owner?.connectionLimit ?? -1,
+    connectionLimit: spec.connectionLimit ?? observedRole?.connectionLimit ?? -1,
     ...(validUntil === undefined ? {} : { validUntil }),
     ...(password === undefined ? {} : { password }),
     memberOf: { [role]: "member" },
-    settings: { ...Object.fromEntries(owner?.settings ?? []), ...settings, role },
+    settings: { ...Object.fromEntries(observedRole?.settings ?? []), ...settings, role },
     databaseSettings: databases,
   };
 }
@@ -100,7 +115,7 @@ function trustOf({ isTrusted }: RoleSpec): { readonly isTrusted?: true } {
   return isTrusted === true ? { isTrusted } : {};
 }
 
-function usedNames(role: string, { newest, previous }: LoginPair): readonly string[] {
+function usedLoginNames(role: string, { newest, previous }: LoginPair): readonly string[] {
   const used: readonly Login[] = [newest, previous.login];
   return used.filter((login) => login !== "self").map((login) => loginName(role, login));
 }

@@ -18,7 +18,7 @@ import {
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
 import type { CatalogStep } from "./catalog-step.ts";
-import { type RoleSubject, subjectsOf, whyForeign } from "./plan-logins.ts";
+import { type ServerRoleSpec, serverRolesOf, whyLoginNameTaken } from "./plan-logins.ts";
 import { powerfulRoles } from "./powerful-roles.ts";
 
 interface RolePlan {
@@ -33,7 +33,7 @@ interface RolePlan {
  * The first major version of PostgreSQL in which a membership can have several grantors, so that `REVOKE`
  * must name the grantor.
  */
-const GRANTORS_FROM = 16;
+const GRANTORS_MAJOR_MIN = 16;
 
 /**
  * Compares the declared roles with the catalogs, and returns the steps grouped by kind. A declaration that is
@@ -41,8 +41,8 @@ const GRANTORS_FROM = 16;
  */
 export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): RolePlan {
   const roles = Object.entries(declared.roles ?? {});
-  const powerful = powerfulRoles(observed, declared.roles);
-  const isKnown = (name: string) => {
+  const privilegedRoles = powerfulRoles(observed, declared.roles);
+  const hasRole = (name: string) => {
     const spec = roleSpecOf(declared, name);
     return spec === null ? observed.roles.has(name) : spec.isAbsent !== true;
   };
@@ -56,32 +56,32 @@ export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): Ro
   const settings: CatalogStep[] = [];
   const drops: CatalogStep[] = [];
   for (const [item, spec] of roles) {
-    const subjects = subjectsOf(item, spec, observed);
+    const serverRoles = serverRolesOf(item, spec, observed);
     const why = firstOf(
-      subjects,
-      (subject) =>
-        whyForeign(subject, observed) ??
+      serverRoles,
+      (serverRole) =>
+        whyLoginNameTaken(serverRole, observed) ??
         whyImpossible({
-          ...subject,
-          powerful,
-          isKnown,
-          hasDatabase: isSaid(subject) ? hasDatabase : anywhere,
+          ...serverRole,
+          privilegedRoles,
+          isKnown: hasRole,
+          hasDatabase: isDeclaredRoleItself(serverRole) ? hasDatabase : acceptAnyDatabase,
         }),
     );
     if (why !== null) {
       impossible.push({ kind: "role", name: item, state: "impossible", reason: why });
       continue;
     }
-    for (const subject of subjects) {
-      const role = observed.roles.get(subject.name);
-      if (subject.spec.isAbsent === true) {
+    for (const serverRole of serverRoles) {
+      const role = observed.roles.get(serverRole.name);
+      if (serverRole.spec.isAbsent === true) {
         if (role !== undefined)
-          drops.push(step(subject, { kind: "drop-role", role: subject.name }, "it exists"));
+          drops.push(step(serverRole, { kind: "drop-role", role: serverRole.name }, "it exists"));
         continue;
       }
-      attributes.push(...attributeSteps(subject, role));
-      memberships.push(...membershipSteps(subject, role, observed.major));
-      settings.push(...settingSteps(subject, role));
+      attributes.push(...attributeSteps(serverRole, role));
+      memberships.push(...membershipSteps(serverRole, role, observed.major));
+      settings.push(...settingSteps(serverRole, role));
     }
   }
   return { attributes, memberships, settings, drops, impossible };
@@ -96,45 +96,51 @@ function firstOf<T>(all: readonly T[], find: (each: T) => string | null): string
 }
 
 /** Checks whether the server role is the declared role itself, and not one of its two logins. */
-function isSaid({ item, name }: RoleSubject): boolean {
+function isDeclaredRoleItself({ item, name }: ServerRoleSpec): boolean {
   return item === name;
 }
 
-function anywhere(): boolean {
+function acceptAnyDatabase(): boolean {
   return true;
 }
 
-interface Declared {
+interface RoleContext {
   readonly name: string;
   readonly spec: RoleSpec;
-  readonly powerful: ReadonlySet<string>;
+  readonly privilegedRoles: ReadonlySet<string>;
   readonly isKnown: (name: string) => boolean;
   readonly hasDatabase: (name: string) => boolean;
 }
 
-function whyImpossible({ name, spec, powerful, isKnown, hasDatabase }: Declared): string | null {
-  const joined = Object.entries(spec.memberOf ?? {}).flatMap(([role, membership]) =>
+function whyImpossible({
+  name,
+  spec,
+  privilegedRoles,
+  isKnown: hasRole,
+  hasDatabase,
+}: RoleContext): string | null {
+  const groups = Object.entries(spec.memberOf ?? {}).flatMap(([role, membership]) =>
     membership === "none" ? [] : [role],
   );
-  const missing = joined.find((role) => !isKnown(role));
-  if (missing !== undefined)
-    return `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
-  const nowhere = Object.keys(spec.databaseSettings ?? {}).find((each) => !hasDatabase(each));
-  if (nowhere !== undefined) return `The database ${nowhere} does not exist.`;
+  const missingGroup = groups.find((role) => !hasRole(role));
+  if (missingGroup !== undefined)
+    return `The role ${missingGroup} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
+  const missingDatabase = Object.keys(spec.databaseSettings ?? {}).find((each) => !hasDatabase(each));
+  if (missingDatabase !== undefined) return `The database ${missingDatabase} does not exist.`;
   if (spec.isTrusted === true) return null;
-  if (powerful.has(name))
+  if (privilegedRoles.has(name))
     return "On the server this role has the rights of a superuser, or can get them: only a token of scope 'admin' may manage it.";
-  const guarded = joined.find((role) => powerful.has(role));
-  return guarded === undefined
+  const privilegedGroup = groups.find((role) => privilegedRoles.has(role));
+  return privilegedGroup === undefined
     ? null
-    : `${guarded} has the rights of a superuser: only a token of scope 'admin' may add members to it.`;
+    : `${privilegedGroup} has the rights of a superuser: only a token of scope 'admin' may add members to it.`;
 }
 
 /**
  * Which function plans the steps for each field: `attributeSteps`, `membershipSteps`, `settingSteps`, or the
  * functions of `plan-logins.ts`.
  */
-const STEPS_OF: Readonly<Record<RoleField, "attribute" | "membership" | "setting" | "login">> = {
+const PLANNER_OF_FIELD: Readonly<Record<RoleField, "attribute" | "membership" | "setting" | "login">> = {
   login: "attribute",
   superuser: "attribute",
   createdb: "attribute",
@@ -150,36 +156,38 @@ const STEPS_OF: Readonly<Record<RoleField, "attribute" | "membership" | "setting
   databaseSettings: "setting",
   rotation: "login",
 };
-const ATTRIBUTES = (Object.keys(STEPS_OF) as RoleField[]).filter(
-  (field): field is keyof RoleAttributes => STEPS_OF[field] === "attribute",
+const ATTRIBUTES = (Object.keys(PLANNER_OF_FIELD) as RoleField[]).filter(
+  (field): field is keyof RoleAttributes => PLANNER_OF_FIELD[field] === "attribute",
 );
 
-function attributeSteps(subject: RoleSubject, role: ObservedRole | undefined): readonly CatalogStep[] {
-  const { name, spec } = subject;
-  const named = ATTRIBUTES.filter((field) => spec[field] !== undefined && spec[field] !== role?.[field]);
-  const attributes: RoleAttributes = Object.fromEntries(named.map((field) => [field, spec[field]]));
+function attributeSteps(serverRole: ServerRoleSpec, role: ObservedRole | undefined): readonly CatalogStep[] {
+  const { name, spec } = serverRole;
+  const differingFields = ATTRIBUTES.filter(
+    (field) => spec[field] !== undefined && spec[field] !== role?.[field],
+  );
+  const attributes: RoleAttributes = Object.fromEntries(differingFields.map((field) => [field, spec[field]]));
   if (role === undefined)
-    return [step(subject, { kind: "create-role", role: name, attributes }, "it is missing")];
-  if (named.length === 0) return [];
-  return [step(subject, { kind: "alter-role", role: name, attributes }, named.join(", "))];
+    return [step(serverRole, { kind: "create-role", role: name, attributes }, "it is missing")];
+  if (differingFields.length === 0) return [];
+  return [step(serverRole, { kind: "alter-role", role: name, attributes }, differingFields.join(", "))];
 }
 
 function membershipSteps(
-  subject: RoleSubject,
+  serverRole: ServerRoleSpec,
   role: ObservedRole | undefined,
   major: number,
 ): readonly CatalogStep[] {
-  const { name, spec } = subject;
+  const { name, spec } = serverRole;
   return Object.entries(spec.memberOf ?? {}).flatMap(([group, membership]) => {
     const present = (role?.memberOf ?? []).filter((each) => each.role === group);
     const revoke = (isAdminOnly: boolean) => (each: ObservedMembership) =>
       step(
-        subject,
+        serverRole,
         {
           kind: "revoke-role",
           role: group,
           member: name,
-          grantor: major >= GRANTORS_FROM ? each.grantor : null,
+          grantor: major >= GRANTORS_MAJOR_MIN ? each.grantor : null,
           isAdminOnly,
         },
         `memberOf ${group}`,
@@ -189,31 +197,36 @@ function membershipSteps(
     const isAdmin = membership === "admin";
     if (!isAdmin && admins.length > 0) return admins.map(revoke(true));
     if (isAdmin ? admins.length > 0 : present.length > 0) return [];
-    return [step(subject, { kind: "grant-role", role: group, member: name, isAdmin }, `memberOf ${group}`)];
+    return [
+      step(serverRole, { kind: "grant-role", role: group, member: name, isAdmin }, `memberOf ${group}`),
+    ];
   });
 }
 
 const NO_SETTINGS: ReadonlyMap<string, string> = new Map();
 
-function settingSteps(subject: RoleSubject, role: ObservedRole | undefined): readonly CatalogStep[] {
-  const { name, spec } = subject;
-  const in_ = (database: string | null, wanted: RoleSettings, present: ReadonlyMap<string, string>) =>
+function settingSteps(serverRole: ServerRoleSpec, role: ObservedRole | undefined): readonly CatalogStep[] {
+  const { name, spec } = serverRole;
+  const stepsIn = (database: string | null, wanted: RoleSettings, present: ReadonlyMap<string, string>) =>
     Object.entries(wanted).flatMap(([parameter, value]) => {
-      const now = present.get(parameter) ?? null;
-      const isSame = value === null || now === null ? value === now : isSameSetting(parameter, value, now);
+      const presentValue = present.get(parameter) ?? null;
+      const isSame =
+        value === null || presentValue === null
+          ? value === presentValue
+          : isSameSetting(parameter, value, presentValue);
       if (isSame) return [];
       const what = database === null ? `settings ${parameter}` : `settings ${parameter} in ${database}`;
-      return [step(subject, { kind: "set-role", role: name, database, name: parameter, value }, what)];
+      return [step(serverRole, { kind: "set-role", role: name, database, name: parameter, value }, what)];
     });
   return [
-    ...in_(null, spec.settings ?? {}, role?.settings ?? NO_SETTINGS),
+    ...stepsIn(null, spec.settings ?? {}, role?.settings ?? NO_SETTINGS),
     ...Object.entries(spec.databaseSettings ?? {}).flatMap(([database, settings]) =>
-      in_(database, settings, role?.databaseSettings.get(database) ?? NO_SETTINGS),
+      stepsIn(database, settings, role?.databaseSettings.get(database) ?? NO_SETTINGS),
     ),
   ];
 }
 
-function step({ item, name, dueAt }: RoleSubject, statement: CatalogStatement, what: string): CatalogStep {
+function step({ item, name, dueAt }: ServerRoleSpec, statement: CatalogStatement, what: string): CatalogStep {
   return {
     item: { kind: "role", name: item },
     statement,

@@ -7,8 +7,8 @@ import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import {
   type DeclaredSpec,
+  POWERFUL_FLAGS,
   POWERFUL_ROLES,
-  POWERS,
   type PowerfulRoles,
 } from "../../cluster/roles/declared.ts";
 import { loginName } from "../../cluster/roles/login-pair.ts";
@@ -22,41 +22,41 @@ export function powerfulRoles(
   { roles }: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
 ): ReadonlySet<string> {
-  const found = new Set(POWERFUL_ROLES);
-  const members = new Map<string, string[]>();
-  const join = (group: string, name: string) => {
-    const all = members.get(group);
-    if (all === undefined) members.set(group, [name]);
+  const privileged = new Set(POWERFUL_ROLES);
+  const membersByGroup = new Map<string, string[]>();
+  const addMember = (group: string, name: string) => {
+    const all = membersByGroup.get(group);
+    if (all === undefined) membersByGroup.set(group, [name]);
     else all.push(name);
   };
   for (const [name, role] of roles) {
-    if (POWERS.some((power) => role[power])) found.add(name);
-    for (const { role: group } of role.memberOf) join(group, name);
+    if (POWERFUL_FLAGS.some((power) => role[power])) privileged.add(name);
+    for (const { role: group } of role.memberOf) addMember(group, name);
   }
   for (const [name, role] of Object.entries(declared)) {
     if (role.logins !== undefined)
-      for (const login of ["a", "b"] as const) join(name, loginName(name, login));
+      for (const login of ["a", "b"] as const) addMember(name, loginName(name, login));
     if (role.isTrusted !== true) continue;
-    if (POWERS.some((power) => role[power] === true)) found.add(name);
+    if (POWERFUL_FLAGS.some((power) => role[power] === true)) privileged.add(name);
     for (const [group, membership] of Object.entries(role.memberOf ?? {}))
-      if (membership !== "none") join(group, name);
+      if (membership !== "none") addMember(group, name);
   }
-  const queue = [...found];
+  const queue = [...privileged];
   for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
-    for (const member of members.get(next) ?? []) {
-      if (found.has(member)) continue;
-      found.add(member);
+    for (const member of membersByGroup.get(next) ?? []) {
+      if (privileged.has(member)) continue;
+      privileged.add(member);
       queue.push(member);
     }
   }
-  return found;
+  return privileged;
 }
 
 /**
  * The maximum number of role and group names that are recorded in the cluster state, which every member keeps
  * in memory.
  */
-const TOLD_MAX = 10_000;
+const NAMES_RECORDED_MAX = 10_000;
 
 /**
  * Returns the privileged roles, each with all roles that it is a member of. guacamole's own roles are left
@@ -66,24 +66,24 @@ export function powerfulWithGroups(
   observed: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
 ): PowerfulRoles {
-  const isOwn = (name: string) =>
+  const isGuacamoleRole = (name: string) =>
     name === REPLICATION_ROLE || name === LINK_ROLE || name.startsWith(BREAK_GLASS_PREFIX);
-  const names = [...powerfulRoles(observed, declared)].filter((name) => !isOwn(name)).sort();
-  const told = names.map((name) => [name, groupsOf(name, observed)] as const);
-  const count = told.reduce((sum, [, groups]) => sum + 1 + groups.length, 0);
-  return count > TOLD_MAX ? null : Object.fromEntries(told);
+  const names = [...powerfulRoles(observed, declared)].filter((name) => !isGuacamoleRole(name)).sort();
+  const entries = names.map((name) => [name, groupsOf(name, observed)] as const);
+  const count = entries.reduce((sum, [, groups]) => sum + 1 + groups.length, 0);
+  return count > NAMES_RECORDED_MAX ? null : Object.fromEntries(entries);
 }
 
 /** Returns the roles that the named role is a member of, directly or indirectly. */
 export function groupsOf(name: string, { roles }: ObservedCatalog): readonly string[] {
-  const found = new Set<string>();
+  const groups = new Set<string>();
   const queue = [name];
   for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
     for (const { role } of roles.get(next)?.memberOf ?? []) {
-      if (found.has(role)) continue;
-      found.add(role);
+      if (groups.has(role)) continue;
+      groups.add(role);
       queue.push(role);
     }
   }
-  return [...found].sort();
+  return [...groups].sort();
 }

@@ -1,10 +1,15 @@
 /** Decides whether a standby cluster could be promoted without losing commits. */
 import type { Position } from "../../base/lsn.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import type { Following, HostPosition, SourceHost, SourceStatus } from "../../cluster/site/following.ts";
-import { isOffHistory } from "../../cluster/site/sightings.ts";
+import type {
+  HostPosition,
+  SourceHost,
+  SourceStatus,
+  StandbyClusterState,
+} from "../../cluster/site/following.ts";
+import { hasWalOutsideHistory } from "../../cluster/site/sightings.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { runningDataMembers } from "../cluster-view.ts";
 
@@ -13,7 +18,7 @@ import { runningDataMembers } from "../cluster-view.ts";
  * `isShutdown` is true if the last WAL record is a shutdown checkpoint. `hosts` is empty if the member could
  * not probe the source.
  */
-interface Findings {
+interface PromotionFindings {
   readonly position: Position;
   readonly isShutdown: boolean;
   readonly hosts: readonly SourceHost[];
@@ -26,7 +31,7 @@ export function promotableMembers(snapshot: ClusterSnapshot): readonly Member[] 
     (member) =>
       whyNeverPrimary(snapshot.state.spec, member) === null &&
       !isUnreachable(snapshot, member.id) &&
-      doubtOfMember(snapshot, member.id) === null,
+      whyMemberDataUnknown(snapshot, member.id) === null,
   );
 }
 
@@ -37,32 +42,37 @@ export function promotableMembers(snapshot: ClusterSnapshot): readonly Member[] 
  */
 export function assessPromotion(
   snapshot: ClusterSnapshot,
-  following: Following,
-  { position, isShutdown, hosts, primary }: Findings,
+  following: StandbyClusterState,
+  { position, isShutdown, hosts, primary }: PromotionFindings,
 ) {
   const { members, link } = snapshot.state;
   const isStopped =
     hosts.length > 0 && hosts.every(({ state }) => state === "refused" || state === "standby");
-  const looks = members.flatMap(({ id }) => statusOf(snapshot, id)?.source ?? []);
-  const ofEpoch = looks.filter(({ epoch }) => epoch === following.epoch);
-  const places = [
-    ...ofEpoch.flatMap(({ lastPositions = [] }) => lastPositions),
+  const probes = members.flatMap(({ id }) => statusOf(snapshot, id)?.source ?? []);
+  const epochProbes = probes.filter(({ epoch }) => epoch === following.epoch);
+  const hostPositions = [
+    ...epochProbes.flatMap(({ lastPositions = [] }) => lastPositions),
     ...hosts.flatMap(({ address, position }) => (position === undefined ? [] : [{ address, ...position }])),
   ];
-  const doubts = doubtsOf(following, places, isShutdown && primary === null ? ofEpoch : [], position);
-  const sightings = looks
+  const doubts = doubtsOf(
+    following,
+    hostPositions,
+    isShutdown && primary === null ? epochProbes : [],
+    position,
+  );
+  const foundPrimaries = probes
     .flatMap(({ lastFound }) => lastFound ?? [])
     .filter(({ atMs }) => atMs >= following.sinceMs);
-  const seen = [...sightings, ...places, ...(primary === null ? [] : [primary])];
+  const seenPositions = [...foundPrimaries, ...hostPositions, ...(primary === null ? [] : [primary])];
   const lackBytes = Math.max(
     0,
-    ...seen.map(({ timeline, lsn }) => (timeline === position.timeline ? lsn - position.lsn : 0)),
+    ...seenPositions.map(({ timeline, lsn }) => (timeline === position.timeline ? lsn - position.lsn : 0)),
   );
-  const newest = Math.max(following.history.timeline, ...seen.map(({ timeline }) => timeline));
-  const lastSeenMs = sightings.length === 0 ? null : Math.max(...sightings.map(({ atMs }) => atMs));
-  const hasAllSeen =
+  const newest = Math.max(following.history.timeline, ...seenPositions.map(({ timeline }) => timeline));
+  const lastSeenMs = foundPrimaries.length === 0 ? null : Math.max(...foundPrimaries.map(({ atMs }) => atMs));
+  const hasAllKnownWal =
     isShutdown && isStopped && lackBytes === 0 && newest <= position.timeline && doubts.length === 0;
-  const isLossless = hasAllSeen && link?.other?.name === undefined && following.ending === null;
+  const isLossless = hasAllKnownWal && link?.other?.name === undefined && following.ending === null;
   return { doubts, lackBytes, newest, lastSeenMs, isLossless };
 }
 
@@ -71,23 +81,27 @@ export function assessPromotion(
  * timeline do not reveal.
  */
 function doubtsOf(
-  { halt, history }: Following,
-  places: readonly HostPosition[],
-  looksAtStopped: readonly SourceStatus[],
-  end: Position,
+  { halt, history }: StandbyClusterState,
+  hostPositions: readonly HostPosition[],
+  probesIfShutDown: readonly SourceStatus[],
+  walEnd: Position,
 ): readonly string[] {
-  const strays = places
-    .filter((place) => isOffHistory(place, history))
+  const divergedHosts = hostPositions
+    .filter((hostPosition) => hasWalOutsideHistory(hostPosition, history))
     .map(
       ({ address, timeline }) =>
         `${address} was seen with WAL of timeline ${timeline} that is not in this site's history.`,
     );
-  const ran = looksAtStopped.flatMap(({ ranAfter }) =>
-    ranAfter?.timeline === end.timeline && ranAfter.lsn >= end.lsn
+  const laterRuns = probesIfShutDown.flatMap(({ ranAfter }) =>
+    ranAfter?.timeline === walEnd.timeline && ranAfter.lsn >= walEnd.lsn
       ? [`${ranAfter.address} was seen running after this site had received its last WAL record.`]
       : [],
   );
   return [
-    ...new Set([...(halt === undefined ? [] : [`Replication has stopped: ${halt}.`]), ...strays, ...ran]),
+    ...new Set([
+      ...(halt === undefined ? [] : [`Replication has stopped: ${halt}.`]),
+      ...divergedHosts,
+      ...laterRuns,
+    ]),
   ];
 }

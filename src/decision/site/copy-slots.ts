@@ -10,9 +10,9 @@ import {
   carriesSlots,
   FEEDBACK_MS_MAX,
   hasCaughtUp,
-  type PlacedSlot,
-  type SiteCopies,
-  takenSlots,
+  type PositionedSlot,
+  type SiteSlotCopies,
+  slotsOfTakenOffer,
   wantsFeedback,
 } from "../../cluster/site/carried-slots.ts";
 import type { SourcePrimary } from "../../cluster/site/following.ts";
@@ -28,10 +28,11 @@ import type { MemberView } from "../member-view.ts";
  */
 export function mayCopySlots(view: MemberView, source: SourcePrimary | null): boolean {
   const { postgres } = view;
-  if (!isCopier(view) || view.avoidsSlot === true || source?.logical?.hasSiteSlot !== true) return false;
-  const held = postgres.kind === "standby" ? postgres.logicalSlots : "own";
+  if (!isSlotSynchronizer(view) || view.avoidsSlot === true || source?.logical?.hasSiteSlot !== true)
+    return false;
+  const slotKind = postgres.kind === "standby" ? postgres.logicalSlots : "own";
   // A local slot with the same name as a source's slot stops PostgreSQL's slot sync worker for ten seconds.
-  return held === "copies" || (held === undefined && source.logical.slots.length > 0);
+  return slotKind === "copies" || (slotKind === undefined && source.logical.slots.length > 0);
 }
 
 /**
@@ -63,11 +64,11 @@ export function burdensSource(
  * PostgreSQL that can do so. It must also be allowed to become primary, because the copies are useless
  * otherwise.
  */
-export function isCopier({ state, selfId, canCopySlots }: MemberView): boolean {
+export function isSlotSynchronizer({ state, selfId, canCopySlots }: MemberView): boolean {
   const { following } = state;
   // The restart that drops the copies before a promotion must not create new ones.
-  const isWanted = following?.ending == null || takenSlots(state).length > 0;
-  if (following?.headId !== selfId || !isWanted || !carriesSlots(state) || canCopySlots !== true)
+  const areCopiesWanted = following?.ending == null || slotsOfTakenOffer(state).length > 0;
+  if (following?.headId !== selfId || !areCopiesWanted || !carriesSlots(state) || canCopySlots !== true)
     return false;
   const self = memberById(state, selfId);
   return self !== undefined && whyNeverPrimary(state.spec, self) === null;
@@ -78,14 +79,14 @@ export function isCopier({ state, selfId, canCopySlots }: MemberView): boolean {
  * before the new epoch. After a forced promotion, a consumer may be ahead of this site. Slots that are not
  * copies date from before the other site was the primary site, and would send old changes again.
  */
-export function hasSlotsToLose(state: ClusterState, id: MemberId, postgres: PostgresStatus): boolean {
-  const held = postgres.kind === "standby" ? postgres.logicalSlots : undefined;
-  if (state.link == null || held === undefined) return false;
-  return held === "own" || state.following?.headId !== id || takenSlots(state).length === 0;
+export function hasSlotsToDrop(state: ClusterState, id: MemberId, postgres: PostgresStatus): boolean {
+  const slotKind = postgres.kind === "standby" ? postgres.logicalSlots : undefined;
+  if (state.link == null || slotKind === undefined) return false;
+  return slotKind === "own" || state.following?.headId !== id || slotsOfTakenOffer(state).length === 0;
 }
 
 /** What becomes of the primary site's logical slots in a site switchover. */
-export interface Carriage {
+export interface SlotTransfer {
   /** The slots that remain usable on the other site. */
   readonly carried: readonly string[];
   /**
@@ -102,43 +103,50 @@ export interface Carriage {
  * complete copy will do.
  * @param copies undefined if the other site synchronizes no slots, so that all of them are lost.
  */
-export function judgeCarriage(
+export function decideSlotTransfer(
   slots: readonly Pick<LogicalSlot, "name" | "isActive">[],
-  goals: readonly PlacedSlot[],
-  copies: SiteCopies | undefined,
-): Carriage {
+  goals: readonly PositionedSlot[],
+  copies: SiteSlotCopies | undefined,
+): SlotTransfer {
   if (copies === undefined) return { carried: [], awaited: [] };
-  const judged = slots.map(({ name, isActive }) => {
+  const verdicts = slots.map(({ name, isActive }) => {
     const [copy, goal] = [copies.slots, goals].map((list) => list.find((each) => each.name === name));
-    if (copy === undefined) return { name, why: copies.problem ?? (isActive ? NO_COPY_YET : NOT_READ) };
+    if (copy === undefined)
+      return { name, why: copies.problem ?? (isActive ? NO_COPY_YET_REASON : NO_CONSUMER_REASON) };
     return {
       name,
-      why: goal === undefined || hasCaughtUp(copy.reach, goal.reach) ? null : (copies.problem ?? BEHIND),
+      why:
+        goal === undefined || hasCaughtUp(copy.reach, goal.reach)
+          ? null
+          : (copies.problem ?? COPY_BEHIND_REASON),
     };
   });
   return {
-    carried: judged.filter(({ why }) => why === null).map(({ name }) => name),
-    awaited: judged.flatMap(({ name, why }) => (why === null ? [] : [{ name, why }])),
+    carried: verdicts.filter(({ why }) => why === null).map(({ name }) => name),
+    awaited: verdicts.flatMap(({ name, why }) => (why === null ? [] : [{ name, why }])),
   };
 }
 
-const NO_COPY_YET =
+const NO_COPY_YET_REASON =
   "synchronization completes once the consumer has confirmed the WAL position at which it began; if the consumer has, PostgreSQL's log on that site's standby leader shows the cause";
-const NOT_READ =
+const NO_CONSUMER_REASON =
   "no consumer reads the slot now, and synchronization completes only once its consumer has confirmed the WAL position at which it began";
-const BEHIND =
+const COPY_BEHIND_REASON =
   "the synchronized slot is behind what the consumer has confirmed; PostgreSQL's log on that site's standby leader shows the cause";
 
 /**
  * Returns the end of a site switchover's final message, which says what became of the offered slots.
  * @param source the new primary as seen since the switchover, or null if it was not seen.
  */
-export function wordCarried(offered: readonly string[], source: SourcePrimary | null): string {
-  if (offered.length === 0) return "";
+export function describeTransferredSlots(
+  offeredSlots: readonly string[],
+  source: SourcePrimary | null,
+): string {
+  if (offeredSlots.length === 0) return "";
   if (source === null)
-    return `. Its logical slots could not be checked: 'guacamole slot list' there should show ${offered.join(", ")}`;
-  const found = offered.filter((name) => source.logical?.slots.includes(name) === true);
-  const missing = offered.filter((name) => !found.includes(name));
+    return `. Its logical slots could not be checked: 'guacamole slot list' there should show ${offeredSlots.join(", ")}`;
+  const found = offeredSlots.filter((name) => source.logical?.slots.includes(name) === true);
+  const missing = offeredSlots.filter((name) => !found.includes(name));
   return [
     found.length === 0 ? "" : `. These logical slots remain usable there: ${found.join(", ")}`,
     missing.length === 0

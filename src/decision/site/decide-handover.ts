@@ -12,15 +12,20 @@ import { isRunning } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { type Following, isSameHistory } from "../../cluster/site/following.ts";
-import { type Offer, openOffer } from "../../cluster/site/link.ts";
+import { isSameHistory, type StandbyClusterState } from "../../cluster/site/following.ts";
+import { type HandoverOffer, openOffer } from "../../cluster/site/link.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import type { ClusterState, Reign } from "../../cluster/state.ts";
-import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
+import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
-import { cleanEnd } from "../failover/choose-successor.ts";
-import { keepsSlot } from "../failover/price-of.ts";
+import {
+  type ClusterView,
+  hasRecentContact,
+  responsiveStandbyOf,
+  runningDataMembers,
+} from "../cluster-view.ts";
+import { cleanShutdownPosition } from "../failover/choose-successor.ts";
+import { hasSlotCopy } from "../failover/price-of.ts";
 
 /**
  * How long the leader waits for the stopped primary's pledge. The fence comes after the shutdown checkpoint
@@ -34,14 +39,14 @@ const PLEDGE_MS_MAX = 4_000;
 const OFFER_MS_MAX = 3_000;
 
 /** Returns the fingerprint of the primary's timeline if the link does not have it yet, or else null. */
-export function unrecordedMark(
+export function unrecordedFingerprintOf(
   { link }: ClusterState,
-  { lineage }: Reign,
+  { lineage }: EpochState,
   { timeline, timelineMark }: PrimaryStatus,
 ): string | null {
-  const isWanted =
+  const isMissing =
     link != null && link.marks?.at(-1)?.timeline !== timeline && (lineage?.timeline ?? timeline) === timeline;
-  return isWanted ? (timelineMark ?? null) : null;
+  return isMissing ? (timelineMark ?? null) : null;
 }
 
 /**
@@ -59,15 +64,17 @@ export function isCeding(state: ClusterState): boolean {
  * Decides the next step for a fenced epoch of a site that `isCeding`. Null means that a successor is chosen
  * within this site, as usual.
  */
-export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision | null {
+export function decideCeding(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const { state, nowMs, fenceSinceMs } = view;
   const { link } = state;
   if (link?.own.offer != null) return hold("site-ceded", link.other?.name ?? null);
-  const end = cleanEnd(view, reign);
-  if (end !== null) return propose({ kind: "cede", epoch: reign.epoch, lsn: end.lsn }, "site-ceded");
+  const shutdownPosition = cleanShutdownPosition(view, reign);
+  if (shutdownPosition !== null)
+    return propose({ kind: "cede", epoch: reign.epoch, lsn: shutdownPosition.lsn }, "site-ceded");
   const untilMs = (fenceSinceMs ?? nowMs) + PLEDGE_MS_MAX;
-  const mayStillEnd = isHeard(view, reign.primaryId) && heardStandby(view, reign.primaryId) === null;
-  return mayStillEnd && nowMs < untilMs ? hold("switchover-stopping", null, untilMs) : null;
+  const mayYetStopCleanly =
+    hasRecentContact(view, reign.primaryId) && responsiveStandbyOf(view, reign.primaryId) === null;
+  return mayYetStopCleanly && nowMs < untilMs ? hold("switchover-stopping", null, untilMs) : null;
 }
 
 /**
@@ -75,49 +82,49 @@ export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision |
  * would need. With fewer copies, the first failover on this site could lose the record. Refuses the offer
  * after `OFFER_MS_MAX`. Null if there is no offer to decide.
  */
-export function decideOffer(view: ClusterView, following: Following): ClusterDecision | null {
+export function decideOffer(view: ClusterView, following: StandbyClusterState): ClusterDecision | null {
   const { link, spec } = view.state;
   const offer = link == null ? null : openOffer(link);
   if (offer === null) return null;
   const members = runningDataMembers(view.state);
-  const holders = members.filter((member) => hasEnd(view, following, offer, member));
-  const needed = Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1);
+  const membersWithAllWal = members.filter((member) => hasOfferedWal(view, following, offer, member));
+  const requiredCount = Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1);
   const untilMs = (view.offerSinceMs ?? view.nowMs) + OFFER_MS_MAX;
   // Until the offer's deadline, only a member without any known problem will do. After it, any member that is
   // not useless will.
-  const whyNot = view.nowMs < untilMs ? whyUnfit : whyUseless;
+  const whyNot = view.nowMs < untilMs ? whyUnfit : whyUnfitForAll;
   const { slots = [] } = offer;
-  const heirs = holders.filter(
+  const candidates = membersWithAllWal.filter(
     ({ id }) =>
-      slots.length === 0 || (id === following.headId && slots.every((slot) => keepsSlot(view, id, slot))),
+      slots.length === 0 || (id === following.headId && slots.every((slot) => hasSlotCopy(view, id, slot))),
   );
-  const mayReign = heirs.some(
+  const hasPromotableMember = candidates.some(
     (member) =>
       whyNeverPrimary(spec, member) === null &&
       whyNot(view, view.observations.get(member.id)?.status) === null,
   );
-  if (holders.length >= needed && mayReign)
+  if (membersWithAllWal.length >= requiredCount && hasPromotableMember)
     return propose({ kind: "take-offer", term: offer.term, epoch: following.epoch }, "offer-taken");
   if (view.nowMs < untilMs) return hold("offer-awaiting-wal", null, untilMs);
   const why =
-    holders.length < needed
-      ? `only ${holders.length} of the ${needed} required members have WAL up to ${formatLsn(offer.lsn)}`
-      : heirs.length === 0
+    membersWithAllWal.length < requiredCount
+      ? `only ${membersWithAllWal.length} of the ${requiredCount} required members have WAL up to ${formatLsn(offer.lsn)}`
+      : candidates.length === 0
         ? `no member that has all WAL has synchronized the logical slots ${slots.join(", ")}`
         : "no member that has all WAL may become primary";
   return propose({ kind: "refuse-offer", term: offer.term, why }, "offer-refused");
 }
 
 /** Checks whether the member has received the last WAL record of the offer. */
-function hasEnd(
+function hasOfferedWal(
   view: ClusterView,
-  { epoch, address, history }: Following,
-  offer: Offer,
+  { epoch, address, history }: StandbyClusterState,
+  offer: HandoverOffer,
   { id }: Member,
 ): boolean {
-  const standby = heardStandby(view, id);
-  const isOfEpoch = view.observations.get(id)?.status.promises.walEpoch === epoch;
-  const isOfHistory =
+  const standby = responsiveStandbyOf(view, id);
+  const isInEpoch = view.observations.get(id)?.status.promises.walEpoch === epoch;
+  const isOnOfferedTimeline =
     address !== null && isSameHistory(history, offer.history) && standby?.timeline === history.timeline;
-  return isOfEpoch && isOfHistory && standby.receivedLsn >= offer.lsn;
+  return isInEpoch && isOnOfferedTimeline && standby.receivedLsn >= offer.lsn;
 }

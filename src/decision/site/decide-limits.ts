@@ -5,7 +5,7 @@
  */
 import { operationById } from "../../cluster/history/operations.ts";
 import type { PlannedRestart } from "../../cluster/members/restart.ts";
-import { limitsBelow, limitsHeardIn, siteLimitsOf } from "../../cluster/site/site-limits.ts";
+import { limitsBelow, otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.ts";
 import type { SiteLimits } from "../../cluster/site/trials.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, progress } from "../cluster-decision.ts";
@@ -30,27 +30,31 @@ export type LimitsStep =
  *
  * @returns null if this site already runs with all limits that the primary site has configured.
  */
-export function decideRaise(
+export function decideRaiseLimits(
   state: ClusterState,
-  own: SiteLimits | null,
-  theirs: SiteLimits | null,
+  ownLimits: SiteLimits | null,
+  otherLimits: SiteLimits | null,
 ): LimitsStep | null {
-  if (state.following?.ending !== null || own === null || theirs === null) return null;
-  const low = limitsBelow(own.running, theirs.wanted);
-  if (low.length === 0) return null;
-  if (theirs.restartId === undefined && limitsBelow(own.running, theirs.running).length === 0)
+  if (state.following?.ending !== null || ownLimits === null || otherLimits === null) return null;
+  const lowLimits = limitsBelow(ownLimits.running, otherLimits.wanted);
+  if (lowLimits.length === 0) return null;
+  if (otherLimits.restartId === undefined && limitsBelow(ownLimits.running, otherLimits.running).length === 0)
     return { kind: "wait", why: "the primary site has not begun its restart yet" };
-  const occasion = JSON.stringify([theirs.wanted, theirs.restartId]);
-  const unready = low.filter((name) => limitsBelow(own.wanted, theirs.wanted).includes(name));
+  const occasion = JSON.stringify([otherLimits.wanted, otherLimits.restartId]);
+  const unconfiguredLimits = lowLimits.filter((name) =>
+    limitsBelow(ownLimits.wanted, otherLimits.wanted).includes(name),
+  );
   const { cluster = {} } = state.spec.postgres?.parameters ?? {};
-  const unset = unready.filter((name) => !(Number(cluster[name]) >= (theirs.wanted[name] ?? 0)));
-  if (unset.length > 0)
+  const limitsToSet = unconfiguredLimits.filter(
+    (name) => !(Number(cluster[name]) >= (otherLimits.wanted[name] ?? 0)),
+  );
+  if (limitsToSet.length > 0)
     return {
       kind: "set",
-      limits: Object.fromEntries(unset.map((name) => [name, theirs.wanted[name] ?? 0])),
+      limits: Object.fromEntries(limitsToSet.map((name) => [name, otherLimits.wanted[name] ?? 0])),
       occasion,
     };
-  if (unready.length > 0) return { kind: "wait", why: "not every member has read the new value" };
+  if (unconfiguredLimits.length > 0) return { kind: "wait", why: "not every member has read the new value" };
   return state.restart == null ? { kind: "restart", occasion } : { kind: "wait", why: "restarting" };
 }
 
@@ -62,45 +66,53 @@ export function decideRaise(
  *
  * @returns null if the primary may restart.
  */
-export function awaitFollowingSite(
+export function awaitStandbyClusterLimits(
   view: ClusterView,
   { operationId, timeoutMs }: PlannedRestart,
 ): ClusterDecision | null {
   const { state, observations } = view;
   const site = state.link?.other?.name;
-  const own = site === undefined || state.following != null ? null : siteLimitsOf(state, observations);
-  const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.limits;
-  if (own === null || primary === undefined) return null;
-  const running = Object.fromEntries(Object.entries(primary).map(([name, each]) => [name, each.running]));
-  const theirs = limitsHeardIn(observations.get(view.selfId)?.status.link);
-  const rising = limitsBelow(running, own.wanted);
-  const low =
-    theirs === null
-      ? rising
-      : limitsBelow(theirs.running, own.wanted).filter((name) => rising.includes(name));
+  const ownLimits = site === undefined || state.following != null ? null : siteLimitsOf(state, observations);
+  const primaryLimits =
+    state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.limits;
+  if (ownLimits === null || primaryLimits === undefined) return null;
+  const running = Object.fromEntries(
+    Object.entries(primaryLimits).map(([name, each]) => [name, each.running]),
+  );
+  const otherLimits = otherSiteLimitsOf(observations.get(view.selfId)?.status.link);
+  const risingLimits = limitsBelow(running, ownLimits.wanted);
+  const lowLimits =
+    otherLimits === null
+      ? risingLimits
+      : limitsBelow(otherLimits.running, ownLimits.wanted).filter((name) => risingLimits.includes(name));
   const log = operationById(state, operationId)?.log ?? [];
-  const isTold = (lead: string) => log.some(({ message }) => message?.startsWith(lead));
-  const [waits, goesOn] = [`waiting for the site ${site}`, `not waiting for the site ${site}`];
-  if (isTold(goesOn) || rising.length === 0) return null;
+  const isLogged = (prefix: string) => log.some(({ message }) => message?.startsWith(prefix));
+  const [waitingPrefix, notWaitingPrefix] = [
+    `waiting for the site ${site}`,
+    `not waiting for the site ${site}`,
+  ];
+  if (isLogged(notWaitingPrefix) || risingLimits.length === 0) return null;
   // The other site's last member reports no limits while it restarts, so the wait lasts until that site's
   // restart has finished.
-  if (low.length === 0 && !(isTold(waits) && theirs?.restartId !== undefined)) return null;
-  const isPatient = theirs?.restartId !== undefined || waitedMs(view, operationId) < timeoutMs;
+  if (lowLimits.length === 0 && !(isLogged(waitingPrefix) && otherLimits?.restartId !== undefined))
+    return null;
+  const mayKeepWaiting = otherLimits?.restartId !== undefined || waitedMs(view, operationId) < timeoutMs;
   const why =
-    theirs === null
+    otherLimits === null
       ? "it is not responding, or does not report its values"
-      : (theirs.whyNotRaised ?? (isPatient || !isTold(waits) ? null : "it has not begun to restart"));
+      : (otherLimits.whyNotRaised ??
+        (mayKeepWaiting || !isLogged(waitingPrefix) ? null : "it has not begun to restart"));
   if (why !== null)
     return progress(
       operationId,
       "other-site",
-      `${goesOn}: ${why}. A member there with a lower ${rising.join(", ")} restarts automatically when the new value arrives in the WAL`,
+      `${notWaitingPrefix}: ${why}. A member there with a lower ${risingLimits.join(", ")} restarts automatically when the new value arrives in the WAL`,
     );
-  return isTold(waits)
+  return isLogged(waitingPrefix)
     ? hold("restart-awaits-site", site)
     : progress(
         operationId,
         "other-site",
-        `${waits}, whose members restart with a higher ${low.join(", ")} first`,
+        `${waitingPrefix}, whose members restart with a higher ${lowLimits.join(", ")} first`,
       );
 }

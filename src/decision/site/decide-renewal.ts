@@ -10,83 +10,102 @@
 import type { MemberId } from "../../base/ids.ts";
 import { directoryInCommand } from "../../cluster/backup/archive-setting.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
-import { wholePositionOf } from "../../cluster/observation.ts";
+import { completeRecordEndOf } from "../../cluster/observation.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { archiveOfMajor, renewed } from "../../cluster/site/apply-renewal.ts";
+import { archiveOfMajor, withRenewedData } from "../../cluster/site/apply-renewal.ts";
 import {
-  type Following,
+  historyWithFingerprints,
   isSameHistory,
-  type Renewal,
+  type MajorReclone,
   type SourcePrimary,
+  type StandbyClusterState,
   sharedTimeline,
-  withMarks,
 } from "../../cluster/site/following.ts";
 import type { SiteData } from "../../cluster/site/link.ts";
-import { hasOwnData, otherData } from "../../cluster/site/site-major.ts";
+import { differingSiteDataOf, hasSiteData } from "../../cluster/site/site-major.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
-  heardStandby,
-  isHeard,
+  hasRecentContact,
+  recentStatusOf,
+  responsiveStandbyOf,
   runningDataMembers,
-  statusIfHeard,
 } from "../cluster-view.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
-import { asFollower } from "./follow-source.ts";
+import { withSourceAsPrimary } from "./follow-source.ts";
 
 /**
  * Decides the Raft leader's next step of the re-clone, once the rollback window has closed. Null if both
  * sites have the same data, or this site keeps its own data for now.
  */
-export function decideRenewal(view: ClusterView, following: Following): ClusterDecision | null {
+export function decideMajorReclone(
+  view: ClusterView,
+  following: StandbyClusterState,
+): ClusterDecision | null {
   const { state } = view;
   const { epoch, renewal, halt } = following;
-  const whole = renewal === undefined ? null : decideWholeCopy(view, following, renewal);
-  const other = otherData(state);
-  if (whole !== null || other === null || other.wayBackUntilMs !== undefined || halt !== undefined)
-    return whole;
-  const isBegun = renewal?.systemIdentifier === other.systemIdentifier;
-  const why = isBegun ? null : whyKept(view, following, other);
+  const switchDecision = renewal === undefined ? null : decideSwitchToClone(view, following, renewal);
+  const otherSiteData = differingSiteDataOf(state);
+  if (
+    switchDecision !== null ||
+    otherSiteData === null ||
+    otherSiteData.wayBackUntilMs !== undefined ||
+    halt !== undefined
+  )
+    return switchDecision;
+  const isStarted = renewal?.systemIdentifier === otherSiteData.systemIdentifier;
+  const why = isStarted ? null : whyDataMustStay(view, following, otherSiteData);
   if (why !== null) return propose({ kind: "halt-following", epoch, why }, "source-set-back");
   const primaries = dataMembers(state).flatMap(({ id }) => {
-    const look = statusIfHeard(view, id)?.source;
-    return look?.epoch === epoch && look.primary?.systemIdentifier === other.systemIdentifier
-      ? [look.primary]
+    const probe = recentStatusOf(view, id)?.source;
+    return probe?.epoch === epoch && probe.primary?.systemIdentifier === otherSiteData.systemIdentifier
+      ? [probe.primary]
       : [];
   });
   const [newest] = primaries.toSorted((one, another) => another.timeline - one.timeline);
-  const isNews =
+  const isTargetChanged =
     newest !== undefined &&
-    !(isBegun && primaries.some((each) => each.timeline === newest.timeline && isCopied(renewal, each)));
-  if (isNews && (isBegun || isEndShown(view, following)))
-    return propose({ kind: "begin-renewal", epoch, renewal: renewalOf(other, newest) }, "major-copying");
-  if (!isBegun) return null;
+    !(
+      isStarted && primaries.some((each) => each.timeline === newest.timeline && isCloneTarget(renewal, each))
+    );
+  if (isTargetChanged && (isStarted || isWalEndKnown(view, following)))
+    return propose(
+      { kind: "begin-renewal", epoch, renewal: majorRecloneOf(otherSiteData, newest) },
+      "major-copying",
+    );
+  if (!isStarted) return null;
   // The standby leader is not replaced for being stopped, because any other member in that role would stop
   // and clone too.
-  const able = runningDataMembers(state).filter(
-    ({ id, name }) => isHeard(view, id) && delayOf(state.spec, name) === null,
+  const candidates = runningDataMembers(state).filter(
+    ({ id, name }) => hasRecentContact(view, id) && delayOf(state.spec, name) === null,
   );
-  const head = able.find(({ id }) => id === following.headId);
+  const standbyLeader = candidates.find(({ id }) => id === following.headId);
   // The last member with the old data may have no free space for a clone beside it, whereas a member that has
   // already discarded its data loses nothing.
-  const bare = able.find(({ id }) => isBare(view, id));
-  const isLast = head !== undefined && heardStandby(view, head.id) !== null && hasLastData(view, head.id);
-  const next = head === undefined || isLast ? (bare ?? head ?? able[0]) : head;
-  return next === undefined || next === head
+  const emptyMember = candidates.find(({ id }) => hasNoUsableData(view, id));
+  const holdsLastData =
+    standbyLeader !== undefined &&
+    responsiveStandbyOf(view, standbyLeader.id) !== null &&
+    hasLastData(view, standbyLeader.id);
+  const next =
+    standbyLeader === undefined || holdsLastData
+      ? (emptyMember ?? standbyLeader ?? candidates[0])
+      : standbyLeader;
+  return next === undefined || next === standbyLeader
     ? hold("major-copying", memberName(state, following.headId))
     : propose({ kind: "move-head", epoch, memberId: next.id }, "head-moved");
 }
 
 /** Describes the primary that the standby leader is to clone. */
-export function renewalOf({ systemIdentifier, major }: SiteData, primary: SourcePrimary): Renewal {
-  return { systemIdentifier, major, address: primary.address, history: withMarks(primary, []) };
+export function majorRecloneOf({ systemIdentifier, major }: SiteData, primary: SourcePrimary): MajorReclone {
+  return { systemIdentifier, major, address: primary.address, history: historyWithFingerprints(primary, []) };
 }
 
-function isCopied({ address, history }: Renewal, primary: SourcePrimary): boolean {
+function isCloneTarget({ address, history }: MajorReclone, primary: SourcePrimary): boolean {
   return primary.address === address && isSameHistory(primary, history);
 }
 
@@ -95,15 +114,15 @@ function isCopied({ address, history }: Renewal, primary: SourcePrimary): boolea
  * leader that has replayed the WAL that it had at its start can show that this site has no more WAL than the
  * other.
  */
-function isEndShown(view: ClusterView, { headId }: Following): boolean {
-  const head = heardStandby(view, headId);
-  return head === null
-    ? runningDataMembers(view.state).every(({ id }) => isBare(view, id))
-    : head.isReplayingOwnWal !== true;
+function isWalEndKnown(view: ClusterView, { headId }: StandbyClusterState): boolean {
+  const standbyLeader = responsiveStandbyOf(view, headId);
+  return standbyLeader === null
+    ? runningDataMembers(view.state).every(({ id }) => hasNoUsableData(view, id))
+    : standbyLeader.isReplayingOwnWal !== true;
 }
 
-function isBare(view: ClusterView, id: MemberId): boolean {
-  const status = statusIfHeard(view, id);
+function hasNoUsableData(view: ClusterView, id: MemberId): boolean {
+  const status = recentStatusOf(view, id);
   return status?.postgres.kind === "absent" || status?.awaitsClone === true;
 }
 
@@ -118,19 +137,25 @@ function hasLastData(
   const others = dataMembers(state).filter(
     (each) => each.id !== id && delayOf(state.spec, each.name) === null,
   );
-  const runs = others.some((each) => {
-    const seen = observations.get(each.id);
+  const isAnotherRunning = others.some((each) => {
+    const observation = observations.get(each.id);
     return (
-      seen?.isConnected === true && seen.status.postgres.kind === "standby" && hasOwnData(state, seen.status)
+      observation?.isConnected === true &&
+      observation.status.postgres.kind === "standby" &&
+      hasSiteData(state, observation.status)
     );
   });
-  return others.length > 0 && !runs;
+  return others.length > 0 && !isAnotherRunning;
 }
 
 /** Proposes to switch the cluster to the new data once a member has a complete clone of it. */
-function decideWholeCopy(view: ClusterView, { epoch }: Following, renewal: Renewal): ClusterDecision | null {
+function decideSwitchToClone(
+  view: ClusterView,
+  { epoch }: StandbyClusterState,
+  renewal: MajorReclone,
+): ClusterDecision | null {
   const holder = runningDataMembers(view.state).find(({ id }) => {
-    const status = statusIfHeard(view, id);
+    const status = recentStatusOf(view, id);
     return (
       status?.postgres.kind === "stopped" &&
       status.work === null &&
@@ -145,19 +170,23 @@ function decideWholeCopy(view: ClusterView, { epoch }: Following, renewal: Renew
  * Returns why this site must keep its data until an operator decides. Null if the upgrade included all of
  * this site's data, which may then be discarded.
  */
-function whyKept(view: ClusterView, { address, history }: Following, other: SiteData): string | null {
+function whyDataMustStay(
+  view: ClusterView,
+  { address, history }: StandbyClusterState,
+  other: SiteData,
+): string | null {
   const { state } = view;
   const { upgradedFrom: from, major } = other;
-  const has = `${state.link?.other?.name} has data of PostgreSQL ${major}`;
+  const majorClause = `${state.link?.other?.name} has data of PostgreSQL ${major}`;
   if (from?.systemIdentifier !== state.systemIdentifier)
-    return `${has}, and what was written under this site's major version exists only here`;
+    return `${majorClause}, and what was written under this site's major version exists only here`;
   const isAhead = dataMembers(state).some(({ id }) => {
-    const standby = heardStandby(view, id);
-    const end = standby === null ? null : wholePositionOf(standby);
-    return end !== null && !isOnHistory(end, from.history);
+    const standby = responsiveStandbyOf(view, id);
+    const walEnd = standby === null ? null : completeRecordEndOf(standby);
+    return walEnd !== null && !isOnHistory(walEnd, from.history);
   });
   return address === null || isAhead || sharedTimeline(history, from.history) !== history.timeline
-    ? `${has}, and this site may have commits that did not go into that upgrade`
+    ? `${majorClause}, and this site may have commits that did not go into that upgrade`
     : null;
 }
 
@@ -167,7 +196,7 @@ function whyKept(view: ClusterView, { address, history }: Following, other: Site
  *
  * @param clone plans a clone, as in `decide-member.ts`.
  */
-export function decideRenewingHead(
+export function decideStandbyLeaderReclone(
   view: MemberView,
   clone: (view: MemberView, why: string | null) => Plan,
 ): Plan | null {
@@ -177,25 +206,28 @@ export function decideRenewingHead(
   const { renewal } = following;
   if (following.headId !== selfId) return null;
   const why = postgres.kind === "absent" ? null : `the other site has PostgreSQL ${renewal.major}`;
-  const plan = clone(asFollower({ ...view, state: renewed(state, following, renewal) }), why);
-  const isAtWork = view.observations.get(selfId)?.status.work?.kind === "clone";
+  const plan = clone(
+    withSourceAsPrimary({ ...view, state: withRenewedData(state, following, renewal) }),
+    why,
+  );
+  const isCloning = view.observations.get(selfId)?.status.work?.kind === "clone";
   // Between two attempts to clone, the member serves reads from its old data.
-  if (plan.actions.length === 0) return postgres.kind === "stopped" && !isAtWork ? null : plan;
+  if (plan.actions.length === 0) return postgres.kind === "stopped" && !isCloning ? null : plan;
   const newArchive = directoryInCommand(
     archiveOfMajor(state, renewal.major).cluster?.["restore_command"] ?? "",
   );
-  const ofMajor = {
+  const majorFields = {
     newMajor: renewal.major,
     newParameters: parametersOf(state.spec.postgres?.parameters, selfId, "standby") ?? {},
     ...(newArchive === null ? {} : { newArchive }),
   };
   // The member with the last usable data must not remove it to free space. Otherwise each standby leader in
   // turn would remove its data, and the loss of the other site would leave no data at all.
-  const mayGoFirst = !hasLastData(view, selfId) || memberById(state, selfId)?.data !== "ready";
+  const mayRemoveDataFirst = !hasLastData(view, selfId) || memberById(state, selfId)?.data !== "ready";
   const actions = plan.actions.map((each) => {
     if (each.kind !== "clone") return each;
-    const { mayRemoveFirst: _first, ...beside } = each;
-    return { ...(mayGoFirst ? each : beside), ...ofMajor };
+    const { mayRemoveFirst: _first, ...cloneKeepingData } = each;
+    return { ...(mayRemoveDataFirst ? each : cloneKeepingData), ...majorFields };
   });
   return { ...plan, actions };
 }
@@ -204,8 +236,8 @@ export function decideRenewingHead(
  * Keeps a complete clone of the other major version stopped until the Raft leader has made it the cluster's
  * data. Null if this member has no such clone.
  */
-export function decideCopied({ state: { following }, postgres }: MemberView): Plan | null {
-  const isCopy =
+export function decideFinishedReclone({ state: { following }, postgres }: MemberView): Plan | null {
+  const isFinishedClone =
     postgres.kind === "stopped" && postgres.systemIdentifier === following?.renewal?.systemIdentifier;
-  return isCopy ? wait("major-copying", null, "soon") : null;
+  return isFinishedClone ? wait("major-copying", null, "soon") : null;
 }

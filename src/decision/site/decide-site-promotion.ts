@@ -8,15 +8,20 @@ import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { compareWal } from "../../cluster/failover/timelines.ts";
-import { carriesSlots, takenSlots } from "../../cluster/site/carried-slots.ts";
-import { followedReign } from "../../cluster/site/followed-reign.ts";
-import type { Ending, Following } from "../../cluster/site/following.ts";
+import { carriesSlots, slotsOfTakenOffer } from "../../cluster/site/carried-slots.ts";
+import { sourceEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import type { PendingPromotion, StandbyClusterState } from "../../cluster/site/following.ts";
 import { isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
-import { byMerit, LEASED_COHORT, pledgedCandidates } from "../failover/choose-successor.ts";
-import { hasSlotsToLose } from "./copy-slots.ts";
+import {
+  type ClusterView,
+  hasRecentContact,
+  responsiveStandbyOf,
+  runningDataMembers,
+} from "../cluster-view.ts";
+import { byMerit, LEASED_SYNC_STANDBYS, pledgedCandidates } from "../failover/choose-successor.ts";
+import { hasSlotsToDrop } from "./copy-slots.ts";
 
 /**
  * How long the leader waits for the pledge of a responsive standby that may have more WAL than the others, or
@@ -27,28 +32,28 @@ const PLEDGE_MS_MAX = 4_000;
  * How long the leader waits for the pledge of a responsive standby that is needed only as one of the first
  * synchronous standbys.
  */
-const COHORT_PLEDGE_MS_MAX = 150;
+const SYNC_STANDBY_PLEDGE_MS_MAX = 150;
 
 /**
  * How long the leader waits for the standby leader if that has logical slots to transfer, or restarts to drop
  * them.
  */
-const HEAD_MS_MAX = 30_000;
+const STANDBY_LEADER_WAIT_MS_MAX = 30_000;
 
 /**
  * Checks whether the member still has logical slots to drop, which takes a restart. This happens if it
  * pledged while its server was starting.
  */
-function isToRestart(view: ClusterView, id: MemberId): boolean {
-  const standby = heardStandby(view, id);
-  return standby !== null && hasSlotsToLose(view.state, id, standby);
+function mustRestartToDropSlots(view: ClusterView, id: MemberId): boolean {
+  const standby = responsiveStandbyOf(view, id);
+  return standby !== null && hasSlotsToDrop(view.state, id, standby);
 }
 
 /** Checks whether the member is responsive, and its server is running or about to run. */
-function isAtWork(view: ClusterView, id: MemberId): boolean {
+function isRunningOrStarting(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;
-  const isMaking = status?.work != null && status.work.kind !== "start";
-  return isHeard(view, id) && status?.startProblem === undefined && !isMaking;
+  const isRebuildingData = status?.work != null && status.work.kind !== "start";
+  return hasRecentContact(view, id) && status?.startProblem === undefined && !isRebuildingData;
 }
 
 /**
@@ -57,73 +62,84 @@ function isAtWork(view: ClusterView, id: MemberId): boolean {
  */
 export function decideSitePromotion(
   view: ClusterView,
-  following: Following,
-  ending: Ending,
+  following: StandbyClusterState,
+  promotion: PendingPromotion,
 ): ClusterDecision {
   const { state, nowMs } = view;
   const { spec } = state;
   const members = runningDataMembers(state);
-  const pledged = pledgedCandidates(
+  const pledgedMembers = pledgedCandidates(
     view,
-    followedReign(state, following),
+    sourceEpochStateOf(state, following),
     members.map(({ id }) => id),
   )
-    .filter(({ memberId }) => !isToRestart(view, memberId))
+    .filter(({ memberId }) => !mustRestartToDropSlots(view, memberId))
     .toSorted(byMerit);
-  const [furthest] = pledged;
+  const [furthest] = pledgedMembers;
   if (
-    ending.isLast === true &&
+    promotion.isLast === true &&
     furthest !== undefined &&
-    compareWal(furthest.position, ending.position) > 0
+    compareWal(furthest.position, promotion.position) > 0
   ) {
-    const reason = `the source has written again after ${formatPosition(ending.position)}, so this site continues to replicate from it`;
-    return propose({ kind: "abort-promotion", operationId: ending.operationId, reason }, "source-moved");
+    const reason = `the source has written again after ${formatPosition(promotion.position)}, so this site continues to replicate from it`;
+    return propose({ kind: "abort-promotion", operationId: promotion.operationId, reason }, "source-moved");
   }
-  const able = pledged.filter(
-    ({ position, isEligible }) => compareWal(position, ending.position) >= 0 && isEligible,
+  const eligibleMembers = pledgedMembers.filter(
+    ({ position, isEligible }) => compareWal(position, promotion.position) >= 0 && isEligible,
   );
   // If a loss was accepted, each further byte of WAL may be a commit, so a member's fitness only breaks ties.
-  const best = (ending.loss === null ? able.find(({ isUnfit }) => !isUnfit) : undefined) ?? able[0];
+  const best =
+    (promotion.loss === null ? eligibleMembers.find(({ isUnfit }) => !isUnfit) : undefined) ??
+    eligibleMembers[0];
   // Only the standby leader has the logical slots. If it fails at this moment, writes resume without the
   // slots, and the site switchover reports their loss.
-  const hasSlots = takenSlots(state).length > 0;
-  const head = hasSlots ? able.find(({ memberId }) => memberId === following.headId) : undefined;
-  const chosen = head ?? best;
-  const missing = members.filter(({ id }) => !pledged.some(({ memberId }) => memberId === id));
+  const hasSlots = slotsOfTakenOffer(state).length > 0;
+  const standbyLeader = hasSlots
+    ? eligibleMembers.find(({ memberId }) => memberId === following.headId)
+    : undefined;
+  const chosen = standbyLeader ?? best;
+  const unpledgedMembers = members.filter(
+    ({ id }) => !pledgedMembers.some(({ memberId }) => memberId === id),
+  );
   if (chosen === undefined)
     return hold(
       "promotion-waiting",
-      `for WAL up to ${formatPosition(ending.position)}; missing: ${missing.map(({ name }) => name).join(", ") || "nobody"}`,
+      `for WAL up to ${formatPosition(promotion.position)}; missing: ${unpledgedMembers.map(({ name }) => name).join(", ") || "nobody"}`,
     );
 
-  const headUntilMs = (view.fenceSinceMs ?? nowMs) + HEAD_MS_MAX;
-  const isHeadMissing = missing.some(({ id }) => id === following.headId);
+  const standbyLeaderUntilMs = (view.fenceSinceMs ?? nowMs) + STANDBY_LEADER_WAIT_MS_MAX;
+  const isStandbyLeaderMissing = unpledgedMembers.some(({ id }) => id === following.headId);
   // A standby leader that restarts to drop its slot copies may have more WAL than all other members.
-  const mayRestart = ending.loss !== null && carriesSlots(state) && isAtWork(view, following.headId);
-  const isHeadDue = hasSlots || mayRestart;
-  if (isHeadMissing && isHeadDue && nowMs < headUntilMs)
-    return hold("promotion-waiting", `for ${memberName(state, following.headId)}`, headUntilMs);
+  const mayRestart =
+    promotion.loss !== null && carriesSlots(state) && isRunningOrStarting(view, following.headId);
+  const isStandbyLeaderAwaited = hasSlots || mayRestart;
+  if (isStandbyLeaderMissing && isStandbyLeaderAwaited && nowMs < standbyLeaderUntilMs)
+    return hold("promotion-waiting", `for ${memberName(state, following.headId)}`, standbyLeaderUntilMs);
 
   const { leasedId } = following;
   if (
     leasedId !== undefined &&
     nowMs < view.leaseUntilMs &&
-    !pledged.some(({ memberId }) => memberId === leasedId)
+    !pledgedMembers.some(({ memberId }) => memberId === leasedId)
   )
     return hold("waiting-for-lease-end", memberName(state, leasedId), view.leaseUntilMs);
 
-  const others = members.filter(
+  const syncCandidates = members.filter(
     (member) => member.id !== chosen.memberId && !isNeverSynchronous(state, member),
   );
-  const standbyIds = others
-    .filter((member) => !missing.includes(member))
+  const standbyIds = syncCandidates
+    .filter((member) => !unpledgedMembers.includes(member))
     .map(({ id }) => id)
     .sort();
-  const k = Math.min(synchronousStandbysOf(spec), others.length);
-  const mayImprove = ending.loss !== null || (chosen.isUnfit && head === undefined);
-  const patienceMs = mayImprove ? PLEDGE_MS_MAX : standbyIds.length < k ? COHORT_PLEDGE_MS_MAX : 0;
-  const untilMs = (view.fenceSinceMs ?? nowMs) + patienceMs;
-  if (nowMs < untilMs && missing.some(({ id }) => heardStandby(view, id) !== null))
+  const k = Math.min(synchronousStandbysOf(spec), syncCandidates.length);
+  const mayFindBetterSuccessor = promotion.loss !== null || (chosen.isUnfit && standbyLeader === undefined);
+  const waitMs = mayFindBetterSuccessor
+    ? PLEDGE_MS_MAX
+    : standbyIds.length < k
+      ? SYNC_STANDBY_PLEDGE_MS_MAX
+      : 0;
+  const untilMs = (view.fenceSinceMs ?? nowMs) + waitMs;
+  if (nowMs < untilMs && unpledgedMembers.some(({ id }) => responsiveStandbyOf(view, id) !== null))
     return hold("standbys-pledging", memberName(state, chosen.memberId), untilMs);
 
   const { memberId, position, timelines } = chosen;
@@ -133,7 +149,7 @@ export function decideSitePromotion(
       memberId,
       previousEpoch: following.epoch,
       cohort: isLeased(spec)
-        ? LEASED_COHORT
+        ? LEASED_SYNC_STANDBYS
         : { standbyIds, k: mayDegrade(spec) ? Math.min(k, standbyIds.length) : k },
       position: { timeline: position.timeline, lsn: position.lsn },
       timelines,

@@ -10,24 +10,24 @@ import { shouldRun } from "../../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { followedReign, SOURCE_ID } from "../../cluster/site/followed-reign.ts";
+import { SOURCE_ID, sourceEpochStateOf } from "../../cluster/site/followed-reign.ts";
 import {
-  type Following,
-  hasOtherMark,
+  hasOtherFingerprint,
   isSameHistory,
   type SourcePrimary,
+  type StandbyClusterState,
 } from "../../cluster/site/following.ts";
 import { openOffer } from "../../cluster/site/link.ts";
-import { otherData } from "../../cluster/site/site-major.ts";
+import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
-import type { MemberView, WalReach } from "../member-view.ts";
+import type { MemberView, WalGapEvidence } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
-import { standbyOf } from "../replication/choose-upstream.ts";
+import { streamingStandbyOf } from "../replication/choose-upstream.ts";
 import { mayCopySlots } from "./copy-slots.ts";
-import { keepWithoutWal } from "./keep-followed-data.ts";
-import { comparisonOf, isHeadOfStranger } from "./same-history.ts";
+import { waitForRemovedWal } from "./keep-followed-data.ts";
+import { comparisonOf, isStandbyLeaderOfExternalSource } from "./same-history.ts";
 
-interface Seen {
+interface ObservedCluster {
   readonly state: ClusterState;
   readonly selfId: MemberId;
   readonly observations: ReadonlyMap<MemberId, Observation>;
@@ -37,7 +37,7 @@ interface Seen {
  * Returns the member's view with the source in the place of the primary. The view is unchanged unless this is
  * a standby cluster.
  */
-export function asFollower(view: MemberView): MemberView {
+export function withSourceAsPrimary(view: MemberView): MemberView {
   const { state, postgres } = view;
   if (state.following == null) return view;
   // A refusal to send WAL normally means that the upstream has removed that WAL. But an upstream that is
@@ -47,12 +47,12 @@ export function asFollower(view: MemberView): MemberView {
   // if the member uses that slot.
   const isRefusedWal =
     view.isRefusedWal === true &&
-    (feederOf(view)?.lsn ?? 0) > ownLsn &&
-    !isHeadOfStranger(view) &&
-    !mayCopySlots(view, seenSource(view));
+    (upstreamPositionOf(view)?.lsn ?? 0) > ownLsn &&
+    !isStandbyLeaderOfExternalSource(view) &&
+    !mayCopySlots(view, observedSourcePrimary(view));
   return {
     ...view,
-    state: { ...state, reign: followedReign(state, state.following) },
+    state: { ...state, reign: sourceEpochStateOf(state, state.following) },
     primary: null,
     isRefusedWal,
   };
@@ -62,13 +62,13 @@ export function asFollower(view: MemberView): MemberView {
  * Adds the known cause and the remedies to the plan's detail, if the standby leader reaches an external
  * source but still receives no WAL that it can replay.
  */
-export function withWhyStarved(view: MemberView, plan: Plan): Plan {
+export function withWhyNoWalArrives(view: MemberView, plan: Plan): Plan {
   const { postgres } = view;
   const problem = comparisonOf(view)?.problem;
   if (problem !== undefined)
     return { ...plan, detail: `it resumes once its WAL is compared with the source's: ${problem}` };
-  if (plan.reason !== "connecting" || !isHeadOfStranger(view)) return plan;
-  const source = seenSource(view);
+  if (plan.reason !== "connecting" || !isStandbyLeaderOfExternalSource(view)) return plan;
+  const source = observedSourcePrimary(view);
   if (source === null || postgres.kind !== "standby" || source.lsn <= postgres.replayedLsn) return plan;
   if (postgres.isReplayingOwnWal === true || postgres.isHeldUp === true || postgres.isPaused === true)
     return plan;
@@ -76,14 +76,14 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   // one iteration to the next. So this check uses `receivedLsn`.
   if (postgres.receivedLsn < (source.walFromLsn ?? 0))
     return restoreCommandOf(view.state.spec) === "" || view.isArchiveOfNoHelp === true
-      ? keepWithoutWal()
+      ? waitForRemovedWal()
       : plan;
   if (view.isStarved !== true) return plan;
-  const guess =
+  const likelyCause =
     source.walFromLsn === null
       ? "It may have removed that WAL, which the replication role cannot check: allow that role to connect to the database postgres, and grant it EXECUTE on pg_ls_waldir()"
       : "It still has WAL at that position, so it may have been restored from an older copy, and have written different WAL since";
-  const detail = `the source answers, but sends no WAL that continues from ${formatLsn(postgres.replayedLsn)}. ${guess}. PostgreSQL's log here has the cause. 'guacamole site set --anew' discards this site's data and clones the source again`;
+  const detail = `the source answers, but sends no WAL that continues from ${formatLsn(postgres.replayedLsn)}. ${likelyCause}. PostgreSQL's log here has the cause. 'guacamole site set --anew' discards this site's data and clones the source again`;
   return { ...plan, detail };
 }
 
@@ -91,7 +91,7 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
  * Makes a member of a standby cluster pledge for the epoch that has ended. A former primary has stopped by
  * this point, and its standbys must accept no more WAL of that epoch either. Null if no pledge is due.
  */
-export function decideFollower({ state: { following }, promises }: MemberView): Plan | null {
+export function decideStandbyClusterPledge({ state: { following }, promises }: MemberView): Plan | null {
   if (
     following == null ||
     promises.pledgedEpoch >= following.endedEpoch ||
@@ -105,7 +105,7 @@ export function decideFollower({ state: { following }, promises }: MemberView): 
  * Raises the plan's pace while the other site's offer is open. That site is waiting for an answer, so the
  * leader must learn quickly which members have its last WAL record.
  */
-export function inHandover({ state: { link } }: MemberView, plan: Plan): Plan {
+export function withHandoverPace({ state: { link } }: MemberView, plan: Plan): Plan {
   return link != null && openOffer(link) !== null ? { ...plan, pace: "urgent" } : plan;
 }
 
@@ -113,40 +113,43 @@ export function inHandover({ state: { link } }: MemberView, plan: Plan): Plan {
  * Checks whether this member may clone its upstream now. Only the standby leader clones the source, because
  * the connection to the remote site may be slow and expensive.
  */
-export function mayCopyFeeder(view: MemberView): boolean {
+export function mayCloneSiteUpstream(view: MemberView): boolean {
   const { following } = view.state;
   if (following == null) return true;
-  return following.headId === view.selfId ? !isHeadToMove(view) : streamingHead(view) !== null;
+  return following.headId === view.selfId
+    ? !shouldMoveStandbyLeader(view)
+    : streamingStandbyLeader(view) !== null;
 }
 
 /**
  * Checks whether another member should become the standby leader because the present one is to be cloned
  * again. The present one then clones the new standby leader instead of the source.
  */
-export function isHeadToMove(seen: Pick<Seen, "state" | "observations">): boolean {
-  const { state, observations } = seen;
+export function shouldMoveStandbyLeader(observed: Pick<ObservedCluster, "state" | "observations">): boolean {
+  const { state, observations } = observed;
   const { following } = state;
   if (following == null || memberById(state, following.headId)?.data !== "replace") return false;
-  const reign = followedReign(state, following);
+  const reign = sourceEpochStateOf(state, following);
   // With an external source, any running standby will do. If the standby leader cloned that source again, the
   // other members would discard their data without a comparison.
-  const isOfStranger = following.source !== null;
-  const isHeir = state.members.some((member) => {
+  const isSourceExternal = following.source !== null;
+  const hasReplacement = state.members.some((member) => {
     const observation = observations.get(member.id);
-    const isAble = member.data === "ready" && shouldRun(member) && delayOf(state.spec, member.name) === null;
-    if (!isAble || observation === undefined) return false;
-    return isOfStranger
+    const isEligible =
+      member.data === "ready" && shouldRun(member) && delayOf(state.spec, member.name) === null;
+    if (!isEligible || observation === undefined) return false;
+    return isSourceExternal
       ? observation.status.postgres.kind === "standby"
-      : standbyOf(observation, reign) !== null;
+      : streamingStandbyOf(observation, reign) !== null;
   });
-  return isHeir && (isOfStranger || streamingHead(seen) !== null);
+  return hasReplacement && (isSourceExternal || streamingStandbyLeader(observed) !== null);
 }
 
 /**
  * Returns the id of a member's upstream: the source for the standby leader, and the standby leader for all
  * other members.
  */
-export function feederId({ headId }: Following, selfId: MemberId): MemberId {
+export function siteUpstreamIdOf({ headId }: StandbyClusterState, selfId: MemberId): MemberId {
   return headId === selfId ? SOURCE_ID : headId;
 }
 
@@ -156,15 +159,17 @@ export function feederId({ headId }: Following, selfId: MemberId): MemberId {
  * because that may have another timeline with the same number. A member that already follows this epoch
  * continues while it has no status of the standby leader.
  */
-export function mayFollowFeeder(
+export function mayStreamFromSiteUpstream(
   { state, selfId, observations, promises }: MemberView,
-  following: Following,
+  following: StandbyClusterState,
 ): boolean {
   if (following.address === null) return false;
-  const head = observations.get(following.headId)?.status.promises ?? promises;
+  const standbyLeaderPromises = observations.get(following.headId)?.status.promises ?? promises;
   // A WAL receiver reports itself as streaming until it finds that the source has another major version, so
   // the standby leader must not connect to such a source.
-  return following.headId === selfId ? otherData(state) === null : head.walEpoch === following.epoch;
+  return following.headId === selfId
+    ? differingSiteDataOf(state) === null
+    : standbyLeaderPromises.walEpoch === following.epoch;
 }
 
 /**
@@ -172,11 +177,13 @@ export function mayFollowFeeder(
  * has recorded. Null if the fingerprints show no difference.
  */
 export function whyOtherTimeline(
-  { state, timelineMark: mark }: MemberView,
+  { state, timelineMark: fingerprint }: MemberView,
   timeline: TimelineId,
 ): string | null {
   const { following } = state;
-  return following?.address != null && mark != null && hasOtherMark(following.history, { timeline, mark })
+  return following?.address != null &&
+    fingerprint != null &&
+    hasOtherFingerprint(following.history, { timeline, mark: fingerprint })
     ? `timeline ${timeline} begins with a different WAL record here than on the source`
     : null;
 }
@@ -185,40 +192,46 @@ export function whyOtherTimeline(
  * Returns the source's recorded primary, as a member has seen it in this epoch, with the highest LSN. Null if
  * no member saw it at its last probe.
  */
-export function seenSource({
+export function observedSourcePrimary({
   state,
   observations,
-}: Pick<Seen, "state" | "observations">): SourcePrimary | null {
+}: Pick<ObservedCluster, "state" | "observations">): SourcePrimary | null {
   const { following } = state;
   if (following?.address == null) return null;
-  const seen = [...observations.values()].flatMap(({ status: { source }, isConnected }) => {
+  const primaries = [...observations.values()].flatMap(({ status: { source }, isConnected }) => {
     const primary = isConnected && source?.epoch === following.epoch ? source.primary : null;
-    const isOurs =
+    const isRecordedPrimary =
       primary?.address === following.address && primary.systemIdentifier === state.systemIdentifier;
-    return isOurs && isSameHistory(primary, following.history) ? [primary] : [];
+    return isRecordedPrimary && isSameHistory(primary, following.history) ? [primary] : [];
   });
-  return seen.toSorted((one, other) => other.lsn - one.lsn)[0] ?? null;
+  return primaries.toSorted((one, other) => other.lsn - one.lsn)[0] ?? null;
 }
 
 /** Returns the standby leader's status if it streams on the source's current timeline, or else null. */
-export function streamingHead({
+export function streamingStandbyLeader({
   state,
   observations,
-}: Pick<Seen, "state" | "observations">): StandbyStatus | null {
+}: Pick<ObservedCluster, "state" | "observations">): StandbyStatus | null {
   const { following } = state;
-  const head = following == null ? undefined : observations.get(following.headId);
-  return following == null || head === undefined ? null : standbyOf(head, followedReign(state, following));
+  const standbyLeader = following == null ? undefined : observations.get(following.headId);
+  return following == null || standbyLeader === undefined
+    ? null
+    : streamingStandbyOf(standbyLeader, sourceEpochStateOf(state, following));
 }
 
 /** Returns the oldest WAL position that this member's upstream still has. Null if that is not known. */
-export function feederWal(seen: Seen): Omit<WalReach, "untilLsn"> | null {
-  const { following } = seen.state;
-  const primaryFromLsn = feederOf(seen)?.walFromLsn ?? null;
+export function siteUpstreamWalOf(observed: ObservedCluster): Omit<WalGapEvidence, "untilLsn"> | null {
+  const { following } = observed.state;
+  const primaryFromLsn = upstreamPositionOf(observed)?.walFromLsn ?? null;
   return following == null || primaryFromLsn === null ? null : { primaryFromLsn, epoch: following.epoch };
 }
 
-function feederOf(seen: Seen): { readonly lsn: Lsn; readonly walFromLsn: Lsn | null } | null {
-  if (seen.state.following?.headId === seen.selfId) return seenSource(seen);
-  const head = streamingHead(seen);
-  return head === null ? null : { lsn: head.receivedLsn, walFromLsn: head.walFromLsn ?? null };
+function upstreamPositionOf(
+  observed: ObservedCluster,
+): { readonly lsn: Lsn; readonly walFromLsn: Lsn | null } | null {
+  if (observed.state.following?.headId === observed.selfId) return observedSourcePrimary(observed);
+  const standbyLeader = streamingStandbyLeader(observed);
+  return standbyLeader === null
+    ? null
+    : { lsn: standbyLeader.receivedLsn, walFromLsn: standbyLeader.walFromLsn ?? null };
 }

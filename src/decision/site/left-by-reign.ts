@@ -6,8 +6,8 @@
 import type { MemberView } from "../member-view.ts";
 import { restartStandby } from "../members/planned-stops.ts";
 import type { Plan } from "../plan.ts";
-import { hasSlotsToLose, isCopier } from "./copy-slots.ts";
-import { seenSource } from "./follow-source.ts";
+import { hasSlotsToDrop, isSlotSynchronizer } from "./copy-slots.ts";
+import { observedSourcePrimary } from "./follow-source.ts";
 
 /**
  * Plans a restart that drops stale logical slots, or returns null if there are none to drop.
@@ -17,18 +17,18 @@ import { seenSource } from "./follow-source.ts";
  * a restart. Slots that were created on the server itself are dropped while it runs
  * (`plan-logical-slots.ts`), and by a restart only if one remains when the member is to pledge.
  *
- * @param view the view that `asFollower` returns.
+ * @param view the view that `withSourceAsPrimary` returns.
  */
-export function decideOldSlots(view: MemberView): Plan | null {
+export function decideDropStaleSlots(view: MemberView): Plan | null {
   const { state, postgres } = view;
   const { following, link, reign } = state;
   if (following == null || link == null || reign === null) return null;
   if (postgres.kind !== "standby" || postgres.isPromoting === true) return null;
-  const isToDrop =
+  const hasStaleSlots =
     following.ending === null
       ? postgres.logicalSlots === "copies" && !keepsCopies(view)
-      : hasSlotsToLose(state, view.selfId, postgres);
-  if (!isToDrop) return null;
+      : hasSlotsToDrop(state, view.selfId, postgres);
+  if (!hasStaleSlots) return null;
   const plan = restartStandby(view, reign);
   return {
     ...plan,
@@ -44,6 +44,8 @@ export function decideOldSlots(view: MemberView): Plan | null {
  * PostgreSQL advances the standby leader's copies, and drops those whose slots are gone.
  */
 function keepsCopies(view: MemberView): boolean {
-  const logical = seenSource(view)?.logical;
-  return isCopier(view) && (logical === undefined || logical.hasSiteSlot || logical.slots.length > 0);
+  const logical = observedSourcePrimary(view)?.logical;
+  return (
+    isSlotSynchronizer(view) && (logical === undefined || logical.hasSiteSlot || logical.slots.length > 0)
+  );
 }

@@ -9,22 +9,22 @@
  */
 import type { Position } from "../../base/lsn.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { followedReign } from "../../cluster/site/followed-reign.ts";
-import { type Comparison, isSameHistory } from "../../cluster/site/following.ts";
+import { sourceEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { isSameHistory, type WalComparison } from "../../cluster/site/following.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { relate } from "../failover/lineage.ts";
+import { relateToHistory } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
 
 /**
  * How long a server tries to start without an upstream if it is not known whether it has the WAL that it
  * needs to start.
  */
-const STARTING_ALONE_MS = 3_000;
+const START_WITHOUT_UPSTREAM_MS_MAX = 3_000;
 
-type Own = Pick<MemberStatus, "postgres" | "promises">;
+type LocalStatus = Pick<MemberStatus, "postgres" | "promises">;
 
 /** Checks whether this member is the standby leader of a cluster whose source is not a linked site. */
-export function isHeadOfStranger({
+export function isStandbyLeaderOfExternalSource({
   state: { following },
   selfId,
 }: Pick<MemberView, "state" | "selfId">): boolean {
@@ -35,36 +35,41 @@ export function isHeadOfStranger({
  * Returns the position up to which the source should have the same WAL as this member. Null if there is no
  * such position, if it is not known yet, or if a running stream already shows that the WAL matches.
  */
-export function positionToCompare(state: ClusterState, { postgres, promises }: Own): Position | null {
+export function positionToCompare(state: ClusterState, { postgres, promises }: LocalStatus): Position | null {
   const { following } = state;
   if (following == null || postgres.kind !== "standby" || postgres.isReplayingOwnWal === true) return null;
   const { timeline, receivedLsn: lsn } = postgres;
-  const relation = relate({ timeline, replayedLsn: lsn, promises }, followedReign(state, following));
+  const relation = relateToHistory(
+    { timeline, replayedLsn: lsn, promises },
+    sourceEpochStateOf(state, following),
+  );
   // The member may have left an earlier timeline sooner than the source did. Its present timeline then has
   // nothing to compare.
   if (relation.kind === "forked")
     return relation.timeline === timeline ? { timeline, lsn: relation.atLsn } : null;
-  return relation.kind === "behind" && !isConnected(state, { postgres, promises }) ? { timeline, lsn } : null;
+  return relation.kind === "behind" && !isConnectedToSource(state, { postgres, promises })
+    ? { timeline, lsn }
+    : null;
 }
 
-function isConnected({ following }: ClusterState, { postgres }: Own): boolean {
+function isConnectedToSource({ following }: ClusterState, { postgres }: LocalStatus): boolean {
   const upstream = postgres.kind === "standby" ? postgres.walReceiver?.upstream : undefined;
-  const plain = (address: string | null | undefined) => address?.replace(/[[\]]/g, "");
-  return upstream !== undefined && plain(upstream) === plain(following?.address);
+  const withoutBrackets = (address: string | null | undefined) => address?.replace(/[[\]]/g, "");
+  return upstream !== undefined && withoutBrackets(upstream) === withoutBrackets(following?.address);
 }
 
 /**
  * Returns the comparison that the member's last probe made for the present end of its WAL. Null if there is
  * none.
  */
-export function comparisonOf(view: MemberView): Comparison | null {
+export function comparisonOf(view: MemberView): WalComparison | null {
   const { following } = view.state;
-  const look = view.observations.get(view.selfId)?.status.source;
-  const wanted = positionToCompare(view.state, view);
-  if (following == null || wanted === null || look?.epoch !== following.epoch) return null;
-  const { primary, compared } = look;
+  const probe = view.observations.get(view.selfId)?.status.source;
+  const position = positionToCompare(view.state, view);
+  if (following == null || position === null || probe?.epoch !== following.epoch) return null;
+  const { primary, compared } = probe;
   if (primary?.address !== following.address || !isSameHistory(primary, following.history)) return null;
-  return compared?.timeline === wanted.timeline && compared.lsn === wanted.lsn ? compared : null;
+  return compared?.timeline === position.timeline && compared.lsn === position.lsn ? compared : null;
 }
 
 /**
@@ -72,10 +77,10 @@ export function comparisonOf(view: MemberView): Comparison | null {
  * compared, it may do both.
  */
 export function awaitsComparison(view: MemberView): boolean {
-  if (!isHeadOfStranger(view)) return false;
+  if (!isStandbyLeaderOfExternalSource(view)) return false;
   const { postgres } = view;
   if (postgres.kind !== "standby") return !needsWalToStart(view);
-  if (postgres.isReplayingOwnWal === true) return !isConnected(view.state, view);
+  if (postgres.isReplayingOwnWal === true) return !isConnectedToSource(view.state, view);
   if (positionToCompare(view.state, view) === null) return false;
   const likeness = comparisonOf(view)?.likeness;
   return likeness !== "same" && likeness !== "unknown";
@@ -89,5 +94,5 @@ function needsWalToStart({ postgres, reach, startingMs }: MemberView): boolean {
   if (postgres.kind !== "starting" || postgres.recovery === undefined) return false;
   const { lsn } = postgres.recovery.consistentAt;
   if (reach !== undefined && reach.lsn < lsn) return true;
-  return (reach?.wholeLsn ?? 0) < lsn && (startingMs ?? 0) >= STARTING_ALONE_MS;
+  return (reach?.wholeLsn ?? 0) < lsn && (startingMs ?? 0) >= START_WITHOUT_UPSTREAM_MS_MAX;
 }

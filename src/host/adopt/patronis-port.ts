@@ -9,16 +9,24 @@ import type { PortClaim } from "../../api/server/awaited-port.ts";
 import type { Log } from "../../base/log.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import type { MemberConfig } from "../../config/config.ts";
-import { MARKER } from "../../postgres/data-conventions.ts";
-import { dynamicOf, hasPatroniFile, remembered } from "../../supervisor/adopt/patroni-files.ts";
+import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
+import {
+  hasPatroniFile,
+  readCachedPatroniConfig,
+  readPatroniDynamicFile,
+} from "../../supervisor/adopt/patroni-files.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import { tryPort } from "../try-port.ts";
 
-const PATRONIS_PORT = 8008;
+const PATRONI_DEFAULT_PORT = 8008;
 
 /** Checks whether Patroni has managed this host's data, and no guacamole cluster has adopted it yet. */
-export function isPatronisHost({ postgres }: Pick<MemberConfig, "postgres">): boolean {
-  return postgres !== null && hasPatroniFile(postgres.dataDir) && !existsSync(join(postgres.dataDir, MARKER));
+export function isPatroniHost({ postgres }: Pick<MemberConfig, "postgres">): boolean {
+  return (
+    postgres !== null &&
+    hasPatroniFile(postgres.dataDir) &&
+    !existsSync(join(postgres.dataDir, DATA_MARKER_FILE))
+  );
 }
 
 /**
@@ -27,25 +35,29 @@ export function isPatronisHost({ postgres }: Pick<MemberConfig, "postgres">): bo
  */
 export function awaitsHealthPort(config: MemberConfig): boolean {
   const { healthListen, postgres } = config;
-  if (healthListen === null || postgres === null || !isPatronisHost(config)) return false;
-  const refused = tryPort(healthListen);
-  if (refused !== null) return refused.code === "EADDRINUSE";
-  const known = remembered(statePaths(postgres.dataDir));
-  return healthListen.port === (known?.apiPort ?? PATRONIS_PORT);
+  if (healthListen === null || postgres === null || !isPatroniHost(config)) return false;
+  const listenError = tryPort(healthListen);
+  if (listenError !== null) return listenError.code === "EADDRINUSE";
+  const patroni = readCachedPatroniConfig(statePaths(postgres.dataDir));
+  return healthListen.port === (patroni?.apiPort ?? PATRONI_DEFAULT_PORT);
 }
 
 /**
  * Returns the claim that decides when the member may open Patroni's port.
- * @param seen returns this member's last observation of its PostgreSQL.
+ * @param lastPostgresStatus returns this member's last observation of its PostgreSQL.
  */
-export function claimOfPatroni(config: MemberConfig, seen: () => PostgresStatus | null, log: Log): PortClaim {
+export function patroniPortClaim(
+  config: MemberConfig,
+  lastPostgresStatus: () => PostgresStatus | null,
+  log: Log,
+): PortClaim {
   log.info("member.health-port.awaited", { until: "Patroni is paused and has ended" });
   return {
-    whose() {
-      if (config.postgres === null || !isPatronisHost(config)) return "ours";
-      const dynamic = dynamicOf(config.postgres.dataDir);
-      if (dynamic.ok && !dynamic.value.isPaused) return "theirs";
-      const postgres = seen();
+    owner() {
+      if (config.postgres === null || !isPatroniHost(config)) return "ours";
+      const dynamicConfig = readPatroniDynamicFile(config.postgres.dataDir);
+      if (dynamicConfig.ok && !dynamicConfig.value.isPaused) return "theirs";
+      const postgres = lastPostgresStatus();
       if (postgres?.kind !== "foreign" || postgres.existing === undefined) return null;
       return postgres.existing.manager === null ? "lent" : "theirs";
     },

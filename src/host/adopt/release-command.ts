@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Released } from "../../cli/adopt/released.ts";
-import { pathWord } from "../../cluster/adopt/former-starts.ts";
+import { shellQuotePath } from "../../cluster/adopt/former-starts.ts";
 import { directoryInCommand, quoted } from "../../cluster/backup/archive-setting.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../../cluster/replication/retention-slots.ts";
@@ -15,9 +15,13 @@ import type { MemberConfig, PostgresConfig } from "../../config/config.ts";
 import { loadMemberConfig } from "../../config/config-file.ts";
 import { wasRemoved } from "../../consensus/removal-note.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
-import { renderReleasedConf, upstreamCopies, usualPlaces } from "../../postgres/adopt/released-config.ts";
+import {
+  renderReleasedConf,
+  upstreamCopies,
+  usualConfigPaths,
+} from "../../postgres/adopt/released-config.ts";
 import { guardPointerOf, withoutGuard } from "../../postgres/adopt/start-guard.ts";
-import { shellCommands } from "../../postgres/backup/shell-archive.ts";
+import { shellArchiveCommands } from "../../postgres/backup/shell-archive.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../../postgres/data-directory.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
 import { installationOf } from "../../postgres/versions.ts";
@@ -29,17 +33,17 @@ import { findLockHolder } from "../../supervisor/process/lock-holder.ts";
 import { StateLock, type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import { signalProcess } from "../../system/own-processes.ts";
 import { systemClock } from "../../system/system-clock.ts";
-import { alone } from "../data-lock.ts";
-import { endPooler } from "../pooler/stop-pooler.ts";
+import { withDataLock } from "../data-lock.ts";
+import { stopPoolerUnderLock } from "../pooler/stop-pooler.ts";
 import { reachSupervisor } from "../reach-supervisor.ts";
 import {
-  debiansPlaces,
-  formerOf,
-  freeName,
+  debianPathsOf,
+  formerConfigurationsOf,
   giveToDebian,
-  keepFormer,
-  liftGuards,
-  whyNotToDebian,
+  removeStartGuards,
+  saveOriginal,
+  unusedPath,
+  whyNotGiveToDebian,
 } from "./release-former.ts";
 
 /**
@@ -47,7 +51,7 @@ import {
  * progress. An older supervisor applies it to the whole shutdown.
  */
 const STOP_LIMIT = { deadlineMs: 300_000, whileAdvancing: true } as const;
-const END_MS_MAX = 20_000;
+const SUPERVISOR_EXIT_MS_MAX = 20_000;
 const POLL_MS = 50;
 
 /**
@@ -62,8 +66,8 @@ export async function release(
   if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
   const { postgres, dataDir } = config.value;
   if (postgres === null) return err("this host has no PostgreSQL, because its member is a witness");
-  return alone(dataDir, async () => {
-    const objection = whyNot(dataDir, postgres);
+  return withDataLock(dataDir, async () => {
+    const objection = whyNotRelease(dataDir, postgres);
     if (objection !== null) return err(objection);
     const major = majorOfData(postgres.dataDir);
     const installation = installationOf(postgres.binDir, process.env["PATH"] ?? "", major);
@@ -72,12 +76,12 @@ export async function release(
     const paths = statePaths(postgres.dataDir);
     const lock = new StateLock(paths);
     onChange?.();
-    const ended = await endPooler(config.value);
-    if (!ended.ok) return ended;
+    const poolerStopped = await stopPoolerUnderLock(config.value);
+    if (!poolerStopped.ok) return poolerStopped;
     const stopped = await stopEverything(config.value, postgres, { binDirectory, paths, lock });
     if (!stopped.ok) return stopped;
     try {
-      return letGo(paths, binDirectory);
+      return releaseFiles(paths, binDirectory);
     } finally {
       lock.release();
     }
@@ -85,7 +89,7 @@ export async function release(
 }
 
 /** Returns why the server cannot be released, or null if it can. It is checked before anything is stopped. */
-function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): string | null {
+function whyNotRelease(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): string | null {
   const contents = inspectDataDirectory(dataDirectory, majorOfData(dataDirectory) ?? 0);
   if (contents.kind === "absent") return `there is no data in ${dataDirectory}`;
   if (contents.kind === "foreign")
@@ -93,8 +97,8 @@ function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): st
   const paths = statePaths(dataDirectory);
   if (existsSync(paths.rewindMarkFile) || existsSync(paths.cloneMarkFile))
     return "its data is incomplete, because a rewind or a clone was interrupted: start guacamole, which completes it";
-  const closed = whyNotToDebian(formerOf(paths));
-  if (closed !== null) return closed;
+  const debianObjection = whyNotGiveToDebian(formerConfigurationsOf(paths));
+  if (debianObjection !== null) return debianObjection;
   const { database } = storePaths(dataDir);
   // No cluster relies on a removed member, and its database of the cluster state is erased.
   if (wasRemoved(database)) return null;
@@ -116,9 +120,9 @@ async function stopEverything(
   const stopped = await supervisor.request({ kind: "stop", mode: "fast", ...STOP_LIMIT });
   supervisor.close();
   if (!stopped.ok) return err(`PostgreSQL does not stop: ${stopped.message}`);
-  const holder = findLockHolder(paths);
-  if (holder !== null) signalProcess(holder, "SIGTERM");
-  const untilMs = systemClock.nowMs() + END_MS_MAX;
+  const lockHolder = findLockHolder(paths);
+  if (lockHolder !== null) signalProcess(lockHolder, "SIGTERM");
+  const untilMs = systemClock.nowMs() + SUPERVISOR_EXIT_MS_MAX;
   while (!lock.take()) {
     if (systemClock.nowMs() > untilMs)
       return err("the supervisor is still running in another container or service: stop it, and try again");
@@ -131,47 +135,57 @@ async function stopEverything(
  * Writes the plain configuration, and moves guacamole's state directory aside. The data directory's marker
  * file is removed only after the configuration is complete, so that an interrupted command can be repeated.
  */
-function letGo(paths: StatePaths, binDirectory: string): Result<Released, string> {
+function releaseFiles(paths: StatePaths, binDirectory: string): Result<Released, string> {
   const { dataDirectory, stateDirectory } = paths;
-  const kept = readJson(paths.settingsFile);
-  if (!kept.ok) return err(kept.error);
-  if (kept.value === null) return err("PostgreSQL was never configured here: there is nothing to keep");
-  const { settings } = kept.value as { readonly settings: ManagedSettings };
+  const storedSettings = readJson(paths.settingsFile);
+  if (!storedSettings.ok) return err(storedSettings.error);
+  if (storedSettings.value === null)
+    return err("PostgreSQL was never configured here: there is nothing to keep");
+  const { settings } = storedSettings.value as { readonly settings: ManagedSettings };
   const refusesRevoked = existsSync(paths.revocationsFile);
-  const former = formerOf(paths);
+  const former = formerConfigurationsOf(paths);
   const hasOwnTls = existsSync(paths.ownTlsFile);
-  const usual = usualPlaces(dataDirectory, majorOfData(dataDirectory) ?? 0, refusesRevoked, hasOwnTls);
-  const places = former.debian === null ? usual : debiansPlaces(usual, former.debian);
-  const copies = (["hbaFile", "identFile", "caFile", "certificateFile", "keyFile"] as const).map(
-    (file) => [paths[file], places[file]] as const,
+  const defaultPaths = usualConfigPaths(
+    dataDirectory,
+    majorOfData(dataDirectory) ?? 0,
+    refusesRevoked,
+    hasOwnTls,
   );
-  if (places.revocationsFile !== null) copies.push([paths.revocationsFile, places.revocationsFile]);
-  copies.push(...upstreamCopies(settings, memberFilesOf(paths, hasOwnTls), places));
+  const configPaths = former.debian === null ? defaultPaths : debianPathsOf(defaultPaths, former.debian);
+  const copies = (["hbaFile", "identFile", "caFile", "certificateFile", "keyFile"] as const).map(
+    (file) => [paths[file], configPaths[file]] as const,
+  );
+  if (configPaths.revocationsFile !== null) copies.push([paths.revocationsFile, configPaths.revocationsFile]);
+  copies.push(...upstreamCopies(settings, memberFilesOf(paths, hasOwnTls), configPaths));
   for (const [from, to] of copies) {
-    keepFormer(to);
+    saveOriginal(to);
     const contents = readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, "");
     // PostgreSQL refuses a key or a password file that the group may read.
     if (/\.(key|pgpass)$/.test(to)) writeDurably(to, contents);
     else writeDataFile(to, contents, to);
   }
-  const text = renderReleasedConf(withoutOwnProgram(settings), baseOf(paths, usual.configFile), places);
-  keepFormer(usual.configFile);
-  if (former.debian === null) writeDataFile(usual.configFile, text, usual.configFile);
+  const text = renderReleasedConf(
+    withoutGuacamoleProgram(settings),
+    baseSettingsOf(paths, defaultPaths.configFile),
+    configPaths,
+  );
+  saveOriginal(defaultPaths.configFile);
+  if (former.debian === null) writeDataFile(defaultPaths.configFile, text, defaultPaths.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
-  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former)];
+  const notes = [...(debian?.notes ?? []), ...removeStartGuards(paths, former)];
   rmSync(guardPointerOf(dataDirectory), { force: true });
   dropRetentionSlots(dataDirectory);
   unmarkDataDirectory(dataDirectory);
-  const keptIn = freeName(`${stateDirectory}.released`);
+  const keptIn = unusedPath(`${stateDirectory}.released`);
   renameDurably(stateDirectory, keptIn);
   const { upstream } = settings;
   const isStandby = existsSync(join(dataDirectory, "standby.signal"));
-  const byHand = [join(binDirectory, "pg_ctl"), "-D", dataDirectory, "-l", `${dataDirectory}.log`];
+  const pgCtlCommand = [join(binDirectory, "pg_ctl"), "-D", dataDirectory, "-l", `${dataDirectory}.log`];
   return ok({
     dataDirectory,
     follows: isStandby && upstream !== null ? `${upstream.host}:${upstream.port}` : null,
     isStandby,
-    startCommand: debian?.startCommand ?? [...byHand, "start"].map(pathWord).join(" "),
+    startCommand: debian?.startCommand ?? [...pgCtlCommand, "start"].map(shellQuotePath).join(" "),
     ...(debian === null ? {} : { debianCluster: debian.cluster }),
     notes,
     keptIn,
@@ -182,11 +196,11 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
  * Replaces guacamole's own program in `archive_command` and `restore_command` with shell commands, because
  * the executable may be uninstalled after the release.
  */
-function withoutOwnProgram(settings: ManagedSettings): ManagedSettings {
+function withoutGuacamoleProgram(settings: ManagedSettings): ManagedSettings {
   const parameters = { ...settings.parameters };
   for (const name of ["archive_command", "restore_command"] as const) {
     const directory = directoryInCommand(parameters[name] ?? "");
-    if (directory !== null) parameters[name] = shellCommands(quoted(directory))[name];
+    if (directory !== null) parameters[name] = shellArchiveCommands(quoted(directory))[name];
   }
   return { ...settings, parameters };
 }
@@ -206,9 +220,9 @@ function dropRetentionSlots(dataDirectory: string): void {
  * Returns the settings of the data directory's own `postgresql.conf`. They are saved in the state directory
  * first, because an interrupted release may already have replaced that file.
  */
-function baseOf({ stateDirectory }: StatePaths, baseFile: string): string {
-  const aside = join(stateDirectory, "base-at-release.conf");
-  if (!existsSync(aside))
-    writeDurably(aside, existsSync(baseFile) ? withoutGuard(readFileSync(baseFile, "utf8")) : "");
-  return readFileSync(aside, "utf8");
+function baseSettingsOf({ stateDirectory }: StatePaths, baseFile: string): string {
+  const savedFile = join(stateDirectory, "base-at-release.conf");
+  if (!existsSync(savedFile))
+    writeDurably(savedFile, existsSync(baseFile) ? withoutGuard(readFileSync(baseFile, "utf8")) : "");
+  return readFileSync(savedFile, "utf8");
 }

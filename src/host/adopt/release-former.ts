@@ -5,7 +5,7 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { FormerConfiguration, StartConf } from "../../cluster/adopt/former-starts.ts";
-import { pathWord } from "../../cluster/adopt/former-starts.ts";
+import { shellQuotePath } from "../../cluster/adopt/former-starts.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
@@ -15,31 +15,31 @@ import {
   secretsIn,
   withoutOwnedSettings,
 } from "../../postgres/parameters/auto-conf.ts";
-import { type ConfigPlaces, quoteSetting } from "../../postgres/parameters/render-config.ts";
+import { type ConfigPaths, quoteSetting } from "../../postgres/parameters/render-config.ts";
 import { recordedConfigFiles } from "../../supervisor/former-service/closing.ts";
 import {
   DEBIAN_ROOT,
   debianClusterOf,
+  enableStartConf,
   findConfigurations,
-  openStartConf,
   replaceFile,
   unguardedText,
 } from "../../supervisor/former-service/configurations.ts";
-import { removePurgeNote } from "../../supervisor/former-service/debians-reach.ts";
-import { isSamePlace, pathsIn } from "../../supervisor/former-service/others-files.ts";
+import { removePurgeDecoy } from "../../supervisor/former-service/debians-reach.ts";
+import { isSameFile, pathsIn } from "../../supervisor/former-service/others-files.ts";
 import type { StatePaths } from "../../supervisor/state-directory.ts";
 
 type DebianCluster = FormerConfiguration & { readonly start: StartConf };
 
 /** The configurations outside guacamole that name the data directory. */
-export interface Former {
+export interface FormerConfigurations {
   /** The Debian cluster that gets the server back. Null if no Debian cluster names the data directory. */
   readonly debian: DebianCluster | null;
   /**
    * The Debian clusters from before a major upgrade. Their tools cannot start the data, and purging the old
    * major version's package would delete it.
    */
-  readonly outgrown: readonly FormerConfiguration[];
+  readonly ofOldMajors: readonly FormerConfiguration[];
   readonly others: readonly FormerConfiguration[];
 }
 
@@ -47,30 +47,29 @@ export interface Former {
  * Finds the former configurations of the data directory. It also finds them if an earlier guacamole release
  * adopted the server, and left Debian's files unchanged.
  */
-export function formerOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): Former {
+export function formerConfigurationsOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): FormerConfigurations {
   const all = findConfigurations(paths, recordedConfigFiles(paths), debianRoot);
   const major = majorOfData(paths.dataDirectory);
   const clusters = all.filter((each): each is DebianCluster => each.start !== null);
-  const outgrown = clusters.filter(
+  const ofOldMajors = clusters.filter(
     ({ file }) =>
-      Number(debianClusterOf(file).version) < (major ?? 0) &&
-      !isSamePlace(dirname(file), paths.dataDirectory),
+      Number(debianClusterOf(file).version) < (major ?? 0) && !isSameFile(dirname(file), paths.dataDirectory),
   );
-  const debian = clusters.find((each) => !outgrown.includes(each)) ?? null;
+  const debian = clusters.find((each) => !ofOldMajors.includes(each)) ?? null;
   return {
     debian,
-    outgrown,
-    others: all.filter((each) => ![debian, ...outgrown].some((one) => one === each)),
+    ofOldMajors,
+    others: all.filter((each) => ![debian, ...ofOldMajors].some((one) => one === each)),
   };
 }
 
 /**
  * Returns why this user cannot hand the configuration back to Debian's tools, or null if nothing prevents it.
  */
-export function whyNotToDebian({ debian, outgrown }: Former): string | null {
-  const kept = outgrown.find(({ isWritable }) => !isWritable);
-  if (kept !== undefined)
-    return `this user may not rename ${kept.file}, through which purging the former major version's package would delete the data: run this command as root`;
+export function whyNotGiveToDebian({ debian, ofOldMajors }: FormerConfigurations): string | null {
+  const unwritable = ofOldMajors.find(({ isWritable }) => !isWritable);
+  if (unwritable !== undefined)
+    return `this user may not rename ${unwritable.file}, through which purging the former major version's package would delete the data: run this command as root`;
   if (debian === null || (debian.isWritable && debian.start.isWritable)) return null;
   return `this user may not write the configuration to ${dirname(debian.file)}, where Debian's tools read it: run this command as root`;
 }
@@ -79,12 +78,17 @@ export function whyNotToDebian({ debian, outgrown }: Former): string | null {
  * Returns the paths of the configuration in Debian's layout. Keys stay in the data directory, and the
  * configuration files go into the Debian cluster's directory.
  */
-export function debiansPlaces(usual: ConfigPlaces, { file }: DebianCluster): ConfigPlaces {
-  const beside = (name: string) => join(dirname(file), name);
-  return { ...usual, configFile: file, hbaFile: beside("pg_hba.conf"), identFile: beside("pg_ident.conf") };
+export function debianPathsOf(defaultPaths: ConfigPaths, { file }: DebianCluster): ConfigPaths {
+  const inClusterDirectory = (name: string) => join(dirname(file), name);
+  return {
+    ...defaultPaths,
+    configFile: file,
+    hbaFile: inClusterDirectory("pg_hba.conf"),
+    identFile: inClusterDirectory("pg_ident.conf"),
+  };
 }
 
-const FOR_COPIES =
+const BASE_FILE_HEADER =
   "# For a copy of this data directory, and for pg_ctl. Debian's tools start the server with another file:";
 
 /**
@@ -101,7 +105,7 @@ export function giveToDebian(
   const { version, name } = debianClusterOf(file);
   const root = dirname(dirname(directory));
   const baseFile = join(paths.dataDirectory, "postgresql.conf");
-  writeDurably(freeName(`${file}.before-release`), (write) =>
+  writeDurably(unusedPath(`${file}.before-release`), (write) =>
     write(Buffer.from(unguardedText(paths, file), "latin1")),
   );
   emptyConfD(directory);
@@ -109,11 +113,11 @@ export function giveToDebian(
   // finds the port there.
   const secrets = secretsIn(text);
   addToAutoConf(paths.dataDirectory, secrets);
-  const open = withoutOwnedSettings(text, new Set(secrets.keys())).trimEnd();
-  const own = [
-    open,
+  const publicText = withoutOwnedSettings(text, new Set(secrets.keys())).trimEnd();
+  const debianLines = [
+    publicText,
     "",
-    ...(isSamePlace(directory, paths.dataDirectory)
+    ...(isSameFile(directory, paths.dataDirectory)
       ? []
       : [`data_directory = ${quoteSetting(paths.dataDirectory)}`]),
     // The systemd unit waits for this PID file.
@@ -126,15 +130,15 @@ export function giveToDebian(
   ];
   // The data directory's `postgresql.conf` must not include Debian's file, which sets `data_directory`. A
   // server that is started on a copy would otherwise work in the original directory.
-  if (!isSamePlace(baseFile, file))
-    writeDataFile(baseFile, `${FOR_COPIES}\n# ${file}\n\n${open}\n`, baseFile);
-  replaceFile(file, Buffer.from(own.join("\n")).toString("latin1"));
-  removePurgeNote(file);
-  const mode = openStartConf(start);
-  const command = ["pg_ctlcluster", version, name, "start"].map(pathWord).join(" ");
+  if (!isSameFile(baseFile, file))
+    writeDataFile(baseFile, `${BASE_FILE_HEADER}\n# ${file}\n\n${publicText}\n`, baseFile);
+  replaceFile(file, Buffer.from(debianLines.join("\n")).toString("latin1"));
+  removePurgeDecoy(file);
+  const mode = enableStartConf(start);
+  const command = ["pg_ctlcluster", version, name, "start"].map(shellQuotePath).join(" ");
   return {
     cluster: `${version}/${name}`,
-    startCommand: root === DEBIAN_ROOT ? command : `PG_CLUSTER_CONF_ROOT=${pathWord(root)} ${command}`,
+    startCommand: root === DEBIAN_ROOT ? command : `PG_CLUSTER_CONF_ROOT=${shellQuotePath(root)} ${command}`,
     notes: [
       mode === "auto"
         ? `Its configuration is in ${directory}, and it starts at boot. Run 'systemctl daemon-reload', so that postgresql.service knows it.`
@@ -149,10 +153,11 @@ export function giveToDebian(
  */
 function addToAutoConf(dataDirectory: string, lines: ReadonlyMap<string, string>): void {
   const file = autoConfOf(dataDirectory);
-  const former = existsSync(file) ? readFileSync(file, "utf8") : "";
-  const set = ownedSettingsIn(former, new Set(lines.keys()));
-  const added = [...lines].flatMap(([name, line]) => (set.includes(name) ? [] : [line]));
-  if (added.length > 0) writeDataFile(file, `${[former.trimEnd(), ...added].join("\n").trimStart()}\n`, file);
+  const existingText = existsSync(file) ? readFileSync(file, "utf8") : "";
+  const alreadySet = ownedSettingsIn(existingText, new Set(lines.keys()));
+  const added = [...lines].flatMap(([name, line]) => (alreadySet.includes(name) ? [] : [line]));
+  if (added.length > 0)
+    writeDataFile(file, `${[existingText.trimEnd(), ...added].join("\n").trimStart()}\n`, file);
 }
 
 /**
@@ -161,7 +166,7 @@ function addToAutoConf(dataDirectory: string, lines: ReadonlyMap<string, string>
  */
 function emptyConfD(directory: string): void {
   const confD = join(directory, "conf.d");
-  if (pathsIn(confD).length > 0) renameDurably(confD, freeName(`${confD}.before-release`));
+  if (pathsIn(confD).length > 0) renameDurably(confD, unusedPath(`${confD}.before-release`));
   mkdirSync(confD, { recursive: true });
   const { uid, gid } = statSync(directory);
   if (process.getuid?.() === 0) chownSync(confD, uid, gid);
@@ -173,8 +178,11 @@ function emptyConfD(directory: string): void {
  * former configurations. A guard line that cannot be removed has no effect once the state directory is gone.
  * @returns the notices about these files for the user.
  */
-export function liftGuards(paths: StatePaths, { outgrown, others }: Former): readonly string[] {
-  for (const { file } of outgrown) renameDurably(file, freeName(`${file}.before-release`));
+export function removeStartGuards(
+  paths: StatePaths,
+  { ofOldMajors, others }: FormerConfigurations,
+): readonly string[] {
+  for (const { file } of ofOldMajors) renameDurably(file, unusedPath(`${file}.before-release`));
   return others.map(({ file, isGuarded, isWritable }) => {
     if (isGuarded && isWritable) replaceFile(file, unguardedText(paths, file));
     return `${file} has the settings from before the takeover, and no replication: do not start PostgreSQL with it.`;
@@ -182,14 +190,14 @@ export function liftGuards(paths: StatePaths, { outgrown, others }: Former): rea
 }
 
 /** Saves a copy of a file that is about to be replaced, unless an earlier copy exists. */
-export function keepFormer(file: string): void {
-  const former = `${file}.before-release`;
-  if (existsSync(file) && !existsSync(former))
-    writeDataFile(former, (write) => write(readFileSync(file)), file);
+export function saveOriginal(file: string): void {
+  const savedFile = `${file}.before-release`;
+  if (existsSync(file) && !existsSync(savedFile))
+    writeDataFile(savedFile, (write) => write(readFileSync(file)), file);
 }
 
 /** Returns the path, with a number appended if it already exists. */
-export function freeName(path: string): string {
+export function unusedPath(path: string): string {
   let name = path;
   for (let number = 2; existsSync(name); number += 1) name = `${path}-${number}`;
   return name;

@@ -1,6 +1,6 @@
 /** Encrypts the cluster state, so that a backup that starts on this host can include it. */
 import { readFile, rm } from "node:fs/promises";
-import { sealState } from "../../api/backup/sealed-state.ts";
+import { encryptState } from "../../api/backup/sealed-state.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -24,7 +24,7 @@ export async function sealForBackup(
     const sealedAtMs = clock.wallMs();
     const { path } = await consensus.backup();
     const snapshot = await readFile(path).finally(() => rm(path, { force: true }));
-    const state = await sealState({ snapshot, sealedAtMs }, publicKeys);
+    const state = await encryptState({ snapshot, sealedAtMs }, publicKeys);
     if (state.text.length > SEALED_CHARACTERS_MAX)
       throw new Error("guacamole's own state is too large to go into a backup");
     return { state };

@@ -1,24 +1,25 @@
 import type { AnswerOf, RequestOf } from "../../cluster/host-calls.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
-import type { OwnPostgres } from "../local-postgres.ts";
+import type { MemberPostgres } from "../local-postgres.ts";
 
-const OLD_SUPERVISOR = "the supervisor runs an older release: 'guacamole status' says how it is replaced";
+const OLD_SUPERVISOR_PROBLEM =
+  "the supervisor runs an older release: 'guacamole status' says how it is replaced";
 
 /**
  * Answers the host call `TRY_ARCHIVE`, which asks whether this host could archive WAL to a directory or a
  * pgBackRest stanza.
  * @throws {Error} if the host's supervisor does not answer.
  */
-export async function tryArchive(
-  { supervisor, backupTool: tool }: OwnPostgres,
+export async function testArchiveSetting(
+  { supervisor, backupTool: tool }: MemberPostgres,
   setting: RequestOf<"try-archive">,
 ): Promise<AnswerOf<"try-archive">> {
   if ("stanza" in setting) {
     if (tool?.kind !== "pgbackrest") return { problem: null };
     const { program, configFile, stanza } = tool;
-    const other = `guacamole.toml takes backups into the stanza ${stanza}, so WAL must be archived to that stanza`;
+    const stanzaMismatch = `guacamole.toml takes backups into the stanza ${stanza}, so WAL must be archived to that stanza`;
     return {
-      problem: (stanza ?? setting.stanza) === setting.stanza ? null : other,
+      problem: (stanza ?? setting.stanza) === setting.stanza ? null : stanzaMismatch,
       pgbackrest: { program, configFile },
     };
   }
@@ -27,7 +28,7 @@ export async function tryArchive(
       problem: `guacamole.toml takes backups with pgBackRest, so WAL must be archived to ${tool.stanza === null ? "a stanza" : `the stanza ${tool.stanza}`}`,
     };
   const { understands = [] } = await ask(supervisor, { kind: "look", wantsKinds: true, isPatient: true });
-  if (!understands.includes("try-archive")) return { problem: OLD_SUPERVISOR };
+  if (!understands.includes("try-archive")) return { problem: OLD_SUPERVISOR_PROBLEM };
   const { archiveProblem, isEmpty } = await ask(supervisor, { kind: "try-archive", ...setting });
   return { problem: archiveProblem, ...(isEmpty === true ? { isEmpty } : {}) };
 }

@@ -6,50 +6,59 @@
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
-import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
-import type { CertificateFiles, ClientAuthorityFiles, OwnTlsConfig } from "../../config/custom-tls-config.ts";
+import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/own-files.ts";
+import type {
+  CertificateFiles,
+  ClientAuthorityFiles,
+  CustomTlsConfig,
+} from "../../config/custom-tls-config.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
-import { coverOf, hasRoot, namesFitHandshake, whyNotShown } from "../../peer/owners-certificates.ts";
+import {
+  hasRoot,
+  namesFitHandshake,
+  revocationCoverageOf,
+  whyNotPresentable,
+} from "../../peer/owners-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
-import { pathOf } from "../../postgres/certificate-path.ts";
-import { readChain, readPair } from "../identity/own-certificate.ts";
-import { shownTrustOf } from "./shown-trust.ts";
+import { certificatePathOf } from "../../postgres/certificate-path.ts";
+import { readCertificateAndKey, readChain } from "../identity/own-certificate.ts";
+import { serverCertificateTrustOf } from "./shown-trust.ts";
 
-const SHOWN_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
+const SERVER_CERTIFICATE_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
 const CA_KEY = "[postgres] client-ca-file in guacamole.toml";
-const LISTS_KEY = "[postgres] client-crl-file in guacamole.toml";
+const CRL_KEY = "[postgres] client-crl-file in guacamole.toml";
 
 /**
  * The limit for the client CAs and their revocation lists. Together with the server's certificates they must
  * fit into one request to the supervisor.
  */
-const CLIENTS_CHARACTERS_MAX = 900 * 1024;
+const CLIENT_CA_CHARACTERS_MAX = 900 * 1024;
 
 /**
  * Returns the functions with which a side loop reads the files, before it sends their contents to the
  * supervisor.
  */
-export function readersOf({ shown, clients }: OwnTlsConfig) {
+export function customTlsReadersOf({ shown, clients }: CustomTlsConfig) {
   return {
-    shown: shown && (() => readShown(shown)),
-    clients: clients && (() => readClients(clients)),
-    trustOf: shownTrustOf,
+    shown: shown && (() => readServerCertificate(shown)),
+    clients: clients && (() => readClientCas(clients)),
+    trustOf: serverCertificateTrustOf,
   };
 }
 
-export function readShown(files: CertificateFiles): Result<Shown, string> {
-  const pair = readPair(files, SHOWN_KEYS);
+export function readServerCertificate(files: CertificateFiles): Result<CustomServerCertificate, string> {
+  const pair = readCertificateAndKey(files, SERVER_CERTIFICATE_KEYS);
   if (!pair.ok) return pair;
   const { cert, key, endsAtMs } = pair.value;
-  const why = attempt(() => whyNotShown(certificatesIn(cert)));
-  const flaw = why.ok ? why.value : why.error;
-  if (flaw !== null) return err(`${files.certificateFile} ${flaw} (${SHOWN_KEYS})`);
-  const path = attempt(() => pathOf(certificatesIn(cert)));
-  if (!path.ok) return err(`${files.certificateFile} ${path.error} (${SHOWN_KEYS})`);
+  const validation = catchReadError(() => whyNotPresentable(certificatesIn(cert)));
+  const problem = validation.ok ? validation.value : validation.error;
+  if (problem !== null) return err(`${files.certificateFile} ${problem} (${SERVER_CERTIFICATE_KEYS})`);
+  const path = catchReadError(() => certificatePathOf(certificatesIn(cert)));
+  if (!path.ok) return err(`${files.certificateFile} ${path.error} (${SERVER_CERTIFICATE_KEYS})`);
   return ok({ certificatePem: cert, privateKeyPem: key, endsAtMs, path: path.value });
 }
 
-export function readClients({ caFile, crlFile }: ClientAuthorityFiles): Result<Clients, string> {
+export function readClientCas({ caFile, crlFile }: ClientAuthorityFiles): Result<CustomClientCas, string> {
   const chain = readChain(caFile, CA_KEY);
   if (!chain.ok) return chain;
   const authorities = chain.value.map(({ pem }) => pem);
@@ -59,30 +68,37 @@ export function readClients({ caFile, crlFile }: ClientAuthorityFiles): Result<C
     return err(
       `${caFile} has more CAs than a handshake can name: leave only those that sign for clients (${CA_KEY})`,
     );
-  const lists = crlFile === null ? ok(null) : readLists(crlFile);
+  const lists = crlFile === null ? ok(null) : readRevocationLists(crlFile);
   if (!lists.ok) return lists;
   const [caPem, revocationsPem] = [authorities.join(""), lists.value?.join("") ?? null];
-  if (caPem.length + (revocationsPem?.length ?? 0) > CLIENTS_CHARACTERS_MAX)
+  if (caPem.length + (revocationsPem?.length ?? 0) > CLIENT_CA_CHARACTERS_MAX)
     return err(`${caFile} and its revocation lists are larger than 900 KiB, which is the limit (${CA_KEY})`);
-  const cover = attempt(() => (lists.value === null ? null : coverOf(lists.value, authorities)));
-  if (!cover.ok) return err(`${crlFile} ${cover.error} (${LISTS_KEY})`);
-  const listsEndAtMs = cover.value?.endsAtMs;
-  return ok({ caPem, revocationsPem, cover: cover.value, ...(listsEndAtMs == null ? {} : { listsEndAtMs }) });
+  const crlCoverage = catchReadError(() =>
+    lists.value === null ? null : revocationCoverageOf(lists.value, authorities),
+  );
+  if (!crlCoverage.ok) return err(`${crlFile} ${crlCoverage.error} (${CRL_KEY})`);
+  const listsEndAtMs = crlCoverage.value?.endsAtMs;
+  return ok({
+    caPem,
+    revocationsPem,
+    cover: crlCoverage.value,
+    ...(listsEndAtMs == null ? {} : { listsEndAtMs }),
+  });
 }
 
-function readLists(file: string): Result<readonly string[], string> {
+function readRevocationLists(file: string): Result<readonly string[], string> {
   const text = readTextFile(file);
-  if (!text.ok) return err(`${text.error} (${LISTS_KEY})`);
+  if (!text.ok) return err(`${text.error} (${CRL_KEY})`);
   const lists = revocationListsIn(text.value);
   if (lists.length === 0)
     return err(
-      `${file} holds no revocation list in PEM: 'openssl crl -inform DER' converts one (${LISTS_KEY})`,
+      `${file} holds no revocation list in PEM: 'openssl crl -inform DER' converts one (${CRL_KEY})`,
     );
-  const isWhole = lists.length === text.value.split("-----BEGIN X509 CRL-----").length - 1;
-  return isWhole ? ok(lists) : err(`${file} holds a revocation list that is cut off (${LISTS_KEY})`);
+  const areAllComplete = lists.length === text.value.split("-----BEGIN X509 CRL-----").length - 1;
+  return areAllComplete ? ok(lists) : err(`${file} holds a revocation list that is cut off (${CRL_KEY})`);
 }
 
-function attempt<T>(read: () => T): Result<T, string> {
+function catchReadError<T>(read: () => T): Result<T, string> {
   try {
     return ok(read());
   } catch (error) {

@@ -7,16 +7,16 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { parseIpAddress } from "../../base/ip-network.ts";
-import type { ShownTrust } from "../../cluster/member.ts";
+import type { ServerCertificateTrust } from "../../cluster/member.ts";
 
 /** The system's CA bundles on Debian and on Red Hat. */
-const HOST_BUNDLES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-const SERVER_USE = "1.3.6.1.5.5.7.3.1";
+const SYSTEM_CA_BUNDLES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
 /** The smallest RSA key that OpenSSL accepts at security level 2, which distributions set. */
 const RSA_BITS_MIN = 2_048;
 
-export interface ShownHere {
+export interface ServerCertificateFacts {
   /** The server's certificate, followed by its chain. */
   readonly chainPem: string;
   /** The contents of `client-ca-file`. Empty if that file is not configured. */
@@ -30,29 +30,35 @@ export interface ShownHere {
  * certificate's own file and among the CAs for clients, and then in the host's CA bundles.
  * @throws if a file cannot be read.
  */
-export function shownTrustOf(
-  { chainPem, clientsPem, host }: ShownHere,
+export function serverCertificateTrustOf(
+  { chainPem, clientsPem, host }: ServerCertificateFacts,
   wallMs: number,
-  bundles = HOST_BUNDLES,
-): ShownTrust {
-  const sent = certificatesOf(chainPem);
-  const [own] = sent;
-  if (own === undefined) return { roots: null, isNamed: false, untilMs: null };
-  const isFit = (each: X509Certificate) => isValid(each, wallMs) && isForServers(each);
-  const pathWith = (pem: string) =>
-    pathToRoot([own], sent.filter(isFit), certificatesOf(pem).filter(isRoot).filter(isFit));
-  const ofHost = () =>
+  bundles = SYSTEM_CA_BUNDLES,
+): ServerCertificateTrust {
+  const presentedChain = certificatesOf(chainPem);
+  const [leaf] = presentedChain;
+  if (leaf === undefined) return { roots: null, isNamed: false, untilMs: null };
+  const isUsable = (each: X509Certificate) => isValid(each, wallMs) && isForServers(each);
+  const chainToRootIn = (pem: string) =>
+    extendToRoot(
+      [leaf],
+      presentedChain.filter(isUsable),
+      certificatesOf(pem).filter(isRoot).filter(isUsable),
+    );
+  const readSystemCas = () =>
     bundles
       .filter(existsSync)
       .map((file) => readFileSync(file, "utf8"))
       .join("");
-  const path = isFit(own) ? (pathWith(`${chainPem}${clientsPem}`) ?? pathWith(ofHost())) : null;
-  const name =
-    parseIpAddress(host) === null ? own.checkHost(host, { partialWildcards: false }) : own.checkIP(host);
+  const chain = isUsable(leaf)
+    ? (chainToRootIn(`${chainPem}${clientsPem}`) ?? chainToRootIn(readSystemCas()))
+    : null;
+  const matchedName =
+    parseIpAddress(host) === null ? leaf.checkHost(host, { partialWildcards: false }) : leaf.checkIP(host);
   return {
-    roots: path?.slice(-1).map(String) ?? null,
-    isNamed: name !== undefined,
-    untilMs: Math.min(...(path ?? [own]).map(({ validToDate }) => validToDate.getTime())),
+    roots: chain?.slice(-1).map(String) ?? null,
+    isNamed: matchedName !== undefined,
+    untilMs: Math.min(...(chain ?? [leaf]).map(({ validToDate }) => validToDate.getTime())),
   };
 }
 
@@ -60,25 +66,25 @@ export function shownTrustOf(
  * Extends a certificate chain until it ends at one of `roots`. Returns null if the chain leads to none of
  * them. A root is required, because OpenSSL does not trust an intermediate CA by itself.
  */
-function pathToRoot(
-  path: readonly X509Certificate[],
-  sent: readonly X509Certificate[],
+function extendToRoot(
+  chain: readonly X509Certificate[],
+  intermediates: readonly X509Certificate[],
   roots: readonly X509Certificate[],
 ): readonly X509Certificate[] | null {
-  const top = path.at(-1);
-  if (top === undefined || roots.some(({ raw }) => raw.equals(top.raw))) return path;
-  const issuer = [...roots, ...sent].find(
+  const top = chain.at(-1);
+  if (top === undefined || roots.some(({ raw }) => raw.equals(top.raw))) return chain;
+  const issuer = [...roots, ...intermediates].find(
     (each) =>
       each.ca &&
-      !path.some(({ raw }) => raw.equals(each.raw)) &&
+      !chain.some(({ raw }) => raw.equals(each.raw)) &&
       top.checkIssued(each) &&
       top.verify(each.publicKey),
   );
-  return issuer === undefined ? null : pathToRoot([...path, issuer], sent, roots);
+  return issuer === undefined ? null : extendToRoot([...chain, issuer], intermediates, roots);
 }
 
 function certificatesOf(text: string): readonly X509Certificate[] {
-  return (text.match(PEM) ?? []).map((pem) => new X509Certificate(pem));
+  return (text.match(PEM_CERTIFICATE) ?? []).map((pem) => new X509Certificate(pem));
 }
 
 function isRoot({ subject, issuer }: X509Certificate): boolean {
@@ -95,5 +101,5 @@ function isValid({ validFromDate, validToDate }: X509Certificate, wallMs: number
  */
 function isForServers({ keyUsage, publicKey }: X509Certificate): boolean {
   const bits = publicKey.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN;
-  return (keyUsage?.includes(SERVER_USE) ?? true) && bits >= RSA_BITS_MIN;
+  return (keyUsage?.includes(SERVER_AUTH_OID) ?? true) && bits >= RSA_BITS_MIN;
 }

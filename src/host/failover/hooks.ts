@@ -11,7 +11,7 @@
  * The hook for a new role runs before the hook for the change of the primary that caused it. Hooks of each
  * kind run one at a time, and are retried if they fail. Files record which hooks have run, so missed hooks
  * run after a restart. A hook can run twice, but is not left out, unless its role is outdated or its change
- * is older than `NEWS_MS_MAX`.
+ * is older than `CHANGE_AGE_MS_MAX`.
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { HooksPort } from "../../agent/ports.ts";
@@ -19,11 +19,16 @@ import { lineText } from "../../api/http/line-sentences.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { HookName, HookResult, HooksStatus, NamedHook } from "../../cluster/failover/hooks-status.ts";
+import type {
+  ConfiguredHook,
+  HookName,
+  HookResult,
+  HooksStatus,
+} from "../../cluster/failover/hooks-status.ts";
 import type { HooksConfig } from "../../config/config.ts";
 import type { PrimaryChange } from "../../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../../decision/served-role.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically } from "../../disk/durable-file.ts";
 import { runAsUser } from "../../system/system-user.ts";
 
 export interface HooksOptions {
@@ -35,14 +40,14 @@ export interface HooksOptions {
    * The file with the role for which `on-role-change` ran last, and the `place` in which it ran. If the
    * second line is missing, that run did not finish.
    */
-  readonly toldRoleFile: string;
+  readonly notifiedRoleFile: string;
   /**
    * Identifies the host's boot and its network namespace. If either changes, whatever a hook has set up is
    * gone, so the hook must run again.
    */
   readonly place: string;
   /** The file that lists the changes of the primary whose hooks have run, with one key on each line. */
-  readonly toldChangesFile: string;
+  readonly notifiedChangesFile: string;
   /** Called with the final result of each hook, which includes the number of attempts. */
   readonly onResult: (result: HookResult) => void;
   readonly clock: Clock;
@@ -63,11 +68,11 @@ const ACTIONS: Readonly<Record<HookName, string>> = {
  * No hook runs for a change of the primary that is older than this, because a member that joins, or was away,
  * learns of all earlier changes at once.
  */
-const NEWS_MS_MAX = 10 * 60_000;
+const CHANGE_AGE_MS_MAX = 10 * 60_000;
 /** The delay before the second attempt. It doubles before each further attempt. */
-const RETRY_MS = 1_000;
+const FIRST_RETRY_MS = 1_000;
 
-interface Run {
+interface HookRun {
   readonly hook: HookName;
   readonly program: string;
   readonly role: ServedRole | null;
@@ -80,51 +85,56 @@ interface Run {
 
 export class Hooks implements HooksPort {
   readonly #options: HooksOptions;
-  #told: ServedRole | null;
-  #wanted: ServedRole | null;
+  #notifiedRole: ServedRole | null;
+  #currentRole: ServedRole | null;
   /** Aborted when the role changes again, which makes the current run of `on-role-change` outdated. */
-  #outdated = new AbortController();
+  #roleOutdated = new AbortController();
   /** Whether this host may still hold what a hook has set up for a primary, such as a virtual IP address. */
-  #mayHold: boolean;
+  #mayHoldPrimaryResources: boolean;
   /** Resolves when no run of `on-role-change` is pending any more. Null if none is pending now. */
-  #rolesTold: Promise<void> | null = null;
+  #roleHooksDone: Promise<void> | null = null;
   /** The keys of the changes of the primary whose hooks have run or are queued. */
-  readonly #seen: Set<string>;
-  readonly #waiting: PrimaryChange[] = [];
-  #isTellingChanges = false;
-  #last: HookResult | null = null;
+  readonly #knownChangeKeys: Set<string>;
+  readonly #queuedChanges: PrimaryChange[] = [];
+  #isRunningChangeHooks = false;
+  #lastResult: HookResult | null = null;
   readonly #results = new Map<HookName, HookResult>();
 
   constructor(options: HooksOptions) {
     this.#options = options;
-    const [role, place] = readLines(options.toldRoleFile);
-    this.#told = place === options.place ? (ROLES.find((each) => each === role) ?? null) : null;
-    this.#wanted = this.#told;
-    this.#mayHold = role === "primary";
-    this.#seen = new Set(readLines(options.toldChangesFile));
+    const [role, bootAndNetwork] = readLines(options.notifiedRoleFile);
+    this.#notifiedRole =
+      bootAndNetwork === options.place ? (ROLES.find((each) => each === role) ?? null) : null;
+    this.#currentRole = this.#notifiedRole;
+    this.#mayHoldPrimaryResources = role === "primary";
+    this.#knownChangeKeys = new Set(readLines(options.notifiedChangesFile));
   }
 
   get status(): HooksStatus {
-    const named = this.#named();
+    const named = this.#configuredHooks();
     return {
       guardsSwitchover: this.#options.config.beforeSwitchover !== null,
-      last: this.#last,
+      last: this.#lastResult,
       named,
       results: named.flatMap(({ hook }) => this.#results.get(hook) ?? []),
     };
   }
 
-  #named(): readonly NamedHook[] {
+  #configuredHooks(): readonly ConfiguredHook[] {
     const { beforeSwitchover, onRoleChange, afterSwitchover, afterFailover, ...limits } =
       this.#options.config;
     const { timeoutMs, attempts } = limits;
-    const named = (hook: HookName, program: string | null, times: number): readonly NamedHook[] =>
-      program === null ? [] : [{ hook, program, timeoutMs, attempts: times }];
+    const entryFor = (
+      hook: HookName,
+      program: string | null,
+      attemptsMax: number,
+    ): readonly ConfiguredHook[] =>
+      program === null ? [] : [{ hook, program, timeoutMs, attempts: attemptsMax }];
     return [
-      ...named("before-switchover", beforeSwitchover, 1),
-      ...named("on-role-change", onRoleChange, attempts),
-      ...named("after-switchover", afterSwitchover, attempts),
-      ...named("after-failover", afterFailover, attempts),
+      ...entryFor("before-switchover", beforeSwitchover, 1),
+      ...entryFor("on-role-change", onRoleChange, attempts),
+      ...entryFor("after-switchover", afterSwitchover, attempts),
+      ...entryFor("after-failover", afterFailover, attempts),
     ];
   }
 
@@ -132,25 +142,26 @@ export class Hooks implements HooksPort {
    * Runs `on-role-change` if the role has changed. The role `none` is reported only on a host whose last role
    * was `primary`.
    */
-  tellRole(role: ServedRole | null): void {
-    if (role === null || role === this.#wanted || (role === "none" && !this.#mayHold)) return;
-    this.#wanted = role;
-    this.#outdated.abort();
-    this.#outdated = new AbortController();
-    this.#mayHold = role === "primary";
-    this.#rolesTold ??= this.#tellRoles().finally(() => {
-      this.#rolesTold = null;
+  notifyRole(role: ServedRole | null): void {
+    if (role === null || role === this.#currentRole || (role === "none" && !this.#mayHoldPrimaryResources))
+      return;
+    this.#currentRole = role;
+    this.#roleOutdated.abort();
+    this.#roleOutdated = new AbortController();
+    this.#mayHoldPrimaryResources = role === "primary";
+    this.#roleHooksDone ??= this.#runRoleHooks().finally(() => {
+      this.#roleHooksDone = null;
     });
   }
 
-  tellChanges(changes: readonly PrimaryChange[]): void {
-    const newsFromMs = this.#options.clock.wallMs() - NEWS_MS_MAX;
+  notifyPrimaryChanges(changes: readonly PrimaryChange[]): void {
+    const oldestChangeAtMs = this.#options.clock.wallMs() - CHANGE_AGE_MS_MAX;
     for (const change of changes) {
-      if (change.atMs < newsFromMs || this.#seen.has(change.key)) continue;
-      this.#seen.add(change.key);
-      if (this.#programOf(change) !== null) this.#waiting.push(change);
+      if (change.atMs < oldestChangeAtMs || this.#knownChangeKeys.has(change.key)) continue;
+      this.#knownChangeKeys.add(change.key);
+      if (this.#programOf(change) !== null) this.#queuedChanges.push(change);
     }
-    if (this.#waiting.length > 0) void this.#tellWaiting();
+    if (this.#queuedChanges.length > 0) void this.#runQueuedChangeHooks();
   }
 
   /**
@@ -168,41 +179,41 @@ export class Hooks implements HooksPort {
    * Runs `on-role-change` until the current role has been reported, one run at a time. If the role changes
    * several times during a run, the hook runs again only for the last role.
    */
-  async #tellRoles(): Promise<void> {
-    const { config, toldRoleFile, place } = this.#options;
+  async #runRoleHooks(): Promise<void> {
+    const { config, notifiedRoleFile, place: bootAndNetwork } = this.#options;
     const { onRoleChange: program } = config;
-    while (program !== null && this.#wanted !== null && this.#wanted !== this.#told) {
-      const role = this.#wanted;
-      const run: Run = { hook: "on-role-change", program, role, words: [], environment: {} };
-      const outdated = this.#outdated.signal;
+    while (program !== null && this.#currentRole !== null && this.#currentRole !== this.#notifiedRole) {
+      const role = this.#currentRole;
+      const run: HookRun = { hook: "on-role-change", program, role, words: [], environment: {} };
+      const outdated = this.#roleOutdated.signal;
       // The role `primary` is recorded before the hook runs. The next member process must release a virtual
       // IP address, even if this process dies before the hook finishes.
-      if (role === "primary") this.#note(toldRoleFile, [role]);
+      if (role === "primary") this.#writeRecord(notifiedRoleFile, [role]);
       // Only the hook for `primary` is terminated when it is outdated. A hook for another role may be
       // releasing an address, so it runs to completion.
-      const ran = await this.#run(
+      const runResult = await this.#run(
         role === "primary" ? { ...run, stop: outdated } : run,
         config.attempts,
         outdated,
       );
-      this.#told = ran.ok || !outdated.aborted ? role : null;
-      if (this.#told !== null) this.#note(toldRoleFile, [role, place]);
+      this.#notifiedRole = runResult.ok || !outdated.aborted ? role : null;
+      if (this.#notifiedRole !== null) this.#writeRecord(notifiedRoleFile, [role, bootAndNetwork]);
     }
   }
 
-  async #tellWaiting(): Promise<void> {
-    if (this.#isTellingChanges) return;
-    this.#isTellingChanges = true;
-    for (let change = this.#waiting[0]; change !== undefined; change = this.#waiting[0]) {
+  async #runQueuedChangeHooks(): Promise<void> {
+    if (this.#isRunningChangeHooks) return;
+    this.#isRunningChangeHooks = true;
+    for (let change = this.#queuedChanges[0]; change !== undefined; change = this.#queuedChanges[0]) {
       const program = this.#programOf(change);
-      await this.#rolesTold;
+      await this.#roleHooksDone;
       if (program !== null) await this.#run(this.#runOf(change, program), this.#options.config.attempts);
-      this.#waiting.shift();
-      const waiting = this.#waiting.map(({ key }) => key);
-      const told = [...this.#seen].filter((key) => !waiting.includes(key));
-      this.#note(this.#options.toldChangesFile, told.slice(-TOLD_CHANGES_MAX));
+      this.#queuedChanges.shift();
+      const queuedKeys = this.#queuedChanges.map(({ key }) => key);
+      const handledKeys = [...this.#knownChangeKeys].filter((key) => !queuedKeys.includes(key));
+      this.#writeRecord(this.#options.notifiedChangesFile, handledKeys.slice(-RECORDED_CHANGES_MAX));
     }
-    this.#isTellingChanges = false;
+    this.#isRunningChangeHooks = false;
   }
 
   #programOf({ hook }: PrimaryChange): string | null {
@@ -210,12 +221,12 @@ export class Hooks implements HooksPort {
     return hook === "after-switchover" ? afterSwitchover : afterFailover;
   }
 
-  #runOf(change: PrimaryChange, program: string): Run {
+  #runOf(change: PrimaryChange, program: string): HookRun {
     const { hook, from, to, primary, epoch, result, detail } = change;
     return {
       hook,
       program,
-      role: this.#wanted,
+      role: this.#currentRole,
       words: [from, to, String(epoch), result],
       environment: {
         GUACAMOLE_FROM: from,
@@ -228,9 +239,9 @@ export class Hooks implements HooksPort {
     };
   }
 
-  #note(file: string, lines: readonly string[]): void {
+  #writeRecord(file: string, lines: readonly string[]): void {
     try {
-      writeWhole(file, `${lines.join("\n")}\n`, 0o600);
+      writeAtomically(file, `${lines.join("\n")}\n`, 0o600);
     } catch (error) {
       // Without the record the hook runs again after a restart, which is better than not running it.
       this.#options.log.warn("hook.not-noted", { file, error: String(error) });
@@ -239,7 +250,7 @@ export class Hooks implements HooksPort {
 
   /** Runs the program until it succeeds, `attemptsMax` is reached, or `outdated` is aborted. */
   async #run(
-    run: Run,
+    run: HookRun,
     attemptsMax: number,
     outdated = new AbortController().signal,
   ): Promise<Result<null, string>> {
@@ -248,50 +259,55 @@ export class Hooks implements HooksPort {
       const outcome = await this.#runOnce(run, attempts);
       if (!outcome.ok && attempts < attemptsMax && !outdated.aborted) {
         // The sleep rejects only when it is aborted.
-        await clock.sleep(RETRY_MS * 2 ** (attempts - 1), outdated).catch(() => undefined);
+        await clock.sleep(FIRST_RETRY_MS * 2 ** (attempts - 1), outdated).catch(() => undefined);
         if (!outdated.aborted) continue;
       }
       const detail = outcome.ok ? outcome.value : outcome.error;
-      this.#last = { hook: run.hook, isOk: outcome.ok, attempts, detail, atMs: clock.wallMs() };
-      this.#results.set(run.hook, this.#last);
-      onResult(this.#last);
+      this.#lastResult = { hook: run.hook, isOk: outcome.ok, attempts, detail, atMs: clock.wallMs() };
+      this.#results.set(run.hook, this.#lastResult);
+      onResult(this.#lastResult);
       return outcome.ok ? ok(null) : outcome;
     }
   }
 
-  async #runOnce({ hook, program, role, words, environment, stop }: Run, attempt: number) {
+  async #runOnce(
+    { hook, program, role, words: extraArguments, environment, stop }: HookRun,
+    attempt: number,
+  ) {
     const { config, user, member, cluster, clock, log } = this.#options;
     const startedAtMs = clock.nowMs();
-    const command = [program, ACTIONS[hook], role ?? "none", cluster(), ...words];
-    const told = {
+    const command = [program, ACTIONS[hook], role ?? "none", cluster(), ...extraArguments];
+    const variables = {
       GUACAMOLE_HOOK: ACTIONS[hook],
       GUACAMOLE_ROLE: role ?? "none",
       GUACAMOLE_CLUSTER: cluster(),
       GUACAMOLE_MEMBER: member,
       ...environment,
     };
-    const ran = await runAsUser(user, {
+    const runResult = await runAsUser(user, {
       command,
-      environment: told,
+      environment: variables,
       signal: stop,
       deadlineMs: config.timeoutMs,
     });
-    const stopped = stop?.aborted ? `${program} was stopped, because the member's role has changed` : null;
-    const detail = ran.ok
-      ? ran.value.slice(-TOLD_CHARACTERS)
-      : (stopped ?? ran.error.slice(0, TOLD_CHARACTERS));
-    const outcome = ran.ok ? ok(detail) : err(detail);
+    const stoppedMessage = stop?.aborted
+      ? `${program} was stopped, because the member's role has changed`
+      : null;
+    const detail = runResult.ok
+      ? runResult.value.slice(-DETAIL_CHARACTERS_MAX)
+      : (stoppedMessage ?? runResult.error.slice(0, DETAIL_CHARACTERS_MAX));
+    const outcome = runResult.ok ? ok(detail) : err(detail);
     const durationMs = Math.round(clock.nowMs() - startedAtMs);
-    const fields = { hook, role, words: words.join(" "), attempt, detail, durationMs };
+    const fields = { hook, role, words: extraArguments.join(" "), attempt, detail, durationMs };
     if (outcome.ok) log.info("hook.ran", fields);
     else log.warn("hook.failed", fields);
     return outcome;
   }
 }
 
-const TOLD_CHARACTERS = 300;
+const DETAIL_CHARACTERS_MAX = 300;
 /** How many keys the file of handled changes retains. This is more than the cluster state remembers. */
-const TOLD_CHANGES_MAX = 200;
+const RECORDED_CHANGES_MAX = 200;
 
 const ROLES: readonly ServedRole[] = ["primary", "replica", "none"];
 

@@ -5,40 +5,42 @@ import { selfSigned } from "../../peer/certificates.ts";
 import { type MemberTls, readMemberTls } from "../../store/member-files.ts";
 import { CannotStart, type MemberProcessOptions } from "../member-options.ts";
 import { hostsOf } from "../members/membership.ts";
-import { type OwnCertificate, OwnCertificateFiles } from "./own-certificate.ts";
+import { type CustomCertificate, CustomCertificateFiles } from "./own-certificate.ts";
 
 /**
  * Returns the API's TLS material. With a custom certificate from `guacamole.toml`, the API also presents the
  * member's certificate to joining hosts, which trust only the cluster's CA.
  */
-export function apiTls(member: MemberTls, own: OwnCertificate | null): TlsMaterial {
-  return own === null ? keyed(member) : { cert: own.cert, key: own.key, ofCluster: keyed(member) };
+export function apiTls(member: MemberTls, custom: CustomCertificate | null): TlsMaterial {
+  return custom === null
+    ? toCertAndKey(member)
+    : { cert: custom.cert, key: custom.key, ofCluster: toCertAndKey(member) };
 }
 
 /**
  * Returns the API's TLS material at the start of the process. A host that belongs to no cluster yet has no
  * member certificate, so it presents the custom certificate or a self-signed one.
  */
-export async function firstTls(
+export async function initialApiTls(
   { config, clock }: MemberProcessOptions,
   isMember: boolean,
-  own: OwnCertificate | null,
+  custom: CustomCertificate | null,
 ): Promise<TlsMaterial> {
-  if (isMember) return apiTls(readMemberTls(config.dataDir), own);
-  return own ?? keyed(await selfSigned(config.name, hostsOf(config), clock.wallMs()));
+  if (isMember) return apiTls(readMemberTls(config.dataDir), custom);
+  return custom ?? toCertAndKey(await selfSigned(config.name, hostsOf(config), clock.wallMs()));
 }
 
 /**
  * Reads the API's custom certificate. Returns null if none is configured.
  * @throws {CannotStart} if the files cannot be used.
  */
-export function readOwnCertificate(files: CertificateFiles | null): OwnCertificateFiles | null {
-  const own = files === null ? null : OwnCertificateFiles.read(files);
-  if (own?.ok === false) throw new CannotStart(own.error);
-  return own?.value ?? null;
+export function readCustomCertificate(files: CertificateFiles | null): CustomCertificateFiles | null {
+  const custom = files === null ? null : CustomCertificateFiles.read(files);
+  if (custom?.ok === false) throw new CannotStart(custom.error);
+  return custom?.value ?? null;
 }
 
-function keyed({
+function toCertAndKey({
   certificatePem,
   privateKeyPem,
 }: Pick<MemberTls, "certificatePem" | "privateKeyPem">): TlsMaterial {

@@ -30,24 +30,24 @@ import {
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
-  isOnlyNewsToTell,
   mayStaySignedBy,
+  needsLatestStateToRenew,
 } from "../../decision/identity/decide-trust.ts";
 import {
+  alternativeNamesOf,
   certificatesIn,
   fingerprint,
   isSignedBy,
   type MemberSubject,
-  namesOf,
   readCertificate,
   renewMember,
 } from "../../peer/certificates.ts";
 import { type MemberTls, readMemberTls, writeMemberTls } from "../../store/member-files.ts";
 import { type AgreedRevocations, Revocations } from "../roles/revocations.ts";
-import type { OwnCertificate, OwnCertificateFiles } from "./own-certificate.ts";
+import type { CustomCertificate, CustomCertificateFiles } from "./own-certificate.ts";
 
 /** A part of the member that uses certificates. */
-export interface CertificateTaker {
+export interface CertificateConsumer {
   /** The consumer's name in the log and in warnings. */
   readonly name: string;
   /** Whether the consumer also presents the API's custom certificate. */
@@ -61,24 +61,24 @@ export interface CertificateTaker {
    * Makes the consumer use these certificates from now on. After an error they are offered again at the next
    * check.
    */
-  take(tls: MemberTls, own: OwnCertificate | null): Promise<Result<void, string>>;
+  take(tls: MemberTls, customCertificate: CustomCertificate | null): Promise<Result<void, string>>;
 }
 
-export interface CertificateKeeperOptions {
+export interface CertificateManagerOptions {
   readonly dataDirectory: string;
   readonly subject: Omit<MemberSubject, "clusterId">;
   /** Returns the present cluster state. */
-  readonly cluster: () => AgreedCluster;
+  readonly cluster: () => CertificateState;
   /** Returns whether this member knows the latest cluster state. */
   readonly isUpToDate: () => Promise<boolean>;
   /** The files of the API's custom certificate. Null if the API uses the member's certificate. */
-  readonly own: OwnCertificateFiles | null;
+  readonly own: CustomCertificateFiles | null;
   /**
    * Returns whether PostgreSQL has revocation lists of custom client CAs, in which case the cluster's CAs
    * need lists too. If absent, it has none.
    */
   readonly needsLists?: () => boolean;
-  readonly takers: readonly CertificateTaker[];
+  readonly takers: readonly CertificateConsumer[];
   /**
    * Returns the certificates that PostgreSQL has, or null if they are unknown. The option itself is null on a
    * member without PostgreSQL.
@@ -93,38 +93,38 @@ export interface CertificateKeeperOptions {
   readonly log: Log;
 }
 
-type AgreedCluster = AgreedRevocations &
+type CertificateState = AgreedRevocations &
   Pick<ClusterState, "formerAuthorities" | "revocationCount"> & { readonly clusterId: ClusterId };
 
-interface Signing {
-  readonly agreed: AgreedCluster;
+interface SigningChoice {
+  readonly agreed: CertificateState;
   readonly authority: CertificateAuthority;
   readonly isOfAuthority: boolean;
 }
 
 /** The interval between checks, which is how soon a changed file is noticed. */
-const LOOK_EVERY_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 /** The interval during a CA rotation, when the other members wait for this one. */
-const CHANGING_LOOK_EVERY_MS = 500;
+const ROTATION_CHECK_INTERVAL_MS = 500;
 
-export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implements SideLoop {
+export class CertificateManager extends LoopBase<CertificateManagerOptions> implements SideLoop {
   readonly name = "certificates";
   /** The consumers that have not loaded the latest certificates yet. */
-  readonly #waiting = new Set<CertificateTaker>();
+  readonly #pendingConsumers = new Set<CertificateConsumer>();
   #tls = readMemberTls(this.options.dataDirectory);
   /** The certificates that all consumers have loaded. Null if that is not known yet. */
-  #taken: MemberTls | null = null;
+  #loadedTls: MemberTls | null = null;
   /**
-   * The step of the CA rotation that this member knew before it set `#taken`. Null if there was no rotation.
+   * The step of the CA rotation that this member knew before it set `#loadedTls`. Null if there was no rotation.
    */
-  #takenStep: AuthorityStep | null = null;
+  #loadedStep: AuthorityStep | null = null;
   readonly #revocations = new Revocations();
   /**
-   * How many revocations the lists on disk cover. `#refusedCount` is the same number for the lists that
+   * How many revocations the lists on disk cover. `#loadedRevocationCount` is the same number for the lists that
    * PostgreSQL has.
    */
   #revocationCount = 0;
-  #refusedCount = 0;
+  #loadedRevocationCount = 0;
   #renewalProblem: string | null = null;
   #status: CertificatesStatus | null = null;
   /**
@@ -132,9 +132,9 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
    * change while the process runs.
    */
   #areNamesChecked = false;
-  readonly #read = remembering(readCertificate);
-  readonly #signerOf = remembering(signerOf);
-  readonly #describeTaken = remembering(describeTaken);
+  readonly #parseCertificate = memoized(readCertificate);
+  readonly #signerOf = memoized(signerOf);
+  readonly #describeLoaded = memoized(describeLoaded);
 
   /** The status as of the last check. Null before the first check. */
   get status(): CertificatesStatus | null {
@@ -143,35 +143,35 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
 
   /** @returns the milliseconds until the next check. */
   async turn(): Promise<number> {
-    await this.look();
-    return this.options.cluster().authorityChange == null ? LOOK_EVERY_MS : CHANGING_LOOK_EVERY_MS;
+    await this.check();
+    return this.options.cluster().authorityChange == null ? CHECK_INTERVAL_MS : ROTATION_CHECK_INTERVAL_MS;
   }
 
   /**
    * Updates the trusted CAs, renews the certificate if that is due, and passes any change to the consumers.
    * Never rejects: whatever fails is tried again at the next check.
    */
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     const { authorityChange } = this.options.cluster();
     try {
-      await this.#trust();
+      await this.#updateTrust();
       await this.#renewIfDue();
-      this.#note(null);
+      this.#setRenewalProblem(null);
     } catch (error) {
-      this.#note(messageOf(error));
+      this.#setRenewalProblem(messageOf(error));
     }
-    this.#lookAtOwn();
-    for (const taker of [...this.#waiting]) {
-      const taken = await taker.take(this.#tls, this.options.own?.present ?? null).catch(failed);
-      if (taken.ok) this.#waiting.delete(taker);
-      else this.options.log.warn("certificate.not-taken", { by: taker.name, why: taken.error });
+    this.#checkCustomCertificate();
+    for (const consumer of [...this.#pendingConsumers]) {
+      const loaded = await consumer.take(this.#tls, this.options.own?.present ?? null).catch(toErrorResult);
+      if (loaded.ok) this.#pendingConsumers.delete(consumer);
+      else this.options.log.warn("certificate.not-taken", { by: consumer.name, why: loaded.error });
     }
     const { installed } = this.options;
-    if (this.#waiting.size === 0 && (installed === null || isSame(installed(), this.#tls))) {
-      this.#taken = this.#tls;
-      this.#takenStep = authorityChange == null ? null : authorityStep(authorityChange);
+    if (this.#pendingConsumers.size === 0 && (installed === null || isSame(installed(), this.#tls))) {
+      this.#loadedTls = this.#tls;
+      this.#loadedStep = authorityChange == null ? null : authorityStep(authorityChange);
       if (installed === null || installed()?.revocationsPem === this.#tls.revocationsPem)
-        this.#refusedCount = this.#revocationCount;
+        this.#loadedRevocationCount = this.#revocationCount;
     }
     this.#status = this.#describe();
   }
@@ -181,13 +181,13 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
    * a new CA is also trusted after a restart. If there are revocation lists, a CA is never added without its
    * list.
    */
-  async #trust(): Promise<void> {
+  async #updateTrust(): Promise<void> {
     const { cluster, clock, log } = this.options;
     const agreed = cluster();
-    const trusted = authoritiesToTrust(agreedIn(agreed), certificatesIn(this.#tls.caPem));
+    const trusted = authoritiesToTrust(authoritiesOf(agreed), certificatesIn(this.#tls.caPem));
     const caPem = trusted.join("");
     const before = this.#tls;
-    const { pem: revocationsPem, isWhole } = await this.#revocations.lists(
+    const { pem: revocationsPem, isWhole: areListsComplete } = await this.#revocations.lists(
       agreed,
       trusted,
       before.revocationsPem,
@@ -201,33 +201,34 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
       this.#replace({ ...before, revocationsPem }, ({ refusesRevoked }) => refusesRevoked === true);
       log.info("certificate.revocations", { count: agreed.revocationCount ?? 0 });
     }
-    if (isWhole) this.#revocationCount = agreed.revocationCount ?? 0;
+    if (areListsComplete) this.#revocationCount = agreed.revocationCount ?? 0;
   }
 
-  #replace(tls: MemberTls, concerns: (taker: CertificateTaker) => boolean = () => true): void {
+  #replace(tls: MemberTls, isAffected: (consumer: CertificateConsumer) => boolean = () => true): void {
     writeMemberTls(this.options.dataDirectory, tls);
     this.#tls = tls;
-    for (const taker of this.options.takers) if (concerns(taker)) this.#waiting.add(taker);
+    for (const consumer of this.options.takers)
+      if (isAffected(consumer)) this.#pendingConsumers.add(consumer);
   }
 
   async #renewIfDue(): Promise<void> {
     const { clock, earliness, log } = this.options;
-    const { agreed, authority, isOfAuthority } = await this.#signing();
+    const { agreed, authority, isOfAuthority } = await this.#chooseSigner();
     const { clusterId } = agreed;
     const subject = { ...this.options.subject, clusterId };
-    const present = this.#read(this.#tls.certificatePem);
-    const ofAuthority = this.#read(authority.certificatePem);
+    const present = this.#parseCertificate(this.#tls.certificatePem);
+    const authorityFacts = this.#parseCertificate(authority.certificatePem);
     const wanted = {
-      names: this.#areNamesChecked ? present.names : namesOf(subject),
+      names: this.#areNamesChecked ? present.names : alternativeNamesOf(subject),
       isOfAuthority,
-      authorityStartsMs: ofAuthority.notBeforeMs,
-      authorityEndsMs: ofAuthority.notAfterMs,
+      authorityStartsMs: authorityFacts.notBeforeMs,
+      authorityEndsMs: authorityFacts.notAfterMs,
     };
     const reason = whyRenew(present, wanted, clock.wallMs(), earliness);
     if (reason !== null) {
       const certificatePem = await renewMember(authority, this.#tls, subject, clock.wallMs());
       this.#replace({ ...this.#tls, certificatePem });
-      const until = new Date(this.#read(certificatePem).notAfterMs).toISOString();
+      const until = new Date(this.#parseCertificate(certificatePem).notAfterMs).toISOString();
       log.info("certificate.renewed", { reason, until });
     }
     this.#areNamesChecked = true;
@@ -238,39 +239,43 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
    * CAs have been swapped and the member's state may be out of date, the member keeps the CA of its
    * certificate.
    */
-  async #signing(): Promise<Signing> {
+  async #chooseSigner(): Promise<SigningChoice> {
     const { cluster, isUpToDate } = this.options;
     const signer = this.#signerOf(this.#tls);
-    const known = cluster();
-    const other = known.authorityChange?.other;
-    if (other !== undefined && isOnlyNewsToTell(agreedIn(known), signer) && !(await isUpToDate()))
-      return { agreed: known, authority: other, isOfAuthority: true };
+    const knownState = cluster();
+    const other = knownState.authorityChange?.other;
+    if (
+      other !== undefined &&
+      needsLatestStateToRenew(authoritiesOf(knownState), signer) &&
+      !(await isUpToDate())
+    )
+      return { agreed: knownState, authority: other, isOfAuthority: true };
     const agreed = cluster();
-    const isOfAuthority = mayStaySignedBy(agreedIn(agreed), signer);
+    const isOfAuthority = mayStaySignedBy(authoritiesOf(agreed), signer);
     return { agreed, authority: agreed.authority, isOfAuthority };
   }
 
-  #lookAtOwn(): void {
-    const { own, log } = this.options;
-    const look = own?.look() ?? { kind: "unchanged" };
-    if (look.kind === "changed") {
-      for (const taker of this.options.takers) if (taker.showsOwn) this.#waiting.add(taker);
-      log.info("certificate.own-changed", { until: new Date(look.certificate.endsAtMs).toISOString() });
+  #checkCustomCertificate(): void {
+    const { own: customFiles, log } = this.options;
+    const reload = customFiles?.reload() ?? { kind: "unchanged" };
+    if (reload.kind === "changed") {
+      for (const consumer of this.options.takers) if (consumer.showsOwn) this.#pendingConsumers.add(consumer);
+      log.info("certificate.own-changed", { until: new Date(reload.certificate.endsAtMs).toISOString() });
     }
-    if (look.kind === "unusable") log.warn("certificate.own-unusable", { why: look.why });
+    if (reload.kind === "unusable") log.warn("certificate.own-unusable", { why: reload.why });
   }
 
-  #note(problem: string | null): void {
+  #setRenewalProblem(problem: string | null): void {
     if (problem !== null && problem !== this.#renewalProblem)
       this.options.log.warn("certificate.not-renewed", { why: problem });
     this.#renewalProblem = problem;
   }
 
   #describe(): CertificatesStatus {
-    const { own, cluster, clock } = this.options;
-    const member = this.#read(this.#tls.certificatePem);
-    const authorityEndsMs = this.#read(cluster().authority.certificatePem).notAfterMs;
-    const ownEndsMs = own?.present.endsAtMs ?? null;
+    const { own: customFiles, cluster, clock } = this.options;
+    const member = this.#parseCertificate(this.#tls.certificatePem);
+    const authorityEndsMs = this.#parseCertificate(cluster().authority.certificatePem).notAfterMs;
+    const ownEndsMs = customFiles?.present.endsAtMs ?? null;
     return {
       memberEndsAtMs: member.notAfterMs,
       apiEndsAtMs: ownEndsMs ?? member.notAfterMs,
@@ -279,13 +284,15 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
         ...(this.#renewalProblem === null
           ? []
           : [`its certificate was not renewed: ${this.#renewalProblem}`]),
-        ...(own?.problem == null ? [] : [`the API keeps the old certificate: ${own.problem}`]),
-        ...[...this.#waiting].map(({ name }) => `${name} has not loaded the new certificate yet`),
-        ...certificateProblems({ member, ownEndsMs, authorityEndsMs }, clock.wallMs()).map(say),
+        ...(customFiles?.problem == null
+          ? []
+          : [`the API keeps the old certificate: ${customFiles.problem}`]),
+        ...[...this.#pendingConsumers].map(({ name }) => `${name} has not loaded the new certificate yet`),
+        ...certificateProblems({ member, ownEndsMs, authorityEndsMs }, clock.wallMs()).map(describeProblem),
       ],
-      ...(this.#taken === null ? {} : this.#describeTaken(this.#taken)),
-      ...(this.#takenStep === null ? {} : { step: this.#takenStep }),
-      ...(this.#refusedCount === 0 ? {} : { revocations: this.#refusedCount }),
+      ...(this.#loadedTls === null ? {} : this.#describeLoaded(this.#loadedTls)),
+      ...(this.#loadedStep === null ? {} : { step: this.#loadedStep }),
+      ...(this.#loadedRevocationCount === 0 ? {} : { revocations: this.#loadedRevocationCount }),
     };
   }
 }
@@ -294,25 +301,25 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
  * The size limit of each cache. No more certificates than this are in use at a time, and a dropped entry is
  * only parsed again.
  */
-const REMEMBERED_MAX = 8;
+const CACHE_ENTRIES_MAX = 8;
 
 /**
  * Caches the results of `read`, which is safe because a certificate never changes. Otherwise each check would
  * parse all certificates, which would be a fifth of an idle member's work.
  */
-function remembering<K, V>(read: (what: K) => V): (what: K) => V {
-  const known = new Map<K, V>();
-  return (what) => {
-    const before = known.get(what);
+function memoized<K, V>(read: (key: K) => V): (key: K) => V {
+  const cache = new Map<K, V>();
+  return (key) => {
+    const before = cache.get(key);
     if (before !== undefined) return before;
-    const value = read(what);
-    if (known.size >= REMEMBERED_MAX) known.clear();
-    known.set(what, value);
+    const value = read(key);
+    if (cache.size >= CACHE_ENTRIES_MAX) cache.clear();
+    cache.set(key, value);
     return value;
   };
 }
 
-function describeTaken(tls: MemberTls): Pick<CertificatesStatus, "trusted" | "issuer"> {
+function describeLoaded(tls: MemberTls): Pick<CertificatesStatus, "trusted" | "issuer"> {
   const signer = signerOf(tls);
   const trusted = certificatesIn(tls.caPem).map(fingerprint);
   return { trusted, ...(signer === null ? {} : { issuer: fingerprint(signer) }) };
@@ -323,7 +330,11 @@ function signerOf({ certificatePem, caPem }: MemberTls): string | null {
   return certificatesIn(caPem).find((authority) => isSignedBy(certificatePem, authority)) ?? null;
 }
 
-function agreedIn({ authority, authorityChange, formerAuthorities = [] }: AgreedCluster): AgreedAuthorities {
+function authoritiesOf({
+  authority,
+  authorityChange,
+  formerAuthorities = [],
+}: CertificateState): AgreedAuthorities {
   const textOf = (pem: string): string => certificatesIn(pem)[0] ?? pem;
   return {
     signing: textOf(authority.certificatePem),
@@ -337,7 +348,7 @@ function isSame(one: MemberTls | null, other: MemberTls): boolean {
   return one?.caPem === other.caPem && one.certificatePem === other.certificatePem;
 }
 
-function say({ kind, endsMs }: CertificateProblem): string {
+function describeProblem({ kind, endsMs }: CertificateProblem): string {
   const until = new Date(endsMs).toISOString();
   switch (kind) {
     case "overdue":
@@ -349,6 +360,6 @@ function say({ kind, endsMs }: CertificateProblem): string {
   }
 }
 
-function failed(error: unknown): Result<void, string> {
+function toErrorResult(error: unknown): Result<void, string> {
   return { ok: false, error: messageOf(error) };
 }

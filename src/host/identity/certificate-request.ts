@@ -1,4 +1,4 @@
-import { createKeyAndRequest, requestFor } from "../../peer/certificates.ts";
+import { createKeyAndRequest, createRequestForKey } from "../../peer/certificates.ts";
 
 /**
  * Creates a certificate request for the command line, with the existing private key, or with a new key if
@@ -9,5 +9,5 @@ export async function certificateRequest(
   presentKeyPem: string | null,
 ): Promise<{ readonly privateKeyPem: string; readonly csrPem: string }> {
   if (presentKeyPem === null) return createKeyAndRequest(commonName);
-  return { privateKeyPem: presentKeyPem, csrPem: await requestFor(commonName, presentKeyPem) };
+  return { privateKeyPem: presentKeyPem, csrPem: await createRequestForKey(commonName, presentKeyPem) };
 }

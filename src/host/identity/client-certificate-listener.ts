@@ -6,16 +6,16 @@
  */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { ShownCertificate } from "../../api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../api/identity/shown-certificate.ts";
 import type { Api } from "../../api/server/create-api.ts";
 import { plainAddress } from "../../api/server/failed-authentication.ts";
-import { serveBehind } from "../../api/server/listen-api.ts";
+import { serveProxiedConnection } from "../../api/server/listen-api.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { formatHostPort, type HostPort } from "../../config/host-port.ts";
 import { LogLimiter } from "../../peer/log-limiter.ts";
 import { listenSecurely, type SecureListener, type SecureSocket } from "../../peer/secure-socket.ts";
-import { readShownCertificate } from "../../peer/shown-certificate.ts";
+import { readClientCertificate } from "../../peer/shown-certificate.ts";
 
 export interface ClientCertificateListenerOptions {
   readonly api: Api;
@@ -30,15 +30,15 @@ export interface ClientCertificateListenerOptions {
   readonly log: Log;
 }
 
-const HANDSHAKES = { deadlineMs: 10_000, countMax: 128 };
+const HANDSHAKE_LIMITS = { deadlineMs: 10_000, countMax: 128 };
 const CONNECTIONS_MAX = 256;
 /** BoringSSL's error message for a client that sent no certificate. */
-const NO_CERTIFICATE = /PEER_DID_NOT_RETURN_A_CERTIFICATE/;
+const NO_CERTIFICATE_PATTERN = /PEER_DID_NOT_RETURN_A_CERTIFICATE/;
 /**
  * How many socket file names are used in rotation. A name is free again as soon as its connection is
  * established.
  */
-const NAMES = 100_000;
+const SOCKET_NAME_COUNT = 100_000;
 const RETRY_MS = 5_000;
 /**
  * Within this time a client must have sent a request and received the start of the answer. Bun closes idle
@@ -49,18 +49,18 @@ const FIRST_ANSWER_MS = 60_000;
  * The maximum of a client's data that is buffered until its server reads it. The limit is larger than any
  * request of the API.
  */
-const WAITING_BYTES_MAX = 8 * 1024 * 1024;
+const BUFFERED_BYTES_MAX = 8 * 1024 * 1024;
 
 export class ClientCertificateListener {
   readonly #options: ClientCertificateListenerOptions;
-  readonly #complaints = new LogLimiter();
+  readonly #refusalLogLimiter = new LogLimiter();
   readonly #connections = new Set<ProxiedConnection>();
-  #shown: { readonly cert: string; readonly key: string } | null = null;
+  #serverCertificate: { readonly cert: string; readonly key: string } | null = null;
   #authorities: string | null = null;
   #listener: SecureListener | null = null;
   #problem: string | null = null;
   #triedAtMs = 0;
-  #count = 0;
+  #connectionCount = 0;
   #isStopped = false;
 
   constructor(options: ClientCertificateListenerOptions) {
@@ -78,9 +78,9 @@ export class ClientCertificateListener {
   }
 
   /** Presents this server certificate from now on. Existing connections continue. */
-  show(cert: string, key: string): void {
-    const isSame = this.#shown?.cert === cert && this.#shown.key === key;
-    this.#shown = { cert, key };
+  setServerCertificate(cert: string, key: string): void {
+    const isSame = this.#serverCertificate?.cert === cert && this.#serverCertificate.key === key;
+    this.#serverCertificate = { cert, key };
     if (!isSame) this.#reopen();
   }
 
@@ -91,10 +91,10 @@ export class ClientCertificateListener {
    * @param authorities the CAs in PEM. With null no CA is trusted, and the port is closed.
    */
   trust(authorities: string | null): void {
-    const isDue = this.#problem !== null && this.#options.clock.nowMs() - this.#triedAtMs >= RETRY_MS;
-    if (authorities === this.#authorities && !isDue) return;
+    const isRetryDue = this.#problem !== null && this.#options.clock.nowMs() - this.#triedAtMs >= RETRY_MS;
+    if (authorities === this.#authorities && !isRetryDue) return;
     this.#authorities = authorities;
-    this.#endAll();
+    this.#closeConnections();
     this.#reopen();
   }
 
@@ -102,7 +102,7 @@ export class ClientCertificateListener {
     this.#isStopped = true;
     this.#listener?.stop();
     this.#listener = null;
-    this.#endAll();
+    this.#closeConnections();
     rmSync(this.#options.directory, { recursive: true, force: true });
   }
 
@@ -118,29 +118,32 @@ export class ClientCertificateListener {
     const before = this.#problem;
     this.#problem = null;
     this.#triedAtMs = this.#options.clock.nowMs();
-    if (this.#isStopped || this.#shown === null || this.#authorities === null) return;
-    const { cert, key } = this.#shown;
+    if (this.#isStopped || this.#serverCertificate === null || this.#authorities === null) return;
+    const { cert, key } = this.#serverCertificate;
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
       this.#listener = listenSecurely(
         { host: listen.host, port },
         { cert, key, ca: this.#authorities },
-        HANDSHAKES,
+        HANDSHAKE_LIMITS,
         {
           onSecure: (socket) => void this.#admit(socket),
-          onRefused: (reason, address, shown) => {
-            if (shown === null)
-              this.#complain(
-                NO_CERTIFICATE.test(reason) ? "the client sent no certificate" : reason,
+          onRefused: (reason, address, clientCertificate) => {
+            if (clientCertificate === null)
+              this.#logRefusal(
+                NO_CERTIFICATE_PATTERN.test(reason) ? "the client sent no certificate" : reason,
                 address,
               );
-            else this.#options.api.turnedAway(address, () => whyNotBelieved(reason, shown));
+            else
+              this.#options.api.recordRejectedConnection(address, () =>
+                describeRefusedCertificate(reason, clientCertificate),
+              );
           },
         },
       );
       log.info("api.certificates-taken", { listen: formatHostPort({ host: listen.host, port }) });
     } catch (error) {
-      this.#problem = `cannot listen on ${formatHostPort(listen)} ([api] certificate-listen): ${whyNot(error)}`;
+      this.#problem = `cannot listen on ${formatHostPort(listen)} ([api] certificate-listen): ${describeError(error)}`;
       if (this.#problem !== before) log.error("api.certificates-not-taken", { problem: this.#problem });
     }
   }
@@ -148,21 +151,21 @@ export class ClientCertificateListener {
   async #admit(socket: SecureSocket): Promise<void> {
     const address = plainAddress(socket.remoteAddress);
     if (this.#connections.size >= CONNECTIONS_MAX) {
-      this.#complain(`${this.#connections.size} connections are open already`, address);
+      this.#logRefusal(`${this.#connections.size} connections are open already`, address);
       socket.destroy();
       return;
     }
-    let shown: ShownCertificate;
+    let clientCertificate: PresentedCertificate;
     try {
-      shown = readShownCertificate(socket.certificate.raw);
+      clientCertificate = readClientCertificate(socket.certificate.raw);
     } catch (error) {
-      this.#complain(`its certificate cannot be read: ${String(error)}`, address);
+      this.#logRefusal(`its certificate cannot be read: ${String(error)}`, address);
       socket.destroy();
       return;
     }
-    this.#count += 1;
+    this.#connectionCount += 1;
     const { directory, firstAnswerMs = FIRST_ANSWER_MS } = this.#options;
-    const path = join(directory, String(this.#count % NAMES));
+    const path = join(directory, String(this.#connectionCount % SOCKET_NAME_COUNT));
     const connection = new ProxiedConnection(socket, firstAnswerMs, () =>
       this.#connections.delete(connection),
     );
@@ -170,7 +173,9 @@ export class ClientCertificateListener {
     // A killed process may have left a socket file of this name.
     rmSync(path, { force: true });
     try {
-      await connection.open(path, (at) => serveBehind(this.#options.api, at, { address, shown }));
+      await connection.open(path, (at) =>
+        serveProxiedConnection(this.#options.api, at, { address, shown: clientCertificate }),
+      );
     } catch (error) {
       // If the client has disconnected already, the failure is no error.
       if (connection.isEnded) return;
@@ -179,70 +184,70 @@ export class ClientCertificateListener {
     }
   }
 
-  #endAll(): void {
+  #closeConnections(): void {
     for (const connection of [...this.#connections]) connection.end();
   }
 
-  #complain(reason: string, address: string): void {
+  #logRefusal(reason: string, address: string): void {
     const { clock, log } = this.#options;
     const from = plainAddress(address);
-    if (this.#complaints.isNew(from, reason, clock.nowMs()))
+    if (this.#refusalLogLimiter.isNew(from, reason, clock.nowMs()))
       log.warn("api.certificate-refused", { reason, address: from });
   }
 }
 
 /** OpenSSL's error messages for a certificate that no trusted CA has signed. */
-const OTHER_AUTHORITY = /unable to|self.signed|signature failure/i;
+const UNKNOWN_CA_PATTERN = /unable to|self.signed|signature failure/i;
 const NAME_CHARACTERS_MAX = 200;
 
 /**
  * Explains to administrators why a certificate was refused. The names in a certificate from an unknown CA are
  * only claims.
  */
-function whyNotBelieved(reason: string, der: Uint8Array): string {
-  const why = OTHER_AUTHORITY.test(reason) ? "no trusted authority has signed the certificate" : reason;
+function describeRefusedCertificate(reason: string, der: Uint8Array): string {
+  const why = UNKNOWN_CA_PATTERN.test(reason) ? "no trusted authority has signed the certificate" : reason;
   try {
-    const { subject, issuer, attributes } = readShownCertificate(der);
-    const [name, by] = [subject, issuer].map((each) => each.slice(0, NAME_CHARACTERS_MAX));
-    return `${why}: ${name}, issued by ${by}, SHA-256 ${attributes.sha256.join()}`;
+    const { subject, issuer, attributes } = readClientCertificate(der);
+    const [name, issuerName] = [subject, issuer].map((each) => each.slice(0, NAME_CHARACTERS_MAX));
+    return `${why}: ${name}, issued by ${issuerName}, SHA-256 ${attributes.sha256.join()}`;
   } catch (error) {
-    return `${why}; it cannot be read: ${whyNot(error)}`;
+    return `${why}; it cannot be read: ${describeError(error)}`;
   }
 }
 
-function whyNot(error: unknown): string {
+function describeError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return "code" in error && error.code === "EADDRINUSE"
     ? "the port is in use by another program"
     : error.message;
 }
 
-type Inner = Bun.Socket<undefined>;
+type ServerSocket = Bun.Socket<undefined>;
 
 /** One client's TLS connection, whose decrypted data is relayed to the HTTP server for that client. */
 class ProxiedConnection {
-  readonly #outer: SecureSocket;
+  readonly #clientSocket: SecureSocket;
   readonly #onEnded: () => void;
-  readonly #firstAnswer: ReturnType<typeof setTimeout>;
-  #inner: Inner | null = null;
-  #endServer: ReturnType<typeof serveBehind> | null = null;
+  readonly #firstAnswerTimer: ReturnType<typeof setTimeout>;
+  #serverSocket: ServerSocket | null = null;
+  #stopServer: ReturnType<typeof serveProxiedConnection> | null = null;
   /** The client's data that has not been written to the server yet. */
-  #waiting: Uint8Array[] = [];
+  #buffered: Uint8Array[] = [];
   /**
    * True once the server has closed its side. Data that is still buffered is delivered to the client first.
    */
-  #isLast = false;
+  #isServerClosed = false;
   #isEnded = false;
 
-  constructor(outer: SecureSocket, firstAnswerMs: number, onEnded: () => void) {
-    this.#outer = outer;
+  constructor(clientSocket: SecureSocket, firstAnswerMs: number, onEnded: () => void) {
+    this.#clientSocket = clientSocket;
     this.#onEnded = onEnded;
-    this.#firstAnswer = setTimeout(() => this.end(), firstAnswerMs);
-    outer.take({
-      onData: (chunk) => this.#inward(new Uint8Array(chunk)),
+    this.#firstAnswerTimer = setTimeout(() => this.end(), firstAnswerMs);
+    clientSocket.setEvents({
+      onData: (chunk) => this.#forwardToServer(new Uint8Array(chunk)),
       onDrain: () => {
-        if (this.#isLast) this.end();
-        else this.#inner?.resume();
+        if (this.#isServerClosed) this.end();
+        else this.#serverSocket?.resume();
       },
       onClose: () => this.end(),
     });
@@ -252,68 +257,71 @@ class ProxiedConnection {
     return this.#isEnded;
   }
 
-  async open(path: string, serve: (path: string) => ReturnType<typeof serveBehind>): Promise<void> {
-    this.#endServer = serve(path);
+  async open(
+    path: string,
+    serve: (path: string) => ReturnType<typeof serveProxiedConnection>,
+  ): Promise<void> {
+    this.#stopServer = serve(path);
     try {
-      const inner = await Bun.connect<undefined>({
+      const serverSocket = await Bun.connect<undefined>({
         unix: path,
         socket: {
-          data: (_, chunk) => this.#outward(new Uint8Array(chunk)),
+          data: (_, chunk) => this.#forwardToClient(new Uint8Array(chunk)),
           drain: () => this.#flush(),
-          close: () => this.#said(),
+          close: () => this.#onServerClosed(),
           error: () => this.end(),
         },
       });
-      this.#inner = inner;
+      this.#serverSocket = serverSocket;
     } finally {
       // Stopping the server's listener would close the connection after its first answer. So only the socket
       // file is removed, and without the file nobody else can connect.
       rmSync(path, { force: true });
     }
-    if (this.#isEnded) this.#inner.end();
+    if (this.#isEnded) this.#serverSocket.end();
     else this.#flush();
   }
 
   end(): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    clearTimeout(this.#firstAnswer);
-    this.#waiting = [];
-    this.#inner?.end();
-    this.#outer.destroy();
-    void this.#endServer?.();
+    clearTimeout(this.#firstAnswerTimer);
+    this.#buffered = [];
+    this.#serverSocket?.end();
+    this.#clientSocket.destroy();
+    void this.#stopServer?.();
     this.#onEnded();
   }
 
-  #inward(chunk: Uint8Array): void {
-    this.#waiting.push(chunk);
-    const bytes = this.#waiting.reduce((sum, { byteLength }) => sum + byteLength, 0);
-    if (bytes > WAITING_BYTES_MAX) this.end();
+  #forwardToServer(chunk: Uint8Array): void {
+    this.#buffered.push(chunk);
+    const bytes = this.#buffered.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    if (bytes > BUFFERED_BYTES_MAX) this.end();
     else this.#flush();
   }
 
   #flush(): void {
-    while (this.#inner !== null && !this.#isEnded) {
-      const [first] = this.#waiting;
+    while (this.#serverSocket !== null && !this.#isEnded) {
+      const [first] = this.#buffered;
       if (first === undefined) return;
-      const taken = Math.max(0, this.#inner.write(first));
-      if (taken < first.byteLength) {
-        this.#waiting[0] = first.subarray(taken);
+      const writtenBytes = Math.max(0, this.#serverSocket.write(first));
+      if (writtenBytes < first.byteLength) {
+        this.#buffered[0] = first.subarray(writtenBytes);
         return;
       }
-      this.#waiting.shift();
+      this.#buffered.shift();
     }
   }
 
-  #outward(chunk: Uint8Array): void {
+  #forwardToClient(chunk: Uint8Array): void {
     if (this.#isEnded) return;
-    clearTimeout(this.#firstAnswer);
+    clearTimeout(this.#firstAnswerTimer);
     // If the client reads slowly, reading from the server is paused.
-    if (!this.#outer.write(chunk)) this.#inner?.pause();
+    if (!this.#clientSocket.write(chunk)) this.#serverSocket?.pause();
   }
 
-  #said(): void {
-    this.#isLast = true;
-    if (!this.#outer.hasUnsent) this.end();
+  #onServerClosed(): void {
+    this.#isServerClosed = true;
+    if (!this.#clientSocket.hasUnsent) this.end();
   }
 }

@@ -9,7 +9,7 @@ import { readTextFile } from "../../cli/client/read-text.ts";
 import type { CertificateFiles } from "../../config/custom-tls-config.ts";
 
 /** A certificate chain, and the private key that belongs to it. */
-export interface OwnCertificate {
+export interface CustomCertificate {
   readonly cert: string;
   readonly key: string;
   readonly endsAtMs: number;
@@ -18,19 +18,19 @@ export interface OwnCertificate {
 /** The result of reading the files again. */
 export type CertificateReload =
   | { readonly kind: "unchanged" }
-  | { readonly kind: "changed"; readonly certificate: OwnCertificate }
+  | { readonly kind: "changed"; readonly certificate: CustomCertificate }
   /**
    * The files cannot be read or their contents are unusable, for another reason than at the previous check.
    */
   | { readonly kind: "unusable"; readonly why: string };
 
-export class OwnCertificateFiles {
+export class CustomCertificateFiles {
   readonly #files: CertificateFiles;
-  #present: OwnCertificate;
+  #present: CustomCertificate;
   /** Why the present files are unusable, or null. The previous certificate stays in use meanwhile. */
   #problem: string | null = null;
 
-  private constructor(files: CertificateFiles, present: OwnCertificate) {
+  private constructor(files: CertificateFiles, present: CustomCertificate) {
     this.#files = files;
     this.#present = present;
   }
@@ -39,12 +39,12 @@ export class OwnCertificateFiles {
    * Reads the files for the first time. An error says why they are unusable, and names the configuration
    * keys.
    */
-  static read(files: CertificateFiles): Result<OwnCertificateFiles, string> {
-    const read = readPair(files);
-    return read.ok ? ok(new OwnCertificateFiles(files, read.value)) : read;
+  static read(files: CertificateFiles): Result<CustomCertificateFiles, string> {
+    const read = readCertificateAndKey(files);
+    return read.ok ? ok(new CustomCertificateFiles(files, read.value)) : read;
   }
 
-  get present(): OwnCertificate {
+  get present(): CustomCertificate {
     return this.#present;
   }
 
@@ -53,8 +53,8 @@ export class OwnCertificateFiles {
   }
 
   /** Reads the files again. Each change is reported once, even a change to unusable contents. */
-  look(): CertificateReload {
-    const read = readPair(this.#files);
+  reload(): CertificateReload {
+    const read = readCertificateAndKey(this.#files);
     if (!read.ok) {
       if (read.error === this.#problem) return { kind: "unchanged" };
       this.#problem = read.error;
@@ -68,59 +68,64 @@ export class OwnCertificateFiles {
   }
 }
 
-const API_KEYS = "[api] certificate-file and key-file in guacamole.toml";
+const API_CONFIG_KEYS = "[api] certificate-file and key-file in guacamole.toml";
 
 /**
  * Reads a certificate chain and its private key.
- * @param keys the configuration keys that name the files, for error messages.
+ * @param configKeys the configuration keys that name the files, for error messages.
  */
-export function readPair(
+export function readCertificateAndKey(
   { certificateFile, keyFile }: CertificateFiles,
-  keys = API_KEYS,
-): Result<OwnCertificate, string> {
-  const chain = readChain(certificateFile, keys);
+  configKeys = API_CONFIG_KEYS,
+): Result<CustomCertificate, string> {
+  const chain = readChain(certificateFile, configKeys);
   if (!chain.ok) return chain;
-  const key = readPem(keyFile, keys);
+  const key = readPem(keyFile, configKeys);
   if (!key.ok) return key;
   let privateKey: KeyObject;
   try {
     privateKey = createPrivateKey(key.value);
   } catch {
     return err(
-      `${keyFile} has no private key in PEM, one of an unusable kind, or one with a passphrase (${keys})`,
+      `${keyFile} has no private key in PEM, one of an unusable kind, or one with a passphrase (${configKeys})`,
     );
   }
   // Some CAs put the intermediate certificates first, but clients need the server's certificate first.
-  const own = chain.value.find(({ certificate }) => certificate.checkPrivateKey(privateKey));
-  if (own === undefined)
-    return err(`the key in ${keyFile} does not belong to the certificate in ${certificateFile} (${keys})`);
-  const cert = [own, ...chain.value.filter((each) => each !== own)].map(({ pem }) => pem).join("");
-  return ok({ cert, key: key.value, endsAtMs: Date.parse(own.certificate.validTo) });
+  const leaf = chain.value.find(({ certificate }) => certificate.checkPrivateKey(privateKey));
+  if (leaf === undefined)
+    return err(
+      `the key in ${keyFile} does not belong to the certificate in ${certificateFile} (${configKeys})`,
+    );
+  const cert = [leaf, ...chain.value.filter((each) => each !== leaf)].map(({ pem }) => pem).join("");
+  return ok({ cert, key: key.value, endsAtMs: Date.parse(leaf.certificate.validTo) });
 }
 
-interface Link {
+interface ChainEntry {
   readonly pem: string;
   readonly certificate: X509Certificate;
 }
 
-export function readChain(certificateFile: string, keys: string): Result<readonly Link[], string> {
-  const text = readPem(certificateFile, keys);
+export function readChain(
+  certificateFile: string,
+  configKeys: string,
+): Result<readonly ChainEntry[], string> {
+  const text = readPem(certificateFile, configKeys);
   if (!text.ok) return text;
   const pems = certificatesIn(text.value);
-  if (!pems.ok) return err(`${certificateFile} ${pems.error} (${keys})`);
-  const links: Link[] = [];
+  if (!pems.ok) return err(`${certificateFile} ${pems.error} (${configKeys})`);
+  const entries: ChainEntry[] = [];
   for (const [index, pem] of pems.value.entries())
     try {
-      links.push({ pem, certificate: new X509Certificate(pem) });
+      entries.push({ pem, certificate: new X509Certificate(pem) });
     } catch {
       return err(
-        `${certificateFile}: certificate ${index + 1} of ${pems.value.length} cannot be read (${keys})`,
+        `${certificateFile}: certificate ${index + 1} of ${pems.value.length} cannot be read (${configKeys})`,
       );
     }
-  return ok(links);
+  return ok(entries);
 }
 
-function readPem(path: string, keys: string): Result<string, string> {
+function readPem(path: string, configKeys: string): Result<string, string> {
   const text = readTextFile(path);
-  return text.ok ? text : err(`${text.error} (${keys})`);
+  return text.ok ? text : err(`${text.error} (${configKeys})`);
 }

@@ -8,40 +8,44 @@ import { messageOf } from "../../base/message-of.ts";
 import { EXIT } from "../../cli/client/exit-code.ts";
 import { apiAddressIn } from "../../config/kubernetes-config.ts";
 import { decideRollout, type RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
-import { decideSpecWait, newSpecWatch, type SpecLook } from "../../decision/kubernetes/decide-spec-wait.ts";
+import {
+  decideSpecWait,
+  newSpecWatch,
+  type SpecObservation,
+} from "../../decision/kubernetes/decide-spec-wait.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { whyMalformed } from "../members/read-plan.ts";
+import { whyChartSpecMalformed } from "../members/read-plan.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import { ReleaseReader } from "./release-reader.ts";
 
 /** The path at which the hook's pod mounts the spec of the revision that Helm is about to install. */
-const NEXT_SPEC = "/etc/guacamole/next/spec.yaml";
-const LOOK_MS = 1_000;
+const NEXT_SPEC_PATH = "/etc/guacamole/next/spec.yaml";
+const POLL_INTERVAL_MS = 1_000;
 
-interface Hook {
+interface HookContext {
   readonly name: string;
   readonly namespace: string;
   readonly reader: ReleaseReader;
   readonly clock: Clock;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /**
  * The checks, by the name of the hook. Each returns the text of its refusal, or null to let Helm continue.
  */
-const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> = {
+const HOOK_CHECKS: Readonly<Record<string, (hook: HookContext) => Promise<string | null>>> = {
   async check(hook) {
     const refusal = (await whyNotSpec(hook)) ?? whyNotRollout(hook, await readRollout(hook));
     // The hint is printed now because, with --wait, Helm runs no later hook and prints no notes until the
     // pods are ready.
-    if (refusal === null) hook.say(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
+    if (refusal === null) hook.print(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
     return (
       refusal &&
       `${refusal}\nNothing was changed. To continue anyway, add --no-hooks, or set the value skipChecks.`
     );
   },
   async rollback(hook) {
-    return ofRollback(hook, whyNotRollout(hook, await readRollout(hook)));
+    return withRollbackAdvice(hook, whyNotRollout(hook, await readRollout(hook)));
   },
   /**
    * This hook also refuses if Kubernetes does not answer, because a rollback that stops all pods repairs
@@ -50,29 +54,29 @@ const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> 
   async "rollback-to-recover"(hook) {
     if ((await readRollout(hook))?.replicas === 0) return null;
     const why = `That revision has the value 'recover', which stops all pods. 'helm -n ${hook.namespace} history ${hook.name}' lists the others.`;
-    return ofRollback(hook, why);
+    return withRollbackAdvice(hook, why);
   },
   spec: awaitSpec,
 };
 
 /** Runs the hook that the first argument names. @returns the exit code. */
 export async function runHelmHook(
-  [moment = "", namespace = "", name = "", members = "", templateHash = ""]: readonly string[],
+  [hookName = "", namespace = "", name = "", members = "", templateHash = ""]: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
   clock: Clock,
-  say: Hook["say"],
+  print: HookContext["print"],
 ): Promise<number> {
-  const run = Object.hasOwn(MOMENTS, moment) ? MOMENTS[moment] : undefined;
+  const run = Object.hasOwn(HOOK_CHECKS, hookName) ? HOOK_CHECKS[hookName] : undefined;
   if (run === undefined || !/^\d{1,2}$/.test(members) || !env["KUBERNETES_SERVICE_HOST"]) {
-    say("Nothing is checked: this is for the hooks of the Helm chart of the same release.");
+    print("Nothing is checked: this is for the hooks of the Helm chart of the same release.");
     return EXIT.usage;
   }
   const api = kubernetesApi({ apiAddress: apiAddressIn(env) });
   const reader = new ReleaseReader(api, { prefix: name, count: Number(members) }, templateHash);
-  const refusal = await run({ name, namespace, reader, clock, say });
+  const refusal = await run({ name, namespace, reader, clock, print });
   if (refusal === null) return EXIT.ok;
   // Helm 4 prints all lines as one quoted string, so the message says how to read them again.
-  say(`${refusal}\n'kubectl -n ${namespace} logs job/${name}-${moment}' shows this again.`);
+  print(`${refusal}\n'kubectl -n ${namespace} logs job/${name}-${hookName}' shows this again.`);
   return EXIT.refused;
 }
 
@@ -80,44 +84,44 @@ export async function runHelmHook(
  * Returns why the next revision's spec is refused, or null. Only its form is checked, because everything else
  * may depend on the new pods. An unchanged spec is not checked, so that it cannot block another change.
  */
-async function whyNotSpec({ name, reader, say }: Hook): Promise<string | null> {
-  const text = await unlessMissing(readFile(NEXT_SPEC, "utf8"));
+async function whyNotSpec({ name, reader, print }: HookContext): Promise<string | null> {
+  const text = await unlessMissing(readFile(NEXT_SPEC_PATH, "utf8"));
   if (text === null) return null;
-  const present = await reader.specText().catch((error: unknown) => {
-    say(`The spec is not checked: ${messageOf(error)}.`);
+  const currentText = await reader.specText().catch((error: unknown) => {
+    print(`The spec is not checked: ${messageOf(error)}.`);
     return text;
   });
-  const why = present === text ? null : await whyMalformed(text, name);
+  const why = currentText === text ? null : await whyChartSpecMalformed(text, name);
   return why && `The spec is refused: ${why}.`;
 }
 
-function readRollout({ reader, say }: Hook): Promise<RolloutView | null> {
+function readRollout({ reader, print }: HookContext): Promise<RolloutView | null> {
   return reader.rollout().catch((error: unknown) => {
-    say(`The pods are not checked: ${messageOf(error)}.`);
+    print(`The pods are not checked: ${messageOf(error)}.`);
     return null;
   });
 }
 
-function whyNotRollout({ name, namespace }: Hook, view: RolloutView | null): string | null {
+function whyNotRollout({ name, namespace }: HookContext, view: RolloutView | null): string | null {
   const decision = view && decideRollout(view);
   if (decision?.reason !== "takes-majority") return null;
   const { ending, down } = decision;
   const kubectl = `kubectl -n ${namespace}`;
-  const harm = `would lose the Raft quorum, and stop all writes. Not ready: ${down.join(", ")}. Bring those pods back first.`;
-  if (ending === null) return `Scaling down ${harm}`;
-  const strategy = (type: string) =>
+  const consequence = `would lose the Raft quorum, and stop all writes. Not ready: ${down.join(", ")}. Bring those pods back first.`;
+  if (ending === null) return `Scaling down ${consequence}`;
+  const patchStrategyCommand = (type: string) =>
     `${kubectl} patch statefulset ${name} -p 'spec: {updateStrategy: {type: ${type}, rollingUpdate: null}}'`;
-  return `The restart of ${ending} ${harm}
+  return `The restart of ${ending} ${consequence}
 If this change is what repairs them, apply it to them first:
-  ${strategy("OnDelete")}
+  ${patchStrategyCommand("OnDelete")}
   (the same helm command again, without --wait)
   ${kubectl} delete pod ${down.join(" ")}
   ${kubectl} wait --for=condition=Ready --timeout=1h pod ${down.join(" ")}
-  ${strategy("RollingUpdate")}`;
+  ${patchStrategyCommand("RollingUpdate")}`;
 }
 
 /** Appends to a refusal the advice that applies to a rollback. */
-function ofRollback({ name, namespace }: Hook, refusal: string | null): string | null {
+function withRollbackAdvice({ name, namespace }: HookContext, refusal: string | null): string | null {
   if (refusal === null) return null;
   return `${refusal}
 Nothing was changed. To continue anyway, add --no-hooks.
@@ -125,7 +129,7 @@ Helm keeps a refused rollback as pending, and refuses upgrades until you remove 
   kubectl -n ${namespace} delete secret -l owner=helm,name=${name},status=pending-rollback`;
 }
 
-function statusCommand({ name, namespace }: Hook): string {
+function statusCommand({ name, namespace }: HookContext): string {
   return `'kubectl -n ${namespace} exec ${name}-0 -c postgres -- guacamole status'`;
 }
 
@@ -133,36 +137,42 @@ function statusCommand({ name, namespace }: Hook): string {
  * Waits until the members have applied, accepted or refused the chart's spec, or until the wait times out.
  * Returns the text of a refusal, or null.
  */
-async function awaitSpec(hook: Hook): Promise<string | null> {
-  const { reader, clock, say } = hook;
-  const status = statusCommand(hook);
-  const told = new Set<string>();
-  const tell = (line: string) => {
-    if (!told.has(line)) say(line);
-    told.add(line);
+async function awaitSpec(hook: HookContext): Promise<string | null> {
+  const { reader, clock, print } = hook;
+  const statusHint = statusCommand(hook);
+  const printedLines = new Set<string>();
+  const printOnce = (line: string) => {
+    if (!printedLines.has(line)) print(line);
+    printedLines.add(line);
     return null;
   };
   let watch = newSpecWatch(clock.nowMs());
-  for (let look: SpecLook = { isApplied: false, verdict: null, pods: [] }; ; await clock.sleep(LOOK_MS)) {
+  for (
+    let observation: SpecObservation = { isApplied: false, verdict: null, pods: [] };
+    ;
+    await clock.sleep(POLL_INTERVAL_MS)
+  ) {
     try {
-      look = await reader.specLook();
+      observation = await reader.observeSpec();
     } catch (error) {
-      tell(`The release cannot be read: ${messageOf(error)}.`);
+      printOnce(`The release cannot be read: ${messageOf(error)}.`);
     }
-    const step = decideSpecWait(watch, look, clock.nowMs());
+    const step = decideSpecWait(watch, observation, clock.nowMs());
     switch (step.reason) {
       case "applied":
-        return tell("The spec is applied.");
+        return printOnce("The spec is applied.");
       case "accepted":
-        return tell(`The spec is accepted. The cluster waits for another site or server: see ${status}.`);
+        return printOnce(
+          `The spec is accepted. The cluster waits for another site or server: see ${statusHint}.`,
+        );
       case "not-known":
-        return tell(`It is not known whether the members accept the spec: see ${status}.`);
+        return printOnce(`It is not known whether the members accept the spec: see ${statusHint}.`);
       case "refused":
         return `The spec is refused: ${step.why}\nThe members keep retrying it. Correct the value 'spec', and run 'helm upgrade'.`;
       case "waits":
         watch = step.watch;
-        if (look.verdict !== null)
-          tell(`The spec is tried again, after this answer: ${look.verdict.refusal}`);
+        if (observation.verdict !== null)
+          printOnce(`The spec is tried again, after this answer: ${observation.verdict.refusal}`);
     }
   }
 }

@@ -9,7 +9,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { EXIT_REMOVED } from "../../consensus/worker-protocol.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { CannotStart } from "../member-options.ts";
-import { ACCOUNT_DIR } from "./kubernetes-api.ts";
+import { SERVICE_ACCOUNT_DIR } from "./kubernetes-api.ts";
 
 /**
  * Checks that the pod runs in the namespace that is recorded on the volume. The namespace is recorded at a
@@ -17,16 +17,18 @@ import { ACCOUNT_DIR } from "./kubernetes-api.ts";
  *
  * @throws {CannotStart} if the pod runs in another namespace, or its service account is not mounted.
  */
-export function requireHomeNamespace(dataDir: string, memberId: MemberId, recoveryEpoch: number): void {
-  const [file, member] = [join(dataDir, "namespace"), `${memberId}/${recoveryEpoch}`];
-  const here = textOf(join(ACCOUNT_DIR, "namespace"));
-  if (here === "")
-    throw new CannotStart(`${ACCOUNT_DIR}/namespace is missing: mount the pod's service account there`);
-  const [home, notedFor] = textOf(file).split(" ");
-  if (notedFor !== member) writeDurably(file, `${here} ${member}\n`);
-  else if (home !== here)
+export function requireOriginalNamespace(dataDir: string, memberId: MemberId, recoveryEpoch: number): void {
+  const [file, memberKey] = [join(dataDir, "namespace"), `${memberId}/${recoveryEpoch}`];
+  const podNamespace = textOf(join(SERVICE_ACCOUNT_DIR, "namespace"));
+  if (podNamespace === "")
     throw new CannotStart(
-      `this volume belongs to a member in the namespace ${home}, and would disturb its cluster from ${here}. For a copy of the data, restore a backup. If that cluster is gone and you are moving it here, see 'guacamole recover --help'`,
+      `${SERVICE_ACCOUNT_DIR}/namespace is missing: mount the pod's service account there`,
+    );
+  const [recordedNamespace, recordedMemberKey] = textOf(file).split(" ");
+  if (recordedMemberKey !== memberKey) writeDurably(file, `${podNamespace} ${memberKey}\n`);
+  else if (recordedNamespace !== podNamespace)
+    throw new CannotStart(
+      `this volume belongs to a member in the namespace ${recordedNamespace}, and would disturb its cluster from ${podNamespace}. For a copy of the data, restore a backup. If that cluster is gone and you are moving it here, see 'guacamole recover --help'`,
       EXIT_REMOVED,
     );
 }

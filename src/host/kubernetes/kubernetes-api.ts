@@ -5,15 +5,19 @@
 
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Answered, KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
+import type {
+  KubernetesApi,
+  KubernetesObject,
+  KubernetesResult,
+} from "../../agent/kubernetes/kubernetes-port.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { jsonObjectIn } from "../../base/nesting.ts";
+import { parseJsonObject } from "../../base/nesting.ts";
 import { err, ok } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
 import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
 import { http } from "../../system/http.ts";
 
-const COLLECTIONS = {
+const COLLECTION_PATHS = {
   EndpointSlice: (namespace: string) => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`,
   Secret: (namespace: string) => `/api/v1/namespaces/${namespace}/secrets`,
   Pod: (namespace: string) => `/api/v1/namespaces/${namespace}/pods`,
@@ -25,25 +29,25 @@ const COLLECTIONS = {
  */
 const DEADLINE_MS = 3_000;
 /** The limit on a response's size. A Secret holds up to one mebibyte, which is sent in base64. */
-const BYTES_MAX = 4 * 1024 * 1024;
-export const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
+const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
+export const SERVICE_ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress">): KubernetesApi {
   const send = async (
     kind: KubernetesObject["kind"],
     name: string,
     body: KubernetesObject | null,
-  ): Answered => {
+  ): KubernetesResult => {
     const unusable = (cause: string) =>
       err({ status: null, why: `Kubernetes' API at ${apiAddress} cannot be used (${cause})` });
     // The files are read for each request, because Kubernetes replaces the token before it expires.
-    const account = await Promise.all(
-      ["token", "ca.crt", "namespace"].map((file) => readFile(join(ACCOUNT_DIR, file), "utf8")),
+    const accountFiles = await Promise.all(
+      ["token", "ca.crt", "namespace"].map((file) => readFile(join(SERVICE_ACCOUNT_DIR, file), "utf8")),
     ).catch(messageOf);
-    if (typeof account === "string") return unusable(account);
-    const [token, ca = "", namespace = ""] = account.map((text) => text.trim());
+    if (typeof accountFiles === "string") return unusable(accountFiles);
+    const [token, ca = "", namespace = ""] = accountFiles.map((text) => text.trim());
     const answer = await http({
-      url: `https://${apiAddress}${COLLECTIONS[kind](namespace)}/${name}`,
+      url: `https://${apiAddress}${COLLECTION_PATHS[kind](namespace)}/${name}`,
       route: "direct",
       deadlineMs: DEADLINE_MS,
       method: body === null ? "GET" : "PUT",
@@ -51,11 +55,11 @@ export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress
       body: body === null ? undefined : JSON.stringify(body),
       tls: { ca },
       reusesConnection: true,
-      reads: BYTES_MAX,
+      reads: RESPONSE_BYTES_MAX,
     });
     if (!answer.ok) return unusable(answer.error.why);
     const { isOk, status, text } = answer.value;
-    const object = isOk ? jsonObjectIn<Partial<KubernetesObject>>(text) : null;
+    const object = isOk ? parseJsonObject<Partial<KubernetesObject>>(text) : null;
     if (object?.kind === kind && object.metadata?.name === name) return ok(object as KubernetesObject);
     return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
   };

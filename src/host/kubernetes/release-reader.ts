@@ -4,14 +4,14 @@ import { readSlice } from "../../agent/kubernetes/slice-object.ts";
 import {
   APPLIED_ANNOTATION,
   APPLIED_TO_ANNOTATION,
-  appliedMarkOf,
+  specHashOf,
   textIn,
   verdictIn,
 } from "../../agent/kubernetes/wanted-secret.ts";
-import { namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import { type DesiredPods, podNamesOf } from "../../cluster/kubernetes/pod.ts";
 import { formatHostPort } from "../../config/host-port.ts";
 import type { PodView, RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
-import type { SpecLook } from "../../decision/kubernetes/decide-spec-wait.ts";
+import type { SpecObservation } from "../../decision/kubernetes/decide-spec-wait.ts";
 import { http } from "../../system/http.ts";
 
 /** The fields of a Pod that the hooks read. */
@@ -36,50 +36,51 @@ interface StatefulSet {
   readonly status: { readonly readyReplicas?: number };
 }
 
-const PROBE_MS = 3_000;
+const PROBE_DEADLINE_MS = 3_000;
 
 /** Each method throws an `Error` if Kubernetes does not answer, or answers with an error other than 404. */
 export class ReleaseReader {
   readonly #api: KubernetesApi;
-  readonly #wanted: WantedPods;
+  readonly #desiredPods: DesiredPods;
   readonly #templateHash: string;
 
   /** @param templateHash the value of `POD_TEMPLATE_HASH` in the pods of this revision. */
-  constructor(api: KubernetesApi, wanted: WantedPods, templateHash: string) {
-    [this.#api, this.#wanted, this.#templateHash] = [api, wanted, templateHash];
+  constructor(api: KubernetesApi, desiredPods: DesiredPods, templateHash: string) {
+    [this.#api, this.#desiredPods, this.#templateHash] = [api, desiredPods, templateHash];
   }
 
   /** Returns the state of the StatefulSet and its pods, or null if there is no StatefulSet yet. */
   async rollout(): Promise<RolloutView | null> {
-    const set = await this.#get<StatefulSet>("StatefulSet", this.#wanted.prefix);
-    if (set === null) return null;
+    const statefulSet = await this.#get<StatefulSet>("StatefulSet", this.#desiredPods.prefix);
+    if (statefulSet === null) return null;
     return {
-      replicas: set.spec.replicas,
-      readyReplicas: set.status.readyReplicas ?? 0,
-      isManual: set.spec.updateStrategy.type === "OnDelete",
+      replicas: statefulSet.spec.replicas,
+      readyReplicas: statefulSet.status.readyReplicas ?? 0,
+      isManual: statefulSet.spec.updateStrategy.type === "OnDelete",
       pods: await this.#pods(),
     };
   }
 
   /** Returns the spec that the members have been given in the chart's Secret, or null if there is none. */
   async specText(): Promise<string | null> {
-    const secret = await this.#get("Secret", `${this.#wanted.prefix}-wanted`);
+    const secret = await this.#get("Secret", `${this.#desiredPods.prefix}-wanted`);
     return secret && textIn(secret, "spec.yaml");
   }
 
-  async specLook(): Promise<SpecLook> {
-    const { prefix } = this.#wanted;
+  async observeSpec(): Promise<SpecObservation> {
+    const { prefix } = this.#desiredPods;
     const slice = await this.#get("EndpointSlice", `${prefix}-primary`);
     const secret = await this.#get("Secret", `${prefix}-wanted`);
-    const noted = secret?.metadata.annotations ?? {};
+    const secretAnnotations = secret?.metadata.annotations ?? {};
     // Both ids are tried, because after a recovery the EndpointSlice still names the former cluster.
     const clusterIds = [
-      noted[APPLIED_TO_ANNOTATION] ?? [],
+      secretAnnotations[APPLIED_TO_ANNOTATION] ?? [],
       (slice && readSlice(slice).stamp?.clusterId) ?? [],
     ].flat();
     return {
       isApplied:
-        secret !== null && clusterIds.some((id) => noted[APPLIED_ANNOTATION] === appliedMarkOf(id, secret)),
+        secret !== null &&
+        clusterIds.some((id) => secretAnnotations[APPLIED_ANNOTATION] === specHashOf(id, secret)),
       verdict: secret && verdictIn(secret),
       pods: await this.#pods(),
     };
@@ -87,10 +88,10 @@ export class ReleaseReader {
 
   #pods(): Promise<readonly PodView[]> {
     return Promise.all(
-      namesOf(this.#wanted).map(async (name) => {
+      podNamesOf(this.#desiredPods).map(async (name) => {
         const pod = await this.#get<Pod>("Pod", name);
         if (pod === null) return { name, uid: null, isUp: false, isOutdated: false };
-        const hash = memberIn(pod)?.env?.find((each) => each.name === "POD_TEMPLATE_HASH")?.value;
+        const hash = memberContainerOf(pod)?.env?.find((each) => each.name === "POD_TEMPLATE_HASH")?.value;
         return {
           name,
           uid: pod.metadata.uid,
@@ -105,14 +106,14 @@ export class ReleaseReader {
     kind: KubernetesObject["kind"],
     name: string,
   ): Promise<Fields | null> {
-    const found = await this.#api.get(kind, name);
-    if (found.ok) return found.value as Fields;
-    if (found.error.status === 404) return null;
-    throw new Error(found.error.why);
+    const objectResult = await this.#api.get(kind, name);
+    if (objectResult.ok) return objectResult.value as Fields;
+    if (objectResult.error.status === 404) return null;
+    throw new Error(objectResult.error.why);
   }
 }
 
-function memberIn({ spec }: Pod) {
+function memberContainerOf({ spec }: Pod) {
   return spec.initContainers?.find(({ name }) => name === "member");
 }
 
@@ -124,10 +125,10 @@ async function isUp(pod: Pod): Promise<boolean> {
   const { podIP: host, conditions = [] } = pod.status;
   if (pod.metadata.deletionTimestamp !== undefined) return false;
   if (conditions.some(({ type, status }) => type === "Ready" && status === "True")) return true;
-  const probe = memberIn(pod)?.readinessProbe?.httpGet;
+  const probe = memberContainerOf(pod)?.readinessProbe?.httpGet;
   if (host === undefined || probe === undefined) return false;
   const url = new URL(probe.path, `http://${formatHostPort({ host, port: probe.port })}`);
   url.searchParams.set("pooler", "ignore");
-  const answer = await http({ url: url.href, route: "direct", deadlineMs: PROBE_MS });
+  const answer = await http({ url: url.href, route: "direct", deadlineMs: PROBE_DEADLINE_MS });
   return answer.ok && answer.value.isOk;
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { record, texts } from "../../cluster/messages/fields.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically } from "../../disk/durable-file.ts";
 import type { KnownAddresses } from "../../peer/known-addresses.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 
@@ -25,5 +25,5 @@ export function readAddresses(dataDirectory: string, log: Log): KnownAddresses {
 }
 
 export function writeAddresses(dataDirectory: string, addresses: KnownAddresses): void {
-  writeWhole(join(dataDirectory, FILE), `${JSON.stringify(Object.fromEntries(addresses))}\n`, 0o600);
+  writeAtomically(join(dataDirectory, FILE), `${JSON.stringify(Object.fromEntries(addresses))}\n`, 0o600);
 }

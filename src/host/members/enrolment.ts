@@ -34,7 +34,7 @@ export interface EnrolmentOptions {
 }
 
 /** One invocation of `form` or `join`. */
-export interface Application<Told> {
+export interface EnrolmentRequest<Answer> {
   /** The command as it is shown in messages, such as `guacamole form --name orders`. */
   readonly command: string;
   /**
@@ -46,12 +46,12 @@ export interface Application<Told> {
    * The remedy if this process exits before the command has finished. It completes the sentence "If guacamole
    * is restarted first and …".
    */
-  readonly afterRestart: string;
+  readonly remedyAfterRestart: string;
   /** Creates the membership, without writing anything on this host. */
-  readonly makeMembership: () => Promise<Result<Membership<Told>, Refusal>>;
+  readonly createMembership: () => Promise<Result<Membership<Answer>, Refusal>>;
 }
 
-interface Unfinished {
+interface UnfinishedEnrolment {
   readonly key: string;
   readonly membership: Membership<unknown>;
   failure: Refusal | null;
@@ -60,7 +60,7 @@ interface Unfinished {
 export class Enrolment {
   readonly #options: EnrolmentOptions;
   #isRunning = false;
-  #unfinished: Unfinished | null = null;
+  #unfinished: UnfinishedEnrolment | null = null;
 
   constructor(options: EnrolmentOptions) {
     this.#options = options;
@@ -76,24 +76,24 @@ export class Enrolment {
     return this.#isRunning ? null : (this.#unfinished?.failure ?? null);
   }
 
-  async enrol<Told>(application: Application<Told>): Promise<Result<Told, Refusal>> {
-    const refused = this.#whyNot(application.key);
-    if (refused !== null) return err(refused);
+  async enrol<Answer>(request: EnrolmentRequest<Answer>): Promise<Result<Answer, Refusal>> {
+    const rejection = this.#whyNotEnrol(request.key);
+    if (rejection !== null) return err(rejection);
     this.#isRunning = true;
     try {
       if (this.#unfinished === null) {
-        const made = await application.makeMembership();
-        if (!made.ok) return made;
-        this.#unfinished = { key: application.key, membership: made.value, failure: null };
+        const created = await request.createMembership();
+        if (!created.ok) return created;
+        this.#unfinished = { key: request.key, membership: created.value, failure: null };
       }
       // The cast is safe, because the same key means the same command, with the same type of answer.
-      return (await this.#finish(this.#unfinished, application)) as Result<Told, Refusal>;
+      return (await this.#finish(this.#unfinished, request)) as Result<Answer, Refusal>;
     } finally {
       this.#isRunning = false;
     }
   }
 
-  #whyNot(key: string): Refusal | null {
+  #whyNotEnrol(key: string): Refusal | null {
     if (this.#isRunning)
       return refusal(409, "operation-running", "This member is already forming or joining a cluster.");
     const unfinished = this.#unfinished;
@@ -109,20 +109,20 @@ export class Enrolment {
   }
 
   async #finish(
-    unfinished: Unfinished,
-    { command, afterRestart }: Application<unknown>,
+    unfinished: UnfinishedEnrolment,
+    { command, remedyAfterRestart: afterRestart }: EnrolmentRequest<unknown>,
   ): Promise<Result<unknown, Refusal>> {
     const { start, dataDirectory, log } = this.#options;
     const { membership } = unfinished;
-    let step = `the files in ${dataDirectory} could not be written`;
+    let failedStep = `the files in ${dataDirectory} could not be written`;
     try {
       membership.store();
-      step = `the member in ${dataDirectory} could not start`;
+      failedStep = `the member in ${dataDirectory} could not start`;
       await start(membership);
       this.#unfinished = null;
       return ok(membership.told);
     } catch (error) {
-      const message = `'${command}' is not finished, because ${step}: ${messageOf(error)}.`;
+      const message = `'${command}' is not finished, because ${failedStep}: ${messageOf(error)}.`;
       // Only a new error is logged, because an automatic bootstrap repeats the command twice a second.
       if (message !== unfinished.failure?.message)
         log.error("member.start-failed", { message, stack: (error instanceof Error && error.stack) || null });

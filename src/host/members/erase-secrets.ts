@@ -9,7 +9,7 @@ import { closeSync, fsyncSync, lstatSync, openSync, readdirSync, rmSync, writeFi
 import { basename, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { selfSigned } from "../../peer/certificates.ts";
-import { type Farewell, sayErased } from "../../peer/say-erased.ts";
+import { type ErasureReport, reportErased } from "../../peer/say-erased.ts";
 import { storePaths } from "../../store/marker.ts";
 import { readMemberTls } from "../../store/member-files.ts";
 import { storeKeyPathOf } from "../../store/store-key.ts";
@@ -24,17 +24,17 @@ import type { MemberProcessOptions } from "../member-options.ts";
  */
 export async function eraseSecrets(
   options: MemberProcessOptions,
-  farewell: Omit<Farewell, "credentials"> | null,
+  farewell: Omit<ErasureReport, "credentials"> | null,
   fromFiles: readonly string[] = [],
 ): Promise<boolean> {
   const { config, log } = options;
   try {
     const { certificatePem: cert, privateKeyPem: key, caPem: ca } = readMemberTls(config.dataDir);
     // The member's files are erased first, because the CA's key matters most, and the supervisor may hang.
-    eraseOwnFiles(config.dataDir);
+    eraseMemberFiles(config.dataDir);
     if (config.postgres !== null) await eraseSupervisorsFiles(options, ca, fromFiles);
     log.info("member.erased", {});
-    if (farewell !== null) await sayErased({ ...farewell, credentials: { cert, key, ca } });
+    if (farewell !== null) await reportErased({ ...farewell, credentials: { cert, key, ca } });
     return true;
   } catch (error) {
     log.warn("member.not-erased", { why: messageOf(error) });
@@ -46,23 +46,23 @@ export async function eraseSecrets(
  * Deletes the member's database, snapshots and keys. The record of the removal and the marker file stay, so
  * that each later start can report why the member does not take part.
  */
-function eraseOwnFiles(dataDir: string): void {
+function eraseMemberFiles(dataDir: string): void {
   const { database } = storePaths(dataDir);
   const key = storeKeyPathOf(database);
   const stat = lstatSync(key, { throwIfNoEntry: false });
   // The secrets in the database are encrypted with this key. A key file that is a symbolic link, or has a
   // second hard link, belongs to somebody else and is not overwritten.
-  if (stat?.isFile() === true && stat.nlink === 1) overwrite(key, stat.size);
+  if (stat?.isFile() === true && stat.nlink === 1) overwriteWithZeros(key, stat.size);
   if (stat?.isFile() === true) rmSync(key);
-  const ofDatabase = readdirSync(dataDir).filter((name) => name.startsWith(basename(database)));
-  for (const name of [...ofDatabase, "snapshots", "from-backup.state", "tls/member.key"])
+  const databaseFiles = readdirSync(dataDir).filter((name) => name.startsWith(basename(database)));
+  for (const name of [...databaseFiles, "snapshots", "from-backup.state", "tls/member.key"])
     rmSync(join(dataDir, name), { recursive: true, force: true });
   const directory = openSync(dataDir, "r");
   fsyncSync(directory);
   closeSync(directory);
 }
 
-function overwrite(path: string, bytes: number): void {
+function overwriteWithZeros(path: string, bytes: number): void {
   writeFileSync(path, Buffer.alloc(bytes), { flag: "r+", flush: true });
 }
 
@@ -83,8 +83,8 @@ async function eraseSupervisorsFiles(
       caPem,
       revocationsPem: null,
     };
-    const own = { shown: null, clients: null, memberPassword: "erased" };
-    await ask(connected.value, { kind: "install-certificates", ...tls, own });
+    const clearedOwnerTls = { shown: null, clients: null, memberPassword: "erased" };
+    await ask(connected.value, { kind: "install-certificates", ...tls, own: clearedOwnerTls });
     await ask(connected.value, { kind: "erase-secrets", fromFiles });
   } finally {
     connected.value.close();

@@ -17,10 +17,10 @@ import { isSameProcess } from "../../supervisor/process/process-table.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import { signalProcess } from "../../system/own-processes.ts";
 import { CannotStart, type MemberProcessOptions } from "../member-options.ts";
-import { endPoolerOf } from "../pooler/stop-pooler.ts";
+import { stopPoolerOfDataDirectory } from "../pooler/stop-pooler.ts";
 
 /** The contents of `supervisor.json`. */
-interface Noted {
+interface SupervisorRecord {
   /**
    * The member's own directory. If the directory was copied elsewhere, the record in the copy describes
    * another member's server.
@@ -30,18 +30,20 @@ interface Noted {
   readonly socket: string;
 }
 
-const END_MS_MAX = 20_000;
+const SUPERVISOR_EXIT_MS_MAX = 20_000;
 const POLL_MS = 50;
 
-const fileOf = ({ dataDir }: MemberConfig) => join(dataDir, "supervisor.json");
+const recordPathOf = ({ dataDir }: MemberConfig) => join(dataDir, "supervisor.json");
 
 /**
  * Returns the recorded values if the configuration differs from them. `setBack` is the former setting, as it
  * would be written in the file. Null if nothing has changed, or nothing was recorded.
  */
-function changeOf(config: MemberConfig): (Omit<Noted, "of"> & { readonly setBack: string }) | null {
-  const read = readJson(fileOf(config));
-  const { of, dataDir, socket } = ((read.ok ? read.value : null) ?? {}) as Partial<Noted>;
+function changedSettingsOf(
+  config: MemberConfig,
+): (Omit<SupervisorRecord, "of"> & { readonly setBack: string }) | null {
+  const read = readJson(recordPathOf(config));
+  const { of, dataDir, socket } = ((read.ok ? read.value : null) ?? {}) as Partial<SupervisorRecord>;
   if (of !== config.dataDir || typeof dataDir !== "string" || typeof socket !== "string") return null;
   const { postgres, supervisorSocket } = config;
   if (postgres === null) return { dataDir, socket, setBack: "[tags] witness = false" };
@@ -55,8 +57,8 @@ function changeOf(config: MemberConfig): (Omit<Noted, "of"> & { readonly setBack
  * Returns why the changed configuration cannot take effect: PostgreSQL is still running with the recorded
  * values. Null if it can take effect.
  */
-export function whyServerIsLost(config: MemberConfig): string | null {
-  const change = changeOf(config);
+export function whyServerWouldBeLost(config: MemberConfig): string | null {
+  const change = changedSettingsOf(config);
   if (change === null || findServer(change.dataDir) === null) return null;
   return `${change.setBack} stays in effect, because PostgreSQL is still running with it: to make the change, run 'guacamole maintenance on ${config.name}', and restart guacamole`;
 }
@@ -66,18 +68,18 @@ export function whyServerIsLost(config: MemberConfig): string | null {
  * running with them. The member does not refuse to start instead, because that would stop a primary that
  * depends on a lease.
  */
-export function keepingServer(
+export function configForRunningServer(
   config: MemberConfig,
   load: (overrides: Environment) => Result<MemberConfig, readonly string[]>,
 ): Result<MemberConfig, readonly string[]> {
-  const [change, notInForce] = [changeOf(config), whyServerIsLost(config)];
+  const [change, notInForce] = [changedSettingsOf(config), whyServerWouldBeLost(config)];
   if (change === null || notInForce === null) return ok(config);
-  const kept = load({
+  const reloaded = load({
     [environmentName("tags.witness")]: "false",
     [environmentName("postgres.data-dir")]: change.dataDir,
     [environmentName("supervisor.socket")]: change.socket,
   });
-  return kept.ok ? ok({ ...kept.value, notInForce }) : err([notInForce, ...kept.error]);
+  return reloaded.ok ? ok({ ...reloaded.value, notInForce }) : err([notInForce, ...reloaded.error]);
 }
 
 /**
@@ -85,8 +87,8 @@ export function keepingServer(
  * Then records the current values.
  * @throws {CannotStart} if either keeps running.
  */
-export async function leaveFormerSupervisor({ config, clock, log }: MemberProcessOptions): Promise<void> {
-  const change = changeOf(config);
+export async function stopFormerSupervisor({ config, clock, log }: MemberProcessOptions): Promise<void> {
+  const change = changedSettingsOf(config);
   // The new data directory is checked too, because the supervisor's files may have been moved with the data.
   for (const dataDir of change === null
     ? []
@@ -96,25 +98,25 @@ export async function leaveFormerSupervisor({ config, clock, log }: MemberProces
     if (holder?.isOfMember !== true || findServer(dataDir) !== null) continue;
     log.info("supervisor.ending", { pid: holder.pid, why: "data-dir or socket has changed" });
     signalProcess(holder, "SIGTERM");
-    const untilMs = clock.nowMs() + END_MS_MAX;
+    const untilMs = clock.nowMs() + SUPERVISOR_EXIT_MS_MAX;
     while (isSameProcess(holder.pid, holder.startTicks)) {
       if (clock.nowMs() > untilMs)
         throw new CannotStart(`the former supervisor, process ${holder.pid}, has not ended yet`);
       await clock.sleep(POLL_MS);
     }
-    const ended = await endPoolerOf(dataDir, paths.socketFile);
-    if (!ended.ok) throw new CannotStart(ended.error);
+    const poolerStopped = await stopPoolerOfDataDirectory(dataDir, paths.socketFile);
+    if (!poolerStopped.ok) throw new CannotStart(poolerStopped.error);
   }
   if (config.postgres === null) return;
-  const noted: Noted = {
+  const record: SupervisorRecord = {
     of: config.dataDir,
     dataDir: config.postgres.dataDir,
     socket: config.supervisorSocket,
   };
-  const before = readJson(fileOf(config));
-  if (before.ok && Bun.deepEquals(before.value, noted)) return;
+  const previous = readJson(recordPathOf(config));
+  if (previous.ok && Bun.deepEquals(previous.value, record)) return;
   try {
-    writeDurably(fileOf(config), `${JSON.stringify(noted)}\n`);
+    writeDurably(recordPathOf(config), `${JSON.stringify(record)}\n`);
   } catch (error) {
     // A full disk must not prevent a member from starting.
     log.warn("member.supervisor-not-noted", { problem: messageOf(error) });

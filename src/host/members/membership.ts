@@ -3,9 +3,9 @@ import { formatToken, hashSecret, parseJoinToken } from "../../api/http/credenti
 import type {
   Admission,
   AdmitRequest,
-  Formed,
+  FormedCluster,
   FormRequest,
-  Joined,
+  JoinedCluster,
   JoinRequest,
   Refusal,
 } from "../../api/http/ports.ts";
@@ -31,7 +31,7 @@ import { storePaths } from "../../store/marker.ts";
 import { type MemberTls, writeMemberTls } from "../../store/member-files.ts";
 import { newId, newSecret } from "../../system/system-random.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
-import type { ServerPlaces } from "./server-place.ts";
+import type { ListenLocations } from "./server-place.ts";
 
 const ADMIT_DEADLINE_MS = 10_000;
 
@@ -39,7 +39,7 @@ const ADMIT_DEADLINE_MS = 10_000;
  * The result of forming or joining a cluster: what the control plane needs in order to start, and the answer
  * for the caller.
  */
-export interface Membership<Told> {
+export interface Membership<Answer> {
   readonly memberId: MemberId;
   /**
    * The member only replays the Raft log up to this index, and answers no requests from that outdated state.
@@ -47,7 +47,7 @@ export interface Membership<Told> {
   readonly readyFromIndex: LogIndex;
   /** How many times the Raft group has been recovered from a single survivor. */
   readonly recoveryEpoch: number;
-  readonly told: Told;
+  readonly told: Answer;
   /** Writes the membership to this host's disk. It may be called again after it has thrown. */
   store(): void;
 }
@@ -56,7 +56,7 @@ export interface Membership<Told> {
 export async function formCluster(
   { config, clock, log }: MemberProcessOptions,
   { clusterName, requiresTls, asked }: FormRequest,
-): Promise<Result<Membership<Formed>, Refusal>> {
+): Promise<Result<Membership<FormedCluster>, Refusal>> {
   const clusterId = newId() as ClusterId;
   const memberId = newId() as MemberId;
   const authority = await createAuthority(clusterId, clock.wallMs());
@@ -95,15 +95,15 @@ export async function formCluster(
       formStore({ databasePath, clusterId, memberId, entries, rules: { apply } });
       log.info("member.formed", { clusterId, memberId, clusterName });
     });
-  const told = { clusterId, memberId, token: formatToken(token), caPem };
-  return ok({ memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 0, told, store });
+  const answer = { clusterId, memberId, token: formatToken(token), caPem };
+  return ok({ memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 0, told: answer, store });
 }
 
 /** Asks a member of the cluster to admit this one. */
 export async function joinCluster(
   { config, log }: MemberProcessOptions,
   request: JoinRequest,
-): Promise<Result<Membership<Joined>, Refusal>> {
+): Promise<Result<Membership<JoinedCluster>, Refusal>> {
   const token = parseJoinToken(request.token);
   if (!token.ok) return err(refusal(422, "invalid-request", token.error));
   const { csrPem, privateKeyPem } = await createKeyAndRequest(config.name);
@@ -132,8 +132,8 @@ export async function joinCluster(
       joinStore({ databasePath, clusterId, memberId, promotableFrom, peers, recoveryEpoch });
       log.info("member.joined", { clusterId, memberId, clusterName, address: request.address });
     });
-  const told = { clusterId, clusterName, memberId };
-  return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told, store });
+  const answer = { clusterId, clusterName, memberId };
+  return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told: answer, store });
 }
 
 /** Writes the member's TLS files and creates its store. Does nothing if an earlier call has succeeded. */
@@ -141,16 +141,16 @@ export function storeOnce(
   { dataDir }: MemberConfig,
   memberId: MemberId,
   tls: Omit<MemberTls, "revocationsPem">,
-  beginStore: (databasePath: string) => void,
+  createStore: (databasePath: string) => void,
 ): void {
   const { database } = storePaths(dataDir);
   const stored = loadIdentity(database);
   if (stored?.memberId === memberId) return;
-  // If the store belongs to another member, that member's keys are not overwritten, and `beginStore` refuses.
+  // If the store belongs to another member, that member's keys are not overwritten, and `createStore` refuses.
   // No revocation list is written, because it arrives with the cluster state before PostgreSQL gets any
   // certificate.
   if (stored === null) writeMemberTls(dataDir, { ...tls, revocationsPem: null });
-  beginStore(database);
+  createStore(database);
 }
 
 /**
@@ -226,20 +226,20 @@ function addressesOf({ api, peer, postgres }: MemberConfig): MemberAddresses {
  * Returns the addresses that the cluster state should have for this member. Where the configuration file
  * names no host, only the port is updated: a guessed host must not replace the one at which the others reach
  * the member.
- * @param known are the addresses that the cluster state has now.
+ * @param recorded are the addresses that the cluster state has now.
  */
-export function namedAddressesOf(
+export function addressesToRecord(
   { api, peer, postgres }: MemberConfig,
-  known: MemberAddresses,
-  places?: ServerPlaces,
+  recorded: MemberAddresses,
+  listenLocations?: ListenLocations,
 ): MemberAddresses {
-  const named = ({ advertise, listen, isGuessed }: Endpoint, old: string) =>
+  const updatedAddress = ({ advertise, listen, isGuessed }: Endpoint, old: string) =>
     isGuessed ? old.replace(/\d+$/, `${listen.port}`) : advertise;
-  const postgresAddress = named(postgres ?? api, known.postgresAddress);
+  const postgresAddress = updatedAddress(postgres ?? api, recorded.postgresAddress);
   return {
-    apiAddress: named(api, known.apiAddress),
-    peerAddress: named(peer, known.peerAddress),
-    postgresAddress: places?.address(known.postgresAddress, postgresAddress) ?? postgresAddress,
+    apiAddress: updatedAddress(api, recorded.apiAddress),
+    peerAddress: updatedAddress(peer, recorded.peerAddress),
+    postgresAddress: listenLocations?.address(recorded.postgresAddress, postgresAddress) ?? postgresAddress,
   };
 }
 

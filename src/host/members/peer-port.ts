@@ -8,9 +8,9 @@ import { tryPort } from "../try-port.ts";
  * @returns a sentence on why it cannot, or null if it can.
  */
 export function peerPortProblem({ host, port }: HostPort): string | null {
-  const refused = tryPort({ host, port });
-  if (refused === null) return null;
-  if (refused.code === "EADDRINUSE")
+  const failure = tryPort({ host, port });
+  if (failure === null) return null;
+  if (failure.code === "EADDRINUSE")
     return `Port ${port} on ${host}, for the connections between members, is in use.`;
-  return `This member cannot listen for the others on ${host}, port ${port}: ${refused.why}.`;
+  return `This member cannot listen for the others on ${host}, port ${port}: ${failure.why}.`;
 }

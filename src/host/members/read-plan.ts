@@ -19,15 +19,16 @@ import { requireSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-
 import type { MemberConfig } from "../../config/config.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 
-const CHART_SPEC = "the chart's spec";
+const CHART_SPEC_NAME = "the chart's spec";
 /** The directory in which the Helm chart mounts the Secret that its value `specSecret` names. */
-export const CHART_SECRETS = "/etc/guacamole/secrets";
+export const CHART_SECRETS_DIRECTORY = "/etc/guacamole/secrets";
 
 /**
  * The cached result of parsing the last spec file, which may be an error. A large file takes seconds to
  * parse, and a member needs it repeatedly.
  */
-let parsed: { readonly text: string; readonly name: string; readonly file: Promise<SpecFile> } | null = null;
+let parseCache: { readonly text: string; readonly name: string; readonly file: Promise<SpecFile> } | null =
+  null;
 
 /**
  * Reads this cluster's plan from the spec file. The value is null if this host has no spec file. An error
@@ -44,48 +45,54 @@ export async function readPlan(
     const text = readTextFile(path, SPEC_BYTES_MAX);
     if (!text.ok)
       return err(`${text.error}. [cluster] spec-file must name a file that guacamole's user can read`);
-    return orWhy(async () => planOf(await fileOf(text.value, path, dirname(path), part), cluster, secret));
+    return catchCliError(async () =>
+      planOf(await parseCached(text.value, path, dirname(path), part), cluster, secret),
+    );
   }
   if (kubernetes?.wantedSecret == null) return ok(null);
   const found = await kubernetesApi(kubernetes).get("Secret", kubernetes.wantedSecret);
-  if (!found.ok) return err(`${CHART_SPEC} cannot be read: ${found.error.why}`);
+  if (!found.ok) return err(`${CHART_SPEC_NAME} cannot be read: ${found.error.why}`);
   return planInSecret(found.value, cluster, secret, part);
 }
 
 /** Does the same as `readPlan` for the Secret in which the Helm chart stores its spec. */
 export async function planInSecret(
-  wanted: KubernetesObject,
+  specSecret: KubernetesObject,
   cluster: string,
   secret: string,
   part: PlanPart = "all",
 ): Promise<Result<SitePlan | null, string>> {
-  const text = textIn(wanted, "spec.yaml");
+  const text = textIn(specSecret, "spec.yaml");
   return text === null
     ? ok(null)
-    : orWhy(async () => planOf(await fileOf(text, CHART_SPEC, CHART_SECRETS, part), cluster, secret));
+    : catchCliError(async () =>
+        planOf(await parseCached(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY, part), cluster, secret),
+      );
 }
 
 /** Reads the Helm chart's spec for a cluster that is already initialized. */
 export function readChartSpec(text: string, cluster: string): Promise<Result<SiteSpec, string>> {
-  return orWhy(async () => specOfSite(parseSpecFile(text, CHART_SPEC, CHART_SECRETS), SPEC_FORM, cluster));
+  return catchCliError(async () =>
+    specOfSite(parseSpecFile(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY), SPEC_FORM, cluster),
+  );
 }
 
 /**
  * Returns what is wrong with the structure of the Helm chart's spec, or null if nothing is. The files that
  * the spec refers to are not read.
  */
-export async function whyMalformed(text: string, cluster: string): Promise<string | null> {
-  const read = await orWhy(async () =>
-    requireSites(parseSpecFile(text, CHART_SPEC), SPEC_FORM, cluster, true),
+export async function whyChartSpecMalformed(text: string, cluster: string): Promise<string | null> {
+  const read = await catchCliError(async () =>
+    requireSites(parseSpecFile(text, CHART_SPEC_NAME), SPEC_FORM, cluster, true),
   );
   return read.ok ? null : read.error;
 }
 
 /** Parses a spec file, or takes it from the cache. @throws {CliError} if it cannot be parsed. */
-async function fileOf(text: string, name: string, directory: string, part: PlanPart): Promise<SpecFile> {
-  if (parsed?.text !== text || parsed.name !== name)
-    parsed = { text, name, file: Promise.try(parseSpecFile, text, name, directory) };
-  const file = await parsed.file;
+async function parseCached(text: string, name: string, directory: string, part: PlanPart): Promise<SpecFile> {
+  if (parseCache?.text !== text || parseCache.name !== name)
+    parseCache = { text, name, file: Promise.try(parseSpecFile, text, name, directory) };
+  const file = await parseCache.file;
   return part === "all" ? file : { ...file, content: onlyLinks(file.content) };
 }
 
@@ -99,12 +106,12 @@ function onlyLinks(block: unknown): SpecSections {
 }
 
 /** Runs `read`, and turns a `CliError` into an error text without a final full stop. */
-async function orWhy<Value>(read: () => Promise<Value>): Promise<Result<Value, string>> {
+async function catchCliError<Value>(read: () => Promise<Value>): Promise<Result<Value, string>> {
   try {
     return ok(await read());
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    const sentences = [error.message, ...error.others, ...(error.hint === null ? [] : [error.hint])];
+    const sentences = [error.message, ...error.furtherErrors, ...(error.hint === null ? [] : [error.hint])];
     return err(sentences.map((each) => each.replace(/\.$/, "")).join(". "));
   }
 }
@@ -114,38 +121,40 @@ async function planOf(file: SpecFile, cluster: string, clusterSecret: string): P
   const spec = specOfSite(file, SPEC_FORM, cluster, true);
   const lineOf = (...paths: readonly (readonly string[])[]) =>
     `${file.name}: line ${paths.map(file.find).toSorted((a, b) => a.lacking - b.lacking)[0]?.line}`;
-  const placeOf = (part: string, site = cluster) => lineOf(["sites", site, part], [part]);
-  const sharing = ({ site, readSecret }: SiteSpec["followers"][number], follower: string) => {
+  const locationOf = (part: string, site = cluster) => lineOf(["sites", site, part], [part]);
+  const withLinkSecret = ({ site, readSecret }: SiteSpec["followers"][number], follower: string) => {
     const secret = readSecret();
     if (secret !== clusterSecret) return { site, secret };
     throw new CliError(
       EXIT.refused,
-      `${placeOf("follow", follower)}: the link's secret is also [cluster] secret, so the other site could add members here`,
+      `${locationOf("follow", follower)}: the link's secret is also [cluster] secret, so the other site could add members here`,
       "Make another one with 'openssl rand -hex 32'.",
     );
   };
   const { sections, hasPasswords, initialize, follow } = spec;
   // A linked standby cluster copies `access` and `declared` from the other site, and the access rules may
   // name members that only that site has.
-  const { access: _access, declared: _declared, ...unmirrored } = sections;
-  const asked = {
-    sections: follow?.kind === "site" ? unmirrored : sections,
+  const { access: _access, declared: _declared, ...siteOwnSections } = sections;
+  const requested = {
+    sections: follow?.kind === "site" ? siteOwnSections : sections,
     hasPasswords,
     initialize,
     follow:
       follow?.kind === "site"
-        ? { ...sharing(follow, cluster), hosts: follow.hosts }
+        ? { ...withLinkSecret(follow, cluster), hosts: follow.hosts }
         : follow && { source: await follow.readSource() },
-    followers: spec.followers.map((each) => sharing(each, each.site)),
+    followers: spec.followers.map((each) => withLinkSecret(each, each.site)),
   };
   return {
-    ...asked,
-    mark: hashJson(asked),
+    ...requested,
+    mark: hashJson(requested),
     fromFiles: spec.fromFiles,
     files: spec.files,
     explain(part, { why, errors = [] }) {
-      if (part === "sections") return `${spec.placeOf({ detail: why, errors })}: ${why}`;
-      return part === "initialize" && Object.keys(initialize).length === 0 ? why : `${placeOf(part)}: ${why}`;
+      if (part === "sections") return `${spec.locationOf({ detail: why, errors })}: ${why}`;
+      return part === "initialize" && Object.keys(initialize).length === 0
+        ? why
+        : `${locationOf(part)}: ${why}`;
     },
   };
 }

@@ -6,20 +6,24 @@ import { memberById } from "../../cluster/state.ts";
 import { parseHostPort } from "../../config/host-port.ts";
 
 /**
- * Handles `REPORT_METHOD`: proposes the calling member's new addresses on its behalf. A member can report
+ * Handles `REPORT_ADDRESSES_METHOD`: proposes the calling member's new addresses on its behalf. A member can report
  * only its own addresses.
  * @throws {Error} if they could not be recorded.
  */
-export async function reportFor(self: Proposer, from: MemberId, payload: unknown): Promise<null> {
+export async function handleAddressReport(
+  self: Proposer,
+  callerId: MemberId,
+  payload: unknown,
+): Promise<null> {
   const addresses = parseAddresses(payload);
   if (addresses === null) throw new Error("the report contains no addresses");
   const { raft, state } = self.consensus;
   if (raft.leaderId === null) throw new Error("this member has no Raft leader either");
-  const member = memberById(state, from);
+  const member = memberById(state, callerId);
   // The addresses are already recorded. The leader may still be unable to connect to the caller, and must not
   // get the same proposal every second.
   if (member !== undefined && hasAddresses(member, addresses)) return null;
-  await proposeMove(self, from, addresses);
+  await proposeMove(self, callerId, addresses);
   return null;
 }
 

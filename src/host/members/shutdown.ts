@@ -4,7 +4,7 @@
  */
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { HostToEnd, ShutdownOutcome, ShutdownRequest } from "../../cli/client/ports.ts";
+import type { ShutdownOutcome, ShutdownRequest, ShutdownTarget } from "../../cli/client/ports.ts";
 import { loadMemberConfig } from "../../config/config-file.ts";
 import { hasShutDown } from "../../postgres/control-data.ts";
 import { PoolerProcess } from "../../supervisor/pooler/pooler-process.ts";
@@ -22,20 +22,20 @@ const POLL_MS = 250;
  * How long to wait for a supervisor that cannot be connected to. A running member has started a new
  * supervisor by then.
  */
-const ABSENT_MS = 3_000;
+const SUPERVISOR_ABSENT_MS_MAX = 3_000;
 /** How long to wait for a supervisor that accepts the connection, but gives no usable answer. */
-const MUTE_MS = 15_000;
-const GONE_MS = 10_000;
-const WAY_BACK = "Nothing starts here until the next boot, or until 'guacamole shutdown --cancel'.";
+const SUPERVISOR_UNRESPONSIVE_MS_MAX = 15_000;
+const SUPERVISOR_EXIT_MS_MAX = 10_000;
+const RESTART_HINT = "Nothing starts here until the next boot, or until 'guacamole shutdown --cancel'.";
 
-interface Places {
+interface HostPaths {
   readonly socketPath: string;
   /** PostgreSQL's data directory. Null if it is unknown, because only the socket was given. */
   readonly dataDirectory: string | null;
 }
 
 /** Returns the supervisor's socket and the data directory. The value is null on a witness. */
-function placesOf({ configPath, supervisorSocket }: HostToEnd): Result<Places | null, string> {
+function hostPathsOf({ configPath, supervisorSocket }: ShutdownTarget): Result<HostPaths | null, string> {
   if (supervisorSocket !== null) return ok({ socketPath: supervisorSocket, dataDirectory: null });
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok)
@@ -63,10 +63,10 @@ async function askOnce<Kind extends "end-host" | "cancel-end">(
 }
 
 /** Cancels the shutdown of this host. @returns whether there was a shutdown to cancel. */
-export async function cancelShutdown(host: HostToEnd): Promise<Result<boolean, string>> {
-  const places = placesOf(host);
-  if (!places.ok || places.value === null) return places.ok ? ok(false) : places;
-  const answer = await askOnce(places.value.socketPath, { kind: "cancel-end" });
+export async function cancelShutdown(host: ShutdownTarget): Promise<Result<boolean, string>> {
+  const paths = hostPathsOf(host);
+  if (!paths.ok || paths.value === null) return paths.ok ? ok(false) : paths;
+  const answer = await askOnce(paths.value.socketPath, { kind: "cancel-end" });
   if (!answer.ok) return err(answer.error.why);
   if (answer.value.ok) return ok(answer.value.wasEnding);
   return answer.value.code === "unsupported" ? ok(false) : err(answer.value.message);
@@ -77,20 +77,20 @@ export async function cancelShutdown(host: HostToEnd): Promise<Result<boolean, s
  * checkpoint makes progress, because the caller's own timeout terminates this process.
  */
 export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOutcome> {
-  const places = placesOf(request);
-  if (!places.ok) return { kind: "usage", text: places.error };
-  if (places.value === null)
+  const paths = hostPathsOf(request);
+  if (!paths.ok) return { kind: "usage", text: paths.error };
+  if (paths.value === null)
     return { kind: "done", text: "A witness has no PostgreSQL. Nothing was changed." };
-  const { socketPath, dataDirectory } = places.value;
-  const { drainMs, isFinal, tell } = request;
+  const { socketPath, dataDirectory } = paths.value;
+  const { drainMs, isFinal, onProgress: printNote } = request;
   const untilMs = clock.nowMs() + request.withinMs;
-  let [answeredAtMs, told] = [clock.nowMs(), 0];
+  let [answeredAtMs, printedNoteCount] = [clock.nowMs(), 0];
   /**
    * The pid of the supervisor that has started the shutdown. If a new supervisor knows of no shutdown, it is
    * asked again. The same supervisor is not, because somebody may have cancelled the shutdown.
    */
-  let begunBy: number | undefined;
-  let mustBegin = true;
+  let startedByPid: number | undefined;
+  let shouldStart = true;
   for (; !shutdownSignal.aborted; await clock.sleep(POLL_MS)) {
     const withinMs = Math.max(1_000, Math.round(untilMs - clock.nowMs()));
     const begin = {
@@ -98,32 +98,36 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
       ...(drainMs === undefined ? {} : { drainMs }),
       ...(isFinal ? { isFinal } : {}),
     };
-    const question: SupervisorRequest<"end-host"> = { kind: "end-host", ...(mustBegin ? { begin } : {}) };
-    const answer = await askOnce(socketPath, question);
+    const pollRequest: SupervisorRequest<"end-host"> = {
+      kind: "end-host",
+      ...(shouldStart ? { begin } : {}),
+    };
+    const answer = await askOnce(socketPath, pollRequest);
     if (answer.ok && answer.value.ok) {
       const { ending, look } = answer.value;
-      if (mustBegin) [begunBy, told] = [look.supervisor?.pid, 0];
-      mustBegin = ending === null;
+      if (shouldStart) [startedByPid, printedNoteCount] = [look.supervisor?.pid, 0];
+      shouldStart = ending === null;
       answeredAtMs = clock.nowMs();
-      if (ending === null && look.supervisor?.pid === begunBy)
+      if (ending === null && look.supervisor?.pid === startedByPid)
         return { kind: "failed", text: "The shutdown was cancelled." };
       if (ending === null) continue;
-      for (const note of ending.notes.slice(told)) tell(note);
-      told = ending.notes.length;
+      for (const note of ending.notes.slice(printedNoteCount)) printNote(note);
+      printedNoteCount = ending.notes.length;
       if (ending.step !== "stopped") continue;
-      if (isFinal) await untilGone(look.supervisor?.pid);
-      const rest = isFinal ? "" : ` ${WAY_BACK}`;
+      if (isFinal) await waitForExit(look.supervisor?.pid);
+      const restartHint = isFinal ? "" : ` ${RESTART_HINT}`;
       return ending.problem === undefined
-        ? { kind: "done", text: `PostgreSQL is stopped.${rest}` }
-        : { kind: "failed", text: `PostgreSQL did not shut down cleanly: ${ending.problem}.${rest}` };
+        ? { kind: "done", text: `PostgreSQL is stopped.${restartHint}` }
+        : { kind: "failed", text: `PostgreSQL did not shut down cleanly: ${ending.problem}.${restartHint}` };
     }
     if (answer.ok && !answer.value.ok && answer.value.code === "unsupported") return { kind: "older" };
     const isAbsent = !answer.ok && answer.error.isAbsent;
-    if (clock.nowMs() - answeredAtMs < (isAbsent ? ABSENT_MS : MUTE_MS)) continue;
+    if (clock.nowMs() - answeredAtMs < (isAbsent ? SUPERVISOR_ABSENT_MS_MAX : SUPERVISOR_UNRESPONSIVE_MS_MAX))
+      continue;
     const why = answer.ok ? (answer.value.ok ? "" : answer.value.message) : answer.error.why;
     if (dataDirectory !== null) {
-      tell(`Continuing without the supervisor: ${why}.`);
-      return stopAlone(dataDirectory);
+      printNote(`Continuing without the supervisor: ${why}.`);
+      return stopWithoutSupervisor(dataDirectory);
     }
     if (isAbsent || clock.nowMs() >= untilMs) return { kind: "unreachable", text: `${why}.` };
   }
@@ -134,25 +138,26 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
  * Waits until the supervisor has exited, because it has files open beside the data, and systemd unmounts the
  * disk after this command. The wait is limited, because a hung member keeps the supervisor running.
  */
-async function untilGone(pid: number | undefined): Promise<void> {
-  const untilMs = clock.nowMs() + GONE_MS;
+async function waitForExit(pid: number | undefined): Promise<void> {
+  const untilMs = clock.nowMs() + SUPERVISOR_EXIT_MS_MAX;
   while (pid !== undefined && processState(pid) !== null && clock.nowMs() < untilMs)
     await clock.sleep(POLL_MS);
 }
 
 /** Stops PgBouncer and PostgreSQL without the supervisor. Both keep running when their supervisor dies. */
-async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
+async function stopWithoutSupervisor(dataDirectory: string): Promise<ShutdownOutcome> {
   const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
   const pooler = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });
   pooler.adopt();
   await pooler.stop();
-  const [server, place] = [findServer(dataDirectory), directoryId(dataDirectory)];
-  const own = () => (server === null || place === null ? null : postgresIn(place, server.pid));
-  const postmaster = own();
+  const [server, dataDirectoryId] = [findServer(dataDirectory), directoryId(dataDirectory)];
+  const findPostmaster = () =>
+    server === null || dataDirectoryId === null ? null : postgresIn(dataDirectoryId, server.pid);
+  const postmaster = findPostmaster();
   if (postmaster === null)
     return { kind: "done", text: "No PostgreSQL managed by guacamole was found running." };
   signalOwn(postmaster, "SIGINT");
-  while (own() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
+  while (findPostmaster() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
   return hasShutDown(dataDirectory)
     ? { kind: "done", text: "PostgreSQL is stopped. It starts again with guacamole's supervisor." }
     : { kind: "failed", text: "PostgreSQL did not shut down cleanly." };

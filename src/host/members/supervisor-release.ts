@@ -6,7 +6,11 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import type { Result } from "../../base/result.ts";
 import type { SupervisorStatus } from "../../cluster/observation.ts";
-import { type StartedWith, settingsLacking, type Wanted } from "../../supervisor/process/started-with.ts";
+import {
+  type DesiredStartSettings,
+  differingSettingsOf,
+  type StartedWith,
+} from "../../supervisor/process/started-with.ts";
 import { whyBusy } from "../../supervisor/process/successor.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 
@@ -14,7 +18,7 @@ export interface SupervisorReleaseOptions {
   /** The member's release. */
   readonly release: string;
   /** The settings with which the supervisor should run. */
-  readonly wanted: Wanted;
+  readonly wanted: DesiredStartSettings;
   /**
    * Replaces the supervisor with one of the member's release, and resolves to the new pid, or to the reason
    * why the old supervisor keeps running. Null if the supervisor is not started by the member.
@@ -25,25 +29,25 @@ export interface SupervisorReleaseOptions {
 }
 
 /** The release that is shown for a supervisor that does not report one. */
-const UNTOLD = "0.2.0 or older";
-const OF_CONTAINER =
+const UNREPORTED_RELEASE = "0.2.0 or older";
+const WHY_IN_OTHER_CONTAINER =
   "it started with PostgreSQL's container: restart that container with this release's image, which restarts PostgreSQL";
-const OF_OTHERS =
+const WHY_STARTED_SEPARATELY =
   "it was started separately, and reads no guacamole.toml: give 'guacamole supervise' the same settings as options, and restart it";
-const REPLACED_ONCE = "it was replaced once already: restart guacamole";
+const WHY_ALREADY_REPLACED = "it was replaced once already: restart guacamole";
 const RETRY_MS_MIN = 5_000;
 const RETRY_MS_MAX = 600_000;
 
 export class SupervisorRelease {
   readonly #options: SupervisorReleaseOptions;
-  #seen: string | null = null;
-  #lacks = "";
+  #reportedRelease: string | null = null;
+  #differingSettings = "";
   /**
    * Whether this process has already replaced a supervisor. Different settings then cause no further
    * replacement, which rules out an endless loop.
    */
   #hasReplaced = false;
-  #whyKept: string | null = null;
+  #whyNotReplaced: string | null = null;
   #replacing: Promise<void> | null = null;
   #retryMs = RETRY_MS_MIN;
   #retryAtMs = Number.NEGATIVE_INFINITY;
@@ -54,14 +58,19 @@ export class SupervisorRelease {
 
   /** The supervisor's release, and why it has not been replaced. Null if no supervisor has answered yet. */
   get status(): SupervisorStatus | null {
-    if (this.#seen === null) return null;
-    return { release: this.#seen, ...(this.#whyKept === null ? {} : { whyKept: this.#whyKept }) };
+    if (this.#reportedRelease === null) return null;
+    return {
+      release: this.#reportedRelease,
+      ...(this.#whyNotReplaced === null ? {} : { whyKept: this.#whyNotReplaced }),
+    };
   }
 
   /** The configured settings that have no effect, each with the reason, as in `MemberStatus`. */
   get notInForce(): readonly string[] {
-    if (this.#lacks === "" || this.#whyKept === null) return [];
-    return [`its supervisor still runs with other values for ${this.#lacks}: ${this.#whyKept}`];
+    if (this.#differingSettings === "" || this.#whyNotReplaced === null) return [];
+    return [
+      `its supervisor still runs with other values for ${this.#differingSettings}: ${this.#whyNotReplaced}`,
+    ];
   }
 
   /**
@@ -76,46 +85,46 @@ export class SupervisorRelease {
    * Handles a report from the supervisor. If its release or settings differ from the member's, this starts a
    * replacement where possible.
    */
-  saw(report: SupervisorReport): void {
+  handleReport(report: SupervisorReport): void {
     const { release, wanted, replace, clock } = this.#options;
-    const seen = report.supervisor?.release ?? UNTOLD;
+    const reportedRelease = report.supervisor?.release ?? UNREPORTED_RELEASE;
     const { startedWith, binDirectory = "" } = report.supervisor ?? {};
-    const lacks =
-      startedWith === undefined ? "" : settingsLacking(startedWith, binDirectory, wanted).join(", ");
-    if (seen !== this.#seen || lacks !== this.#lacks) {
-      [this.#seen, this.#lacks] = [seen, lacks];
-      this.#whyKept = null;
+    const differingSettings =
+      startedWith === undefined ? "" : differingSettingsOf(startedWith, binDirectory, wanted).join(", ");
+    if (reportedRelease !== this.#reportedRelease || differingSettings !== this.#differingSettings) {
+      [this.#reportedRelease, this.#differingSettings] = [reportedRelease, differingSettings];
+      this.#whyNotReplaced = null;
       this.#retryMs = RETRY_MS_MIN;
       this.#retryAtMs = Number.NEGATIVE_INFINITY;
     }
-    if ((seen === release && lacks === "") || this.#replacing !== null) return;
-    const why = this.#whyNever(seen === release, startedWith) ?? whyBusy(report);
-    if (why !== null) this.#whyKept = why;
+    if ((reportedRelease === release && differingSettings === "") || this.#replacing !== null) return;
+    const why = this.#whyIrreplaceable(reportedRelease === release, startedWith) ?? whyBusy(report);
+    if (why !== null) this.#whyNotReplaced = why;
     if (replace === null || why !== null || clock.nowMs() < this.#retryAtMs) return;
-    this.#replacing = this.#replace(replace, seen).finally(() => {
+    this.#replacing = this.#replace(replace, reportedRelease).finally(() => {
       this.#replacing = null;
     });
   }
 
-  #whyNever(isOfRelease: boolean, startedWith: StartedWith | undefined): string | null {
-    const isOutOfReach = this.#options.replace === null;
-    if (!isOfRelease) return isOutOfReach ? OF_CONTAINER : null;
-    if (isOutOfReach || startedWith?.environment === null) return OF_OTHERS;
-    return this.#hasReplaced ? REPLACED_ONCE : null;
+  #whyIrreplaceable(isSameRelease: boolean, startedWith: StartedWith | undefined): string | null {
+    const isStartedElsewhere = this.#options.replace === null;
+    if (!isSameRelease) return isStartedElsewhere ? WHY_IN_OTHER_CONTAINER : null;
+    if (isStartedElsewhere || startedWith?.environment === null) return WHY_STARTED_SEPARATELY;
+    return this.#hasReplaced ? WHY_ALREADY_REPLACED : null;
   }
 
-  async #replace(replace: () => Promise<Result<number, string>>, from: string): Promise<void> {
+  async #replace(replace: () => Promise<Result<number, string>>, oldRelease: string): Promise<void> {
     const { clock, log, release } = this.#options;
-    const settings = this.#lacks;
+    const settings = this.#differingSettings;
     const replaced = await replace();
     if (replaced.ok) {
       this.#hasReplaced = true;
-      log.info("supervisor.replaced", { from, to: release, settings, pid: replaced.value });
+      log.info("supervisor.replaced", { from: oldRelease, to: release, settings, pid: replaced.value });
       return;
     }
-    this.#whyKept = replaced.error;
+    this.#whyNotReplaced = replaced.error;
     this.#retryAtMs = clock.nowMs() + this.#retryMs;
-    log.warn("supervisor.not-replaced", { release: from, why: replaced.error, retryMs: this.#retryMs });
+    log.warn("supervisor.not-replaced", { release: oldRelease, why: replaced.error, retryMs: this.#retryMs });
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
   }
 }

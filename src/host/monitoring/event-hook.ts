@@ -5,7 +5,7 @@ import type { EventHookConfig } from "../../config/notify-config.ts";
 import { runAsUser } from "../../system/system-user.ts";
 
 /** How much of the hook's output or error is reported. */
-const TOLD_CHARACTERS = 300;
+const DETAIL_CHARACTERS_MAX = 300;
 
 /**
  * Returns the user as which a member that runs as root runs the hook. A witness has no PostgreSQL user, and
@@ -23,7 +23,7 @@ export function eventHook({ program, timeoutMs }: EventHookConfig, user: string,
   return {
     id: receiverId("on-event", program),
     kind: "on-event",
-    async send(notification, stop) {
+    async send(notification, stopSignal) {
       const { id, name, severity, cluster, text } = notification;
       const command = [program, "on_event", severity, cluster, name];
       const environment = {
@@ -33,13 +33,18 @@ export function eventHook({ program, timeoutMs }: EventHookConfig, user: string,
         GUACAMOLE_EVENT_TEXT: text,
         GUACAMOLE_EVENT_JSON: JSON.stringify(notification),
       };
-      const ran = await runAsUser(user, { command, environment, signal: stop, deadlineMs: timeoutMs });
-      const said = ran.ok ? ran.value || "exit code 0" : ran.error;
+      const result = await runAsUser(user, {
+        command,
+        environment,
+        signal: stopSignal,
+        deadlineMs: timeoutMs,
+      });
+      const output = result.ok ? result.value || "exit code 0" : result.error;
       return {
-        isOk: ran.ok,
-        detail: said
+        isOk: result.ok,
+        detail: output
           .replace(/\p{Cc}+/gu, " ")
-          .slice(0, TOLD_CHARACTERS)
+          .slice(0, DETAIL_CHARACTERS_MAX)
           .toWellFormed(),
       };
     },

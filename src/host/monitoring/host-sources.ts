@@ -19,21 +19,26 @@ import {
   type PostgresConfig,
   parseToml,
 } from "../../config/config.ts";
-import { loadMemberConfig, USUAL_CONFIG } from "../../config/config-file.ts";
+import { DEFAULT_CONFIG_PATH, loadMemberConfig } from "../../config/config-file.ts";
 import { KEYS } from "../../config/config-keys.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
-import { collectedLogs, collectorFiles, type LogEnd, readLogEnd } from "../../postgres/log-ends.ts";
+import {
+  collectorFiles,
+  currentCollectorFiles,
+  type LogFileTail,
+  readLogFileTail,
+} from "../../postgres/log-ends.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import { runProgram } from "../../system/program.ts";
-import { type Content, type Source, supportFile } from "./support-file.ts";
+import { type FileContent, type FileSource, supportFile } from "./support-file.ts";
 
 /**
  * The keys of `guacamole.toml` whose values are shown. Other values are masked, so a new key is hidden until
  * it is added to this list.
  */
-const HARMLESS = new RegExp(
+const HARMLESS_KEYS = new RegExp(
   `^(?:${[
     "name|data-dir|init|cluster\\.(?:name|members|size|backup)|supervisor\\.socket|watchdog\\.(?:mode|device)",
     "(?:api|peer|postgres)\\.(?:listen|advertise|(?:certificate|health)-listen|certificate-names|user|[a-z-]+-(?:dir|file))",
@@ -44,7 +49,7 @@ const HARMLESS = new RegExp(
   ].join("|")})$`,
 );
 
-interface ShownConfig {
+interface MaskedConfig {
   readonly text: string;
   /** The values that were masked, so that they can be removed from logs too. */
   readonly secrets: readonly string[];
@@ -56,7 +61,7 @@ interface ShownConfig {
  */
 const POSTGRES_LOG_BYTES = 8 * FILE_BYTES_MAX;
 const JOURNAL_LINES = 4_000;
-export const WITNESS: Content = { none: "a witness has no PostgreSQL" };
+export const ABSENT_ON_WITNESS: FileContent = { none: "a witness has no PostgreSQL" };
 
 export interface Host {
   /** The path of `guacamole.toml`. If null, the default path is used, where the file need not exist. */
@@ -70,46 +75,48 @@ export interface Host {
 /** Returns the source of each file by the file's name, and the secrets in the host's `guacamole.toml`. */
 export function hostSources({ configPath, config, environment, clock }: Host) {
   const fileText = readHostFile(configPath);
-  const shown = shownConfig(fileText.ok ? fileText.value : "", environment);
-  const ofPostgres =
-    (read: (postgres: PostgresConfig, signal: AbortSignal) => Promise<Content>): Source =>
+  const masked = maskedConfig(fileText.ok ? fileText.value : "", environment);
+  const postgresSource =
+    (read: (postgres: PostgresConfig, signal: AbortSignal) => Promise<FileContent>): FileSource =>
     async (signal) => {
       if (config === null)
         throw new Error("the host's guacamole.toml is not valid: 'guacamole doctor' says why");
-      return config.postgres === null ? WITNESS : read(config.postgres, signal);
+      return config.postgres === null ? ABSENT_ON_WITNESS : read(config.postgres, signal);
     };
-  const ofPooler = (read: (paths: StatePaths) => Promise<Content>): Source =>
-    ofPostgres(async ({ dataDir }) =>
+  const poolerSource = (read: (paths: StatePaths) => Promise<FileContent>): FileSource =>
+    postgresSource(async ({ dataDir }) =>
       config?.pooler == null ? { none: "this host has no pooler" } : read(statePaths(dataDir)),
     );
   const sources = {
     "host.json": async () => ({ document: describeHost(clock) }),
     "guacamole.toml": async () => {
       if (!fileText.ok) throw new Error(fileText.error);
-      return { text: shown.text };
+      return { text: masked.text };
     },
     "journal.log": readJournal,
-    "supervisor.log": ofPostgres(async ({ dataDir }) => {
+    "supervisor.log": postgresSource(async ({ dataDir }) => {
       const { text, isCut } = await readRotated(statePaths(dataDir).supervisorLogFile, FILE_BYTES_MAX);
-      return { log: text, note: noteOf(isCut) };
+      return { log: text, note: truncationNoteOf(isCut) };
     }),
-    "postgresql-control.txt": ofPostgres((postgres, signal) => readControl(postgres, environment, signal)),
-    "postgresql.log": ofPostgres(async ({ dataDir }) => {
+    "postgresql-control.txt": postgresSource((postgres, signal) =>
+      readControlDataText(postgres, environment, signal),
+    ),
+    "postgresql.log": postgresSource(async ({ dataDir }) => {
       const { text, isCut } = await readRotated(statePaths(dataDir).postgresLogFile, POSTGRES_LOG_BYTES);
-      return { text: serverMessages(text, "stderr"), note: noteOf(isCut) };
+      return { text: serverMessages(text, "stderr"), note: truncationNoteOf(isCut) };
     }),
-    "postgresql-collector.log": ofPostgres(readCollected),
+    "postgresql-collector.log": postgresSource(readCollectorLog),
     // Only this file of the pooler's directory is included, because the others contain passwords and keys.
-    "pgbouncer.ini": ofPooler(async ({ poolerDirectory }) => {
+    "pgbouncer.ini": poolerSource(async ({ poolerDirectory }) => {
       const { text, isCut } = await readRotated(join(poolerDirectory, INI_FILE), FILE_BYTES_MAX);
-      return { text, note: noteOf(isCut) };
+      return { text, note: truncationNoteOf(isCut) };
     }),
-    "pooler.log": ofPooler(async ({ poolerLogFile }) => {
+    "pooler.log": poolerSource(async ({ poolerLogFile }) => {
       const { text, isCut } = await readRotated(poolerLogFile, FILE_BYTES_MAX);
-      return { text: poolerMessages(text), note: noteOf(isCut) };
+      return { text: poolerMessages(text), note: truncationNoteOf(isCut) };
     }),
-  } satisfies Record<string, Source>;
-  return { sources, secrets: shown.secrets };
+  } satisfies Record<string, FileSource>;
+  return { sources, secrets: masked.secrets };
 }
 
 /**
@@ -124,7 +131,7 @@ export async function readHostFiles(
   const loaded = loadMemberConfig(configPath, environment);
   const config = loaded.ok ? loaded.value : null;
   const hasData = config !== null && existsSync(config.dataDir);
-  if (!hasData && !existsSync(configPath ?? USUAL_CONFIG)) return null;
+  if (!hasData && !existsSync(configPath ?? DEFAULT_CONFIG_PATH)) return null;
   const { sources, secrets } = hostSources({ configPath, config, environment, clock });
   const files = await Promise.all(
     Object.entries(sources).map(([name, source]) => supportFile(name, source, secrets, clock)),
@@ -133,7 +140,9 @@ export async function readHostFiles(
 }
 
 function readHostFile(configPath: string | null): Result<string, string> {
-  return configPath === null && !existsSync(USUAL_CONFIG) ? ok("") : readTextFile(configPath ?? USUAL_CONFIG);
+  return configPath === null && !existsSync(DEFAULT_CONFIG_PATH)
+    ? ok("")
+    : readTextFile(configPath ?? DEFAULT_CONFIG_PATH);
 }
 
 function describeHost(clock: Clock): unknown {
@@ -151,13 +160,13 @@ function describeHost(clock: Clock): unknown {
   };
 }
 
-function noteOf(isCut: boolean): string | undefined {
+function truncationNoteOf(isCut: boolean): string | undefined {
   return isCut ? "earlier lines are left out" : undefined;
 }
 
-async function readRotated(path: string, bytesMax: number): Promise<LogEnd> {
-  const end = await readLogEnd([path, `${path}.1`], bytesMax);
-  if (end !== null) return end;
+async function readRotated(path: string, bytesMax: number): Promise<LogFileTail> {
+  const logEnd = await readLogFileTail([path, `${path}.1`], bytesMax);
+  if (logEnd !== null) return logEnd;
   throw new Error(`${path} does not exist: it has not run here, or logs to the output of its container`);
 }
 
@@ -165,13 +174,13 @@ async function readRotated(path: string, bytesMax: number): Promise<LogEnd> {
  * Reads systemd's journal of guacamole's service, which also has the member's log of earlier runs, and
  * systemd's own messages about it.
  */
-async function readJournal(signal: AbortSignal): Promise<Content> {
+async function readJournal(signal: AbortSignal): Promise<FileContent> {
   if (!existsSync("/run/systemd/system")) return { none: "this host does not run systemd" };
   const command = ["journalctl", "--unit=guacamole", `--lines=${JOURNAL_LINES}`, "--output=json", "--all"];
   const output: string[] = [];
   const onOutputLine = (line: string) => output.push(line);
-  const ran = await runProgram({ command: [...command, "--output-fields=MESSAGE"], onOutputLine, signal });
-  const said = ran.ok ? ran.value.stderr : ran.error.message;
+  const result = await runProgram({ command: [...command, "--output-fields=MESSAGE"], onOutputLine, signal });
+  const errorOutput = result.ok ? result.value.stderr : result.error.message;
   const lines = output.flatMap((line) => {
     if (!line.startsWith("{")) return [];
     const { MESSAGE: message, __REALTIME_TIMESTAMP: microseconds } = parseJson(line) as Record<
@@ -183,63 +192,64 @@ async function readJournal(signal: AbortSignal): Promise<Content> {
       ? message
       : `${new Date(Number(microseconds) / 1000).toISOString()} ${message}`;
   });
-  if (lines.length > 0) return { log: `${lines.join("\n")}\n`, note: noteOf(lines.length >= JOURNAL_LINES) };
-  if (said === "") return { none: "the journal has nothing of guacamole.service" };
+  if (lines.length > 0)
+    return { log: `${lines.join("\n")}\n`, note: truncationNoteOf(lines.length >= JOURNAL_LINES) };
+  if (errorOutput === "") return { none: "the journal has nothing of guacamole.service" };
   throw new Error(
-    /permission|not seeing/i.test(said)
+    /permission|not seeing/i.test(errorOutput)
       ? "this user may not read the journal: run 'sudo guacamole support-bundle' on that host"
-      : `journalctl failed: ${said}`,
+      : `journalctl failed: ${errorOutput}`,
   );
 }
 
-async function readControl(
+async function readControlDataText(
   { binDir, dataDir }: PostgresConfig,
   environment: Environment,
   signal: AbortSignal,
-): Promise<Content> {
+): Promise<FileContent> {
   const installation = installationOf(binDir, environment["PATH"] ?? "", majorOfData(dataDir));
   if (!installation.ok) throw new Error(installation.error);
   const program = join(installation.value.binDirectory, "pg_controldata");
-  const ran = await runProgram({ command: [program, "-D", dataDir], signal });
-  if (!ran.ok) throw new Error(ran.error.message);
+  const result = await runProgram({ command: [program, "-D", dataDir], signal });
+  if (!result.ok) throw new Error(result.error.message);
   // The nonce is removed, because with it a login attempt would reveal whether a role exists.
-  return { text: ran.value.stdout.replace(/^Mock authentication nonce:.*\n/m, "") };
+  return { text: result.value.stdout.replace(/^Mock authentication nonce:.*\n/m, "") };
 }
 
 /**
  * Reads the log of PostgreSQL's logging collector. Each log format has the same messages, so the first one is
  * enough.
  */
-async function readCollected({ dataDir }: PostgresConfig): Promise<Content> {
-  const [first] = await collectedLogs(dataDir);
+async function readCollectorLog({ dataDir }: PostgresConfig): Promise<FileContent> {
+  const [first] = await currentCollectorFiles(dataDir);
   if (first === undefined) return { none: "PostgreSQL names no file of a logging collector" };
   const { path, format } = first;
-  const end = await readLogEnd(await collectorFiles(path), POSTGRES_LOG_BYTES);
-  if (end === null) throw new Error(`${path} does not exist`);
-  return { text: serverMessages(end.text, format), note: noteOf(end.isCut) };
+  const logEnd = await readLogFileTail(await collectorFiles(path), POSTGRES_LOG_BYTES);
+  if (logEnd === null) throw new Error(`${path} does not exist`);
+  return { text: serverMessages(logEnd.text, format), note: truncationNoteOf(logEnd.isCut) };
 }
 
 /**
  * Renders the keys of `guacamole.toml`, and the ones that environment variables set, for a support bundle.
  * The text is generated from the parsed keys, because the file's comments may contain secrets.
  */
-export function shownConfig(fileText: string, environment: Environment): ShownConfig {
+export function maskedConfig(fileText: string, environment: Environment): MaskedConfig {
   const tree = parseToml(fileText);
   const secrets: string[] = [];
-  const line = (name: string, key: string, value: unknown): string => {
-    const isHarmless = Object.hasOwn(KEYS, key) && (HARMLESS.test(key) || isProgram(key, value));
+  const renderKey = (name: string, key: string, value: unknown): string => {
+    const isHarmless = Object.hasOwn(KEYS, key) && (HARMLESS_KEYS.test(key) || isProgram(key, value));
     if (!isHarmless && key !== "tags.custom")
       secrets.push(...[value].flat().filter((each) => typeof each === "string"));
     return `${name} = ${JSON.stringify(isHarmless ? value : MASK)}\n`;
   };
-  const inFile = tree.ok
-    ? flat(tree.value, "").map(([key, value]) => line(key, key, value))
+  const fileLines = tree.ok
+    ? flattenTable(tree.value, "").map(([key, value]) => renderKey(key, key, value))
     : [`# The file is not valid TOML (${/^line \d+/.exec(tree.error)?.[0] ?? "nested too deeply"}).\n`];
-  const inEnvironment = Object.keys(KEYS).flatMap((key) => {
+  const environmentLines = Object.keys(KEYS).flatMap((key) => {
     const value = environment[environmentName(key)];
-    return value === undefined ? [] : [line(`# ${environmentName(key)}`, key, value)];
+    return value === undefined ? [] : [renderKey(`# ${environmentName(key)}`, key, value)];
   });
-  return { text: [...inFile, ...inEnvironment].join(""), secrets };
+  return { text: [...fileLines, ...environmentLines].join(""), secrets };
 }
 
 /**
@@ -250,10 +260,10 @@ function isProgram(key: string, value: unknown): boolean {
   return key.startsWith("hooks.") && /^\/[\w./-]+$/.test(String(value));
 }
 
-function flat(table: object, prefix: string): readonly (readonly [string, unknown])[] {
+function flattenTable(table: object, prefix: string): readonly (readonly [string, unknown])[] {
   return Object.entries(table).flatMap(([key, value]) =>
     typeof value === "object" && value !== null && !Array.isArray(value)
-      ? flat(value, `${prefix}${key}.`)
+      ? flattenTable(value, `${prefix}${key}.`)
       : [[`${prefix}${key}`, value] as const],
   );
 }

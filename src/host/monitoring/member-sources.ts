@@ -4,21 +4,21 @@
  */
 
 import { describeEvent } from "../../api/history/describe-event.ts";
-import { isForEverybody } from "../../api/history/event-pages.ts";
+import { isVisibleToViewers } from "../../api/history/event-pages.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
-import { shownParameter, shownSpec } from "../../cluster/monitoring/shown-spec.ts";
+import { parameterForBundle, specForBundle } from "../../cluster/monitoring/shown-spec.ts";
 import type { SupportFile, SupportFileName } from "../../cluster/monitoring/support-files.ts";
 import { secretsOf } from "../../cluster/monitoring/without-secrets.ts";
 import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";
-import { MASK, masked, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
+import { MASK, masked, SPEC_LAYOUT } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { Probe } from "../../postgres/probe.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
-import { hostSources, WITNESS } from "./host-sources.ts";
-import { type Content, type Source, supportFile } from "./support-file.ts";
+import { ABSENT_ON_WITNESS, hostSources } from "./host-sources.ts";
+import { type FileContent, type FileSource, supportFile } from "./support-file.ts";
 
 const EVENTS_MAX = 2_000;
 const ASK_DEADLINE_MS = 3_000;
@@ -42,7 +42,7 @@ export function memberFile(
   { consensus, supervisor, probe, view }: RunningMember,
 ): Promise<SupportFile> {
   const host = hostSources({ ...options, configPath: options.configPath ?? null });
-  const read = async (path: string): Promise<string> => {
+  const readApiText = async (path: string): Promise<string> => {
     const response = await view(path);
     const text = await response.text();
     if (!response.ok) throw new Error(`GET ${path} was answered with ${response.status}: ${text}`);
@@ -51,17 +51,17 @@ export function memberFile(
   // Checks whether a setting has had a value that was read from a file. The bundle shows only values that are
   // known to be harmless, which such a value never is.
   const isFromFile = (name: string) => consensus.state.fromFiles?.includes(name.toLowerCase()) === true;
-  const documentAt = (path: string) => async () => ({ document: parseJson(await read(path)) });
-  const sources: Readonly<Record<SupportFileName, Source>> = {
+  const documentAt = (path: string) => async () => ({ document: parseJson(await readApiText(path)) });
+  const sources: Readonly<Record<SupportFileName, FileSource>> = {
     ...host.sources,
     "status.json": documentAt("/v1/cluster"),
     "consensus.json": documentAt("/v1/consensus"),
     "explain.json": documentAt("/v1/explain"),
     "upgrade.json": documentAt("/v1/upgrade"),
     "slots.json": documentAt("/v1/replication/slots"),
-    "metrics.txt": async () => ({ text: await read("/metrics") }),
+    "metrics.txt": async () => ({ text: await readApiText("/metrics") }),
     "spec.json": async () => ({
-      document: shownSpec(masked(consensus.state.spec, SPEC_PLACE, isFromFile) as ClusterSpec),
+      document: specForBundle(masked(consensus.state.spec, SPEC_LAYOUT, isFromFile) as ClusterSpec),
     }),
     "spec-history.json": documentAt("/v1/spec/history?limit=200"),
     "failovers.json": documentAt("/v1/history"),
@@ -72,18 +72,18 @@ export function memberFile(
       note: "the latest lines since the member's start, from its memory",
     }),
     "supervisor.json": async () => {
-      if (supervisor === null) return WITNESS;
+      if (supervisor === null) return ABSENT_ON_WITNESS;
       const answer = await ask(supervisor, { kind: "look", isPatient: true });
       // The values from `ALTER SYSTEM` are left out. The settings are in a separate file of the bundle, which
       // masks the values of applications.
       const { altered: _altered, ...document } = answer.look;
       // The hash of the environment is left out, because it would let a password in the environment be
       // guessed.
-      const { startedWith: _, ...its } = answer.look.supervisor ?? {};
-      return { document: { ...document, supervisor: its } };
+      const { startedWith: _, ...supervisorFields } = answer.look.supervisor ?? {};
+      return { document: { ...document, supervisor: supervisorFields } };
     },
     "postgresql-settings.txt": async () => {
-      if (probe === null) return WITNESS;
+      if (probe === null) return ABSENT_ON_WITNESS;
       const { settings } = await probe.settings(null, ASK_DEADLINE_MS);
       return { text: settings.map((each) => settingLine(each, isFromFile(each.name))).join("") };
     },
@@ -91,20 +91,20 @@ export function memberFile(
   return supportFile(name, sources[name], [...host.secrets, ...secretsOf(consensus.state)], options.clock);
 }
 
-async function latestEvents(consensus: Consensus): Promise<Content> {
-  let latest: readonly StoredEvent[] = [];
+async function latestEvents(consensus: Consensus): Promise<FileContent> {
+  let latestStored: readonly StoredEvent[] = [];
   let count = 0;
   for (let afterId = 0; ; ) {
     const page = await consensus.readEvents(afterId, EVENTS_MAX);
     const last = page.at(-1);
     if (last === undefined) break;
-    const wanted = page.filter(isForEverybody);
-    latest = [...latest, ...wanted].slice(-EVENTS_MAX);
-    count += wanted.length;
+    const publicEvents = page.filter(isVisibleToViewers);
+    latestStored = [...latestStored, ...publicEvents].slice(-EVENTS_MAX);
+    count += publicEvents.length;
     afterId = last.id;
   }
   return {
-    log: latest.map((event) => `${JSON.stringify(describeEvent(event))}\n`).join(""),
+    log: latestStored.map((event) => `${JSON.stringify(describeEvent(event))}\n`).join(""),
     note: count > EVENTS_MAX ? `the latest ${EVENTS_MAX} of ${count}` : undefined,
   };
 }
@@ -113,7 +113,7 @@ function settingLine(
   { name, setting, unit, type, source, pendingRestart }: ServerSetting,
   isSecret: boolean,
 ): string {
-  const value = isSecret ? MASK : type === "string" ? shownParameter(name, setting) : setting;
+  const value = isSecret ? MASK : type === "string" ? parameterForBundle(name, setting) : setting;
   const notes = [unit, source, pendingRestart ? "waits for a restart" : null].filter((note) => note !== null);
   return `${name} = ${JSON.stringify(value)}  # ${notes.join(", ")}\n`;
 }

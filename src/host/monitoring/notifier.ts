@@ -8,12 +8,12 @@ import { DeliveryLoop } from "../../agent/monitoring/delivery-loop.ts";
 import { EventQueue } from "../../agent/monitoring/event-queue.ts";
 import { MajorityWatch } from "../../agent/monitoring/majority-watch.ts";
 import type { Receiver } from "../../agent/monitoring/receiver.ts";
-import { type OwnMember, snapshotOf } from "../../agent/own-member.ts";
+import { snapshotOf, type ThisMember } from "../../agent/own-member.ts";
 import type { SideLoop } from "../../agent/side-loops.ts";
 import { isChosen, notificationOf } from "../../api/monitoring/notification.ts";
 import { describeLostMajority } from "../../api/status/warnings.ts";
 import type { ClusterEvent } from "../../cluster/command.ts";
-import type { ReceiverTrial } from "../../cluster/monitoring/receivers.ts";
+import type { ReceiverTestResult } from "../../cluster/monitoring/receivers.ts";
 import type { MemberConfig } from "../../config/config.ts";
 import type { NotifyConfig } from "../../config/notify-config.ts";
 import { newId } from "../../system/system-random.ts";
@@ -22,18 +22,18 @@ import { webhook } from "./webhook.ts";
 
 export class Notifier {
   readonly loops: readonly SideLoop[];
-  readonly #self: OwnMember;
-  readonly #member: string;
+  readonly #self: ThisMember;
+  readonly #memberName: string;
   readonly #receivers: readonly Receiver[];
   readonly #stop = new AbortController();
 
   constructor(
-    self: OwnMember,
+    self: ThisMember,
     config: NotifyConfig,
     host: Pick<MemberConfig, "name" | "dataDir" | "postgres">,
   ) {
     this.#self = self;
-    this.#member = host.name;
+    this.#memberName = host.name;
     this.#receivers = [
       ...(config.webhook === null ? [] : [webhook(config.webhook, self.clock)]),
       ...(config.hook === null ? [] : [eventHook(config.hook, hookUserOf(host.postgres), host.name)]),
@@ -43,24 +43,33 @@ export class Notifier {
       notificationOf,
       describeLostMajority,
     };
-    const majority = new MajorityWatch({
+    const majorityWatch = new MajorityWatch({
       ...self,
       file: join(host.dataDir, "notifications.json"),
       receiverIds: this.#receivers.map(({ id }) => id),
       wording,
     });
-    const deliveries = this.#receivers.map(
+    const deliveryLoops = this.#receivers.map(
       (receiver) =>
-        new DeliveryLoop({ ...self, receiver, events: new EventQueue(self, receiver.id, wording), majority }),
+        new DeliveryLoop({
+          ...self,
+          receiver,
+          events: new EventQueue(self, receiver.id, wording),
+          majority: majorityWatch,
+        }),
     );
-    const reports = () => ({ receivers: deliveries.map(({ status }) => status) });
-    this.loops = [majority, ...deliveries, { name: "receivers", reports, close: () => this.#stop.abort() }];
+    const reports = () => ({ receivers: deliveryLoops.map(({ status }) => status) });
+    this.loops = [
+      majorityWatch,
+      ...deliveryLoops,
+      { name: "receivers", reports, close: () => this.#stop.abort() },
+    ];
   }
 
   /** Sends a test notification to each receiver, once, ahead of any queued notifications. */
-  test(): Promise<readonly ReceiverTrial[]> {
+  test(): Promise<readonly ReceiverTestResult[]> {
     const { clock } = this.#self;
-    const member = this.#member;
+    const member = this.#memberName;
     const event = {
       name: "notifications.test",
       atMs: clock.wallMs(),

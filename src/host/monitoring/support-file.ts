@@ -12,7 +12,7 @@ import {
   logWithoutSecrets,
   textWithoutSecrets,
 } from "../../cluster/monitoring/without-secrets.ts";
-import { fromNextLine } from "../../postgres/log-ends.ts";
+import { withoutFirstLine } from "../../postgres/log-ends.ts";
 
 const DEADLINE_MS = 4_000;
 
@@ -20,7 +20,7 @@ const DEADLINE_MS = 4_000;
  * The content of a file. Its form decides how secrets are removed. `none` says why this host has no such
  * file.
  */
-export type Content = { readonly note?: string | undefined } & (
+export type FileContent = { readonly note?: string | undefined } & (
   | { readonly document: unknown }
   /** Log lines that guacamole wrote. */
   | { readonly log: string }
@@ -29,49 +29,52 @@ export type Content = { readonly note?: string | undefined } & (
 );
 
 /** Reads the content of one file. @throws {Error} that says why the content cannot be read. */
-export type Source = (signal: AbortSignal) => Promise<Content>;
+export type FileSource = (signal: AbortSignal) => Promise<FileContent>;
 
 /**
  * Reads a source and removes its secrets. It never rejects: after a failure, the file is `missing` and has
  * the reason.
- * @param known the secrets of this host and its cluster.
+ * @param knownSecrets the secrets of this host and its cluster.
  */
 export async function supportFile(
   name: string,
-  source: Source,
-  known: readonly string[],
+  source: FileSource,
+  knownSecrets: readonly string[],
   clock: Clock,
 ): Promise<SupportFile> {
-  const over = new AbortController();
+  const abortController = new AbortController();
   try {
-    const content = await within(source(over.signal), DEADLINE_MS, { clock, what: "reading it" });
+    const content = await within(source(abortController.signal), DEADLINE_MS, { clock, what: "reading it" });
     if ("none" in content) return { name, state: "none", text: "", note: content.none };
-    const { text, cut } = limited(name, textOf(content, known));
-    const notes = [content.note, cut].filter((note) => note !== undefined);
+    const { text, cut: truncationNote } = truncateToLimit(name, maskedTextOf(content, knownSecrets));
+    const notes = [content.note, truncationNote].filter((note) => note !== undefined);
     return { name, state: "included", text, note: notes.length === 0 ? null : notes.join("; ") };
   } catch (error) {
-    const why = String(documentWithoutSecrets(messageOf(error), known));
+    const why = String(documentWithoutSecrets(messageOf(error), knownSecrets));
     return { name, state: "missing", text: "", note: why.replace(/\s+/g, " ").trim() };
   } finally {
-    over.abort();
+    abortController.abort();
   }
 }
 
-function textOf(content: Exclude<Content, { readonly none: string }>, known: readonly string[]): string {
-  if ("log" in content) return logWithoutSecrets(content.log, known);
-  if ("text" in content) return textWithoutSecrets(content.text, known);
-  return `${JSON.stringify(documentWithoutSecrets(content.document, known), null, 2)}\n`;
+function maskedTextOf(
+  content: Exclude<FileContent, { readonly none: string }>,
+  knownSecrets: readonly string[],
+): string {
+  if ("log" in content) return logWithoutSecrets(content.log, knownSecrets);
+  if ("text" in content) return textWithoutSecrets(content.text, knownSecrets);
+  return `${JSON.stringify(documentWithoutSecrets(content.document, knownSecrets), null, 2)}\n`;
 }
 
 /**
  * Truncates a text to the size limit. A log keeps its end. Any other file keeps its beginning, because the
  * lists in documents start with the newest entry.
  */
-function limited(name: string, text: string): { readonly text: string; readonly cut?: string } {
+function truncateToLimit(name: string, text: string): { readonly text: string; readonly cut?: string } {
   const bytes = Buffer.from(text);
   if (bytes.length <= FILE_BYTES_MAX) return { text };
   const limit = renderBytes(FILE_BYTES_MAX);
   return /\.(?:log|jsonl)$/.test(name)
-    ? { text: fromNextLine(bytes.subarray(-FILE_BYTES_MAX).toString()), cut: `cut to its last ${limit}` }
+    ? { text: withoutFirstLine(bytes.subarray(-FILE_BYTES_MAX).toString()), cut: `cut to its last ${limit}` }
     : { text: bytes.toString("utf8", 0, FILE_BYTES_MAX - 3), cut: `cut to its first ${limit}` };
 }

@@ -4,7 +4,7 @@
  */
 import { createHmac } from "node:crypto";
 import { unescape as percentDecoded } from "node:querystring";
-import { type Attempt, type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
+import { type DeliveryResult, type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
 import type { Clock } from "../../base/clock.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -15,10 +15,10 @@ import { http } from "../../system/http.ts";
 
 const TIMEOUT_MS = 10_000;
 /** A signing secret: 24 to 64 bytes in base64, with an optional prefix. */
-const SECRET = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
+const SECRET_FORMAT = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
 /** Two secrets are allowed, so that the old and the new one both sign during a rotation. */
 const SECRETS_MAX = 2;
-const BODY_TOLD = 200;
+const REPORTED_BODY_CHARACTERS_MAX = 200;
 
 interface WebhookFiles {
   readonly secrets: readonly Buffer[];
@@ -33,10 +33,10 @@ export function webhook(config: WebhookConfig, clock: Clock): Receiver {
   return {
     id: receiverId("webhook", config.url),
     kind: "webhook",
-    async send(notification, stop) {
+    async send(notification, stopSignal) {
       const files = readWebhookFiles(config);
       if (!files.ok) return { isOk: false, detail: files.error };
-      return post(config.url, files.value, notification, clock.wallMs(), stop);
+      return post(config.url, files.value, notification, clock.wallMs(), stopSignal);
     },
   };
 }
@@ -60,7 +60,7 @@ function readSecrets(file: string): Result<readonly Buffer[], string> {
   const text = readTextFile(file);
   if (!text.ok) return text;
   const lines = text.value.trim().split(/\s+/);
-  const secrets = lines.flatMap((line) => SECRET.exec(line)?.[1] ?? []);
+  const secrets = lines.flatMap((line) => SECRET_FORMAT.exec(line)?.[1] ?? []);
   if (secrets.length < lines.length || secrets.length > SECRETS_MAX)
     return err(
       `${file} must have one or two lines, each with 24 to 64 bytes in base64: 'openssl rand -base64 32' makes one`,
@@ -74,9 +74,9 @@ async function post(
   notification: Notification,
   wallMs: number,
   signal: AbortSignal,
-): Promise<Attempt> {
+): Promise<DeliveryResult> {
   const { id } = notification;
-  const body = JSON.stringify({ ...notification, text: forChat(notification.text) });
+  const body = JSON.stringify({ ...notification, text: escapeForChat(notification.text) });
   const timestamp = String(Math.floor(wallMs / 1_000));
   const sign = (secret: Buffer) =>
     `v1,${createHmac("sha256", secret).update(`${id}.${timestamp}.${body}`).digest("base64")}`;
@@ -110,17 +110,23 @@ async function post(
   }
   const { isOk, status, text } = answer.value;
   const detail = `HTTP ${status}${status >= 300 && status < 400 ? ", and redirects are not followed" : ""}`;
-  const said = withoutPartsOf(target, text)
+  const responseText = withoutPartsOf(target, text)
     .replace(/[\p{Cc}\s]+/gu, " ")
     .trim();
-  return { isOk, detail, ...(said === "" ? {} : { body: said.slice(0, BODY_TOLD).toWellFormed() }) };
+  return {
+    isOk,
+    detail,
+    ...(responseText === ""
+      ? {}
+      : { body: responseText.slice(0, REPORTED_BODY_CHARACTERS_MAX).toWellFormed() }),
+  };
 }
 
 /**
  * Escapes the characters that chat services interpret. A user's text, such as the reason for a pause, must
  * not become a link or notify a whole channel.
  */
-function forChat(text: string): string {
+function escapeForChat(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 

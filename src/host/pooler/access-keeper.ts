@@ -5,7 +5,7 @@
 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
-import type { OwnMember } from "../../agent/own-member.ts";
+import type { ThisMember } from "../../agent/own-member.ts";
 import type { Route } from "../../agent/pooler/pooler-loop.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { formatIpNetwork, parseIpNetwork } from "../../base/ip-network.ts";
@@ -27,17 +27,17 @@ import { poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { PoolerCertificate } from "./pooler-certificate.ts";
 
-export interface AccessKeeperOptions extends OwnMember {
+export interface PoolerAccessBuilderOptions extends ThisMember {
   readonly supervisor: Pick<SupervisorLink, "installed" | "ownTls">;
   /** The member's data directory, not PostgreSQL's. */
   readonly dataDirectory: string;
 }
 
-export class AccessKeeper {
-  readonly #options: AccessKeeperOptions;
+export class PoolerAccessBuilder {
+  readonly #options: PoolerAccessBuilderOptions;
   readonly #certificate: PoolerCertificate;
 
-  constructor(options: AccessKeeperOptions) {
+  constructor(options: PoolerAccessBuilderOptions) {
     this.#options = options;
     this.#certificate = new PoolerCertificate(join(options.dataDirectory, "tls", "pooler.pem"), options.log);
   }
@@ -88,13 +88,13 @@ export class AccessKeeper {
  * because a virtual IP address moves between hosts.
  */
 function hostRanges(): HostRanges {
-  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const interfaceAddresses = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const ranges = (texts: readonly string[]) => {
     const networks = texts.map(parseIpNetwork).flatMap((each) => (each.ok ? [each.value] : []));
     return [...new Set(networks.map(formatIpNetwork))].sort();
   };
   return {
-    samehost: ranges(own.map(({ address }) => address)),
-    samenet: ranges(own.map(({ address, cidr }) => cidr ?? address)),
+    samehost: ranges(interfaceAddresses.map(({ address }) => address)),
+    samenet: ranges(interfaceAddresses.map(({ address, cidr }) => cidr ?? address)),
   };
 }

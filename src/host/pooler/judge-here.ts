@@ -6,14 +6,14 @@ import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import type { JudgedChange, RolesQuestion } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { judgeChange } from "../../decision/pooler/judge-roles.ts";
-import type { OwnPostgres } from "../local-postgres.ts";
+import type { MemberPostgres } from "../local-postgres.ts";
 
 /**
  * Reads the catalog, and evaluates the change against it. The promise rejects if the server cannot be
  * queried.
  */
-export async function judgeHere(
-  { newCatalog, poolerRole }: Pick<OwnPostgres, "newCatalog" | "poolerRole">,
+export async function judgeRolesLocally(
+  { newCatalog, poolerRole }: Pick<MemberPostgres, "newCatalog" | "poolerRole">,
   state: ClusterState,
   question: RolesQuestion,
 ): Promise<readonly JudgedChange[]> {

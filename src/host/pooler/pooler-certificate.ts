@@ -12,16 +12,16 @@ import { writeDurably } from "../../disk/durable-file.ts";
 import {
   certificatesIn,
   createKeyAndRequest,
+  createRequestForKey,
   isSignedBy,
   type KeyedCertificate,
   readCertificate,
-  requestFor,
 } from "../../peer/certificates.ts";
 import { signRole } from "../../peer/role-certificate.ts";
 
 const DAY_MS = 86_400_000;
-const VALID_MS = 365 * DAY_MS;
-const RENEWED_BEFORE_MS = 120 * DAY_MS;
+const VALIDITY_MS = 365 * DAY_MS;
+const RENEW_BEFORE_EXPIRY_MS = 120 * DAY_MS;
 
 export class PoolerCertificate {
   /**
@@ -30,12 +30,12 @@ export class PoolerCertificate {
    */
   readonly #file: string;
   readonly #log: Log;
-  #present: KeyedCertificate | null = null;
+  #current: KeyedCertificate | null = null;
   /**
    * The CA against which the current certificate was last checked, and the time until which it needs no
    * renewal.
    */
-  #good: { readonly authorityPem: string; readonly untilMs: number } | null = null;
+  #lastCheck: { readonly authorityPem: string; readonly untilMs: number } | null = null;
 
   constructor(file: string, log: Log) {
     this.#file = file;
@@ -49,14 +49,14 @@ export class PoolerCertificate {
    */
   async signedBy(authority: CertificateAuthority, wallMs: number): Promise<KeyedCertificate> {
     const authorityPem = authority.certificatePem;
-    const isGood = this.#good?.authorityPem === authorityPem && wallMs < this.#good.untilMs;
-    if (this.#present !== null && isGood) return this.#present;
-    let present = this.#present ?? this.#read();
-    if (present === null || wallMs >= renewalOf(present.certificatePem, authorityPem))
-      present = await this.#sign(authority, present?.privateKeyPem, wallMs);
-    this.#present = present;
-    this.#good = { authorityPem, untilMs: renewalOf(present.certificatePem, authorityPem) };
-    return present;
+    const isStillValid = this.#lastCheck?.authorityPem === authorityPem && wallMs < this.#lastCheck.untilMs;
+    if (this.#current !== null && isStillValid) return this.#current;
+    let current = this.#current ?? this.#read();
+    if (current === null || wallMs >= renewalTimeOf(current.certificatePem, authorityPem))
+      current = await this.#sign(authority, current?.privateKeyPem, wallMs);
+    this.#current = current;
+    this.#lastCheck = { authorityPem, untilMs: renewalTimeOf(current.certificatePem, authorityPem) };
+    return current;
   }
 
   #read(): KeyedCertificate | null {
@@ -75,8 +75,8 @@ export class PoolerCertificate {
 
   async #sign(authority: CertificateAuthority, key: string | undefined, wallMs: number) {
     const privateKeyPem = key ?? (await createKeyAndRequest(POOLER_ROLE)).privateKeyPem;
-    const request = await requestFor(POOLER_ROLE, privateKeyPem);
-    const signed = await signRole(authority, request, POOLER_ROLE, wallMs + VALID_MS);
+    const request = await createRequestForKey(POOLER_ROLE, privateKeyPem);
+    const signed = await signRole(authority, request, POOLER_ROLE, wallMs + VALIDITY_MS);
     if (!signed.ok) throw new Error(signed.error);
     const { certificatePem, expiresAtMs } = signed.value;
     this.#log.info("pooler.certificate-signed", { until: new Date(expiresAtMs).toISOString() });
@@ -94,9 +94,9 @@ export class PoolerCertificate {
  * Returns when a certificate must be renewed: at once if another CA has signed it, and never if it is valid
  * for as long as its CA.
  */
-function renewalOf(certificatePem: string, authorityPem: string): number {
+function renewalTimeOf(certificatePem: string, authorityPem: string): number {
   if (!isSignedBy(certificatePem, authorityPem)) return Number.NEGATIVE_INFINITY;
   const { notAfterMs } = readCertificate(certificatePem);
-  const isLast = notAfterMs >= readCertificate(authorityPem).notAfterMs;
-  return isLast ? Number.POSITIVE_INFINITY : notAfterMs - RENEWED_BEFORE_MS;
+  const lastsAsLongAsCa = notAfterMs >= readCertificate(authorityPem).notAfterMs;
+  return lastsAsLongAsCa ? Number.POSITIVE_INFINITY : notAfterMs - RENEW_BEFORE_EXPIRY_MS;
 }

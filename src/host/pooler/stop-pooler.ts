@@ -10,23 +10,31 @@ import { findPooler, PoolerProcess } from "../../supervisor/pooler/pooler-proces
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import { systemClock as clock } from "../../system/system-clock.ts";
-import { alone } from "../data-lock.ts";
+import { withDataLock } from "../data-lock.ts";
 
-type Stopped = Result<{ readonly wasRunning: boolean }, string>;
+type PoolerStopResult = Result<{ readonly wasRunning: boolean }, string>;
 
 /** Stops PgBouncer. This is refused while the member runs, because the member would start PgBouncer again. */
-export async function stopPooler(configPath: string | null): Promise<Stopped> {
+export async function stopPooler(configPath: string | null): Promise<PoolerStopResult> {
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
-  return alone(config.value.dataDir, () => endPooler(config.value));
+  return withDataLock(config.value.dataDir, () => stopPoolerUnderLock(config.value));
 }
 
 /** Stops PgBouncer. The caller must hold the member's lock. */
-export async function endPooler({ postgres, supervisorSocket }: MemberConfig): Promise<Stopped> {
-  return postgres === null ? ok({ wasRunning: false }) : endPoolerOf(postgres.dataDir, supervisorSocket);
+export async function stopPoolerUnderLock({
+  postgres,
+  supervisorSocket,
+}: MemberConfig): Promise<PoolerStopResult> {
+  return postgres === null
+    ? ok({ wasRunning: false })
+    : stopPoolerOfDataDirectory(postgres.dataDir, supervisorSocket);
 }
 
-export async function endPoolerOf(dataDirectory: string, socketPath: string): Promise<Stopped> {
+export async function stopPoolerOfDataDirectory(
+  dataDirectory: string,
+  socketPath: string,
+): Promise<PoolerStopResult> {
   const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
   const wasRunning = findPooler(directory) !== null;
   const supervisor = await connectSupervisor({ socketPath, clock });
@@ -34,11 +42,12 @@ export async function endPoolerOf(dataDirectory: string, socketPath: string): Pr
   // the request, but does not start a PgBouncer either.
   if (supervisor.ok)
     await supervisor.value.request({ kind: "end-pooler" }).finally(() => supervisor.value.close());
-  const left = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });
-  left.adopt();
-  await left.stop();
-  const still = findPooler(directory);
-  if (still !== null) return err(`PgBouncer still runs, as process ${still.pid}: end it, and try again`);
+  const leftoverProcess = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });
+  leftoverProcess.adopt();
+  await leftoverProcess.stop();
+  const survivor = findPooler(directory);
+  if (survivor !== null)
+    return err(`PgBouncer still runs, as process ${survivor.pid}: end it, and try again`);
   await new PoolerFiles(statePaths(dataDirectory)).remove();
   return ok({ wasRunning });
 }

@@ -13,18 +13,18 @@ import { majorOfData } from "../../postgres/data-directory.ts";
 import { Probe } from "../../postgres/probe.ts";
 import { psqlIn } from "../../postgres/psql.ts";
 import { installationOf } from "../../postgres/versions.ts";
-import { leaveTrace } from "../../supervisor/roles/local-trace.ts";
+import { writeLocalAccessRecord } from "../../supervisor/roles/local-trace.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import { runAtTerminal } from "../../system/program.ts";
 import { systemClock } from "../../system/system-clock.ts";
 import { newId } from "../../system/system-random.ts";
 import { ownUser } from "../../system/system-user.ts";
-import { socketNow } from "../members/server-place.ts";
+import { currentSocketOf } from "../members/server-place.ts";
 import { reachSupervisor } from "../reach-supervisor.ts";
 import { EXIT_FAILED, EXIT_USAGE, fail } from "../this-process.ts";
 
-const LOOK_DEADLINE_MS = 2_000;
+const PROBE_DEADLINE_MS = 2_000;
 /** How long a PostgreSQL that this command has started may take until it accepts connections. */
 const READY_MS_MAX = 60_000;
 const POLL_MS = 100;
@@ -52,9 +52,9 @@ export async function accessLocally(options: LocalAccessOptions): Promise<number
   if (!installation.ok) return fail(installation.error, EXIT_USAGE);
   const { binDirectory } = installation.value;
   const directory = statePaths(postgres.dataDir).localAccessDirectory;
-  const opened = traceOf(options, username);
+  const openingRecord = openingRecordOf(options, username);
   try {
-    leaveTrace(directory, opened);
+    writeLocalAccessRecord(directory, openingRecord);
   } catch (error) {
     return fail(
       `the access cannot be recorded in ${directory}, so it is refused: ${String(error)}`,
@@ -65,12 +65,12 @@ export async function accessLocally(options: LocalAccessOptions): Promise<number
   try {
     const problem = await becomeReady(config.value, postgres, binDirectory, options.mayStart);
     if (problem !== null) return fail(problem, EXIT.refused);
-    exitCode = await runPsql(binDirectory, postgres, opened, options.arguments);
+    exitCode = await runPsql(binDirectory, postgres, openingRecord, options.arguments);
     return exitCode;
   } finally {
-    const { session } = opened;
-    leaveTrace(directory, {
-      ...opened,
+    const { session } = openingRecord;
+    writeLocalAccessRecord(directory, {
+      ...openingRecord,
       id: `${session}-closed`,
       what: "closed",
       atMs: systemClock.wallMs(),
@@ -79,7 +79,7 @@ export async function accessLocally(options: LocalAccessOptions): Promise<number
   }
 }
 
-function traceOf({ reason, who }: LocalAccessOptions, username: string): LocalAccess {
+function openingRecordOf({ reason, who }: LocalAccessOptions, username: string): LocalAccess {
   const session = newId();
   const sudoer = process.env["SUDO_USER"];
   const systemUser = sudoer === undefined ? username : `${username} (sudo: ${sudoer})`;
@@ -105,25 +105,25 @@ async function becomeReady(
   binDirectory: string,
   mayStart: boolean,
 ): Promise<string | null> {
-  const look = async () => {
-    const probe = new Probe({ ...socketNow(postgres), clock: systemClock });
-    return probe.look(LOOK_DEADLINE_MS).finally(() => probe.close());
+  const probeOnce = async () => {
+    const probe = new Probe({ ...currentSocketOf(postgres), clock: systemClock });
+    return probe.readStatus(PROBE_DEADLINE_MS).finally(() => probe.close());
   };
   try {
-    const first = await look();
-    if (first.kind === "primary" || first.kind === "standby") return null;
+    const firstResult = await probeOnce();
+    if (firstResult.kind === "primary" || firstResult.kind === "standby") return null;
     if (!mayStart)
-      return `PostgreSQL accepts no connections (${first.detail}); --start starts it as a read-only standby`;
-    await start(config, postgres, binDirectory);
+      return `PostgreSQL accepts no connections (${firstResult.detail}); --start starts it as a read-only standby`;
+    await startAsStandby(config, postgres, binDirectory);
     const untilMs = systemClock.nowMs() + READY_MS_MAX;
-    let last = first.detail;
+    let lastDetail = firstResult.detail;
     while (systemClock.nowMs() < untilMs) {
-      const seen = await look();
-      if (seen.kind === "primary" || seen.kind === "standby") return null;
-      last = seen.detail;
+      const result = await probeOnce();
+      if (result.kind === "primary" || result.kind === "standby") return null;
+      lastDetail = result.detail;
       await systemClock.sleep(POLL_MS);
     }
-    return `PostgreSQL was started, but accepts no connections (${last}): see ${statePaths(postgres.dataDir).postgresLogFile}`;
+    return `PostgreSQL was started, but accepts no connections (${lastDetail}): see ${statePaths(postgres.dataDir).postgresLogFile}`;
   } catch (error) {
     return messageOf(error);
   }
@@ -133,11 +133,15 @@ async function becomeReady(
  * Starts PostgreSQL through the supervisor, which is the only process that may start it. It always starts as
  * a standby, because another host may be the primary, and this command cannot know that.
  */
-async function start(config: MemberConfig, postgres: PostgresConfig, binDirectory: string): Promise<void> {
+async function startAsStandby(
+  config: MemberConfig,
+  postgres: PostgresConfig,
+  binDirectory: string,
+): Promise<void> {
   const client = await reachSupervisor(config, postgres, binDirectory);
   try {
-    const looked = await ask(client, { kind: "look", isPatient: true });
-    const { newestEpoch } = looked.look.promises;
+    const report = await ask(client, { kind: "look", isPatient: true });
+    const { newestEpoch } = report.look.promises;
     const started = await client.request({ kind: "start", epoch: newestEpoch });
     if (!started.ok) throw new Error(`PostgreSQL cannot be started: ${started.message}`);
   } finally {
@@ -155,7 +159,7 @@ async function runPsql(
   { who }: LocalAccess,
   parameters: readonly string[],
 ): Promise<number> {
-  const { socketDirectory, port } = socketNow(postgres);
+  const { socketDirectory, port } = currentSocketOf(postgres);
   const exited = runAtTerminal([psqlIn(binDirectory), ...parameters], {
     ...process.env,
     PGHOST: socketDirectory,

@@ -34,7 +34,7 @@ export class Revocations {
    * The CAs and the revoked serial numbers for which the last complete lists were built. Null if there are no
    * such lists yet, or if the last lists were incomplete.
    */
-  #settled: string | null = null;
+  #lastContentKey: string | null = null;
 
   /**
    * Returns the revocation lists for the trusted CAs. An existing list with the right contents is reused,
@@ -59,27 +59,29 @@ export class Revocations {
         : [{ serial: each.serial, authority: each.authority, atMs: each.revoked.atMs }],
     );
     if (revoked.length === 0 && !isNeeded) return { pem: null, isWhole: true };
-    const known = trustedAuthorities(agreed);
-    const authorities = [...trusted, ...known.map(({ certificatePem }) => certificatePem)];
-    const wanted = [...authorities, ...revoked.map(({ serial }) => serial)].join("\n");
-    if (wanted === this.#settled && present !== null) return { pem: present, isWhole: true };
-    const signers = new Map(known.map((each) => [fingerprint(each.certificatePem), each] as const));
-    const names = trusted.map(fingerprint);
+    const clusterAuthorities = trustedAuthorities(agreed);
+    const authorities = [...trusted, ...clusterAuthorities.map(({ certificatePem }) => certificatePem)];
+    const contentKey = [...authorities, ...revoked.map(({ serial }) => serial)].join("\n");
+    if (contentKey === this.#lastContentKey && present !== null) return { pem: present, isWhole: true };
+    const signers = new Map(
+      clusterAuthorities.map((each) => [fingerprint(each.certificatePem), each] as const),
+    );
+    const fingerprints = trusted.map(fingerprint);
     // A trusted CA has no signer if only this host's disk knows it so far. The cluster state with that CA's
     // key will arrive soon.
-    const isWhole = names.every((name) => signers.has(name));
+    const isComplete = fingerprints.every((name) => signers.has(name));
     const lists: string[] = [];
     for (const [at, authorityPem] of trusted.entries()) {
-      const there = await listOf(authorityPem, present ?? "");
-      const signer = signers.get(names[at] ?? "");
-      const ofIt = revoked.filter(({ authority }) => authority === names[at]);
-      const isSaid = there?.serials === ofIt.map(({ serial }) => serial).join(" ");
-      if (there !== null && (isSaid || signer === undefined)) lists.push(there.text);
-      else if (signer === undefined) return { pem: null, isWhole };
-      else lists.push(await signRevocations(signer, ofIt));
+      const existingList = await findListSignedBy(authorityPem, present ?? "");
+      const signer = signers.get(fingerprints[at] ?? "");
+      const revokedByAuthority = revoked.filter(({ authority }) => authority === fingerprints[at]);
+      const isUpToDate = existingList?.serials === revokedByAuthority.map(({ serial }) => serial).join(" ");
+      if (existingList !== null && (isUpToDate || signer === undefined)) lists.push(existingList.text);
+      else if (signer === undefined) return { pem: null, isWhole: isComplete };
+      else lists.push(await signRevocations(signer, revokedByAuthority));
     }
-    this.#settled = isWhole ? wanted : null;
-    return { pem: lists.join(""), isWhole };
+    this.#lastContentKey = isComplete ? contentKey : null;
+    return { pem: lists.join(""), isWhole: isComplete };
   }
 }
 
@@ -87,7 +89,7 @@ export class Revocations {
  * Finds the list that this CA has signed among `lists`, and returns its text and its serial numbers. Returns
  * null if there is none.
  */
-async function listOf(authorityPem: string, lists: string) {
+async function findListSignedBy(authorityPem: string, lists: string) {
   for (const text of revocationListsIn(lists)) {
     const serials = await serialsRevokedBy(text, authorityPem);
     if (serials !== null) return { text, serials: serials.join(" ") };

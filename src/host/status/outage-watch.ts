@@ -5,23 +5,27 @@
 
 import { snapshotOf } from "../../agent/own-member.ts";
 import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
-import { seeWrites, type WritesSeen } from "../../api/status/outage.ts";
+import { observeWritability, type WritabilityObservation } from "../../api/status/outage.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
 
 export class OutageWatch extends LoopBase implements SideLoop {
   readonly name = "outage";
-  #seen: WritesSeen | null = null;
+  #observedWrites: WritabilityObservation | null = null;
 
   onChange(): void {
-    this.look();
+    this.check();
   }
 
   /**
    * Returns the present outage, or null if there is none. It checks anew, because a request may arrive
    * between a change and the call of `onChange`.
    */
-  look(): Outage | null {
-    this.#seen = seeWrites(this.#seen, snapshotOf(this.options), this.options.clock.wallMs());
-    return this.#seen.outage;
+  check(): Outage | null {
+    this.#observedWrites = observeWritability(
+      this.#observedWrites,
+      snapshotOf(this.options),
+      this.options.clock.wallMs(),
+    );
+    return this.#observedWrites.outage;
   }
 }

@@ -9,15 +9,15 @@ import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
  * @returns an empty list if no supervisor answers, or if the supervisor's release shares no ports.
  */
 export async function sharedPorts(socketPath: string, clock: Clock): Promise<readonly number[]> {
-  return ask(socketPath, clock, { kind: "list-shared-ports" });
+  return requestPorts(socketPath, clock, { kind: "list-shared-ports" });
 }
 
 /** Asks the supervisor to stop listening on the shared ports. */
-export async function freePorts(socketPath: string, clock: Clock): Promise<void> {
-  await ask(socketPath, clock, { kind: "share-health", place: null });
+export async function releaseSharedPorts(socketPath: string, clock: Clock): Promise<void> {
+  await requestPorts(socketPath, clock, { kind: "share-health", place: null });
 }
 
-async function ask(
+async function requestPorts(
   socketPath: string,
   clock: Clock,
   request: SupervisorRequest<"list-shared-ports" | "share-health">,

@@ -3,15 +3,15 @@
  * its host by seconds.
  */
 
-import type { OwnMember } from "../../agent/own-member.ts";
-import type { RoomWatch } from "../../agent/status/room-watch.ts";
+import type { ThisMember } from "../../agent/own-member.ts";
+import type { DiskSpaceWatch } from "../../agent/status/room-watch.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { isFull } from "../../cluster/status/disk-room.ts";
 import type { HostSurvey, SurveyedDisk } from "../../cluster/status/host-survey.ts";
 import { ALIVE_METHOD } from "../../peer/other-disk.ts";
 
-export interface SurveyedHost extends OwnMember {
-  readonly roomWatch: Pick<RoomWatch, "disks" | "status">;
+export interface SurveyedHost extends ThisMember {
+  readonly roomWatch: Pick<DiskSpaceWatch, "disks" | "status">;
 }
 
 /** Reports this host's disks, and the members that answer a ping. It takes at most `pingMs`. */
@@ -23,7 +23,7 @@ export async function surveyHost(
   const answers = await Promise.all(
     otherIds.map((id) => consensus.call(id, ALIVE_METHOD, null, pingMs).then(() => true, isUnknownMethod)),
   );
-  return { disks: disksOf(roomWatch), heardIds: otherIds.filter((_, at) => answers[at]) };
+  return { disks: disksOf(roomWatch), heardIds: otherIds.filter((_, index) => answers[index]) };
 }
 
 /** Release 0.2.0 refuses the ping as an unknown method, which also proves that the member is alive. */
@@ -34,8 +34,8 @@ function isUnknownMethod(error: unknown): boolean {
 /** Describes the disks. `room` is taken from the same status as the disk warnings, so that the two agree. */
 function disksOf({ disks, status }: SurveyedHost["roomWatch"]): readonly SurveyedDisk[] {
   return disks.map(({ path, places, freeBytes, usedBytes }) => {
-    const low = status.lowDisks?.find((each) => each.path === path);
-    const room = low === undefined ? "enough" : isFull(low) ? "full" : "low";
+    const lowDisk = status.lowDisks?.find((each) => each.path === path);
+    const room = lowDisk === undefined ? "enough" : isFull(lowDisk) ? "full" : "low";
     return { path, places, freeBytes, usedBytes, room };
   });
 }

@@ -16,7 +16,7 @@ export async function editText(
 ): Promise<string | null> {
   const directory = await mkdtemp(join(tmpdir(), "guacamole-"));
   const file = join(directory, "spec.yaml");
-  let isKept = false;
+  let shouldKeepFile = false;
   try {
     await writeFile(file, text, { mode: 0o600 });
     const editor = env["VISUAL"] || env["EDITOR"] || "vi";
@@ -26,11 +26,11 @@ export async function editText(
     if ((await lendTerminal(editing)) !== 0) return null;
     // If the file cannot be read, for example because the editor used another encoding, it is not deleted, so
     // that the user's edits are not lost.
-    isKept = true;
+    shouldKeepFile = true;
     const edited = await readText(file, SPEC_BYTES_MAX);
-    isKept = false;
+    shouldKeepFile = false;
     return edited;
   } finally {
-    if (!isKept) await rm(directory, { recursive: true, force: true });
+    if (!shouldKeepFile) await rm(directory, { recursive: true, force: true });
   }
 }

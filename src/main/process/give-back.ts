@@ -9,35 +9,35 @@
 import type { Clock } from "../../base/clock.ts";
 import { compileEagerly } from "./runtime-settings.ts";
 
-const LOOK_EVERY_MS = 7_000;
+const MEASUREMENT_MS = 7_000;
 /**
  * The length of a second, short measurement just before memory is released. It catches work that has only
  * just started, which may be a failover.
  */
-const LAST_LOOK_MS = 300;
+const LAST_MEASUREMENT_MS = 300;
 /**
- * These three thresholds are fractions of one core. From `LOAD_SHARE` on, the thread compiles eagerly. From
- * `BURST_SHARE` on, a release of memory becomes due. Below `QUIET_SHARE`, the process is idle.
+ * These three thresholds are fractions of one core. From `LOAD_CPU_FRACTION` on, the thread compiles eagerly. From
+ * `BURST_CPU_FRACTION` on, a release of memory becomes due. Below `IDLE_CPU_FRACTION`, the process is idle.
  */
-const LOAD_SHARE = 0.15;
-const BURST_SHARE = 0.07;
-const QUIET_SHARE = 0.03;
+const LOAD_CPU_FRACTION = 0.15;
+const BURST_CPU_FRACTION = 0.07;
+const IDLE_CPU_FRACTION = 0.03;
 /**
  * The time after which a release of memory is due even without a burst. An idle process also compiles code
  * once that code has run often enough.
  */
-const AT_LEAST_EVERY_MS = 3_600_000;
+const RELEASE_INTERVAL_MS = 3_600_000;
 
 /** The runtime's functions with which a thread measures the load of its process, and releases memory. */
 export interface Runtime {
   /** Returns the processor time that all threads have used so far. */
-  usedMs(): number;
+  cpuTimeMs(): number;
   compileEagerly(isEager: boolean): void;
   shrink(): void;
 }
 
 const RUNTIME: Runtime = {
-  usedMs() {
+  cpuTimeMs() {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1_000;
   },
@@ -49,21 +49,21 @@ const RUNTIME: Runtime = {
  * Releases memory whenever that is due and the process is idle, for as long as the thread runs. From the
  * first measurement of load until the next release, the thread compiles eagerly.
  */
-export async function giveBackWhenQuiet(clock: Clock, runtime = RUNTIME): Promise<never> {
-  const shareDuring = async (durationMs: number) => {
-    const before = runtime.usedMs();
+export async function releaseMemoryWhenIdle(clock: Clock, runtime = RUNTIME): Promise<never> {
+  const measureCpuFraction = async (durationMs: number) => {
+    const before = runtime.cpuTimeMs();
     await clock.sleep(durationMs);
-    return (runtime.usedMs() - before) / durationMs;
+    return (runtime.cpuTimeMs() - before) / durationMs;
   };
   let dueAtMs = clock.nowMs();
   for (;;) {
-    const share = await shareDuring(LOOK_EVERY_MS);
-    if (share >= LOAD_SHARE) runtime.compileEagerly(true);
-    if (share >= BURST_SHARE) dueAtMs = clock.nowMs();
-    if (share >= QUIET_SHARE || clock.nowMs() < dueAtMs) continue;
-    if ((await shareDuring(LAST_LOOK_MS)) >= QUIET_SHARE) continue;
+    const cpuFraction = await measureCpuFraction(MEASUREMENT_MS);
+    if (cpuFraction >= LOAD_CPU_FRACTION) runtime.compileEagerly(true);
+    if (cpuFraction >= BURST_CPU_FRACTION) dueAtMs = clock.nowMs();
+    if (cpuFraction >= IDLE_CPU_FRACTION || clock.nowMs() < dueAtMs) continue;
+    if ((await measureCpuFraction(LAST_MEASUREMENT_MS)) >= IDLE_CPU_FRACTION) continue;
     runtime.compileEagerly(false);
     runtime.shrink();
-    dueAtMs = clock.nowMs() + AT_LEAST_EVERY_MS;
+    dueAtMs = clock.nowMs() + RELEASE_INTERVAL_MS;
   }
 }

@@ -10,8 +10,8 @@ export async function readLine(question: string): Promise<string | null> {
 export async function readSecret(question: string): Promise<string | null> {
   if (process.stdin.isTTY !== true) return readLine(question);
   // On a terminal, readline itself echoes the typed text, so its output is discarded.
-  const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const typing = ask("", nowhere);
+  const discardingOutput = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const typing = ask("", discardingOutput);
   // The question is printed only after the terminal's echo is off. Otherwise a user who answers or pastes at
   // once would see the secret.
   process.stderr.write(question);
@@ -38,21 +38,21 @@ export async function readNewSecret(question: string): Promise<string | null> {
 export function enterPressed(until: AbortSignal): Promise<void> {
   const { stdin } = process;
   return new Promise((resolve) => {
-    const end = () => {
-      if (stdin.isTTY) stdin.off("data", end).pause();
+    const finish = () => {
+      if (stdin.isTTY) stdin.off("data", finish).pause();
       resolve();
     };
-    if (stdin.isTTY) stdin.once("data", end);
-    until.addEventListener("abort", end, { once: true });
+    if (stdin.isTTY) stdin.once("data", finish);
+    until.addEventListener("abort", finish, { once: true });
   });
 }
 
 async function ask(question: string, output: NodeJS.WritableStream): Promise<string | null> {
-  const asking = createInterface({ input: process.stdin, output, terminal: process.stdin.isTTY === true });
-  const ended = new Promise<null>((resolve) => asking.once("close", () => resolve(null)));
+  const readline = createInterface({ input: process.stdin, output, terminal: process.stdin.isTTY === true });
+  const inputEnded = new Promise<null>((resolve) => readline.once("close", () => resolve(null)));
   try {
-    return await Promise.race([asking.question(question), ended]);
+    return await Promise.race([readline.question(question), inputEnded]);
   } finally {
-    asking.close();
+    readline.close();
   }
 }

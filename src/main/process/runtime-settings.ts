@@ -4,13 +4,13 @@
  * once with the variables set (`execve`), which keeps its process id.
  */
 import { accessSync, constants } from "node:fs";
-import { IO_THREADS } from "../../disk/io-threads.ts";
+import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
 
 /**
  * The factor by which JIT compilation is deferred: code is compiled after 3,000 calls instead of 30. A
  * starting process and an idle host gain nothing by compiling.
  */
-const JIT_RELUCTANCE = 100;
+const JIT_DEFERRAL_FACTOR = 100;
 
 const SETTINGS: Readonly<Record<string, string>> = {
   // By default the allocator searches an idle thread's pages for holes ten times a second, which takes a
@@ -18,7 +18,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "10000",
   // By default the allocator would retain 4 MB of free buffers for 256 of its searches for holes.
   MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
-  BUN_JSC_startupJITDeferralScale: String(JIT_RELUCTANCE),
+  BUN_JSC_startupJITDeferralScale: String(JIT_DEFERRAL_FACTOR),
   // FTL, the last of the runtime's three compilers, makes no request faster.
   BUN_JSC_useFTLJIT: "0",
   // By default the runtime collects each heap every second, however little garbage there is. A growing heap
@@ -37,7 +37,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // By default a host name's address would be cached for 30 s, even an address that refuses connections. A
   // pod comes back with a new address within seconds.
   BUN_CONFIG_DNS_TIME_TO_LIVE_SECONDS: "1",
-  ...IO_THREADS,
+  ...IO_THREAD_POOL_ENV,
 };
 
 /**
@@ -48,7 +48,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
 export function applyRuntimeSettings(): void {
   const { env, execPath, argv0, argv } = process;
   if (!Bun.isStandaloneExecutable) return;
-  if (Object.keys(SETTINGS).some((name) => env[name] === undefined) && mayRun(execPath))
+  if (Object.keys(SETTINGS).some((name) => env[name] === undefined) && canExecute(execPath))
     process.execve?.(execPath, [argv0, ...argv.slice(2)], { ...SETTINGS, ...env });
   hideRuntimeSettings();
 }
@@ -64,13 +64,13 @@ export function hideRuntimeSettings(): void {
 
 /**
  * Sets whether this thread compiles code as early as the runtime would by default, or only after the deferral
- * of `JIT_RELUCTANCE`.
+ * of `JIT_DEFERRAL_FACTOR`.
  */
 export function compileEagerly(isEager: boolean): void {
-  Bun.unsafe.setJITPolicy(isEager ? 1 : JIT_RELUCTANCE);
+  Bun.unsafe.setJITPolicy(isEager ? 1 : JIT_DEFERRAL_FACTOR);
 }
 
-function mayRun(program: string): boolean {
+function canExecute(program: string): boolean {
   try {
     accessSync(program, constants.X_OK);
     return true;

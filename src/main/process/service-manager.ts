@@ -20,17 +20,17 @@ export interface ServiceManagerOptions {
  * The number of watchdog pings within the service manager's timeout. There are several, so that one late ping
  * does not get the process killed.
  */
-const SHARE = 4;
+const PINGS_PER_TIMEOUT = 4;
 
 export class ServiceManager {
   readonly #options: ServiceManagerOptions;
   /** The path of the service manager's socket. Null if no notifications are sent. */
-  readonly #path: string | null;
+  readonly #socketPath: string | null;
   readonly #abort = new AbortController();
   /**
    * The error of the last notification, or null if it was sent. An error that repeats is logged only once.
    */
-  #complaint: string | null = null;
+  #lastError: string | null = null;
 
   constructor(options: ServiceManagerOptions) {
     this.#options = options;
@@ -38,57 +38,57 @@ export class ServiceManager {
     // The service manager accepts no messages from a process that it has not started, such as a member that
     // the supervisor started.
     const isStandIn = environment[STAND_IN_VARIABLE] !== undefined;
-    this.#path = isStandIn ? null : (environment["NOTIFY_SOCKET"] ?? null);
+    this.#socketPath = isStandIn ? null : (environment["NOTIFY_SOCKET"] ?? null);
   }
 
   /**
    * Reports that the process has started. From now on, watchdog pings are sent whenever `isAlive` returns
    * true, if the service manager expects them.
    */
-  ready(isAlive: () => boolean): void {
-    this.#tell("READY=1");
-    const everyMs = this.#everyMs();
-    if (everyMs !== null) void this.#keepTelling(everyMs, isAlive);
+  notifyReady(isAlive: () => boolean): void {
+    this.#notify("READY=1");
+    const intervalMs = this.#pingIntervalMs();
+    if (intervalMs !== null) void this.#pingWatchdog(intervalMs, isAlive);
   }
 
   /**
    * Reports that the process is stopping, so that it is not taken for hanging, and stops the watchdog pings.
    */
-  stopping(): void {
+  notifyStopping(): void {
     this.#abort.abort();
-    this.#tell("STOPPING=1");
+    this.#notify("STOPPING=1");
   }
 
   /**
    * Returns the interval between watchdog pings, or null if the service manager expects none from this
    * process.
    */
-  #everyMs(): number | null {
+  #pingIntervalMs(): number | null {
     const { environment, processId } = this.#options;
-    const allowedUs = Number(environment["WATCHDOG_USEC"] ?? "");
-    const whose = environment["WATCHDOG_PID"] ?? String(processId);
-    if (this.#path === null || !Number.isFinite(allowedUs) || allowedUs <= 0) return null;
-    return whose === String(processId) ? allowedUs / 1_000 / SHARE : null;
+    const timeoutUs = Number(environment["WATCHDOG_USEC"] ?? "");
+    const watchedPid = environment["WATCHDOG_PID"] ?? String(processId);
+    if (this.#socketPath === null || !Number.isFinite(timeoutUs) || timeoutUs <= 0) return null;
+    return watchedPid === String(processId) ? timeoutUs / 1_000 / PINGS_PER_TIMEOUT : null;
   }
 
-  async #keepTelling(everyMs: number, isAlive: () => boolean): Promise<void> {
+  async #pingWatchdog(intervalMs: number, isAlive: () => boolean): Promise<void> {
     const { signal } = this.#abort;
     while (!signal.aborted) {
-      if (isAlive()) this.#tell("WATCHDOG=1");
-      await this.#options.clock.sleep(everyMs, signal).catch(() => {
+      if (isAlive()) this.#notify("WATCHDOG=1");
+      await this.#options.clock.sleep(intervalMs, signal).catch(() => {
         // The sleep was aborted, which the loop's condition handles.
       });
     }
   }
 
-  #tell(state: string): void {
-    if (this.#path === null) return;
-    const file = openDatagram(this.#path);
-    const why = typeof file === "string" ? file : sendDatagram(file, Buffer.from(state));
+  #notify(state: string): void {
+    if (this.#socketPath === null) return;
+    const file = openDatagram(this.#socketPath);
+    const outcome = typeof file === "string" ? file : sendDatagram(file, Buffer.from(state));
     if (typeof file !== "string") closeSync(file);
-    const complaint = why === "sent" ? null : why;
-    if (complaint !== null && complaint !== this.#complaint)
-      this.#options.log.warn("service-manager.not-told", { state, why });
-    this.#complaint = complaint;
+    const error = outcome === "sent" ? null : outcome;
+    if (error !== null && error !== this.#lastError)
+      this.#options.log.warn("service-manager.not-told", { state, why: outcome });
+    this.#lastError = error;
   }
 }

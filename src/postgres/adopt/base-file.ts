@@ -10,12 +10,12 @@ import { ownedSettingsIn, secretsIn } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import { COPIED_FILES } from "./existing-standby.ts";
 
-const TAKEN_OVER = "# Settings of the PostgreSQL that ran here before the takeover.";
+const ADOPTED_HEADER = "# Settings of the PostgreSQL that ran here before the takeover.";
 
 /**
  * `initdb` writes these parameters into the `postgresql.conf` of every cluster, so spec files leave them out.
  */
-const OF_INITDB =
+const INITDB_PARAMETERS =
   /^(?:datestyle|default_text_search_config|dynamic_shared_memory_type|lc_\w+|(?:log_)?timezone|m(?:ax|in)_wal_size|shared_buffers)$/;
 
 /**
@@ -35,18 +35,18 @@ export function baseFilesOf(
   inSpec: readonly string[],
 ): readonly string[] {
   const lines = sharedSettings(settings)
-    .filter(({ name }) => !inSpec.includes(name) || OF_INITDB.test(name) || isStandbyLimit(name))
+    .filter(({ name }) => !inSpec.includes(name) || INITDB_PARAMETERS.test(name) || isStandbyLimit(name))
     .map(({ name, value }) => `${name} = ${quoteSetting(value).replaceAll("\n", "\\n")}\n`);
-  const head = `${TAKEN_OVER}\n# Those of the cluster count more: 'guacamole config show'.\n`;
-  return [`${head}${lines.join("")}`, ""];
+  const header = `${ADOPTED_HEADER}\n# Those of the cluster count more: 'guacamole config show'.\n`;
+  return [`${header}${lines.join("")}`, ""];
 }
 
-interface Places {
+interface Directories {
   readonly dataDirectory: string;
   readonly stateDirectory: string;
 }
 
-const stagedFileOf = ({ stateDirectory }: Places, name: string) => join(stateDirectory, `next-${name}`);
+const stagedFileOf = ({ stateDirectory }: Directories, name: string) => join(stateDirectory, `next-${name}`);
 
 /**
  * Writes the new files into the state directory, without installing them. Call it before the data gets the
@@ -54,31 +54,32 @@ const stagedFileOf = ({ stateDirectory }: Places, name: string) => join(stateDir
  *
  * @param texts the files' texts, in the order of `COPIED_FILES`. Null stands for an empty file.
  */
-export function stageBaseFiles(places: Places, texts: readonly (string | null)[]): void {
-  for (const [at, name] of COPIED_FILES.entries()) writeDurably(stagedFileOf(places, name), texts[at] ?? "");
+export function stageBaseFiles(directories: Directories, texts: readonly (string | null)[]): void {
+  for (const [index, name] of COPIED_FILES.entries())
+    writeDurably(stagedFileOf(directories, name), texts[index] ?? "");
 }
 
 /**
  * Moves the staged files into the data directory, once the data belongs to the cluster. It is safe to repeat.
  */
-export function installBaseFiles(places: Places): void {
+export function installBaseFiles(directories: Directories): void {
   for (const name of COPIED_FILES) {
-    const staged = stagedFileOf(places, name);
-    if (!existsSync(staged)) continue;
-    replaceKeeping(join(places.dataDirectory, name), readFileSync(staged, "utf8"));
-    removeDurably(staged);
+    const stagedFile = stagedFileOf(directories, name);
+    if (!existsSync(stagedFile)) continue;
+    replaceKeepingOriginal(join(directories.dataDirectory, name), readFileSync(stagedFile, "utf8"));
+    removeDurably(stagedFile);
   }
 }
 
 /** Replaces a file. Its first version is preserved beside it, with the suffix `.before-guacamole`. */
-export function replaceKeeping(file: string, text: string): void {
-  const former = existsSync(file) ? readFileSync(file, "utf8") : null;
-  if (text === former) return;
-  const kept = `${file}.before-guacamole`;
-  if (former !== null && !existsSync(kept)) writeDataFile(kept, former, file);
+export function replaceKeepingOriginal(file: string, text: string): void {
+  const formerText = existsSync(file) ? readFileSync(file, "utf8") : null;
+  if (text === formerText) return;
+  const originalCopy = `${file}.before-guacamole`;
+  if (formerText !== null && !existsSync(originalCopy)) writeDataFile(originalCopy, formerText, file);
   // A secret that the replaced file did not have comes from another file, which the group may not have been
   // allowed to read. Only the owner may then read the new file.
   const secrets = new Set(secretsIn(text).keys());
-  if (ownedSettingsIn(former ?? "", secrets).length < secrets.size) writeDurably(file, text);
+  if (ownedSettingsIn(formerText ?? "", secrets).length < secrets.size) writeDurably(file, text);
   else writeDataFile(file, text, file);
 }

@@ -9,7 +9,7 @@ import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { HAS_UNLOGGED } from "../failover/unlogged-files.ts";
 import { type PsqlFailure, type PsqlResult, psql } from "../psql.ts";
-import { READING_SESSION } from "../session-settings.ts";
+import { SETTINGS_READER_SESSION } from "../session-settings.ts";
 import { PARAMETERS_QUERY, type ParameterRow, settingsInForce } from "./settings-in-force.ts";
 
 /** The Unix socket on which the existing server accepts connections. */
@@ -18,7 +18,7 @@ export interface ExistingSocket {
   readonly port: number;
 }
 
-const CONNECT_SECONDS = 5;
+const CONNECT_TIMEOUT_SECONDS = 5;
 /**
  * The timeout of `psql`, as long as a member waits for an adoption. Database sizes and checkpoints take
  * longer with a larger database.
@@ -29,10 +29,10 @@ const ANSWER_MS_MAX = 3_600_000;
  * The condition that a row of `pg_database` allows connections. A connection limit of -2 means that a `DROP
  * DATABASE` was interrupted.
  */
-const IS_OPEN = "datallowconn AND datconnlimit <> -2";
+const ALLOWS_CONNECTIONS = "datallowconn AND datconnlimit <> -2";
 
 /** Returns the server-wide facts in one row. */
-const EXISTING_QUERY = `
+const SERVER_QUERY = `
   SELECT
     current_setting('server_version') AS version,
     pg_is_in_recovery() AS "isStandby",
@@ -42,7 +42,7 @@ const EXISTING_QUERY = `
     pg_read_file(current_setting('ident_file')) AS ident,
     (${PARAMETERS_QUERY}) AS parameters,
     (SELECT coalesce(json_agg(json_build_object('name', datname, 'bytes', pg_database_size(oid)) ORDER BY datname), '[]')
-      FROM pg_database WHERE NOT datistemplate AND ${IS_OPEN}) AS databases,
+      FROM pg_database WHERE NOT datistemplate AND ${ALLOWS_CONNECTIONS}) AS databases,
     (SELECT coalesce(json_agg(spcname || ' (' || pg_tablespace_location(oid) || ')' ORDER BY spcname), '[]')
       FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '') AS tablespaces,
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'usedBy', application_name)
@@ -51,7 +51,7 @@ const EXISTING_QUERY = `
     (SELECT coalesce(json_agg(json_build_object('name', application_name, 'address', host(client_addr), 'state', state)
           ORDER BY application_name), '[]')
       FROM pg_stat_replication) AS standbys,
-    (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database WHERE ${IS_OPEN}) AS "openDatabases",
+    (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database WHERE ${ALLOWS_CONNECTIONS}) AS "openDatabases",
     (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database AS db WHERE NOT datallowconn AND ${HAS_UNLOGGED}) AS "closedWithUnlogged",
     (SELECT last_failed_wal FROM pg_stat_archiver
       WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "refusedWal"`;
@@ -70,10 +70,10 @@ const DATABASE_QUERY = `
       FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
       WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND NOT pg_is_in_recovery()))`;
 
-type OfDatabase = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
+type DatabaseFacts = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
 
 /** The fields of `ExistingServer` that come from the host, and not from SQL. */
-type OfHost = "service" | "manager";
+type HostField = "service" | "manager";
 
 /**
  * Reads the server and each database that allows connections. If PostgreSQL refuses the login or a query, the
@@ -82,42 +82,48 @@ type OfHost = "service" | "manager";
 export async function readExistingServer(
   binDirectory: string,
   socket: ExistingSocket,
-): Promise<Result<Omit<ExistingServer, OfHost>, PsqlFailure>> {
-  const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
-  if (!read.ok) return read;
+): Promise<Result<Omit<ExistingServer, HostField>, PsqlFailure>> {
+  const serverResult = await queryExistingServer(binDirectory, socket, [
+    `SELECT row_to_json(r) FROM (${SERVER_QUERY}) AS r`,
+  ]);
+  if (!serverResult.ok) return serverResult;
   // The cast is safe, because this is the server's answer to guacamole's own query.
-  const { openDatabases, closedWithUnlogged, ...row } = parseJson(read.value.lines[0] ?? "") as Omit<
+  const { openDatabases, closedWithUnlogged, ...row } = parseJson(serverResult.value.lines[0] ?? "") as Omit<
     ExistingServer,
-    OfHost | "extensions" | "parameters"
+    HostField | "extensions" | "parameters"
   > & {
     readonly parameters: readonly ParameterRow[];
     readonly openDatabases: readonly string[];
     readonly closedWithUnlogged: readonly string[];
   };
   const server = { ...row, ...settingsInForce(row.parameters) };
-  const inEach = openDatabases.flatMap((name) => [
+  const databasesScript = openDatabases.flatMap((name) => [
     `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
     DATABASE_QUERY,
   ]);
-  const asked = await ask(binDirectory, socket, inEach);
-  if (!asked.ok) return asked;
-  const databases = asked.value.lines.map((line) => parseJson(line) as OfDatabase);
+  const databasesResult = await queryExistingServer(binDirectory, socket, databasesScript);
+  if (!databasesResult.ok) return databasesResult;
+  const databases = databasesResult.value.lines.map((line) => parseJson(line) as DatabaseFacts);
   const extensions = [...new Set(databases.flatMap((each) => each.extensions))].sort();
-  const unread = closedWithUnlogged.map((name) => ({
+  const unreadDatabases = closedWithUnlogged.map((name) => ({
     name: `those in ${name}, which does not allow connections`,
     isFilled: true,
   }));
-  return ok({ ...server, extensions, unlogged: [...databases.flatMap((each) => each.unlogged), ...unread] });
+  return ok({
+    ...server,
+    extensions,
+    unlogged: [...databases.flatMap((each) => each.unlogged), ...unreadDatabases],
+  });
 }
 
 /** Runs a `psql` script on the existing server as `postgres`, in a read-only session. */
-export function ask(
+export function queryExistingServer(
   binDirectory: string,
   socket: ExistingSocket,
   script: readonly string[],
 ): Promise<PsqlResult> {
-  const session = { kind: "superuser", socket, settings: READING_SESSION } as const;
-  const environment = { PGCONNECT_TIMEOUT: String(CONNECT_SECONDS) };
+  const session = { kind: "superuser", socket, settings: SETTINGS_READER_SESSION } as const;
+  const environment = { PGCONNECT_TIMEOUT: String(CONNECT_TIMEOUT_SECONDS) };
   return psql({ binDirectory, session, script, environment, deadlineMs: ANSWER_MS_MAX });
 }
 
@@ -129,7 +135,7 @@ export function ask(
  * must not be stopped yet.
  */
 export async function writeCheckpoint(binDirectory: string, socket: ExistingSocket): Promise<void> {
-  const written = await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
-  if (!written.ok && written.error.hasTimedOut)
-    throw new Error(`the server's checkpoint did not finish: ${written.error.why}`);
+  const result = await queryExistingServer(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
+  if (!result.ok && result.error.hasTimedOut)
+    throw new Error(`the server's checkpoint did not finish: ${result.error.why}`);
 }

@@ -16,12 +16,12 @@ import type { ReplicationConnection } from "../conninfo.ts";
 import { readControlData } from "../control-data.ts";
 import { readDataTrace } from "../failover/data-trace.ts";
 import { psql } from "../psql.ts";
-import { countWritten, segmentsIn, sortWal } from "../wal/wal-pages.ts";
-import { hasRecordAt, wholeOfPage } from "../wal/wal-records.ts";
-import { openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { classifySegments, countWrittenPages, segmentsIn } from "../wal/wal-pages.ts";
+import { hasRecordAt, validPartOfPage } from "../wal/wal-records.ts";
+import { openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
 
 /** The first bytes of a WAL page, as far as they are final and will not be overwritten. */
-interface WalPiece {
+interface WalPageSample {
   readonly lsn: Lsn;
   readonly bytes: number;
   readonly hash: string;
@@ -29,35 +29,35 @@ interface WalPiece {
    * True if the bytes contain a commit or a checkpoint, and so a timestamp. No other history then has the
    * same bytes by chance.
    */
-  readonly isDated: boolean;
+  readonly hasTimestamp: boolean;
 }
 
-const PAGES = 2;
+const COMPARED_PAGE_COUNT = 2;
 
-export interface ReadStandby {
+export interface StandbyWal {
   readonly data: StandbyData;
   /** The last pages of the standby's WAL, the newest first. */
-  readonly pieces: readonly WalPiece[];
-  readonly form: WalForm;
+  readonly samples: readonly WalPageSample[];
+  readonly form: WalSizes;
 }
 
 /**
  * Reads a standby's history and last WAL pages from its files. Returns null if there is no WAL, or a file
  * cannot be read.
  */
-export async function readStandby(binDirectory: string, dataDirectory: string): Promise<ReadStandby | null> {
+export async function readStandby(binDirectory: string, dataDirectory: string): Promise<StandbyWal | null> {
   const trace = await readDataTrace(binDirectory, dataDirectory);
   const control = await readControlData(binDirectory, dataDirectory);
   if (trace === null || !control.ok) return null;
   const { consistentAt, walSegmentBytes: segmentBytes, walPageBytes: pageBytes } = control.value;
   const form = { segmentBytes, pageBytes };
-  const pieces = newestPieces(join(dataDirectory, "pg_wal"), form, control.value.checkpointLsn);
-  if (pieces.length === 0) return null;
+  const samples = newestPageSamples(join(dataDirectory, "pg_wal"), form, control.value.checkpointLsn);
+  if (samples.length === 0) return null;
   const { newestTimeline } = trace.found;
   const continuesAfter = (lsn: Lsn): boolean => {
     const startLsn = lsn - (lsn % segmentBytes);
     const name = segmentName(newestTimeline, lsn, segmentBytes);
-    const file = openIfThere(join(dataDirectory, "pg_wal", name));
+    const file = openIfExists(join(dataDirectory, "pg_wal", name));
     if (file === null) return false;
     try {
       return hasRecordAt(file, lsn - startLsn, startLsn, form);
@@ -65,7 +65,7 @@ export async function readStandby(binDirectory: string, dataDirectory: string): 
       closeSync(file);
     }
   };
-  return { data: { ...trace.found, consistentAt, continuesAfter }, pieces, form };
+  return { data: { ...trace.found, consistentAt, continuesAfter }, samples, form };
 }
 
 /**
@@ -73,12 +73,14 @@ export async function readStandby(binDirectory: string, dataDirectory: string): 
  * be a primary's.
  */
 export async function readHistory(binDirectory: string, dataDirectory: string): Promise<HistoryFacts | null> {
-  const read = await readStandby(binDirectory, dataDirectory);
-  const newestLsn = read?.pieces[0]?.lsn;
-  if (read === null || newestLsn === undefined) return null;
-  const { continuesAfter: _, ...data } = read.data;
-  const starts = segmentsIn(join(dataDirectory, "pg_wal"), read.form).map(({ startLsn }) => startLsn);
-  return { data, fromLsn: starts.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
+  const standby = await readStandby(binDirectory, dataDirectory);
+  const newestLsn = standby?.samples[0]?.lsn;
+  if (standby === null || newestLsn === undefined) return null;
+  const { continuesAfter: _, ...data } = standby.data;
+  const segmentStartLsns = segmentsIn(join(dataDirectory, "pg_wal"), standby.form).map(
+    ({ startLsn }) => startLsn,
+  );
+  return { data, fromLsn: segmentStartLsns.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
 }
 
 /**
@@ -104,39 +106,41 @@ export interface PrimaryAnswer {
 export async function askPrimary(
   binDirectory: string,
   source: ReplicationConnection,
-  { pieces, form }: Pick<ReadStandby, "pieces" | "form">,
+  { samples, form }: Pick<StandbyWal, "samples" | "form">,
   signal: AbortSignal,
 ): Promise<Result<PrimaryAnswer, string>> {
   const script = [
-    ...pieces.map((piece) => pieceQuery(piece, form)),
+    ...samples.map((sample) => pageComparisonQuery(sample, form)),
     ...COPIED_FILES.map(
       (file) =>
         `SELECT coalesce(translate(encode(pg_read_binary_file('${file}', 0, 1000000, true), 'base64'), E'\\n', ''), '-')`,
     ),
   ];
-  const asked = await psql({ binDirectory, session: { kind: "guest", server: source }, script, signal });
-  if (!asked.ok) return err(asked.error.message);
-  const [newest, older = GONE] = asked.value.lines.slice(0, pieces.length);
-  const files = asked.value.lines.slice(pieces.length);
+  const result = await psql({ binDirectory, session: { kind: "guest", server: source }, script, signal });
+  if (!result.ok) return err(result.error.message);
+  const [newest, older = SEGMENT_MISSING] = result.value.lines.slice(0, samples.length);
+  const files = result.value.lines.slice(samples.length);
   return ok({
     // The primary may remove a segment as soon as the next one starts. If the older page is gone, the newest
     // page is enough, provided that it has a timestamp.
-    hasWal: newest === SAME && (older === SAME || (older === GONE && pieces[0]?.isDated === true)),
+    hasWal:
+      newest === PAGE_MATCHES &&
+      (older === PAGE_MATCHES || (older === SEGMENT_MISSING && samples[0]?.hasTimestamp === true)),
     files: files.map((text) => (text === "-" ? null : Buffer.from(text, "base64").toString("utf8"))),
   });
 }
 
-const SAME = "true";
-const GONE = "gone";
+const PAGE_MATCHES = "true";
+const SEGMENT_MISSING = "gone";
 
 /**
  * Returns the query that compares a page with the primary's WAL. It tries the segment's files of all
  * timelines, because any of them may have the page.
  */
-function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): string {
+function pageComparisonQuery({ lsn, bytes, hash }: WalPageSample, { segmentBytes }: WalSizes): string {
   const segment = segmentName(FIRST_TIMELINE, lsn, segmentBytes).slice(8);
-  const piece = `pg_read_binary_file('pg_wal/' || name, ${lsn % segmentBytes}, ${bytes}, true)`;
-  return `SELECT coalesce(bool_or(encode(sha256(${piece}), 'hex') = '${hash}')::text, '${GONE}')
+  const readBytesSql = `pg_read_binary_file('pg_wal/' || name, ${lsn % segmentBytes}, ${bytes}, true)`;
+  return `SELECT coalesce(bool_or(encode(sha256(${readBytesSql}), 'hex') = '${hash}')::text, '${SEGMENT_MISSING}')
     FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name ~ '^[0-9A-F]{8}${segment}(\\.partial)?$'`;
 }
 
@@ -144,34 +148,38 @@ function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): 
  * Returns the last two WAL pages that have been written to, the newest first. Every server with the same
  * history has the same bytes. A standby that was just created may have only one page.
  */
-function newestPieces(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly WalPiece[] {
-  const pieces: WalPiece[] = [];
-  for (const segment of sortWal(walDirectory, form, checkpointLsn).begun) {
+function newestPageSamples(
+  walDirectory: string,
+  form: WalSizes,
+  checkpointLsn: Lsn,
+): readonly WalPageSample[] {
+  const samples: WalPageSample[] = [];
+  for (const segment of classifySegments(walDirectory, form, checkpointLsn).begun) {
     const { name, startLsn } = segment;
-    if (pieces.length === PAGES) break;
+    if (samples.length === COMPARED_PAGE_COUNT) break;
     // This skips a segment that was already read on a later timeline.
-    if (pieces.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
-    const file = openIfThere(join(walDirectory, name));
+    if (samples.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
+    const file = openIfExists(join(walDirectory, name));
     if (file === null) continue;
     try {
-      const written = countWritten(walDirectory, file, segment, form);
-      for (let page = written - 1; page >= 0 && pieces.length < PAGES; page -= 1)
-        pieces.push(pieceAt(file, page * form.pageBytes, startLsn, form));
+      const writtenPageCount = countWrittenPages(walDirectory, file, segment, form);
+      for (let page = writtenPageCount - 1; page >= 0 && samples.length < COMPARED_PAGE_COUNT; page -= 1)
+        samples.push(pageSampleAt(file, page * form.pageBytes, startLsn, form));
     } finally {
       closeSync(file);
     }
   }
-  return pieces;
+  return samples;
 }
 
-function pieceAt(file: number, at: number, startLsn: Lsn, form: WalForm): WalPiece {
-  const { bytes, isDated } = wholeOfPage(file, at, startLsn, form);
+function pageSampleAt(file: number, offset: number, startLsn: Lsn, form: WalSizes): WalPageSample {
+  const { bytes, isDated } = validPartOfPage(file, offset, startLsn, form);
   const contents = Buffer.alloc(bytes);
-  readSync(file, contents, 0, bytes, at);
+  readSync(file, contents, 0, bytes, offset);
   return {
-    lsn: (startLsn + at) as Lsn,
+    lsn: (startLsn + offset) as Lsn,
     bytes,
     hash: createHash("sha256").update(contents).digest("hex"),
-    isDated,
+    hasTimestamp: isDated,
   };
 }

@@ -1,11 +1,11 @@
 /** Computes the settings that guacamole would write on a host that it has not configured yet. */
 import type { ClusterId } from "../../base/ids.ts";
-import type { OwnSettings } from "../../cluster/adopt/host.ts";
+import type { PlannedHostSettings } from "../../cluster/adopt/host.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
-import { type ConfigPlaces, DEFAULTS, ownedSettings } from "../parameters/render-config.ts";
+import { type ConfigPaths, DEFAULTS, ownedSettings } from "../parameters/render-config.ts";
 
 /** Placeholder settings for a server that has no upstream and listens on no TCP address. */
-export const UNCONFIGURED: ManagedSettings = {
+export const UNCONFIGURED_SETTINGS: ManagedSettings = {
   memberName: "guacamole",
   clusterId: "" as ClusterId,
   listenAddresses: "",
@@ -19,16 +19,16 @@ export const UNCONFIGURED: ManagedSettings = {
  * Returns the settings for the plan of an adoption. They come from the code that writes the configuration
  * files, so that the plan cannot miss one.
  */
-export function ownSettingsOf(
+export function plannedSettingsOf(
   host: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">,
-  places: ConfigPlaces & { readonly postgresLogFile: string },
-): Omit<OwnSettings, "whyNoPort" | "canMakeSocket"> {
-  const following = (upstream: ManagedSettings["upstream"]) =>
-    Object.fromEntries(ownedSettings({ ...UNCONFIGURED, ...host, upstream }, places));
+  paths: ConfigPaths & { readonly postgresLogFile: string },
+): Omit<PlannedHostSettings, "whyNoPort" | "canMakeSocket"> {
+  const settingsWithUpstream = (upstream: ManagedSettings["upstream"]) =>
+    Object.fromEntries(ownedSettings({ ...UNCONFIGURED_SETTINGS, ...host, upstream }, paths));
   return {
     defaults: Object.fromEntries(DEFAULTS),
-    primary: following(null),
-    standby: { ...following({ host: "", port: 0 }), primary_conninfo: "to the cluster's primary" },
-    logFile: places.postgresLogFile,
+    primary: settingsWithUpstream(null),
+    standby: { ...settingsWithUpstream({ host: "", port: 0 }), primary_conninfo: "to the cluster's primary" },
+    logFile: paths.postgresLogFile,
   };
 }

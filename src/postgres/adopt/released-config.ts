@@ -1,10 +1,10 @@
 /** The configuration that `guacamole release` writes, so that PostgreSQL runs without guacamole. */
 import { dirname, join } from "node:path";
-import { atAddresses, type ManagedSettings } from "../../cluster/managed-settings.ts";
+import { type ManagedSettings, withIpAddresses } from "../../cluster/managed-settings.ts";
 import type { MemberFiles } from "../conninfo.ts";
 import { ownedSettingsIn, withoutOwnedSettings } from "../parameters/auto-conf.ts";
 import {
-  type ConfigPlaces,
+  type ConfigPaths,
   DEFAULTS,
   ownedSettings,
   quoteSetting,
@@ -14,35 +14,38 @@ import {
 /**
  * Returns the usual paths of PostgreSQL's files, inside its data directory.
  *
- * @param refusesRevoked whether the server has a certificate revocation list.
+ * @param hasRevocationList whether the server has a certificate revocation list.
  * @param hasOwnTls whether the server's TLS files are the operator's own. The member's certificate then needs
  * separate files.
  */
-export function usualPlaces(
+export function usualConfigPaths(
   dataDirectory: string,
   major: number,
-  refusesRevoked: boolean,
+  hasRevocationList: boolean,
   hasOwnTls = false,
-): ConfigPlaces {
-  const inside = (name: string): string => join(dataDirectory, name);
-  const ofServer = {
-    caFile: inside("root.crt"),
-    certificateFile: inside("server.crt"),
-    keyFile: inside("server.key"),
+): ConfigPaths {
+  const inDataDirectory = (name: string): string => join(dataDirectory, name);
+  const serverTlsFiles = {
+    caFile: inDataDirectory("root.crt"),
+    certificateFile: inDataDirectory("server.crt"),
+    keyFile: inDataDirectory("server.key"),
   };
-  const ofMember = {
-    caFile: inside("member-ca.crt"),
-    certificateFile: inside("member.crt"),
-    keyFile: inside("member.key"),
+  const memberTlsFiles = {
+    caFile: inDataDirectory("member-ca.crt"),
+    certificateFile: inDataDirectory("member.crt"),
+    keyFile: inDataDirectory("member.key"),
   };
   return {
     dataDirectory,
-    configFile: inside("postgresql.conf"),
-    hbaFile: inside("pg_hba.conf"),
-    identFile: inside("pg_ident.conf"),
-    ...ofServer,
-    upstreamFiles: { ...(hasOwnTls ? ofMember : ofServer), passwordFile: inside("member.pgpass") },
-    revocationsFile: refusesRevoked ? inside("root.crl") : null,
+    configFile: inDataDirectory("postgresql.conf"),
+    hbaFile: inDataDirectory("pg_hba.conf"),
+    identFile: inDataDirectory("pg_ident.conf"),
+    ...serverTlsFiles,
+    upstreamFiles: {
+      ...(hasOwnTls ? memberTlsFiles : serverTlsFiles),
+      passwordFile: inDataDirectory("member.pgpass"),
+    },
+    revocationsFile: hasRevocationList ? inDataDirectory("root.crl") : null,
     major,
     superuserSystemUsers: [],
   };
@@ -55,7 +58,7 @@ export function usualPlaces(
 export function upstreamCopies(
   { asksPassword, upstream }: ManagedSettings,
   from: MemberFiles,
-  { upstreamFiles: to, keyFile }: ConfigPlaces,
+  { upstreamFiles: to, keyFile }: ConfigPaths,
 ): readonly (readonly [string, string])[] {
   const names = [
     ...(to.keyFile === keyFile ? [] : (["caFile", "certificateFile", "keyFile"] as const)),
@@ -68,7 +71,7 @@ export function upstreamCopies(
  * The parameters that guacamole sets only to control a failover. Without guacamole, PostgreSQL's defaults or
  * the operator's values are right.
  */
-const OF_FAILOVER: ReadonlySet<string> = new Set([
+const FAILOVER_PARAMETERS: ReadonlySet<string> = new Set([
   "config_file",
   "promote_trigger_file",
   "restart_after_crash",
@@ -88,33 +91,35 @@ const OF_FAILOVER: ReadonlySet<string> = new Set([
  * @param base the text of the `postgresql.conf` in the data directory. It goes in the middle, where
  * guacamole's file included it.
  */
-export function renderReleasedConf(settings: ManagedSettings, base: string, places: ConfigPlaces): string {
-  const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
+export function renderReleasedConf(settings: ManagedSettings, base: string, paths: ConfigPaths): string {
+  const renderLine = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
   // The upstream is given only by its name, because nothing would keep its resolved addresses up to date.
-  const upstream = settings.upstream && atAddresses(settings.upstream, undefined);
-  const owned = ownedSettings({ ...settings, upstream, synchronousStandbyNames: null }, places);
+  const upstream = settings.upstream && withIpAddresses(settings.upstream, undefined);
+  const managedValues = ownedSettings({ ...settings, upstream, synchronousStandbyNames: null }, paths);
   // Each parameter appears only once, because editing a line that a later one overrides would have no effect.
-  const later = new Set([
+  const namesSetLater = new Set([
     ...Object.keys(settings.parameters ?? {}),
-    ...[...owned.keys()].filter((name) => !OF_FAILOVER.has(name)),
+    ...[...managedValues.keys()].filter((name) => !FAILOVER_PARAMETERS.has(name)),
   ]);
   // These paths are left out, because the file is in every backup. With them, a server that is started on a
   // copy would work in the original data directory.
   const isImplied = (name: string) =>
     name === "data_directory" ||
-    (["hba_file", "ident_file"].includes(name) && dirname(places.hbaFile) === places.dataDirectory);
-  const inBase = ownedSettingsIn(base, new Set(DEFAULTS.map(([name]) => name)));
+    (["hba_file", "ident_file"].includes(name) && dirname(paths.hbaFile) === paths.dataDirectory);
+  const namesInBase = ownedSettingsIn(base, new Set(DEFAULTS.map(([name]) => name)));
   return [
     "# Defaults of guacamole.",
-    ...DEFAULTS.filter(([name]) => !later.has(name) && !inBase.includes(name)).map(line),
+    ...DEFAULTS.filter(([name]) => !namesSetLater.has(name) && !namesInBase.includes(name)).map(renderLine),
     "",
-    withoutOwnedSettings(base, later).trimEnd(),
+    withoutOwnedSettings(base, namesSetLater).trimEnd(),
     "",
     "# Configured for the guacamole cluster, the role and the member.",
-    ...sortedParameters(settings).map(line),
+    ...sortedParameters(settings).map(renderLine),
     "",
     "# Of this member of the guacamole cluster.",
-    ...[...owned].filter(([name]) => !OF_FAILOVER.has(name) && !isImplied(name)).map(line),
+    ...[...managedValues]
+      .filter(([name]) => !FAILOVER_PARAMETERS.has(name) && !isImplied(name))
+      .map(renderLine),
     "",
   ].join("\n");
 }

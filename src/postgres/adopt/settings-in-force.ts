@@ -8,7 +8,7 @@ import type {
   ExistingServer,
   ExistingSetting,
 } from "../../cluster/adopt/existing-server.ts";
-import { textOf } from "../../cluster/adopt/settings.ts";
+import { configTextOf } from "../../cluster/adopt/settings.ts";
 import { normalizeValue } from "../../cluster/parameters/parameter-value.ts";
 import { isSameValue } from "../../cluster/parameters/shown-value.ts";
 
@@ -16,7 +16,7 @@ import { isSameValue } from "../../cluster/parameters/shown-value.ts";
  * The pattern of guacamole's own configuration files. They exist if the server is already managed, and their
  * values are not the operator's settings.
  */
-const OUR_FILES = "'%.guacamole/(postgresql|wal-buffers).conf'";
+const GUACAMOLE_FILES_PATTERN = "'%.guacamole/(postgresql|wal-buffers).conf'";
 
 /**
  * Returns all parameters with their sources, as one JSON array.
@@ -30,14 +30,14 @@ const OUR_FILES = "'%.guacamole/(postgresql|wal-buffers).conf'";
 export const PARAMETERS_QUERY = `
   WITH files AS (
     SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting, sourcefile FROM pg_file_settings
-    WHERE name IS NOT NULL AND sourcefile NOT SIMILAR TO ${OUR_FILES} ORDER BY lower(name), seqno DESC
+    WHERE name IS NOT NULL AND sourcefile NOT SIMILAR TO ${GUACAMOLE_FILES_PATTERN} ORDER BY lower(name), seqno DESC
   ), typed AS (
     SELECT DISTINCT ON (1) lower(replace(found[1], '-', '_')) AS name, found[2] AS setting
     FROM regexp_matches(coalesce(pg_read_file('postmaster.opts', 0, 1000000, true), ''), '"(?:--|-c ?)?(\\w[\\w.-]*)=([^"]*)"', 'g')
       WITH ORDINALITY AS options (found, place) ORDER BY 1, place DESC
   ), known AS (
     SELECT lower(name) AS name, reset_val AS setting, boot_val AS built_in, unit, vartype AS type, enumvals AS choices,
-      CASE WHEN sourcefile SIMILAR TO ${OUR_FILES} THEN 'guacamole' ELSE source END AS source, sourcefile
+      CASE WHEN sourcefile SIMILAR TO ${GUACAMOLE_FILES_PATTERN} THEN 'guacamole' ELSE source END AS source, sourcefile
     FROM pg_settings WHERE context <> 'internal'
   ), of_applications AS (
     SELECT name, current_setting(name, true), '', NULL, 'string', NULL::text[], CASE
@@ -69,13 +69,13 @@ export interface ParameterRow extends ExistingParameter {
  * With these sources in `pg_settings`, the session has its own value, and only the files and the command line
  * show the server's.
  */
-const OF_THE_SESSION = new Set(["global", "database", "user", "database user", "client", "session"]);
+const SESSION_SOURCES = new Set(["global", "database", "user", "database user", "client", "session"]);
 /**
  * With these sources, `pg_settings` hides the configured value: the session has its own, PostgreSQL has
  * computed one from the configured value, or guacamole's file overrides it.
  */
-const HIDING = new Set([...OF_THE_SESSION, "override", "guacamole"]);
-const GIVEN = new Set(["command line", "environment variable"]);
+const HIDING_SOURCES = new Set([...SESSION_SOURCES, "override", "guacamole"]);
+const STARTUP_SOURCES = new Set(["command line", "environment variable"]);
 
 /**
  * Returns the settings that somebody has configured, the values in the files that are not in effect, and the
@@ -90,7 +90,7 @@ export function settingsInForce(
     parameters: rows.map((row) => {
       const { name, unit, type, choices } = row;
       const text = row.typed ?? row.inFiles ?? row.builtIn;
-      const setting = OF_THE_SESSION.has(row.source) ? (normalized(row, text) ?? text) : row.setting;
+      const setting = SESSION_SOURCES.has(row.source) ? (normalized(row, text) ?? text) : row.setting;
       return { name, setting, unit, type, choices };
     }),
   };
@@ -98,18 +98,18 @@ export function settingsInForce(
 
 function settingOf(row: ParameterRow): ExistingSetting | null {
   const { name, source, file, inFiles, typed } = row;
-  const running = textOf(row);
-  if (GIVEN.has(source)) return { name, value: running, source: "command-line" };
-  if (HIDING.has(source) && typed !== null) return { name, value: typed, source: "command-line" };
-  const from = file?.endsWith("/postgresql.auto.conf") === true ? "alter-system" : "file";
-  if (inFiles !== null && !isPending(row)) return { name, value: inFiles, source: from };
-  return source === "configuration file" ? { name, value: running, source: from } : null;
+  const runningValue = configTextOf(row);
+  if (STARTUP_SOURCES.has(source)) return { name, value: runningValue, source: "command-line" };
+  if (HIDING_SOURCES.has(source) && typed !== null) return { name, value: typed, source: "command-line" };
+  const fileSource = file?.endsWith("/postgresql.auto.conf") === true ? "alter-system" : "file";
+  if (inFiles !== null && !isPending(row)) return { name, value: inFiles, source: fileSource };
+  return source === "configuration file" ? { name, value: runningValue, source: fileSource } : null;
 }
 
 /** Checks whether the files have a value that waits for a reload or a restart, or that PostgreSQL rejects. */
 function isPending(row: ParameterRow): boolean {
   const { source, inFiles } = row;
-  if (inFiles === null || HIDING.has(source) || source === "command line") return false;
+  if (inFiles === null || HIDING_SOURCES.has(source) || source === "command line") return false;
   return !isSameValue(normalized(row, inFiles) ?? inFiles, row);
 }
 

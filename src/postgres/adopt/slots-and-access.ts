@@ -7,10 +7,10 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { AccessFacts } from "../../cluster/adopt/access-facts.ts";
 import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/adopt/slot-facts.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
-import { ask, type ExistingSocket } from "./existing-server.ts";
+import { type ExistingSocket, queryExistingServer } from "./existing-server.ts";
 
 /** `pg_hba.conf` or `pg_ident.conf`, with the errors that the server finds in its present contents. */
-export interface SeenRuleFile {
+export interface RuleFileStatus {
   readonly path: string;
   /**
    * The lines that PostgreSQL would not load. A `file` of null stands for `path`, because PostgreSQL 15 does
@@ -26,17 +26,17 @@ export interface SeenRuleFile {
 export interface SlotsAndAccess {
   readonly slots: SlotFacts;
   readonly access: Omit<AccessFacts, "hba" | "ident" | "systemUser">;
-  readonly hba: SeenRuleFile;
-  readonly ident: SeenRuleFile;
+  readonly hba: RuleFileStatus;
+  readonly ident: RuleFileStatus;
   /** When the server last loaded its configuration, in milliseconds since 1970. */
   readonly loadedAtMs: number;
 }
 
 /**
- * Returns the SQL for a `SeenRuleFile`. A rule that can never match has an error too, but PostgreSQL loads
+ * Returns the SQL for a `RuleFileStatus`. A rule that can never match has an error too, but PostgreSQL loads
  * it. Such a rule has its fields, and so is left out.
  */
-const ruleFile = (setting: string, view: string, field: string) => `
+const ruleFileSql = (setting: string, view: string, field: string) => `
   jsonb_build_object('path', current_setting('${setting}'), 'errors', (
     SELECT coalesce(jsonb_agg(jsonb_build_object('file', to_jsonb(line)->'file_name', 'line', line_number, 'text', error)), '[]')
     FROM ${view} AS line WHERE error IS NOT NULL AND ${field} IS NULL))`;
@@ -77,8 +77,8 @@ const QUERY = `
             THEN rolpassword IS NOT NULL AND NOT EXISTS (SELECT FROM pg_shdepend WHERE refobjid = pg_authid.oid AND deptype = 'o')
             ELSE pg_has_role(oid, 'pg_checkpoint', 'usage') END) ORDER BY rolname), '[]')
         FROM pg_authid WHERE starts_with(rolname, 'guacamole_'))),
-    'hba', ${ruleFile("hba_file", "pg_hba_file_rules", "type")},
-    'ident', ${ruleFile("ident_file", "pg_ident_file_mappings", "map_name")},
+    'hba', ${ruleFileSql("hba_file", "pg_hba_file_rules", "type")},
+    'ident', ${ruleFileSql("ident_file", "pg_ident_file_mappings", "map_name")},
     'loadedAtMs', extract(epoch FROM pg_conf_load_time()) * 1000)`;
 
 /** Runs the query on the existing server. The error has PostgreSQL's message. */
@@ -86,7 +86,7 @@ export async function readSlotsAndAccess(
   binDirectory: string,
   socket: ExistingSocket,
 ): Promise<Result<SlotsAndAccess, string>> {
-  const read = await ask(binDirectory, socket, [QUERY]);
+  const result = await queryExistingServer(binDirectory, socket, [QUERY]);
   // The cast is safe, because this is the server's answer to guacamole's own query.
-  return read.ok ? ok(parseJson(read.value.lines[0] ?? "") as SlotsAndAccess) : err(read.error.message);
+  return result.ok ? ok(parseJson(result.value.lines[0] ?? "") as SlotsAndAccess) : err(result.error.message);
 }

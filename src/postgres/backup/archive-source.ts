@@ -7,14 +7,14 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
-import { type ControlData, formOf } from "../control-data.ts";
+import { type ControlData, walSizesOf } from "../control-data.ts";
 import type { WalSource } from "../wal/read-ahead.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { requireKnownFormat } from "../wal/wal-format.ts";
 import { fetchFromArchive } from "./fetch-from-archive.ts";
 
-export interface ArchiveReading {
+export interface ArchiveSourceOptions {
   readonly dataDirectory: string;
   readonly control: ControlData;
   readonly major: number;
@@ -25,11 +25,11 @@ export interface ArchiveReading {
 }
 
 /** The directory for fetched files. It can lie in `pg_wal`, because PostgreSQL ignores directories there. */
-const FETCHED = "pg_wal/guacamole-ahead";
+const FETCH_DIRECTORY = "pg_wal/guacamole-ahead";
 /**
  * How many fetched files are cached. A search of the WAL often returns to the files that it has read last.
  */
-const KEPT_MAX = 6;
+const CACHED_FILES_MAX = 6;
 
 /**
  * Calls `read` with a source of the WAL, and removes the fetched files afterwards. As in PostgreSQL, the WAL
@@ -37,37 +37,42 @@ const KEPT_MAX = 6;
  * @throws {UnknownWalFormat}
  */
 export async function withArchive<T>(
-  reading: ArchiveReading,
+  options: ArchiveSourceOptions,
   read: (source: WalSource) => Promise<T>,
 ): Promise<T> {
-  const { dataDirectory, control, major } = reading;
-  const directory = join(dataDirectory, FETCHED);
+  const { dataDirectory, control, major } = options;
+  const directory = join(dataDirectory, FETCH_DIRECTORY);
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { mode: 0o700 });
   try {
-    const bring = bringer(reading);
-    await using pages = new RecoveryPages(bring, await historyOf(reading, bring), formOf(control));
+    const provideFile = walFileProvider(options);
+    await using pages = new RecoveryPages(
+      provideFile,
+      await historyOf(options, provideFile),
+      walSizesOf(control),
+    );
     return await read({ pages, major, redoLsn: control.redoLsn });
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-type Bring = (wal: string) => Promise<string | null>;
+type ProvideWalFile = (wal: string) => Promise<string | null>;
 
-function bringer({ dataDirectory, restoreCommand, signal }: ArchiveReading): Bring {
-  const kept: string[] = [];
+function walFileProvider({ dataDirectory, restoreCommand, signal }: ArchiveSourceOptions): ProvideWalFile {
+  const cachedFiles: string[] = [];
   return async (wal) => {
-    const path = `${FETCHED}/${wal}`;
-    const [fetched, own] = [join(dataDirectory, path), join(dataDirectory, "pg_wal", wal)];
-    if (!kept.includes(fetched)) {
-      const fetch = { dataDirectory, restoreCommand, wal, path, signal };
-      if (await fetchFromArchive(fetch)) kept.push(fetched);
-      else rmSync(fetched, { force: true });
-      for (const old of kept.splice(0, kept.length - KEPT_MAX)) rmSync(old, { force: true });
+    const path = `${FETCH_DIRECTORY}/${wal}`;
+    const [fetchedFile, localFile] = [join(dataDirectory, path), join(dataDirectory, "pg_wal", wal)];
+    if (!cachedFiles.includes(fetchedFile)) {
+      const request = { dataDirectory, restoreCommand, wal, path, signal };
+      if (await fetchFromArchive(request)) cachedFiles.push(fetchedFile);
+      else rmSync(fetchedFile, { force: true });
+      for (const old of cachedFiles.splice(0, cachedFiles.length - CACHED_FILES_MAX))
+        rmSync(old, { force: true });
     }
     signal.throwIfAborted();
-    const found = [fetched, own].find((file) => existsSync(file)) ?? null;
+    const found = [fetchedFile, localFile].find((file) => existsSync(file)) ?? null;
     if (found !== null) requireKnownFormat(found);
     return found;
   };
@@ -77,14 +82,17 @@ function bringer({ dataDirectory, restoreCommand, signal }: ArchiveReading): Bri
  * Determines the timeline history to follow. It counts up through the timeline history files, as PostgreSQL
  * does.
  */
-async function historyOf({ control, history: wanted }: ArchiveReading, bring: Bring): Promise<History> {
-  if (wanted !== undefined && wanted.ancestors.length > 0) return wanted;
+async function historyOf(
+  { control, history: requestedHistory }: ArchiveSourceOptions,
+  provideFile: ProvideWalFile,
+): Promise<History> {
+  if (requestedHistory !== undefined && requestedHistory.ancestors.length > 0) return requestedHistory;
   const position = { timeline: control.checkpointTimeline, lsn: control.checkpointLsn };
   let newest: History = { timeline: position.timeline, ancestors: [] };
-  for (let number = position.timeline + 1; number <= (wanted?.timeline ?? Infinity); number += 1) {
+  for (let number = position.timeline + 1; number <= (requestedHistory?.timeline ?? Infinity); number += 1) {
     const timeline = number as TimelineId;
-    const file = await bring(historyFileName(timeline));
-    if (file === null && wanted === undefined) break;
+    const file = await provideFile(historyFileName(timeline));
+    if (file === null && requestedHistory === undefined) break;
     const history = {
       timeline,
       ancestors: parseTimelineHistory(file === null ? "" : readFileSync(file, "utf8")),

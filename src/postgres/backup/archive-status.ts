@@ -20,7 +20,7 @@ import { touchDataFile } from "../data-files.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
 /** The suffix of a WAL file's archive status file, or null if it has no status file. */
-export type ArchiveMark = "done" | "ready" | null;
+export type WalArchiveStatus = "done" | "ready" | null;
 
 /** A server's timeline history, and what is known of its archive. */
 export interface ArchivedHistory {
@@ -29,7 +29,7 @@ export interface ArchivedHistory {
   readonly segmentBytes: number;
   /** The archive has this WAL file and all files before it. Null if no file is known to be in the archive. */
   readonly lastWal: string | null;
-  /** The ancestors of the timeline of `lastWal`, as in `NotedArchive`. */
+  /** The ancestors of the timeline of `lastWal`, as in `RecordedArchive`. */
   readonly lastAncestors?: readonly Ancestor[];
 }
 
@@ -40,19 +40,20 @@ export interface ArchivedHistory {
 export function unarchivedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
   const { lastWal, timeline, ancestors, segmentBytes } = history;
   const lastTimeline = lastWal === null ? 0 : Number.parseInt(lastWal.slice(0, 8), 16);
-  const endOf = new Map(ancestors.map((ancestor) => [ancestor.timeline, ancestor.endLsn]));
-  const isOfHistory = (each: TimelineId) => each === timeline || endOf.has(each);
+  const endLsnByTimeline = new Map(ancestors.map((ancestor) => [ancestor.timeline, ancestor.endLsn]));
+  const isInHistory = (each: TimelineId) => each === timeline || endLsnByTimeline.has(each);
   return names
     .filter((name) => {
-      const begun = /^([0-9A-F]{8})\.history$/.exec(name)?.[1];
-      if (begun !== undefined) {
-        const id = Number.parseInt(begun, 16) as TimelineId;
-        return id > lastTimeline && isOfHistory(id);
+      const historyDigits = /^([0-9A-F]{8})\.history$/.exec(name)?.[1];
+      if (historyDigits !== undefined) {
+        const id = Number.parseInt(historyDigits, 16) as TimelineId;
+        return id > lastTimeline && isInHistory(id);
       }
       const segment = name.length === SEGMENT_NAME_LENGTH ? parseWalSegment(name, segmentBytes) : null;
-      if (segment === null || !isOfHistory(segment.timeline)) return false;
-      const isLeftBefore = segment.startLsn + segmentBytes > (endOf.get(segment.timeline) ?? Infinity);
-      return !isLeftBefore && (lastWal === null || name > lastWal);
+      if (segment === null || !isInHistory(segment.timeline)) return false;
+      const isCutByTimelineSwitch =
+        segment.startLsn + segmentBytes > (endLsnByTimeline.get(segment.timeline) ?? Infinity);
+      return !isCutByTimelineSwitch && (lastWal === null || name > lastWal);
     })
     .sort();
 }
@@ -63,20 +64,21 @@ export function unarchivedAmong(names: readonly string[], history: ArchivedHisto
  * known to be archived.
  * @returns null if no file is known to be archived.
  */
-export function vouchedWal(history: ArchivedHistory): string | null {
+export function lastWalOnHistory(history: ArchivedHistory): string | null {
   const { lastWal, lastAncestors = [], timeline, ancestors, segmentBytes } = history;
-  const own = [...ancestors, { timeline, endLsn: Infinity }];
-  if (lastWal === null || own.some((each) => each.timeline === timelineOfWal(lastWal))) return lastWal;
-  let vouched: string | null = null;
-  for (const [at, theirs] of lastAncestors.entries()) {
-    const ours = own[at];
-    if (ours?.timeline !== theirs.timeline) break;
-    const lsn = Math.max(0, Math.min(ours.endLsn, theirs.endLsn) - segmentBytes) as Lsn;
-    vouched = segmentName(ours.timeline, lsn, segmentBytes);
+  const serverHistory = [...ancestors, { timeline, endLsn: Infinity }];
+  if (lastWal === null || serverHistory.some((each) => each.timeline === timelineOfWal(lastWal)))
+    return lastWal;
+  let lastShared: string | null = null;
+  for (const [index, archiveAncestor] of lastAncestors.entries()) {
+    const serverAncestor = serverHistory[index];
+    if (serverAncestor?.timeline !== archiveAncestor.timeline) break;
+    const lsn = Math.max(0, Math.min(serverAncestor.endLsn, archiveAncestor.endLsn) - segmentBytes) as Lsn;
+    lastShared = segmentName(serverAncestor.timeline, lsn, segmentBytes);
     // After the histories diverge, the same number may mean different timelines.
-    if (ours.endLsn !== theirs.endLsn) break;
+    if (serverAncestor.endLsn !== archiveAncestor.endLsn) break;
   }
-  return vouched;
+  return lastShared;
 }
 
 /**
@@ -84,7 +86,7 @@ export function vouchedWal(history: ArchivedHistory): string | null {
  * timeline of `lastWal` was abandoned. Otherwise the list is empty.
  */
 export function doubtedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
-  const lastWal = vouchedWal(history);
+  const lastWal = lastWalOnHistory(history);
   return lastWal === history.lastWal ? [] : unarchivedAmong(names, { ...history, lastWal });
 }
 
@@ -105,41 +107,41 @@ export function firstAfterGap(names: readonly string[], history: ArchivedHistory
   );
   if (last === null || first === null) return null;
   // A lost primary may have archived WAL beyond the point where this history branches off its timeline.
-  const leftAtLsn = history.ancestors.find(({ timeline }) => timeline === last.timeline)?.endLsn ?? Infinity;
-  return first.startLsn > Math.min(last.startLsn + segmentBytes, leftAtLsn) ? first.name : null;
+  const branchLsn = history.ancestors.find(({ timeline }) => timeline === last.timeline)?.endLsn ?? Infinity;
+  return first.startLsn > Math.min(last.startLsn + segmentBytes, branchLsn) ? first.name : null;
 }
 
 /** The length of a segment's file name, without the suffix `.partial`. */
 const SEGMENT_NAME_LENGTH = 24;
 
 /** Returns the archive status of every WAL file that has a status file. */
-export function readArchiveMarks(walDirectory: string): ReadonlyMap<string, ArchiveMark> {
-  const marks = new Map<string, ArchiveMark>();
+export function readArchiveStatusFiles(walDirectory: string): ReadonlyMap<string, WalArchiveStatus> {
+  const statuses = new Map<string, WalArchiveStatus>();
   const directory = join(walDirectory, STATUS_DIRECTORY);
   for (const name of existsSync(directory) ? readdirSync(directory) : []) {
-    const [, file, mark] = /^(.+)\.(ready|done)$/.exec(name) ?? [];
-    if (file !== undefined && marks.get(file) !== "done") marks.set(file, mark as ArchiveMark);
+    const [, file, status] = /^(.+)\.(ready|done)$/.exec(name) ?? [];
+    if (file !== undefined && statuses.get(file) !== "done") statuses.set(file, status as WalArchiveStatus);
   }
-  return marks;
+  return statuses;
 }
 
 /**
  * Sets a WAL file's archive status, or removes its status file if the status is null. PostgreSQL may change
  * the status at the same time, and the file then ends up with one of the two.
  */
-export function setArchiveMark(walDirectory: string, name: string, mark: ArchiveMark): void {
+export function setArchiveStatusFile(walDirectory: string, name: string, status: WalArchiveStatus): void {
   const pathOf = (each: string) => join(walDirectory, STATUS_DIRECTORY, `${name}.${each}`);
-  const other = mark === "done" ? "ready" : "done";
-  if (mark === null) {
+  const oppositeStatus = status === "done" ? "ready" : "done";
+  if (status === null) {
     for (const each of ["ready", "done"]) rmSync(pathOf(each), { force: true });
     return;
   }
-  if (existsSync(pathOf(other))) renameSync(pathOf(other), pathOf(mark));
-  else touchDataFile(pathOf(mark));
+  if (existsSync(pathOf(oppositeStatus))) renameSync(pathOf(oppositeStatus), pathOf(status));
+  else touchDataFile(pathOf(status));
 }
 
 /** Syncs the directory of archive status files, so that changes to them survive a power failure. */
-export function syncArchiveMarks(walDirectory: string): void {
+export function syncArchiveStatusFiles(walDirectory: string): void {
   syncDirectory(join(walDirectory, STATUS_DIRECTORY));
 }
 

@@ -9,10 +9,10 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";
-import { firstRecordFrom, readChain } from "../wal/replay-end.ts";
+import { firstRecordFrom, readRecordChain } from "../wal/replay-end.ts";
 import { isUnwritten } from "../wal/wal-pages.ts";
 import { endsWithSwitch } from "../wal/wal-records.ts";
-import { hasPageAt, openIfThere, segmentName, type WalForm, type WalSegment } from "../wal/wal-segments.ts";
+import { hasPageAt, openIfExists, segmentName, type WalSegment, type WalSizes } from "../wal/wal-segments.ts";
 
 /** A primary's timeline history. */
 export interface ArchivedTimelines {
@@ -32,11 +32,15 @@ export function segmentsBetween(
   segmentBytes: number,
 ): readonly WalSegment[] {
   const segments: WalSegment[] = [];
-  for (let at = fromLsn - (fromLsn % segmentBytes); at < toLsn; at += segmentBytes) {
-    const left = ancestors.find(({ endLsn }) => endLsn >= at + segmentBytes);
-    const startLsn = at as Lsn;
-    const own = left?.timeline ?? timeline;
-    segments.push({ name: segmentName(own, startLsn, segmentBytes), timeline: own, startLsn });
+  for (let segmentLsn = fromLsn - (fromLsn % segmentBytes); segmentLsn < toLsn; segmentLsn += segmentBytes) {
+    const ancestor = ancestors.find(({ endLsn }) => endLsn >= segmentLsn + segmentBytes);
+    const startLsn = segmentLsn as Lsn;
+    const segmentTimeline = ancestor?.timeline ?? timeline;
+    segments.push({
+      name: segmentName(segmentTimeline, startLsn, segmentBytes),
+      timeline: segmentTimeline,
+      startLsn,
+    });
   }
   return segments;
 }
@@ -45,7 +49,7 @@ export function segmentsBetween(
  * The size of `XLogLongPageHeaderData` on a segment's first page, and the offsets of the timeline and the
  * system identifier in it.
  */
-const LONG_HEADER = { bytes: 40, timelineAt: 4, systemAt: 24 } as const;
+const LONG_PAGE_HEADER = { bytes: 40, timelineAt: 4, systemAt: 24 } as const;
 
 /**
  * Returns what is wrong with a file from the archive, or null if it is the expected segment, is complete, and
@@ -58,67 +62,70 @@ export function whyNotSegment(
   file: string,
   { timeline, startLsn }: WalSegment,
   systemIdentifier: string,
-  own: string | null,
-  form: WalForm,
+  localFile: string | null,
+  form: WalSizes,
 ): string | null {
   const { segmentBytes, pageBytes } = form;
   if (statSync(file).size !== segmentBytes) return `its size is not ${segmentBytes} bytes`;
-  const fetched = openIfThere(file);
-  const present = own === null ? null : openIfThere(own);
+  const fetched = openIfExists(file);
+  const local = localFile === null ? null : openIfExists(localFile);
   try {
     if (fetched === null) return "it is gone";
-    const header = Buffer.alloc(LONG_HEADER.bytes);
+    const header = Buffer.alloc(LONG_PAGE_HEADER.bytes);
     readSync(fetched, header, 0, header.length, 0);
-    const numbers = new DataView(header.buffer, header.byteOffset);
-    if (String(numbers.getBigUint64(LONG_HEADER.systemAt, IS_LITTLE)) !== systemIdentifier)
+    const headerView = new DataView(header.buffer, header.byteOffset);
+    if (String(headerView.getBigUint64(LONG_PAGE_HEADER.systemAt, IS_LITTLE_ENDIAN)) !== systemIdentifier)
       return "it is WAL of another cluster";
-    if (!hasPageAt(fetched, 0, startLsn) || numbers.getUint32(LONG_HEADER.timelineAt, IS_LITTLE) > timeline)
+    if (
+      !hasPageAt(fetched, 0, startLsn) ||
+      headerView.getUint32(LONG_PAGE_HEADER.timelineAt, IS_LITTLE_ENDIAN) > timeline
+    )
       return "its contents do not match its name";
     if (!hasPageAt(fetched, segmentBytes - pageBytes, startLsn) && !endsWithSwitch(fetched, startLsn, form))
       return "it is not complete";
-    return present === null || isContinued(present, fetched, startLsn, form)
+    return local === null || startsWithLocalPages(local, fetched, startLsn, form)
       ? null
       : "its beginning differs from this member's WAL";
   } finally {
-    for (const each of [fetched, present]) if (each !== null) closeSync(each);
+    for (const each of [fetched, local]) if (each !== null) closeSync(each);
   }
 }
 
-const IS_LITTLE = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
+const IS_LITTLE_ENDIAN = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
 
 /**
  * Checks whether the fetched file starts with the same pages as the local file. The local file's last written
  * page is not compared, because more WAL may have been added to that page since.
  */
-function isContinued(present: number, fetched: number, startLsn: Lsn, form: WalForm): boolean {
+function startsWithLocalPages(local: number, fetched: number, startLsn: Lsn, form: WalSizes): boolean {
   const { segmentBytes, pageBytes } = form;
   const [one, other] = [Buffer.alloc(pageBytes), Buffer.alloc(pageBytes)];
-  for (let at = 0; at + pageBytes < segmentBytes; at += pageBytes) {
-    if (!hasPageAt(present, at, startLsn) || !hasPageAt(present, at + pageBytes, startLsn)) return true;
-    readSync(present, one, 0, pageBytes, at);
-    readSync(fetched, other, 0, pageBytes, at);
+  for (let offset = 0; offset + pageBytes < segmentBytes; offset += pageBytes) {
+    if (!hasPageAt(local, offset, startLsn) || !hasPageAt(local, offset + pageBytes, startLsn)) return true;
+    readSync(local, one, 0, pageBytes, offset);
+    readSync(fetched, other, 0, pageBytes, offset);
     if (!one.equals(other)) return false;
   }
   return true;
 }
 
 /**
- * Checks whether a segment's file in `directory` has every complete record of the file in `ownDirectory` that
+ * Checks whether a segment's file in `directory` has every complete record of the file in `localDirectory` that
  * it is about to replace.
  */
 export async function hasAllRecordsOf(
   directory: string,
-  ownDirectory: string,
+  localDirectory: string,
   segment: WalSegment,
-  form: WalForm,
+  form: WalSizes,
 ): Promise<boolean> {
   const { name, timeline, startLsn } = segment;
-  if (isUnwritten(ownDirectory, segment, form)) return true;
-  await using pages = new RecoveryPages(ownDirectory, { timeline, ancestors: [] }, form);
+  if (isUnwritten(localDirectory, segment, form)) return true;
+  await using pages = new RecoveryPages(localDirectory, { timeline, ancestors: [] }, form);
   const nextLsn = startLsn + form.segmentBytes;
   const first = await firstRecordFrom(pages, startLsn);
-  const endLsn = first === null ? null : await readChain(pages, first, ({ end }) => end < nextLsn);
+  const endLsn = first === null ? null : await readRecordChain(pages, first, ({ end }) => end < nextLsn);
   if (endLsn === null) return true;
-  const headIn = (each: string) => readHead(join(each, name), Math.min(endLsn, nextLsn) - startLsn);
-  return Bun.deepEquals(await headIn(directory), await headIn(ownDirectory));
+  const readPrefixIn = (each: string) => readHead(join(each, name), Math.min(endLsn, nextLsn) - startLsn);
+  return Bun.deepEquals(await readPrefixIn(directory), await readPrefixIn(localDirectory));
 }

@@ -3,7 +3,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { psql, type SuperuserSession } from "../psql.ts";
 import { programSession } from "../session-settings.ts";
 
-export interface AskedServer {
+export interface QueriedServer {
   /** The server's Unix socket. Null if the server is not running. */
   readonly socket: SuperuserSession["socket"] | null;
   readonly binDirectory: string;
@@ -16,13 +16,21 @@ export interface AskedServer {
  * @returns the lines of its output.
  * @throws {Error} with the server's message.
  */
-export async function runIn({ socket, major, ...run }: AskedServer, database: string, script: string) {
+export async function runScriptIn(
+  { socket, major, ...programOptions }: QueriedServer,
+  database: string,
+  script: string,
+) {
   if (socket === null) throw new Error("PostgreSQL is not running on this host. Name another --member");
   // `lock_timeout` is set because a catalog may be locked, and the session must not wait for ever.
   const settings = { ...programSession(major), lock_timeout: "30s", client_encoding: "UTF8" };
-  const done = await psql({ ...run, script, session: { kind: "superuser", socket, database, settings } });
-  if (!done.ok) throw new Error(done.error.why);
-  return done.value.lines;
+  const result = await psql({
+    ...programOptions,
+    script,
+    session: { kind: "superuser", socket, database, settings },
+  });
+  if (!result.ok) throw new Error(result.error.why);
+  return result.value.lines;
 }
 
 /**
@@ -30,16 +38,17 @@ export async function runIn({ socket, major, ...run }: AskedServer, database: st
  * @param database absent for a query that any database can answer. The query then runs in `postgres`, or in
  * `template1` if that fails, because users may have dropped `postgres`.
  */
-export async function rowsOf<Row>(server: AskedServer, query: string, database?: string): Promise<Row[]> {
-  const ask = (name: string) => runIn(server, name, `SELECT to_json(found) FROM (${query}) AS found`);
+export async function rowsOf<Row>(server: QueriedServer, query: string, database?: string): Promise<Row[]> {
+  const queryIn = (name: string) =>
+    runScriptIn(server, name, `SELECT to_json(found) FROM (${query}) AS found`);
   const lines = await (database === undefined
-    ? ask("postgres").catch(() => ask("template1"))
-    : ask(database));
+    ? queryIn("postgres").catch(() => queryIn("template1"))
+    : queryIn(database));
   return lines.map((line) => parseJson(line) as Row);
 }
 
 /** Returns the names of the server's databases, by OID. */
-export async function databasesOf(server: AskedServer): Promise<ReadonlyMap<string, string>> {
+export async function databasesOf(server: QueriedServer): Promise<ReadonlyMap<string, string>> {
   const rows = await rowsOf<{ oid: string; datname: string }>(server, "SELECT oid, datname FROM pg_database");
   return new Map(rows.map(({ oid, datname }) => [oid, datname]));
 }

@@ -7,13 +7,13 @@ import { existsSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "nod
 import { chmod, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { basename, isAbsolute, join } from "node:path";
 import { removeDurably, syncDirectory, syncPath } from "../../disk/durable-file.ts";
-import { homeOf, linksOf } from "../tablespaces.ts";
+import { originalLocationOf, tablespaceLinksOf } from "../tablespaces.ts";
 
 /**
  * The directory in a backup that holds one subdirectory for each tablespace, named by its OID, and the list
  * of their original locations.
  */
-export const TABLESPACES = "guacamole-tablespaces";
+export const TABLESPACES_DIRECTORY = "guacamole-tablespaces";
 
 /**
  * The file from which PostgreSQL recreates the links in `pg_tblspc` when it starts. The links then point to
@@ -25,28 +25,28 @@ export const TABLESPACE_MAP = "tablespace_map";
  * The file with the tablespaces' original locations. It has the format of `tablespace_map`, but another name,
  * so that PostgreSQL does not use it.
  */
-const HOMES = join(TABLESPACES, "homes");
+const LOCATIONS_FILE = join(TABLESPACES_DIRECTORY, "homes");
 
 /**
  * A file in the format of `tablespace_map`, which is written into the data directory before a backup starts.
  * It is needed because pgBackRest restores no `tablespace_map`, and because the member's data does not show
  * the locations on a new host, or after `DROP TABLESPACE`.
  */
-export const NOTED_HOMES = "guacamole-state.homes";
+export const PRE_BACKUP_LOCATIONS_FILE = "guacamole-state.homes";
 
 /** The directories of tablespaces, by their OIDs. */
-export type Locations = ReadonlyMap<string, string>;
+export type TablespaceLocations = ReadonlyMap<string, string>;
 
 /**
  * Returns the tablespaces' locations from the links in `pg_tblspc`. The server reports the same paths to
  * `pg_basebackup`.
  */
-export function locationsOf(dataDirectory: string): Locations {
-  return new Map(linksOf(dataDirectory).map((link) => [basename(link), readlinkSync(link)]));
+export function locationsOf(dataDirectory: string): TablespaceLocations {
+  return new Map(tablespaceLinksOf(dataDirectory).map((link) => [basename(link), readlinkSync(link)]));
 }
 
 /** Returns why a server with these tablespaces cannot be copied, or null if it can. */
-export function whyNotMappable(locations: Locations): string | null {
+export function whyNotMappable(locations: TablespaceLocations): string | null {
   const [oid, location] = [...locations].find(([, each]) => !isAbsolute(each)) ?? [];
   if (oid === undefined) return null;
   return `pg_tblspc/${oid} is a relative link, to ${location}. Move that tablespace to a directory outside the data, and link to it by its absolute path`;
@@ -59,62 +59,63 @@ export function whyNotMappable(locations: Locations): string | null {
  * @param locations the server's tablespaces at the time when the backup started.
  * @throws {Error} if the backup has a tablespace that is not among them.
  */
-export async function encloseTablespaces(backup: string, locations: Locations): Promise<void> {
-  const links = join(backup, "pg_tblspc");
+export async function encloseTablespaces(backup: string, locations: TablespaceLocations): Promise<void> {
+  const linkDirectory = join(backup, "pg_tblspc");
   const lines: string[] = [];
-  for (const entry of await readdir(links, { withFileTypes: true })) {
+  for (const entry of await readdir(linkDirectory, { withFileTypes: true })) {
     if (!entry.isSymbolicLink()) continue;
     const oid = entry.name;
     const location = locations.get(oid);
     if (location === undefined) throw new Error(`tablespace ${oid} was created while the backup began`);
-    await rm(join(links, oid));
-    await symlink(join("..", TABLESPACES, oid), join(links, oid));
-    lines.push(homeLine(oid, location));
+    await rm(join(linkDirectory, oid));
+    await symlink(join("..", TABLESPACES_DIRECTORY, oid), join(linkDirectory, oid));
+    lines.push(formatLocationLine(oid, location));
   }
   if (lines.length === 0) return;
-  await writeFile(join(backup, HOMES), lines.join(""));
-  await chmod(join(backup, HOMES), 0o640);
-  for (const path of [links, join(backup, HOMES), join(backup, TABLESPACES)]) await syncPath(path);
+  await writeFile(join(backup, LOCATIONS_FILE), lines.join(""));
+  await chmod(join(backup, LOCATIONS_FILE), 0o640);
+  for (const path of [linkDirectory, join(backup, LOCATIONS_FILE), join(backup, TABLESPACES_DIRECTORY)])
+    await syncPath(path);
 }
 
 /** Formats one line of a file in the format of `tablespace_map`. */
-export function homeLine(oid: string, location: string): string {
-  return `${oid} ${homeOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`;
+export function formatLocationLine(oid: string, location: string): string {
+  return `${oid} ${originalLocationOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`;
 }
 
 /**
  * Returns the tablespace locations that were recorded just before the backup started. A tablespace that was
  * created right after that is missing.
  */
-export function notedHomes(backup: string): Locations {
-  return new Map(readMap(join(backup, NOTED_HOMES)));
+export function preBackupLocations(backup: string): TablespaceLocations {
+  return new Map(readTablespaceMap(join(backup, PRE_BACKUP_LOCATIONS_FILE)));
 }
 
 /**
  * Returns the original locations that a backup records for its tablespaces. A backup of another tool may
  * record none.
  */
-export function recordedHomes(backup: string): Locations {
-  const lines = [HOMES, TABLESPACE_MAP].flatMap((name) => readMap(join(backup, name)));
-  return new Map(lines.map(([oid, path]) => [oid, homeOf(path)]));
+export function recordedLocations(backup: string): TablespaceLocations {
+  const lines = [LOCATIONS_FILE, TABLESPACE_MAP].flatMap((name) => readTablespaceMap(join(backup, name)));
+  return new Map(lines.map(([oid, path]) => [oid, originalLocationOf(path)]));
 }
 
 /**
  * Creates the links that PostgreSQL would create from `tablespace_map`, and removes that file. The recovering
  * server is not permitted to create them itself.
  */
-export function linkMapped(backup: string): void {
-  const [map, links] = [join(backup, TABLESPACE_MAP), join(backup, "pg_tblspc")];
+export function linkMappedTablespaces(backup: string): void {
+  const [map, linkDirectory] = [join(backup, TABLESPACE_MAP), join(backup, "pg_tblspc")];
   if (!existsSync(map) || !existsSync(join(backup, "backup_label"))) return;
-  for (const [oid, path] of readMap(map)) {
-    rmSync(join(links, oid), { force: true });
-    symlinkSync(path, join(links, oid));
+  for (const [oid, path] of readTablespaceMap(map)) {
+    rmSync(join(linkDirectory, oid), { force: true });
+    symlinkSync(path, join(linkDirectory, oid));
   }
-  syncDirectory(links);
+  syncDirectory(linkDirectory);
   removeDurably(map);
 }
 
-function readMap(file: string): readonly (readonly [oid: string, path: string])[] {
+function readTablespaceMap(file: string): readonly (readonly [oid: string, path: string])[] {
   const text = existsSync(file) ? readFileSync(file, "utf8") : "";
   const lines = [...text.matchAll(/^(\d+) ((?:\\.|[^\\\r\n])+)/gms)];
   return lines.map(([, oid = "", path = ""]) => [oid, path.replace(/\\(.)/gs, "$1")]);

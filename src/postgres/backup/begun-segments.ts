@@ -18,9 +18,9 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
-import { firstRecordFrom, readChain, recordBefore } from "../wal/replay-end.ts";
+import { firstRecordFrom, readRecordChain, recordBefore } from "../wal/replay-end.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
-import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
 
 /**
  * Durably completes each segment in which a timeline started. A server may be running, but no WAL receiver
@@ -31,44 +31,48 @@ import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-se
  * arrives in order.
  * @returns the names of the segments that were completed, which are usually none.
  */
-export async function completeBegunSegments(
+export async function completeTimelineStartSegments(
   walDirectory: string,
-  form: WalForm,
+  form: WalSizes,
   isStopped: boolean,
 ): Promise<readonly string[]> {
   const names = new Set(readdirSync(walDirectory));
   const completed: string[] = [];
   // Only the timelines that have a segment in the directory matter. History files are never removed, and
   // there is one for each failover.
-  const timelines = new Set([...names].flatMap((name) => SEGMENT.exec(name)?.[1] ?? []));
+  const timelines = new Set([...names].flatMap((name) => SEGMENT_NAME_PATTERN.exec(name)?.[1] ?? []));
   // The timelines are handled oldest first, because a parent's segment may have to be completed before its
   // child's.
-  for (const digits of [...timelines].toSorted()) {
-    const history = `${digits}.history`;
-    if (!names.has(history)) continue;
-    const ancestors = parseTimelineHistory(readFileSync(join(walDirectory, history), "utf8"));
-    const beganAt = ancestors.at(-1)?.endLsn ?? LSN_ZERO;
-    const startLsn = (beganAt - (beganAt % form.segmentBytes)) as Lsn;
+  for (const timelineDigits of [...timelines].toSorted()) {
+    const historyFile = `${timelineDigits}.history`;
+    if (!names.has(historyFile)) continue;
+    const ancestors = parseTimelineHistory(readFileSync(join(walDirectory, historyFile), "utf8"));
+    const timelineStartLsn = ancestors.at(-1)?.endLsn ?? LSN_ZERO;
+    const startLsn = (timelineStartLsn - (timelineStartLsn % form.segmentBytes)) as Lsn;
     const nameOf = (timeline: TimelineId) => segmentName(timeline, startLsn, form.segmentBytes);
-    const own = { timeline: Number.parseInt(digits, 16) as TimelineId, ancestors };
+    const child = { timeline: Number.parseInt(timelineDigits, 16) as TimelineId, ancestors };
     // The parent is the last ancestor that has a file of this segment. If nothing was written on a timeline,
     // a server that skipped that timeline has no file of it.
-    const left = ancestors.findLast(
-      ({ timeline, endLsn }) => endLsn > startLsn && endLsn <= beganAt && names.has(nameOf(timeline)),
+    const parentAncestor = ancestors.findLast(
+      ({ timeline, endLsn }) =>
+        endLsn > startLsn && endLsn <= timelineStartLsn && names.has(nameOf(timeline)),
     );
-    if (left === undefined || !names.has(nameOf(own.timeline))) continue;
-    const parent = { timeline: left.timeline, ancestors: ancestors.slice(0, ancestors.indexOf(left)) };
-    const segment = { walDirectory, form, startLsn, forkLsn: left.endLsn, own, parent };
-    if (await complete(segment, isStopped)) completed.push(nameOf(own.timeline));
+    if (parentAncestor === undefined || !names.has(nameOf(child.timeline))) continue;
+    const parent = {
+      timeline: parentAncestor.timeline,
+      ancestors: ancestors.slice(0, ancestors.indexOf(parentAncestor)),
+    };
+    const segment = { walDirectory, form, startLsn, forkLsn: parentAncestor.endLsn, own: child, parent };
+    if (await completeSegment(segment, isStopped)) completed.push(nameOf(child.timeline));
   }
   return completed;
 }
 
-const SEGMENT = /^([0-9A-F]{8})[0-9A-F]{16}$/;
+const SEGMENT_NAME_PATTERN = /^([0-9A-F]{8})[0-9A-F]{16}$/;
 
-interface BegunSegment {
+interface TimelineStartSegment {
   readonly walDirectory: string;
-  readonly form: WalForm;
+  readonly form: WalSizes;
   readonly startLsn: Lsn;
   /** The point at which the new timeline branches off. The two files should be identical up to this LSN. */
   readonly forkLsn: Lsn;
@@ -82,30 +86,30 @@ interface BegunSegment {
  * early, in zeros or in the old contents of a recycled file. So only the parent's complete records are
  * copied, and only from where the new file's complete records end.
  */
-async function complete(segment: BegunSegment, isStopped: boolean): Promise<boolean> {
-  const { walDirectory, form, startLsn, forkLsn } = segment;
+async function completeSegment(segment: TimelineStartSegment, isStopped: boolean): Promise<boolean> {
+  const { walDirectory, form, startLsn, forkLsn: branchLsn } = segment;
   const pathOf = ({ timeline }: History) =>
     join(walDirectory, segmentName(timeline, startLsn, form.segmentBytes));
-  const pageOf = (at: number) => at - (at % form.pageBytes);
-  const length = forkLsn - startLsn;
-  const lastPageAt = pageOf(length - 1);
-  const own = openIfThere(pathOf(segment.own), "r+");
-  const parent = openIfThere(pathOf(segment.parent));
+  const pageStartOf = (at: number) => at - (at % form.pageBytes);
+  const length = branchLsn - startLsn;
+  const lastPageAt = pageStartOf(length - 1);
+  const child = openIfExists(pathOf(segment.own), "r+");
+  const parent = openIfExists(pathOf(segment.parent));
   try {
-    if (own === null || parent === null) return false;
-    if (!isStopped && firstDifference(own, parent, lastPageAt, length) === null) return false;
-    const differsAt = firstDifference(own, parent, 0, length);
+    if (child === null || parent === null) return false;
+    if (!isStopped && firstDifference(child, parent, lastPageAt, length) === null) return false;
+    const differsAt = firstDifference(child, parent, 0, length);
     if (differsAt === null) return false;
     for (let at = 0; at < length; at += form.pageBytes) if (!hasPageAt(parent, at, startLsn)) return false;
-    const from = await endOfRecords(segment, segment.own, pageOf(differsAt));
+    const from = await endOfRecords(segment, segment.own, pageStartOf(differsAt));
     const to = await endOfRecords(segment, segment.parent, lastPageAt);
     if (from >= to) return false;
     // The last page is written last, so that an interrupted copy is noticed and repeated.
-    copy(parent, own, from, Math.min(lastPageAt, to));
-    copy(parent, own, Math.max(from, lastPageAt), to);
+    copyDurably(parent, child, from, Math.min(lastPageAt, to));
+    copyDurably(parent, child, Math.max(from, lastPageAt), to);
     return true;
   } finally {
-    for (const file of [own, parent]) if (file !== null) closeSync(file);
+    for (const file of [child, parent]) if (file !== null) closeSync(file);
   }
 }
 
@@ -113,14 +117,18 @@ async function complete(segment: BegunSegment, isStopped: boolean): Promise<bool
  * Returns the offset up to which a timeline's file has complete records, reading from the page at offset
  * `pageAt`. The result lies between that page and the branch point.
  */
-async function endOfRecords(segment: BegunSegment, history: History, pageAt: number): Promise<number> {
-  const { walDirectory, form, startLsn, forkLsn } = segment;
+async function endOfRecords(
+  segment: TimelineStartSegment,
+  history: History,
+  pageAt: number,
+): Promise<number> {
+  const { walDirectory, form, startLsn, forkLsn: branchLsn } = segment;
   await using pages = new RecoveryPages(walDirectory, history, form);
   const pageLsn = startLsn + pageAt;
   const first = (await recordBefore(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
   if (first === null) return pageAt;
-  const endLsn = (await readChain(pages, first, ({ end }) => end < forkLsn)) ?? first;
-  return Math.max(pageLsn, Math.min(endLsn, forkLsn)) - startLsn;
+  const endLsn = (await readRecordChain(pages, first, ({ end }) => end < branchLsn)) ?? first;
+  return Math.max(pageLsn, Math.min(endLsn, branchLsn)) - startLsn;
 }
 
 const CHUNK_BYTES = 2 ** 20;
@@ -141,7 +149,7 @@ function firstDifference(a: number, b: number, from: number, to: number): number
 }
 
 /** Copies a range of bytes from one file to another, and syncs the target. */
-function copy(source: number, target: number, from: number, to: number): void {
+function copyDurably(source: number, target: number, from: number, to: number): void {
   for (let at = from; at < to; at += CHUNK_BYTES) {
     const bytes = readPart(source, at, Math.min(at + CHUNK_BYTES, to));
     let written = 0;

@@ -1,6 +1,6 @@
 /**
  * Checks a restore test's copy of a backup for damage. The copy is discarded afterwards. Each check returns
- * what it has verified or skipped, or else it throws. Only evidence of damage is thrown as a `FaultFound`.
+ * what it has verified or skipped, or else it throws. Only evidence of damage is thrown as a `BackupFault`.
  *
  * The errors name only files and relations. A server's messages may quote rows, so they go only to a log file
  * on this host. The superuser reads only catalogs, and tables are read by the role of `copy-reader.ts`.
@@ -9,19 +9,19 @@
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
-import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
+import type { RestoreTestCheck } from "../../cluster/backup/backups-spec.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOptions, runProgram } from "../../system/program.ts";
 import { type PsqlResult, psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
-import { newReaderName, readerAdmission, readerCreation } from "./copy-reader.ts";
-import { FaultFound, isChangedFile, isDamage } from "./fault-found.ts";
-import { type SealedServer, startSealed } from "./recover-backup.ts";
+import { createReaderScript, grantReaderScript, newReaderName } from "./copy-reader.ts";
+import { BackupFault, isChangedFileError, isDataDamageError } from "./fault-found.ts";
+import { type IsolatedServerOptions, startIsolatedServer } from "./recover-backup.ts";
 import { verifyFiles } from "./verify-files.ts";
 
 /** A copy that is being checked, with the callback to which the checks report their progress. */
-export interface CheckedCopy extends SealedServer {
+export interface CheckedCopy extends IsolatedServerOptions {
   readonly major: number;
   readonly onProgress: (text: string) => void;
 }
@@ -32,15 +32,15 @@ export type Finding = { readonly passed: string } | { readonly skipped: string }
 type Settings = Readonly<Record<string, string>>;
 
 const PORT = 5432;
-const TOLD_MAX = 3;
+const ITEMS_LISTED_MAX = 3;
 const REPORT_LINES_MAX = 1_000;
 const LOG_BYTES_MAX = 4 * 2 ** 20;
 const INSUFFICIENT_PRIVILEGE = "42501";
-const FROM_THE_CLUSTER =
+const CLUSTER_DAMAGE_REMEDY =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
 
 /** The settings of the server that runs on the copy. `fsync` is off, so that no commit waits for the disk. */
-export const SERVER = {
+export const COPY_SERVER_SETTINGS = {
   port: String(PORT),
   unix_socket_permissions: "0700",
   fsync: "off",
@@ -57,7 +57,7 @@ export const SERVER = {
  * Returns the session settings that any role may request at login. They override what `ALTER DATABASE` and
  * `ALTER ROLE` have set.
  */
-function plainSettings(major: number): Settings {
+function unprivilegedSettings(major: number): Settings {
   return {
     role: "none",
     default_transaction_read_only: "off",
@@ -91,46 +91,51 @@ export function checksLogOf(workDirectory: string): string {
   return join(workDirectory, "checks.log");
 }
 
-function run(copy: CheckedCopy, [program = "", ...args]: readonly string[], more: ProgramOptions = {}) {
+function runOnCopy(
+  copy: CheckedCopy,
+  [program = "", ...args]: readonly string[],
+  extraOptions: ProgramOptions = {},
+) {
   const command = [join(copy.binDirectory, program), ...args];
   return runProgram({
     command,
     directory: copy.dataDirectory,
     signal: copy.signal,
     isBackground: true,
-    ...more,
+    ...extraOptions,
   });
 }
 
-const lacks = ({ binDirectory }: Pick<CheckedCopy, "binDirectory">, program: string) =>
+const isProgramMissing = ({ binDirectory }: Pick<CheckedCopy, "binDirectory">, program: string) =>
   !existsSync(join(binDirectory, program));
 
 /** Joins the first few distinct items of a list for a message. */
-function someOf(all: readonly string[]): string {
-  const distinct = [...new Set(all)];
-  return `${distinct.slice(0, TOLD_MAX).join("; ")}${distinct.length > TOLD_MAX ? "; and more" : ""}`;
+function formatFirstFew(items: readonly string[]): string {
+  const distinct = [...new Set(items)];
+  return `${distinct.slice(0, ITEMS_LISTED_MAX).join("; ")}${distinct.length > ITEMS_LISTED_MAX ? "; and more" : ""}`;
 }
 
 /** Verifies the copy's files against the manifest of `pg_basebackup`. Call it before the recovery. */
 export async function checkFiles(
   copy: Pick<CheckedCopy, "binDirectory" | "dataDirectory" | "signal">,
 ): Promise<Finding> {
-  if (lacks(copy, "pg_verifybackup")) return { skipped: "files (pg_verifybackup is not installed)" };
+  if (isProgramMissing(copy, "pg_verifybackup"))
+    return { skipped: "files (pg_verifybackup is not installed)" };
   const { binDirectory, dataDirectory, signal } = copy;
-  let isChanged = false;
+  let hasChangedFile = false;
   const damage = await verifyFiles({
     binDirectory,
     copy: dataDirectory,
     options: ["--quiet"],
     signal,
     isBackground: true,
-    onDataError(words) {
-      isChanged ||= isChangedFile(words);
+    onDataError(message) {
+      hasChangedFile ||= isChangedFileError(message);
     },
   });
   if (damage === null) return { passed: "files by pg_verifybackup" };
-  if (!isChanged) throw new Error(`pg_verifybackup failed: ${damage}`);
-  throw new FaultFound(
+  if (!hasChangedFile) throw new Error(`pg_verifybackup failed: ${damage}`);
+  throw new BackupFault(
     "files",
     `the backup's files do not match its manifest: ${damage}. Check its storage, and make a new one with 'guacamole backup create'`,
   );
@@ -138,24 +143,30 @@ export async function checkFiles(
 
 /** Verifies the page checksums with `pg_checksums`. The copy's server must be shut down. */
 export async function checkPages(copy: CheckedCopy): Promise<Finding> {
-  if (lacks(copy, "pg_checksums")) return { skipped: "page checksums (pg_checksums is not installed)" };
-  const bad: string[] = [];
-  const done = await run(copy, ["pg_checksums", "--check", "--progress", "--pgdata=."], {
+  if (isProgramMissing(copy, "pg_checksums"))
+    return { skipped: "page checksums (pg_checksums is not installed)" };
+  const badBlocks: string[] = [];
+  const result = await runOnCopy(copy, ["pg_checksums", "--check", "--progress", "--pgdata=."], {
     onErrorLine(line) {
       const [, file, block] = /verification failed in file "(?:\.\/)?(.*)", block (\d+)/.exec(line) ?? [];
       const [, percent] = /\((\d+)%\) computed/.exec(line) ?? [];
-      if (file !== undefined && bad.length <= TOLD_MAX) bad.push(`block ${block} of ${file}`);
+      if (file !== undefined && badBlocks.length <= ITEMS_LISTED_MAX)
+        badBlocks.push(`block ${block} of ${file}`);
       if (percent !== undefined) copy.onProgress(`page checksums: ${percent}%`);
     },
   });
-  if (done.ok) return { passed: "page checksums" };
-  if (done.error.stderr.includes("data checksums are not enabled"))
+  if (result.ok) return { passed: "page checksums" };
+  if (result.error.stderr.includes("data checksums are not enabled"))
     return { skipped: "page checksums (the cluster has none)" };
   // This error is damage too: it means that a file ends in the middle of a page.
-  const [, torn] = /could not read (block \d+ in file ".*"): read \d+ of/.exec(done.error.stderr) ?? [];
-  if (torn !== undefined) bad.push(torn);
-  if (bad.length === 0) throw new Error(done.error.message);
-  throw new FaultFound("contents", `a page does not match its checksum: ${someOf(bad)}. ${FROM_THE_CLUSTER}`);
+  const [, truncatedBlock] =
+    /could not read (block \d+ in file ".*"): read \d+ of/.exec(result.error.stderr) ?? [];
+  if (truncatedBlock !== undefined) badBlocks.push(truncatedBlock);
+  if (badBlocks.length === 0) throw new Error(result.error.message);
+  throw new BackupFault(
+    "contents",
+    `a page does not match its checksum: ${formatFirstFew(badBlocks)}. ${CLUSTER_DAMAGE_REMEDY}`,
+  );
 }
 
 /**
@@ -164,113 +175,116 @@ export async function checkPages(copy: CheckedCopy): Promise<Finding> {
  */
 export async function checkContents(
   copy: CheckedCopy,
-  checks: readonly RehearsalCheck[],
+  checks: readonly RestoreTestCheck[],
 ): Promise<readonly Finding[]> {
   const logFile = checksLogOf(copy.workDirectory);
   const reader = newReaderName();
-  await using server = startSealed(copy, {
+  await using server = startIsolatedServer(copy, {
     hba: `local all ${SUPERUSER},${reader} trust`,
     logFile,
-    settings: SERVER,
+    settings: COPY_SERVER_SETTINGS,
   });
   const isReady = await server.untilReady(copy.clock);
   copy.signal.throwIfAborted();
   if (!isReady)
     throw failure(
-      (await damageLogged(copy)).size > 0,
+      (await loggedDamageErrors(copy)).size > 0,
       `PostgreSQL does not start with the recovered data; ${logFile} says why`,
     );
   const databases = await listDatabases(copy);
-  for (const database of databases) await requireSql(copy, database, END_PREPARED);
+  for (const database of databases) await requireSql(copy, database, ROLLBACK_PREPARED_SQL);
   const relations = await checkRelations(copy, databases);
   await admitReader(copy, databases, reader);
   if ("passed" in relations) for (const database of databases) await compareCounts(copy, database, reader);
-  const invalid = await requireSql(copy, databases[0] ?? "", HALF_DROPPED);
+  const halfDropped = await requireSql(copy, databases[0] ?? "", HALF_DROPPED_QUERY);
   const findings = [
     relations,
-    ...invalid.map((name) => ({ skipped: `database ${name} (it is half dropped)` })),
+    ...halfDropped.map((name) => ({ skipped: `database ${name} (it is half dropped)` })),
   ];
   if (checks.length === 0) return findings;
   return [...findings, await checkQueries(copy, databases, checks, reader)];
 }
 
-/** Returns a `FaultFound` if there is evidence of damage, and otherwise a plain error. */
+/** Returns a `BackupFault` if there is evidence of damage, and otherwise a plain error. */
 function failure(isFault: boolean, message: string): Error {
-  return isFault ? new FaultFound("contents", message) : new Error(message);
+  return isFault ? new BackupFault("contents", message) : new Error(message);
 }
 
 /** Returns the first line of each error about damaged data in the server's log. */
-async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet<string>> {
+async function loggedDamageErrors({ workDirectory }: CheckedCopy): Promise<ReadonlySet<string>> {
   const log = (await readTail(checksLogOf(workDirectory), LOG_BYTES_MAX))?.toString() ?? "";
   const errors = [...log.matchAll(/^\S+ \S+ UTC (\w{5}) ((?:ERROR|FATAL|PANIC): .*)$/gm)];
-  return new Set(errors.flatMap(([, code = "", words = ""]) => (isDamage(code, words) ? [words] : [])));
+  return new Set(
+    errors.flatMap(([, code = "", message = ""]) => (isDataDamageError(code, message) ? [message] : [])),
+  );
 }
 
 function sessionOf({ workDirectory: directory, major }: CheckedCopy, user: string): SuperuserSession {
   // The superuser's `search_path` is fixed, because a database's owner may have put functions and operators
   // on the database's own path that override PostgreSQL's.
-  const own = user === SUPERUSER ? { ...privilegedSettings(major), search_path: "pg_catalog" } : {};
-  const settings = { ...plainSettings(major), ...own };
+  const superuserSettings =
+    user === SUPERUSER ? { ...privilegedSettings(major), search_path: "pg_catalog" } : {};
+  const settings = { ...unprivilegedSettings(major), ...superuserSettings };
   return { kind: "superuser", socket: { directory, port: PORT }, user, settings };
 }
 
-const IN_UTF8 = { PGCLIENTENCODING: "UTF8" };
+const UTF8_ENVIRONMENT = { PGCLIENTENCODING: "UTF8" };
 
 /**
  * Returns an SQL expression for a text. The text is encoded in hexadecimal, so that `psql` finds nothing in
  * it to interpret.
  */
-function literal(text: string): string {
+function hexLiteral(text: string): string {
   return `pg_catalog.convert_from(pg_catalog.decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
 }
 
 /** Runs a `psql` script on the copy. For an error, `psql` prints only the SQLSTATE. */
-async function ask(
+async function runScript(
   copy: CheckedCopy,
   database: string,
   user: string,
   script: string,
 ): Promise<PsqlResult & { readonly lines: readonly string[] }> {
   const { binDirectory, dataDirectory: directory, signal } = copy;
-  const done = await psql({
-    ...{ binDirectory, directory, signal, environment: IN_UTF8, isBackground: true },
+  const result = await psql({
+    ...{ binDirectory, directory, signal, environment: UTF8_ENVIRONMENT, isBackground: true },
     session: { ...sessionOf(copy, user), database },
     script: `\\set VERBOSITY sqlstate\n${script}`,
   });
   signal.throwIfAborted();
-  return { ...done, lines: (done.ok ? done.value : done.error).lines };
+  return { ...result, lines: (result.ok ? result.value : result.error).lines };
 }
 
-const codeOf = ({ stderr }: ProgramFailure) =>
+const sqlstateOf = ({ stderr }: ProgramFailure) =>
   /(?:ERROR|FATAL): {2}([0-9A-Z]{5})$/m.exec(stderr)?.[1] ?? null;
 
-function failureOf(copy: CheckedCopy, failure: ProgramFailure): string {
+function describeFailure(copy: CheckedCopy, failure: ProgramFailure): string {
   // Without any error output, `psql` did not run at all.
   if (failure.stderr === "") return `failed (${failure.message})`;
-  const code = codeOf(failure);
+  const code = sqlstateOf(failure);
   return `failed${code === null ? "" : ` with SQLSTATE ${code}`} (${checksLogOf(copy.workDirectory)} has the error)`;
 }
 
 async function requireSql(copy: CheckedCopy, database: string, script: string): Promise<readonly string[]> {
-  const done = await ask(copy, database, SUPERUSER, script);
-  if (done.ok) return done.lines;
+  const result = await runScript(copy, database, SUPERUSER, script);
+  if (result.ok) return result.lines;
   throw failure(
-    (await damageLogged(copy)).size > 0,
-    `a query of the catalog in database "${database}" ${failureOf(copy, done.error)}`,
+    (await loggedDamageErrors(copy)).size > 0,
+    `a query of the catalog in database "${database}" ${describeFailure(copy, result.error)}`,
   );
 }
 
 /**
  * Lists the databases that accept connections. A `datconnlimit` of -2 means that a database is half dropped.
  */
-const DATABASES = "SELECT to_json(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
-const HALF_DROPPED = "SELECT to_json(datname) FROM pg_database WHERE datconnlimit = -2";
+const DATABASES_QUERY = "SELECT to_json(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+const HALF_DROPPED_QUERY = "SELECT to_json(datname) FROM pg_database WHERE datconnlimit = -2";
 
 /**
  * Rolls back the prepared transactions of the current database, which would otherwise hold their locks for
  * ever.
  */
-export const END_PREPARED = `
+export const ROLLBACK_PREPARED_SQL = `
   SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts WHERE database = current_database() \\gexec`;
 
 /**
@@ -279,20 +293,22 @@ export const END_PREPARED = `
  * somebody else has created in the extension's schema. It also fails with a version of the extension from
  * before PostgreSQL 14.
  */
-const PREPARE_AMCHECK = `
+const PREPARE_AMCHECK_SQL = `
   SELECT 'ALTER EXTENSION amcheck SET SCHEMA pg_catalog', 'ALTER EXTENSION amcheck UPDATE'
   FROM pg_extension WHERE extname = 'amcheck' \\gexec`;
 
 async function listDatabases(copy: CheckedCopy): Promise<readonly string[]> {
-  const [usual, other] = MEMBER_DATABASES;
-  const lines = await requireSql(copy, usual, DATABASES).catch(() => requireSql(copy, other, DATABASES));
+  const [preferredDatabase, fallbackDatabase] = MEMBER_DATABASES;
+  const lines = await requireSql(copy, preferredDatabase, DATABASES_QUERY).catch(() =>
+    requireSql(copy, fallbackDatabase, DATABASES_QUERY),
+  );
   return lines.map((line) => String(parseJson(line)));
 }
 
 /** Creates the role that reads the tables, and grants it access in each database. */
 async function admitReader(copy: CheckedCopy, databases: readonly string[], reader: string): Promise<void> {
-  await requireSql(copy, databases[0] ?? "", readerCreation(reader));
-  const admission = readerAdmission(reader, privilegedSettings(copy.major));
+  await requireSql(copy, databases[0] ?? "", createReaderScript(reader));
+  const admission = grantReaderScript(reader, privilegedSettings(copy.major));
   for (const database of databases) await requireSql(copy, database, admission);
 }
 
@@ -301,16 +317,16 @@ async function admitReader(copy: CheckedCopy, databases: readonly string[], read
  * index's expressions as the owner of its table.
  */
 async function checkRelations(copy: CheckedCopy, databases: readonly string[]): Promise<Finding> {
-  const what = "tables and indexes";
-  if (lacks(copy, "pg_amcheck")) return { skipped: `${what} (pg_amcheck is not installed)` };
-  const available = "SELECT name FROM pg_available_extensions WHERE name = 'amcheck'";
-  if ((await requireSql(copy, databases[0] ?? "", available)).length === 0)
-    return { skipped: `${what} (the extension amcheck is not installed)` };
-  for (const database of databases) await requireSql(copy, database, PREPARE_AMCHECK);
+  const subject = "tables and indexes";
+  if (isProgramMissing(copy, "pg_amcheck")) return { skipped: `${subject} (pg_amcheck is not installed)` };
+  const availabilityQuery = "SELECT name FROM pg_available_extensions WHERE name = 'amcheck'";
+  if ((await requireSql(copy, databases[0] ?? "", availabilityQuery)).length === 0)
+    return { skipped: `${subject} (the extension amcheck is not installed)` };
+  for (const database of databases) await requireSql(copy, database, PREPARE_AMCHECK_SQL);
   const report: string[] = [];
   const args = ["--all", "--install-missing", "--heapallindexed", "--progress", "--no-password"];
-  const done = await run(copy, ["pg_amcheck", ...args], {
-    environment: { ...superuserEnvironment(sessionOf(copy, SUPERUSER)), ...IN_UTF8 },
+  const result = await runOnCopy(copy, ["pg_amcheck", ...args], {
+    environment: { ...superuserEnvironment(sessionOf(copy, SUPERUSER)), ...UTF8_ENVIRONMENT },
     onOutputLine(line) {
       if (report.length < REPORT_LINES_MAX) report.push(line);
     },
@@ -321,24 +337,28 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
     },
   });
   copy.signal.throwIfAborted();
-  if (done.ok) return { passed: `${what} of ${databases.length} databases by pg_amcheck` };
-  const damage = await damageLogged(copy);
-  appendFileSync(checksLogOf(copy.workDirectory), `${[...report, done.error.message].join("\n")}\n`);
-  const where = `${checksLogOf(copy.workDirectory)} has its report`;
+  if (result.ok) return { passed: `${subject} of ${databases.length} databases by pg_amcheck` };
+  const damage = await loggedDamageErrors(copy);
+  appendFileSync(checksLogOf(copy.workDirectory), `${[...report, result.error.message].join("\n")}\n`);
+  const logHint = `${checksLogOf(copy.workDirectory)} has its report`;
   // A line about damage in a table names the block. Any other line reports an error of the server, whose text
   // follows on the next line.
-  const bad = report.flatMap((line, at) => {
+  const damagedRelations = report.flatMap((line, at) => {
     const [, name, block] = /^(?:heap table|btree index) "(.*)"(, block \d+[\w, ]*)?:$/.exec(line) ?? [];
     return name !== undefined && (block !== undefined || damage.has(report[at + 1]?.trim() ?? ""))
       ? [name]
       : [];
   });
-  if (bad.length === 0 && damage.size === 0)
-    throw new Error(`pg_amcheck could not check everything, and has found no damage; ${where}`);
-  const found = await filesOf(copy, databases, [...new Set(bad)].slice(0, TOLD_MAX + 1));
-  throw new FaultFound(
+  if (damagedRelations.length === 0 && damage.size === 0)
+    throw new Error(`pg_amcheck could not check everything, and has found no damage; ${logHint}`);
+  const found = await describeRelationFiles(
+    copy,
+    databases,
+    [...new Set(damagedRelations)].slice(0, ITEMS_LISTED_MAX + 1),
+  );
+  throw new BackupFault(
     "contents",
-    `pg_amcheck reports ${someOf(found) || "damage"}; ${where}. ${FROM_THE_CLUSTER}`,
+    `pg_amcheck reports ${formatFirstFew(found) || "damage"}; ${logHint}. ${CLUSTER_DAMAGE_REMEDY}`,
   );
 }
 
@@ -347,7 +367,7 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
  * with the OID and the rows that a sequential scan finds, and one line with the rows that an index scan
  * finds.
  */
-const COUNT_TWICE = `
+const COUNT_TWICE_SQL = `
   SET search_path = pg_catalog;
   SET client_encoding = SQL_ASCII;
   SET jit = off;
@@ -369,24 +389,27 @@ const COUNT_TWICE = `
  */
 async function compareCounts(copy: CheckedCopy, database: string, reader: string): Promise<void> {
   copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
-  const done = await ask(copy, database, reader, COUNT_TWICE);
-  const isDamaged = !done.ok && (await damageLogged(copy)).size > 0;
-  const short = done.lines.flatMap((line, at) => {
+  const result = await runScript(copy, database, reader, COUNT_TWICE_SQL);
+  const isDamaged = !result.ok && (await loggedDamageErrors(copy)).size > 0;
+  const mismatchedOids = result.lines.flatMap((line, at) => {
     const [, oid, rows] = /^(\d+)\|(\d+)$/.exec(line) ?? [];
-    const indexed = done.lines[at + 1];
-    return oid !== undefined && (indexed === undefined ? isDamaged : indexed !== rows) ? [oid] : [];
+    const indexedRows = result.lines[at + 1];
+    return oid !== undefined && (indexedRows === undefined ? isDamaged : indexedRows !== rows) ? [oid] : [];
   });
-  if (short.length > 0) {
+  if (mismatchedOids.length > 0) {
     const query = `
-      SELECT format('%s in file %s', oid::regclass, pg_relation_filepath(oid)) FROM pg_class WHERE oid IN (${short.join()})`;
-    const tables = someOf(await requireSql(copy, database, query));
-    throw new FaultFound(
+      SELECT format('%s in file %s', oid::regclass, pg_relation_filepath(oid)) FROM pg_class WHERE oid IN (${mismatchedOids.join()})`;
+    const tables = formatFirstFew(await requireSql(copy, database, query));
+    throw new BackupFault(
       "contents",
-      `a table lacks rows that its index has, in database "${database}": ${tables}. ${FROM_THE_CLUSTER}`,
+      `a table lacks rows that its index has, in database "${database}": ${tables}. ${CLUSTER_DAMAGE_REMEDY}`,
     );
   }
-  if (!done.ok)
-    throw failure(isDamaged, `counting the rows in database "${database}" ${failureOf(copy, done.error)}`);
+  if (!result.ok)
+    throw failure(
+      isDamaged,
+      `counting the rows in database "${database}" ${describeFailure(copy, result.error)}`,
+    );
 }
 
 /**
@@ -394,7 +417,7 @@ async function compareCounts(copy: CheckedCopy, database: string, reader: string
  * @param names each in the form `database.schema.relation`. Only names that the catalog has are returned,
  * because a line of a quoted row may look like such a name.
  */
-async function filesOf(
+async function describeRelationFiles(
   copy: CheckedCopy,
   databases: readonly string[],
   names: readonly string[],
@@ -405,8 +428,8 @@ async function filesOf(
       const query = `
         SELECT pg_catalog.pg_relation_filepath(c.oid)
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
-        WHERE nspname || '.' || relname = ${literal(name.slice(database.length + 1))}`;
-      const { lines } = await ask(copy, database, SUPERUSER, query);
+        WHERE nspname || '.' || relname = ${hexLiteral(name.slice(database.length + 1))}`;
+      const { lines } = await runScript(copy, database, SUPERUSER, query);
       found.push(...lines.map((file) => `"${name}" in file ${file}`));
     }
   return found;
@@ -416,13 +439,13 @@ async function filesOf(
  * Wraps a user's query in a script that evaluates the result inside the server, so that no row leaves the
  * server. The script's cursor accepts only a single statement that returns rows.
  */
-function judging(sql: string): string {
+function verdictScript(sql: string): string {
   return `
     SET default_transaction_read_only = on;
     DO $$
     DECLARE item record; verdict text := 'returned no row'; is_seen boolean := false;
     BEGIN
-      FOR item IN EXECUTE ${literal(sql)} LOOP
+      FOR item IN EXECUTE ${hexLiteral(sql)} LOOP
         IF is_seen THEN verdict := 'returned more than one row'; EXIT; END IF;
         is_seen := true;
         SELECT CASE
@@ -438,10 +461,10 @@ function judging(sql: string): string {
 }
 
 /**
- * Matches every text that `judging` can produce. Any other text comes from functions on the database's own
+ * Matches every text that `verdictScript` can produce. Any other text comes from functions on the database's own
  * `search_path`, and may contain rows.
  */
-const VERDICT =
+const VERDICT_PATTERN =
   /^(?:true|returned (?:false|null|no row|no boolean|more than one row)|did not return exactly one column)$/;
 
 /**
@@ -451,7 +474,7 @@ const VERDICT =
 async function checkQueries(
   copy: CheckedCopy,
   databases: readonly string[],
-  checks: readonly RehearsalCheck[],
+  checks: readonly RestoreTestCheck[],
   reader: string,
 ): Promise<Finding> {
   const failed: string[] = [];
@@ -464,20 +487,21 @@ async function checkQueries(
   }
   if (failed.length === 0) return { passed: checks.length === 1 ? "1 query" : `${checks.length} queries` };
   throw new Error(
-    `${someOf(failed)}. Run it on the primary: if it is not true there either, fix the data or backups.rehearsal.checks in the spec`,
+    `${formatFirstFew(failed)}. Run it on the primary: if it is not true there either, fix the data or backups.rehearsal.checks in the spec`,
   );
 }
 
 async function whyNotTrue(
   copy: CheckedCopy,
-  { database, sql }: RehearsalCheck,
+  { database, sql }: RestoreTestCheck,
   reader: string,
 ): Promise<string | null> {
-  const done = await ask(copy, database, reader, judging(sql));
-  if (done.ok) {
-    const why = VERDICT.exec(done.lines.at(-1) ?? "")?.[0] ?? "returned nothing";
+  const result = await runScript(copy, database, reader, verdictScript(sql));
+  if (result.ok) {
+    const why = VERDICT_PATTERN.exec(result.lines.at(-1) ?? "")?.[0] ?? "returned nothing";
     return why === "true" ? null : why;
   }
-  const role = codeOf(done.error) === INSUFFICIENT_PRIVILEGE ? ": it runs as a role that only reads" : "";
-  return `${failureOf(copy, done.error)}${role}`;
+  const roleHint =
+    sqlstateOf(result.error) === INSUFFICIENT_PRIVILEGE ? ": it runs as a role that only reads" : "";
+  return `${describeFailure(copy, result.error)}${roleHint}`;
 }

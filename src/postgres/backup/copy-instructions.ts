@@ -6,8 +6,8 @@
 import type { CopyRequest } from "../../cluster/backup/look-back.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { literal } from "../quote-sql.ts";
-import { type AskedServer, databasesOf, rowsOf, runIn } from "./ask-catalog.ts";
-import { END_PREPARED } from "./check-copy.ts";
+import { databasesOf, type QueriedServer, rowsOf, runScriptIn } from "./ask-catalog.ts";
+import { ROLLBACK_PREPARED_SQL } from "./check-copy.ts";
 import { shellCommand } from "./pgbackrest.ts";
 
 /**
@@ -34,7 +34,7 @@ const HEADINGS = {
  * An SQL expression of a table's OID and columns. Its value differs for another table of the same name, and
  * after the columns have changed.
  */
-const SHAPE = `pg_class.oid || ARRAY(SELECT (attnum, attname, atttypid, atttypmod)::text FROM pg_attribute
+const TABLE_FINGERPRINT = `pg_class.oid || ARRAY(SELECT (attnum, attname, atttypid, atttypmod)::text FROM pg_attribute
   WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text`;
 
 /**
@@ -42,8 +42,8 @@ const SHAPE = `pg_class.oid || ARRAY(SELECT (attnum, attname, atttypid, atttypmo
  * skipped, so newer rows stay unchanged. The statements name their columns, because the columns may have
  * changed.
  */
-const MISSING_ROWS = ["--column-inserts", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
-const QUIET = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
+const MISSING_ROWS_OPTIONS = ["--column-inserts", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
+const QUIET_PSQL_OPTIONS = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
 
 /**
  * Returns the lines that show how to connect to the copy and how to load its data back. A mistyped database
@@ -51,25 +51,27 @@ const QUIET = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
  * @param live the member's PostgreSQL server.
  */
 export async function instructionsFor(
-  copy: AskedServer,
-  live: AskedServer,
+  copy: QueriedServer,
+  live: QueriedServer,
   request: CopyRequest,
 ): Promise<string[]> {
-  const all = await databasesOf(copy);
-  const database = [...all.values()].find((name) => name === request.database) ?? all.get(request.database);
-  const loads = await loadsOf(copy, live, request, database).catch((error: Error) => [
+  const copyDatabases = await databasesOf(copy);
+  const database =
+    [...copyDatabases.values()].find((name) => name === request.database) ??
+    copyDatabases.get(request.database);
+  const loadCommands = await loadCommandsOf(copy, live, request, database).catch((error: Error) => [
     `Warning: ${error.message}.`,
   ]);
-  const lines = ["To connect:", `  ${commandOn(copy, "psql", database ?? "postgres")}`, ...loads];
+  const lines = ["To connect:", `  ${commandOn(copy, "psql", database ?? "postgres")}`, ...loadCommands];
   // A line break in a name would end a shell comment, and the shell would run the rest of the name.
   return lines.map((line) =>
     /\p{Cc}/u.test(line) ? "  # No command: a name has a control character." : line,
   );
 }
 
-async function loadsOf(
-  copy: AskedServer,
-  live: AskedServer,
+async function loadCommandsOf(
+  copy: QueriedServer,
+  live: QueriedServer,
   { table, addresses }: CopyRequest,
   database?: string,
 ) {
@@ -79,7 +81,7 @@ async function loadsOf(
     copy,
     "SELECT DISTINCT database FROM pg_prepared_xacts",
   ))
-    await runIn(copy, each.database, END_PREPARED);
+    await runScriptIn(copy, each.database, ROLLBACK_PREPARED_SQL);
   if (database === undefined) throw new Error("the copy has no such database");
   const dump = (...options: readonly string[]) => commandOn(copy, "pg_dump", database, ...options);
   // The superuser can log in to the primary only from the primary's host.
@@ -89,31 +91,36 @@ async function loadsOf(
   if (![...(await databasesOf(live)).values()].includes(database))
     return [
       "To bring the database back (if the load breaks off, the new database is incomplete):",
-      `  ${dump("--create")} | ${onPrimary(commandOn(live, "psql", "postgres", ...QUIET))}`,
+      `  ${dump("--create")} | ${onPrimary(commandOn(live, "psql", "postgres", ...QUIET_PSQL_OPTIONS))}`,
     ];
   if (table === null) return ["To dump a table:", `  ${dump("-t", "TABLE")}`];
   const tables = await rowsOf<Table>(copy, tablesQuery(table), database);
   if (tables.length === 0) throw new Error(`the copy has no table ${table} in that database`);
   const [owner = "", ...otherOwners] = new Set(tables.map((each) => each.owner));
-  const login = `SELECT FROM pg_authid WHERE rolname = ${literal(owner)} AND rolcanlogin AND rolpassword IS NOT NULL`;
+  const loginQuery = `SELECT FROM pg_authid WHERE rolname = ${literal(owner)} AND rolcanlogin AND rolpassword IS NOT NULL`;
   const uri = `postgresql://${encodeURIComponent(owner)}@${addresses}/${encodeURIComponent(database)}?target_session_attrs=read-write`;
-  const isOwners = otherOwners.length === 0 && (await rowsOf(live, login)).length > 0;
-  const fates = await rowsOf<{ fate: keyof typeof HEADINGS }>(live, fatesQuery(tables), database);
-  return [...Map.groupBy(tables, (_, at) => fates[at]?.fate ?? "dropped")].flatMap(([fate, some]) => {
+  const canOwnerLogIn = otherOwners.length === 0 && (await rowsOf(live, loginQuery)).length > 0;
+  const liveStates = await rowsOf<{ fate: keyof typeof HEADINGS }>(live, liveStatesQuery(tables), database);
+  return [...Map.groupBy(tables, (_, at) => liveStates[at]?.fate ?? "dropped")].flatMap(([fate, group]) => {
     // A data-only dump would also reset the table's sequences to their old values, and later inserts would
     // fail.
-    const kept = some.flatMap(({ sequences }) => sequences.map((name) => `--exclude-table-data=${name}`));
-    const names = some.flatMap(({ name }) => ["-t", name]);
-    const rows = dump(...names, ...(fate === "dropped" ? [] : ["-a", ...MISSING_ROWS, ...new Set(kept)]));
-    const advances = new Set(fate === "dropped" ? [] : some.flatMap((each) => each.advances));
+    const sequenceExclusions = group.flatMap(({ sequences }) =>
+      sequences.map((name) => `--exclude-table-data=${name}`),
+    );
+    const names = group.flatMap(({ name }) => ["-t", name]);
+    const dumpCommand = dump(
+      ...names,
+      ...(fate === "dropped" ? [] : ["-a", ...MISSING_ROWS_OPTIONS, ...new Set(sequenceExclusions)]),
+    );
+    const advances = new Set(fate === "dropped" ? [] : group.flatMap((each) => each.advances));
     // The COMMIT is sent only if the dump succeeds. With `--single-transaction`, psql would also commit an
     // interrupted dump.
-    const options = [...QUIET, "-c", ["BEGIN", ...advances].join("; "), "-f", "-"];
-    const load = isOwners
+    const options = [...QUIET_PSQL_OPTIONS, "-c", ["BEGIN", ...advances].join("; "), "-f", "-"];
+    const loadCommand = canOwnerLogIn
       ? shellCommand([`${live.binDirectory}/psql`, ...options, uri])
       : onPrimary(commandOn(live, "psql", database, ...options));
-    const mark = fate === "dropped" || fate === "keyed" ? "" : "# ";
-    return [HEADINGS[fate], `  ${mark}(${rows} && echo 'COMMIT;') | ${load}`];
+    const commentPrefix = fate === "dropped" || fate === "keyed" ? "" : "# ";
+    return [HEADINGS[fate], `  ${commentPrefix}(${dumpCommand} && echo 'COMMIT;') | ${loadCommand}`];
   });
 }
 
@@ -122,11 +129,11 @@ async function loadsOf(
  * unique key that is nullable or partial does not prevent duplicate rows, so it is ignored. INSERT is the bit
  * 4 in `tgtype`, and the value 3 in `ev_type`.
  */
-function fatesQuery(tables: readonly Table[]): string {
+function liveStatesQuery(tables: readonly Table[]): string {
   return `
     SELECT CASE WHEN EXISTS (SELECT FROM pg_class WHERE oid = id AND oid::regclass::text <> name) THEN 'renamed'
       WHEN to_regclass(name) IS NULL THEN 'dropped'
-      WHEN NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND ${SHAPE} = shape) THEN 'altered'
+      WHEN NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND ${TABLE_FINGERPRINT} = shape) THEN 'altered'
       WHEN NOT EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass(name) AND indisunique AND indisvalid AND indpred IS NULL
         AND indkey[0:indnkeyatts - 1] <@ ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull)) THEN 'keyless'
       WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = to_regclass(name) AND NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgtype & 4 > 0)
@@ -140,12 +147,12 @@ function fatesQuery(tables: readonly Table[]): string {
  * statements in `advances` call `nextval`, because nothing else shows the value of a sequence that was set
  * and not used since.
  */
-function tablesQuery(named: string): string {
+function tablesQuery(nameOrNumbers: string): string {
   return `
     WITH named AS (
-      SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(named) ? named.split(",") : [named]).map(literal)}]) AS word
+      SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(nameOrNumbers) ? nameOrNumbers.split(",") : [nameOrNumbers]).map(literal)}]) AS word
       WHERE word IN (oid::text, relfilenode::text) OR oid::regclass::text IN (word, 'public.' || word, 'public.' || quote_ident(word)))
-    SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, ${SHAPE} AS shape, owned.* FROM pg_class, LATERAL (
+    SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, ${TABLE_FINGERPRINT} AS shape, owned.* FROM pg_class, LATERAL (
       SELECT coalesce(array_agg(objid::regclass::text), '{}') AS sequences, coalesce(array_agg(format(
         'SELECT pg_catalog.setval(s, %s) FROM to_regclass(%L) s WHERE pg_catalog.nextval(s) < %1$s', reached, objid::regclass))
         FILTER (WHERE reached > 0 AND seqincrement > 0 AND NOT seqcycle), '{}') AS advances
@@ -160,14 +167,23 @@ function tablesQuery(named: string): string {
  * the command must be allowed to use `sudo`.
  */
 function commandOn(
-  { socket, binDirectory }: AskedServer,
+  { socket, binDirectory }: QueriedServer,
   program: string,
   database: string,
-  ...more: readonly string[]
+  ...extraArguments: readonly string[]
 ) {
   // libpq would interpret a database name that contains an equals sign as a connection string.
   const name = /^\w+$/.test(database) ? database : `dbname=${quoteConninfoValue(database)}`;
-  const place = ["-h", `${socket?.directory}`, "-p", `${socket?.port}`, "-U", "postgres", "-d", name];
+  const connectionOptions = [
+    "-h",
+    `${socket?.directory}`,
+    "-p",
+    `${socket?.port}`,
+    "-U",
+    "postgres",
+    "-d",
+    name,
+  ];
   const sudo = ["sudo", "-u", process.env["USER"] ?? "postgres"];
-  return shellCommand([...sudo, `${binDirectory}/${program}`, ...place, ...more]);
+  return shellCommand([...sudo, `${binDirectory}/${program}`, ...connectionOptions, ...extraArguments]);
 }

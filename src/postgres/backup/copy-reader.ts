@@ -27,7 +27,7 @@ export function newReaderName(): string {
  * the script erases the passwords and connection strings that would give access to the live cluster or to a
  * publisher.
  */
-export function readerCreation(reader: string): string {
+export function createReaderScript(reader: string): string {
   return `
     CREATE ROLE ${reader} LOGIN BYPASSRLS IN ROLE pg_read_all_data, pg_monitor;
     INSERT INTO pg_db_role_setting
@@ -42,7 +42,7 @@ export function readerCreation(reader: string): string {
  * privileges on the host. An immutable function in an untrusted language passes, because only a superuser can
  * declare C code immutable.
  */
-const LENDS_NO_POWER = `
+const IS_SAFE_TO_EXECUTE = `
   (lanpltrusted OR provolatile = 'i') AND NOT (prosecdef AND EXISTS (
     SELECT FROM pg_roles WHERE pg_has_role(proowner, pg_roles.oid, 'MEMBER')
       AND (rolsuper OR rolcreaterole OR rolreplication OR rolname IN (${[...POWERFUL_ROLES].map(literal).join(", ")}))))`;
@@ -54,7 +54,7 @@ const LENDS_NO_POWER = `
  * @param settings parameters that only a superuser may set, so that the role cannot request them when it logs
  * in.
  */
-export function readerAdmission(reader: string, settings: Readonly<Record<string, string>>): string {
+export function grantReaderScript(reader: string, settings: Readonly<Record<string, string>>): string {
   // `pg_read_all_data` does not cover large objects.
   const lines = Object.entries({ ...settings, lo_compat_privileges: "on" }).map(
     ([name, value]) => `ALTER ROLE ${reader} IN DATABASE :"DBNAME" SET ${name} = ${literal(value)};`,
@@ -71,5 +71,5 @@ export function readerAdmission(reader: string, settings: Readonly<Record<string
     SELECT format('GRANT EXECUTE ON ROUTINE %s TO ${reader}', pg_proc.oid::regprocedure)
     FROM pg_proc JOIN pg_language ON pg_language.oid = prolang
     WHERE pg_proc.oid >= ${FIRST_NORMAL_OID} AND NOT has_function_privilege('${reader}', pg_proc.oid, 'EXECUTE')
-      AND ${LENDS_NO_POWER} \\gexec`;
+      AND ${IS_SAFE_TO_EXECUTE} \\gexec`;
 }

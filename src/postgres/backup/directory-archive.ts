@@ -34,29 +34,29 @@ import { readHead } from "../../disk/read-part.ts";
  */
 export const INCOMING = ".incoming";
 /** The suffix under which an incomplete file that another program left in the archive is set aside. */
-const INCOMPLETE = ".incomplete";
+const INCOMPLETE_SUFFIX = ".incomplete";
 /**
  * A file in `INCOMING` that has not been modified for this long is removed. If its writer is still running,
  * that writer fails and PostgreSQL tries again.
  */
-const ABANDONED_MS = 60_000;
-const SEGMENT = /^[0-9A-F]{24}$/;
+const ABANDONED_AFTER_MS = 60_000;
+const SEGMENT_NAME = /^[0-9A-F]{24}$/;
 /** Byte offsets in XLogLongPageHeaderData, the header at the start of each WAL segment. */
-const SYSTEM_AT = 24;
-const SEGMENT_BYTES_AT = 32;
-const HEAD_BYTES = 40;
+const SYSTEM_IDENTIFIER_OFFSET = 24;
+const SEGMENT_SIZE_OFFSET = 32;
+const HEADER_BYTES = 40;
 const CHUNK_BYTES = 256 * 1024;
 /**
  * The error codes with which `link` fails on file systems without hard links, such as FAT, SMB and object
  * stores.
  */
-const NO_LINKS = ["EPERM", "ENOSYS", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "EXDEV", "EACCES"];
+const LINK_UNSUPPORTED_CODES = ["EPERM", "ENOSYS", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "EXDEV", "EACCES"];
 
 /**
  * How the archive's file compares with a local file of the same name. `torn` means that the archive has only
  * the first part of the file, as after an interrupted `cp` or a power cut.
  */
-type Found = "absent" | "same" | "torn" | "other";
+type Comparison = "absent" | "same" | "torn" | "other";
 
 /**
  * Copies a file into the archive. When the function returns, the archived file survives a power cut.
@@ -71,10 +71,10 @@ export function archiveFile(file: string, directory: string): { readonly aside: 
   requireNotForeign(file, directory);
   const target = join(directory, basename(file));
   let aside: string | null = null;
-  if (!isArchived(compare(file, target), target)) aside = bringIn(file, directory, target);
+  if (!isArchived(compare(file, target), target)) aside = copyIntoArchive(file, directory, target);
   // If the file was already in the archive, its writer may not have synced it.
   withFile(target, fsyncSync);
-  syncNames(directory);
+  syncDirectoryIfSupported(directory);
   return { aside };
 }
 
@@ -107,38 +107,38 @@ export function fetchFile(directory: string, name: string, target: string): bool
   }
 }
 
-const TRIAL_MARK = ".dry-run-";
+const DRY_RUN_MARKER_PREFIX = ".dry-run-";
 
 /**
  * Returns the path of the marker subdirectory that identifies a directory as an archive.
  * @param dryRunId the number of a dry run. The marker of a dry run applies only to that dry run.
  */
-function markIn(directory: string, trial: number | undefined): string {
-  return join(directory, trial === undefined ? INCOMING : `${TRIAL_MARK}${trial}`);
+function markerPathIn(directory: string, dryRunId: number | undefined): string {
+  return join(directory, dryRunId === undefined ? INCOMING : `${DRY_RUN_MARKER_PREFIX}${dryRunId}`);
 }
 
 /**
  * Checks whether the directory contains nothing that distinguishes it from a mount point whose disk is not
  * mounted.
  */
-export function isUnmarked(directory: string, trial?: number): boolean {
+export function lacksArchiveMarker(directory: string, dryRunId?: number): boolean {
   return (
-    !existsSync(markIn(directory, trial)) &&
-    readdirSync(directory).every((name) => name.startsWith(TRIAL_MARK))
+    !existsSync(markerPathIn(directory, dryRunId)) &&
+    readdirSync(directory).every((name) => name.startsWith(DRY_RUN_MARKER_PREFIX))
   );
 }
 
 /** Turns an empty directory into an archive, by creating the marker subdirectory. */
-export function markArchive(directory: string, trial?: number): void {
-  failsWith(["EEXIST"], () => mkdirSync(markIn(directory, trial)));
-  syncNames(directory);
+export function createArchiveMarker(directory: string, dryRunId?: number): void {
+  failsWith(["EEXIST"], () => mkdirSync(markerPathIn(directory, dryRunId)));
+  syncDirectoryIfSupported(directory);
 }
 
-/** Undoes `markArchive`, unless the directory has been used since. */
-export function unmarkArchive(directory: string, trial?: number): void {
-  if (trial === undefined && readdirSync(directory).length > 1) return;
-  failsWith(["ENOENT", "ENOTEMPTY"], () => rmdirSync(markIn(directory, trial)));
-  syncNames(directory);
+/** Undoes `createArchiveMarker`, unless the directory has been used since. */
+export function removeArchiveMarker(directory: string, dryRunId?: number): void {
+  if (dryRunId === undefined && readdirSync(directory).length > 1) return;
+  failsWith(["ENOENT", "ENOTEMPTY"], () => rmdirSync(markerPathIn(directory, dryRunId)));
+  syncDirectoryIfSupported(directory);
 }
 
 /**
@@ -146,10 +146,10 @@ export function unmarkArchive(directory: string, trial?: number): void {
  * @throws {Error} if it is missing, is no directory, or is empty in a way that suggests an unmounted disk.
  */
 export function requireArchive(directory: string): void {
-  const found = statSync(directory, { throwIfNoEntry: false });
-  if (found === undefined) throw new Error(`${directory} does not exist. Is its disk mounted?`);
-  if (!found.isDirectory()) throw new Error(`${directory} is not a directory`);
-  if (isUnmarked(directory) && found.dev === statSync(`${directory}/..`).dev)
+  const stats = statSync(directory, { throwIfNoEntry: false });
+  if (stats === undefined) throw new Error(`${directory} does not exist. Is its disk mounted?`);
+  if (!stats.isDirectory()) throw new Error(`${directory} is not a directory`);
+  if (lacksArchiveMarker(directory) && stats.dev === statSync(`${directory}/..`).dev)
     throw new Error(
       `${directory} is empty. Is its disk mounted? If a new archive is to begin there, make the directory ${join(directory, INCOMING)} as PostgreSQL's system user`,
     );
@@ -165,10 +165,10 @@ export function requireArchive(directory: string): void {
  */
 export function foreignSegmentIn(directory: string, system: string | null): string | null {
   let foreign: string | null = null;
-  for (const name of readdirSync(directory).filter((each) => SEGMENT.test(each))) {
-    const theirs = systemOf(join(directory, name));
-    if (theirs === null) continue;
-    if (theirs === system) return null;
+  for (const name of readdirSync(directory).filter((each) => SEGMENT_NAME.test(each))) {
+    const segmentSystem = systemIdentifierOf(join(directory, name));
+    if (segmentSystem === null) continue;
+    if (segmentSystem === system) return null;
     foreign ??= name;
   }
   return foreign;
@@ -184,24 +184,25 @@ export async function foreignSegmentAmong(
   system: string,
 ): Promise<string | null> {
   let foreign: string | null = null;
-  for (const name of names.filter((each) => SEGMENT.test(each))) {
+  for (const name of names.filter((each) => SEGMENT_NAME.test(each))) {
     const path = join(directory, name);
-    const [head, found] = [await readHead(path, HEAD_BYTES), await unlessMissing(stat(path))];
-    const theirs = head?.length === HEAD_BYTES && found !== null ? systemIn(head, found.size) : null;
-    if (theirs === system) return null;
-    if (theirs !== null) foreign ??= name;
+    const [header, stats] = [await readHead(path, HEADER_BYTES), await unlessMissing(stat(path))];
+    const segmentSystem =
+      header?.length === HEADER_BYTES && stats !== null ? systemIdentifierIn(header, stats.size) : null;
+    if (segmentSystem === system) return null;
+    if (segmentSystem !== null) foreign ??= name;
   }
   return foreign;
 }
 
 function requireNotForeign(file: string, directory: string): void {
   const name = basename(file);
-  const system = SEGMENT.test(name) ? systemOf(file) : null;
+  const system = SEGMENT_NAME.test(name) ? systemIdentifierOf(file) : null;
   if (system === null) return;
   // The previous segment is usually in the archive and belongs to this cluster, which saves listing the whole
   // archive.
-  const before = (BigInt(`0x${name}`) - 1n).toString(16).toUpperCase().padStart(name.length, "0");
-  if (systemOf(join(directory, before)) === system) return;
+  const previousSegment = (BigInt(`0x${name}`) - 1n).toString(16).toUpperCase().padStart(name.length, "0");
+  if (systemIdentifierOf(join(directory, previousSegment)) === system) return;
   const foreign = foreignSegmentIn(directory, system);
   if (foreign !== null)
     throw new Error(`${directory} is the archive of another cluster: it contains that cluster's ${foreign}`);
@@ -211,42 +212,43 @@ function requireNotForeign(file: string, directory: string): void {
  * Returns the system identifier in a segment's header, or null if the file is missing or is not a complete
  * segment.
  */
-function systemOf(path: string): string | null {
+function systemIdentifierOf(path: string): string | null {
   return unlessMissingSync(() =>
     withFile(path, (file) => {
       const { size } = fstatSync(file);
-      if (size < HEAD_BYTES) return null;
-      return systemIn(readAt(file, Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES), size);
+      if (size < HEADER_BYTES) return null;
+      return systemIdentifierIn(readAt(file, Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES), size);
     }),
   );
 }
 
-function systemIn(bytes: Buffer, size: number): string | null {
-  const head = new DataView(bytes.buffer, bytes.byteOffset);
-  const isLittle = endianness() === "LE";
-  const isWhole = head.getUint32(SEGMENT_BYTES_AT, isLittle) === size;
-  return isWhole ? String(head.getBigUint64(SYSTEM_AT, isLittle)) : null;
+function systemIdentifierIn(bytes: Buffer, size: number): string | null {
+  const header = new DataView(bytes.buffer, bytes.byteOffset);
+  const isLittleEndian = endianness() === "LE";
+  const isComplete = header.getUint32(SEGMENT_SIZE_OFFSET, isLittleEndian) === size;
+  return isComplete ? String(header.getBigUint64(SYSTEM_IDENTIFIER_OFFSET, isLittleEndian)) : null;
 }
 
-function isArchived(found: Found, target: string): boolean {
-  if (found === "other") throw new Error(`${target} exists with other contents, and is never overwritten`);
-  return found === "same";
+function isArchived(comparison: Comparison, target: string): boolean {
+  if (comparison === "other")
+    throw new Error(`${target} exists with other contents, and is never overwritten`);
+  return comparison === "same";
 }
 
 /**
  * Copies the file into `INCOMING`, and then gives the copy its final name.
  * @returns the path to which a torn file was moved, or null.
  */
-function bringIn(file: string, directory: string, target: string): string | null {
+function copyIntoArchive(file: string, directory: string, target: string): string | null {
   const incoming = join(directory, INCOMING);
   failsWith(["EEXIST"], () => mkdirSync(incoming));
-  const own = join(incoming, `${basename(file)}-${crypto.randomUUID()}`);
+  const temporaryFile = join(incoming, `${basename(file)}-${crypto.randomUUID()}`);
   try {
     withFile(file, (source) => {
-      const copy = openSync(own, "wx", modeOf(source));
+      const copy = openSync(temporaryFile, "wx", modeOf(source));
       try {
         // Abandoned files are removed before copying, because they may have used up the free space.
-        removeAbandoned(incoming, own);
+        removeAbandoned(incoming, temporaryFile);
         copyAll(source, copy, { isSparse: true });
         fsyncSync(copy);
       } finally {
@@ -254,10 +256,10 @@ function bringIn(file: string, directory: string, target: string): string | null
       }
     });
     // Unlike a rename, a hard link never replaces an existing file.
-    if (!failsWith(["EEXIST", ...NO_LINKS], () => linkSync(own, target))) return null;
-    return renameAlone(own, incoming, target);
+    if (!failsWith(["EEXIST", ...LINK_UNSUPPORTED_CODES], () => linkSync(temporaryFile, target))) return null;
+    return renameIfOnlyWriter(temporaryFile, incoming, target);
   } finally {
-    rmSync(own, { force: true });
+    rmSync(temporaryFile, { force: true });
   }
 }
 
@@ -267,18 +269,20 @@ function bringIn(file: string, directory: string, target: string): string | null
  * files. So of two concurrent writers at most one continues, and the target cannot change between the
  * comparison and the rename.
  */
-function renameAlone(own: string, incoming: string, target: string): string | null {
-  if (isArchived(compare(own, target), target)) return null;
-  const rival = readdirSync(incoming).find(
-    (name) => name.startsWith(`${basename(target)}-`) && name !== basename(own),
+function renameIfOnlyWriter(temporaryFile: string, incoming: string, target: string): string | null {
+  if (isArchived(compare(temporaryFile, target), target)) return null;
+  const otherWritersFile = readdirSync(incoming).find(
+    (name) => name.startsWith(`${basename(target)}-`) && name !== basename(temporaryFile),
   );
-  if (rival !== undefined)
-    throw new Error(`another process writes ${join(incoming, rival)}, or did so less than a minute ago`);
-  const found = compare(own, target);
-  if (isArchived(found, target)) return null;
-  const aside = found === "torn" && statSync(target).size > 0 ? target + INCOMPLETE : null;
+  if (otherWritersFile !== undefined)
+    throw new Error(
+      `another process writes ${join(incoming, otherWritersFile)}, or did so less than a minute ago`,
+    );
+  const comparison = compare(temporaryFile, target);
+  if (isArchived(comparison, target)) return null;
+  const aside = comparison === "torn" && statSync(target).size > 0 ? target + INCOMPLETE_SUFFIX : null;
   if (aside !== null) renameSync(target, aside);
-  renameSync(own, target);
+  renameSync(temporaryFile, target);
   return aside;
 }
 
@@ -286,21 +290,22 @@ function renameAlone(own: string, incoming: string, target: string): string | nu
  * Removes files that other writers have abandoned. Their age is measured against the modification time of
  * this writer's new file, because the storage's clock may differ from this host's.
  */
-function removeAbandoned(incoming: string, own: string): void {
-  const nowMs = statSync(own).mtimeMs;
+function removeAbandoned(incoming: string, temporaryFile: string): void {
+  const nowMs = statSync(temporaryFile).mtimeMs;
   for (const path of readdirSync(incoming).map((name) => join(incoming, name))) {
-    const found = lstatSync(path, { throwIfNoEntry: false });
-    if (found?.isFile() && Math.abs(nowMs - found.mtimeMs) > ABANDONED_MS) rmSync(path, { force: true });
+    const stats = lstatSync(path, { throwIfNoEntry: false });
+    if (stats?.isFile() && Math.abs(nowMs - stats.mtimeMs) > ABANDONED_AFTER_MS)
+      rmSync(path, { force: true });
   }
 }
 
-function compare(file: string, target: string): Found {
-  const theirs = unlessMissingSync(() => openSync(target, "r"));
-  if (theirs === null) return "absent";
+function compare(file: string, target: string): Comparison {
+  const archivedFile = unlessMissingSync(() => openSync(target, "r"));
+  if (archivedFile === null) return "absent";
   try {
-    return withFile(file, (ours) => compareOpen(ours, theirs, target.endsWith(".history")));
+    return withFile(file, (ours) => compareOpen(ours, archivedFile, target.endsWith(".history")));
   } finally {
-    closeSync(theirs);
+    closeSync(archivedFile);
   }
 }
 
@@ -308,23 +313,23 @@ function compare(file: string, target: string): Found {
  * Compares two open files. After a power cut a file may have its full length with zeros in the part that was
  * not written, so trailing zeros also mean `torn`.
  */
-function compareOpen(ours: number, theirs: number, isHistory: boolean): Found {
+function compareOpen(ours: number, theirs: number, isHistory: boolean): Comparison {
   const [ourSize, theirSize] = [fstatSync(ours).size, fstatSync(theirs).size];
   if (theirSize > ourSize) return "other";
   const [ourChunk, theirChunk] = [Buffer.alloc(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
-  let hasParted = false;
+  let hasDiverged = false;
   for (let at = 0; at < theirSize; at += CHUNK_BYTES) {
     const length = Math.min(CHUNK_BYTES, theirSize - at);
     const [our, their] = [readAt(ours, ourChunk, at, length), readAt(theirs, theirChunk, at, length)];
     // A shorter history file that ends with a complete line may be another server's complete history, so it
     // is not treated as torn.
     if (isHistory && theirSize < ourSize && their.at(-1) === "\n".charCodeAt(0)) return "other";
-    if (!hasParted && our.equals(their)) continue;
-    const rest = their.subarray(hasParted ? 0 : their.findIndex((byte, index) => byte !== our[index]));
+    if (!hasDiverged && our.equals(their)) continue;
+    const rest = their.subarray(hasDiverged ? 0 : their.findIndex((byte, index) => byte !== our[index]));
     if (!rest.equals(Buffer.alloc(rest.length))) return "other";
-    hasParted = true;
+    hasDiverged = true;
   }
-  return hasParted || theirSize < ourSize ? "torn" : "same";
+  return hasDiverged || theirSize < ourSize ? "torn" : "same";
 }
 
 function readAt(file: number, chunk: Buffer, position: number, length: number): Buffer {
@@ -361,7 +366,7 @@ function modeOf(source: number): number {
 }
 
 /** Syncs a directory. Some file systems cannot do that, and PostgreSQL ignores the same error codes. */
-function syncNames(directory: string): void {
+function syncDirectoryIfSupported(directory: string): void {
   withFile(directory, (opened) => failsWith(["EINVAL", "EBADF"], () => fsyncSync(opened)));
 }
 

@@ -12,12 +12,12 @@ import { runProgram } from "../../system/program.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
 import { recordBefore } from "../wal/replay-end.ts";
 import { requireKnownFormat } from "../wal/wal-format.ts";
-import { segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { segmentName, type WalSizes } from "../wal/wal-segments.ts";
 import { type ArchiveFetch, fetchFromArchive } from "./fetch-from-archive.ts";
-import { MANAGERS } from "./read-commits.ts";
+import { RESOURCE_MANAGERS } from "./read-commits.ts";
 import { withAbsolutePath } from "./recover-backup.ts";
 
-export interface DumpedWal
+export interface WalDumpOptions
   extends Required<Pick<ArchiveFetch, "dataDirectory" | "restoreCommand" | "signal">> {
   readonly binDirectory: string;
   /**
@@ -26,7 +26,7 @@ export interface DumpedWal
    */
   readonly directory: string;
   readonly history: History;
-  readonly form: WalForm;
+  readonly form: WalSizes;
   /** The LSN at which the WAL ends. */
   readonly endLsn: number;
 }
@@ -35,7 +35,7 @@ export interface DumpedWal
  * The timeline under which all fetched segments are named. `pg_waldump` reads only one timeline, and does not
  * compare a file's name with the timeline in its pages.
  */
-const ONE = { timeline: 1 as TimelineId, ancestors: [] };
+const SINGLE_TIMELINE = { timeline: 1 as TimelineId, ancestors: [] };
 
 /**
  * Fetches a segment from the archive, or else copies it from `pg_wal`.
@@ -43,77 +43,89 @@ const ONE = { timeline: 1 as TimelineId, ancestors: [] };
  * it.
  * @throws {UnknownWalFormat}
  */
-export async function bringSegment(source: DumpedWal, wal: string): Promise<string | null> {
+export async function fetchSegment(source: WalDumpOptions, wal: string): Promise<string | null> {
   const { dataDirectory, directory, form, signal } = source;
   const [file, restoreCommand] = [
     join(directory, "fetched"),
     withAbsolutePath(source.restoreCommand, directory),
   ];
-  const isWhole = () => statSync(file, { throwIfNoEntry: false })?.size === form.segmentBytes;
+  const isComplete = () => statSync(file, { throwIfNoEntry: false })?.size === form.segmentBytes;
   rmSync(file, { force: true });
   const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path: "fetched", signal });
   signal.throwIfAborted();
-  if (!isFetched || !isWhole()) {
+  if (!isFetched || !isComplete()) {
     rmSync(file, { force: true });
     await unlessMissing(copyFile(join(dataDirectory, "pg_wal", wal), file));
   }
   requireKnownFormat(file);
-  return isWhole() ? file : null;
+  return isComplete() ? file : null;
 }
 
 /**
  * Passes the `pg_waldump` line of each record to `onLine` exactly once. After each segment, yields the
  * segment's start LSN, its name, and the reason why a part of it could not be read, if any.
  */
-export async function* dumpSegments(wal: DumpedWal, firstAt: number, onLine: (line: string) => void) {
+export async function* dumpSegments(
+  wal: WalDumpOptions,
+  firstSegmentLsn: number,
+  onLine: (line: string) => void,
+) {
   const { binDirectory, directory, history, form, endLsn, signal } = wal;
-  const size = form.segmentBytes;
-  const fileAt = (lsn: number) => join(directory, segmentName(ONE.timeline, lsn as Lsn, size));
-  let [from, keptAt, lastLine, isNew] = [firstAt, firstAt, "", true];
+  const segmentBytes = form.segmentBytes;
+  const fileAt = (lsn: number) =>
+    join(directory, segmentName(SINGLE_TIMELINE.timeline, lsn as Lsn, segmentBytes));
+  let [startLsn, oldestFileLsn, lastLine, isNew] = [firstSegmentLsn, firstSegmentLsn, "", true];
   // Each run of `pg_waldump` repeats a few records of the previous run, and these are skipped.
   const onOutputLine = (line: string): void => {
-    isNew ||= positionOf(line) > positionOf(lastLine);
+    isNew ||= lsnOfLine(line) > lsnOfLine(lastLine);
     if (!isNew || !line.startsWith("rmgr: ")) return;
     lastLine = line;
     onLine(line);
   };
-  for (let at = firstAt; at < endLsn; at += size) {
+  for (let at = firstSegmentLsn; at < endLsn; at += segmentBytes) {
     // The first segment of a timeline contains the parent timeline's records up to the switch point.
-    const { timeline } = history.ancestors.find((each) => each.endLsn >= at + size) ?? history;
-    const name = segmentName(timeline, at as Lsn, size);
-    const file = await bringSegment(wal, name);
+    const { timeline } = history.ancestors.find((each) => each.endLsn >= at + segmentBytes) ?? history;
+    const name = segmentName(timeline, at as Lsn, segmentBytes);
+    const file = await fetchSegment(wal, name);
     let problem: string | null = "neither restore_command nor pg_wal has the file";
     if (file !== null) {
       renameSync(file, fileAt(at));
       const range = [
-        `--start=${formatLsn(from as Lsn)}`,
-        `--end=${formatLsn(Math.min(endLsn, at + size) as Lsn)}`,
+        `--start=${formatLsn(startLsn as Lsn)}`,
+        `--end=${formatLsn(Math.min(endLsn, at + segmentBytes) as Lsn)}`,
       ];
-      const only = MANAGERS.map((each) => `--rmgr=${each}`);
-      const command = [join(binDirectory, "pg_waldump"), ...only, ...range, fileAt(from), fileAt(at)];
+      const rmgrOptions = RESOURCE_MANAGERS.map((each) => `--rmgr=${each}`);
+      const command = [
+        join(binDirectory, "pg_waldump"),
+        ...rmgrOptions,
+        ...range,
+        fileAt(startLsn),
+        fileAt(at),
+      ];
       isNew = false;
-      const done = await runProgram({
+      const result = await runProgram({
         command,
         signal,
         onOutputLine,
         environment: { TZ: "UTC" },
         isBackground: true,
       });
-      if (!done.ok && done.error.exitCode === undefined) throw new Error(done.error.message);
-      problem = done.ok ? null : done.error.stderr.trim();
+      if (!result.ok && result.error.exitCode === undefined) throw new Error(result.error.message);
+      problem = result.ok ? null : result.error.stderr.trim();
     }
     // The last record may continue in the next segment, so the next run starts before that record.
-    await using pages = new RecoveryPages(directory, ONE, form);
-    const next = (await recordBefore(pages, at + size)) ?? at + size;
+    await using pages = new RecoveryPages(directory, SINGLE_TIMELINE, form);
+    const nextStartLsn = (await recordBefore(pages, at + segmentBytes)) ?? at + segmentBytes;
     // If one record fills the entire segment, `pg_waldump` finds no record. That is no problem, because the
     // next run starts at the same LSN.
-    yield { at, name, problem: next === from ? null : problem };
-    for (from = next; keptAt + size <= from; keptAt += size) rmSync(fileAt(keptAt), { force: true });
+    yield { at, name, problem: nextStartLsn === startLsn ? null : problem };
+    for (startLsn = nextStartLsn; oldestFileLsn + segmentBytes <= startLsn; oldestFileLsn += segmentBytes)
+      rmSync(fileAt(oldestFileLsn), { force: true });
   }
 }
 
 /** Returns the LSN of the record in a line of `pg_waldump`, or 0 if the line is not a record. */
-function positionOf(line: string): number {
+function lsnOfLine(line: string): number {
   const lsn = parseLsn(/ lsn: (\S+),/.exec(line)?.[1] ?? "");
   return lsn.ok ? lsn.value : 0;
 }

@@ -8,7 +8,7 @@
 import type { FaultKind } from "../../cluster/backup/job-records.ts";
 
 /** A failure of a restore test that proves the backup or its WAL to be bad. */
-export class FaultFound extends Error {
+export class BackupFault extends Error {
   readonly kind: FaultKind;
 
   constructor(kind: FaultKind, message: string) {
@@ -19,7 +19,7 @@ export class FaultFound extends Error {
 
 const anyOf = (...patterns: readonly RegExp[]) => new RegExp(patterns.map(({ source }) => source).join("|"));
 
-const UNDECODABLE = anyOf(
+const DECOMPRESSION_ERROR = anyOf(
   // pgBackRest also reports a lack of memory as an lz4 or zst error.
   /(?:lz4|zst) error: \[-?\d+\] (?!.*(?:[Aa]lloc|memory))/,
   /(?:zlib threw|bz2) error: \[-?\d+\] data error/,
@@ -30,22 +30,22 @@ const UNDECODABLE = anyOf(
 );
 
 /** Checks whether a program's output reports that a file cannot be decompressed. */
-export function isUndecodable(said: string): boolean {
-  return UNDECODABLE.test(said);
+export function isDecompressionError(output: string): boolean {
+  return DECOMPRESSION_ERROR.test(output);
 }
 
 /**
  * pgBackRest's exit codes. pgBackRest exits with the code of its first error, and also prints the errors of
  * its retries.
  */
-const [CHECKSUM, FORMAT, FILE_MISSING, CRYPTO] = [26, 29, 55, 95];
+const [CHECKSUM_ERROR_CODE, FORMAT_ERROR_CODE, FILE_MISSING_CODE, CRYPTO_ERROR_CODE] = [26, 29, 55, 95];
 
 /**
  * Matches the error for a manifest that cannot be parsed, which pgBackRest reports after it has also tried
  * the manifest's copy. A garbled response from an object store is a `FormatError` too, but has no line
  * number.
  */
-const UNPARSED_MANIFEST = /unable to load backup manifest file .*FormatError: [^']* at line \d/s;
+const MANIFEST_PARSE_ERROR = /unable to load backup manifest file .*FormatError: [^']* at line \d/s;
 
 /**
  * Returns what the output of a failed `pgbackrest restore` shows about a file of the backup, or null if it
@@ -55,12 +55,12 @@ export function pgbackrestEvidence(output: string): "damaged" | "missing" | null
   // `backup.info` belongs to the repository, not to one backup. A wrong passphrase also fails at that file.
   if (output.includes("backup.info")) return null;
   const code = Number(/ended with exit code (\d+):/.exec(output)?.[1]);
-  if (code === FILE_MISSING)
+  if (code === FILE_MISSING_CODE)
     return /unable to open missing file '[^']*\/\d{8}-\d{6}F/.test(output) ? "missing" : null;
   const isDamaged =
-    code === CHECKSUM ||
-    (code === FORMAT && (isUndecodable(output) || UNPARSED_MANIFEST.test(output))) ||
-    (code === CRYPTO && /cipher header (?:invalid|missing)|unable to flush/.test(output));
+    code === CHECKSUM_ERROR_CODE ||
+    (code === FORMAT_ERROR_CODE && (isDecompressionError(output) || MANIFEST_PARSE_ERROR.test(output))) ||
+    (code === CRYPTO_ERROR_CODE && /cipher header (?:invalid|missing)|unable to flush/.test(output));
   return isDamaged ? "damaged" : null;
 }
 
@@ -74,8 +74,8 @@ const CHANGED_FILE = anyOf(
  * Checks whether an error of `pg_verifybackup` is about a changed or missing file, as opposed to a file that
  * it could not read.
  */
-export function isChangedFile(words: string): boolean {
-  return CHANGED_FILE.test(words);
+export function isChangedFileError(message: string): boolean {
+  return CHANGED_FILE.test(message);
 }
 
 const UNREPLAYABLE =
@@ -93,8 +93,9 @@ export function isUnreplayable(log: string): boolean {
  * status file. The SQLSTATE alone is not enough for a lost file, because 58P01 is also raised for a library
  * that this host lacks, and XX000 for any failure without a more specific code.
  */
-export function isDamage(code: string, words: string): boolean {
+export function isDataDamageError(code: string, message: string): boolean {
   if (code === "XX001" || code === "XX002") return true;
-  const isLost = /could not open file "(?:base|global|pg_tblspc)\/|could not access status of transaction/;
-  return (code === "58P01" || code === "XX000") && isLost.test(words);
+  const lostFilePattern =
+    /could not open file "(?:base|global|pg_tblspc)\/|could not access status of transaction/;
+  return (code === "58P01" || code === "XX000") && lostFilePattern.test(message);
 }

@@ -27,7 +27,7 @@ export interface ArchiveFetch {
  * How long a job's command may make no progress. A job waits for a slow archive, because a segment can be as
  * large as a gigabyte. An archive that hangs is asked again later.
  */
-const STILL_MS = 60_000;
+const NO_PROGRESS_MS_MAX = 60_000;
 /**
  * The total limit for a job's command, because a command that retries for ever always seems to make progress.
  * The size of one file does not grow with the database, and this limit allows a gigabyte at 2 MB per second.
@@ -58,7 +58,7 @@ function withoutSpool(command: string): Readonly<Record<string, string>> {
 }
 
 /** The outcome of a `restore_command` that returned no file. */
-export interface Miss {
+export interface FetchFailure {
   /** Null if a signal or a time limit terminated the command. */
   readonly exitCode: number | null;
   /** The command's error output, which may contain a secret key. */
@@ -83,20 +83,20 @@ export function runWalCommand(
   placeholders: RegExp,
   run: Omit<ArchiveFetch, "restoreCommand">,
 ): Promise<ProgramResult> {
-  const { dataDirectory: directory, wal, path, environment: more, signal } = run;
+  const { dataDirectory: directory, wal, path, environment: extraVariables, signal } = run;
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
-  const alone = run.isSequential === true ? {} : withoutSpool(template);
-  const environment = { ...serverEnvironment(process.env, directory), ...alone, ...more };
+  const spoolVariables = run.isSequential === true ? {} : withoutSpool(template);
+  const environment = { ...serverEnvironment(process.env, directory), ...spoolVariables, ...extraVariables };
   const limit =
     signal === undefined
       ? { deadlineMs: DEADLINE_MS }
-      : { signal, stillMs: STILL_MS, deadlineMs: JOB_DEADLINE_MS };
+      : { signal, stillMs: NO_PROGRESS_MS_MAX, deadlineMs: JOB_DEADLINE_MS };
   return runProgram({ command, directory, environment, ...limit });
 }
 
 /** Runs `restore_command` for one file. @returns how the command failed, or null if it succeeded. */
-export async function runRestoreCommand(fetch: ArchiveFetch): Promise<Miss | null> {
+export async function runRestoreCommand(fetch: ArchiveFetch): Promise<FetchFailure | null> {
   const run = await runWalCommand(fetch.restoreCommand, /%([pfr%])/g, fetch);
   if (run.ok) return null;
   const { exitCode = null, message, stderr } = run.error;

@@ -22,7 +22,7 @@ export interface Relation {
  * numbers come from one counter.
  */
 type Catalog = ReadonlyMap<number, Relation>;
-type Judged = Pick<FoundChange, "kind" | "isUncertain" | "relations" | "rows">;
+type JudgedChange = Pick<FoundChange, "kind" | "isUncertain" | "relations" | "rows">;
 
 /** Objects with a lower OID were created by `initdb`. */
 const FIRST_NORMAL_OID = 16_384;
@@ -38,12 +38,12 @@ export function relationsQuery(commits: readonly Commit[]): string {
     ...of("update").keys(),
     ...of("lock").keys(),
   ]);
-  const wanted = `ANY ('{${[...new Set([PG_TYPE, PG_CLASS, ...ids])]}}')`;
+  const anyOfIds = `ANY ('{${[...new Set([PG_TYPE, PG_CLASS, ...ids])]}}')`;
   return `
     SELECT oid::int8, file::int8, oid::regclass::text AS name,
       relkind = 'r' AND relpersistence = 'p' AND oid >= ${FIRST_NORMAL_OID} AS "isTable"
     FROM pg_class, coalesce(nullif(relfilenode, 0), pg_relation_filenode(oid), 0) AS file
-    WHERE oid = ${wanted} OR file = ${wanted}`;
+    WHERE oid = ${anyOfIds} OR file = ${anyOfIds}`;
 }
 
 /**
@@ -58,13 +58,13 @@ export function mayMatter(commit: Commit, minRows: number): boolean {
  * Returns the drops, truncations, rewrites and large deletions or updates that the commit made.
  * @param catalog is empty if the database cannot be queried.
  */
-export function changesOf(commit: Commit, catalog: Catalog, minRows: number): Judged[] {
+export function changesOf(commit: Commit, catalog: Catalog, minRows: number): JudgedChange[] {
   if (commit.of("drop-database").size > 0)
     return [{ kind: "drop-database", isUncertain: false, relations: [], rows: null }];
   const rows = (["delete", "update"] as const).map((kind) => rowsIn(commit, catalog, kind));
-  const files =
+  const fileChanges =
     commit.of("remove").size === 0 ? [] : [dropIn(commit, catalog), truncationIn(commit, catalog)];
-  return [...files, ...rows].filter(
+  return [...fileChanges, ...rows].filter(
     ({ relations, rows }) => relations.length > 0 && (rows ?? minRows) >= minRows,
   );
 }
@@ -73,43 +73,48 @@ export function changesOf(commit: Commit, catalog: Catalog, minRows: number): Ju
  * Checks whether the transaction rewrote a table. VACUUM FULL, CLUSTER and ALTER TABLE fill a new table whose
  * relfilenode equals its OID, swap the files, and then drop the new table.
  */
-function rewrites({ of }: Commit): boolean {
+function isRewrite({ of }: Commit): boolean {
   return !new Set(of("drop").keys()).isDisjointFrom(of("create"));
 }
 
-function dropIn(commit: Commit, catalog: Catalog): Judged {
+function dropIn(commit: Commit, catalog: Catalog): JudgedChange {
   const [created, deleted] = [commit.of("create"), commit.of("delete")];
-  const gone = new Set(commit.of("drop").keys()).difference(created);
+  const droppedOids = new Set(commit.of("drop").keys()).difference(created);
   // Dropping a table deletes its row type from `pg_type`, whereas an index or a sequence has no row type.
   // This evidence is unavailable if the catalogs have been moved to new files since the commit.
-  const [hasType, isKnown] = [PG_TYPE, PG_CLASS].map(
+  const [hasDeletedRowType, isCatalogFileKnown] = [PG_TYPE, PG_CLASS].map(
     (oid) => deleted.has(oid) || deleted.has(catalog.get(oid)?.file ?? 0),
   );
   // The drop is uncertain if it may be a side effect: a temporary table may have been dropped together with a
   // TRUNCATE, and a rewrite drops the old TOAST table.
-  const losesFile = created.size === 0 || !gone.isDisjointFrom(commit.of("remove"));
-  const isUncertain = !hasType || !losesFile || rewrites(commit);
-  return { kind: "drop", isUncertain, relations: hasType || !isKnown ? [...gone] : [], rows: null };
+  const isDroppedFileRemoved = created.size === 0 || !droppedOids.isDisjointFrom(commit.of("remove"));
+  const isUncertain = !hasDeletedRowType || !isDroppedFileRemoved || isRewrite(commit);
+  return {
+    kind: "drop",
+    isUncertain,
+    relations: hasDeletedRowType || !isCatalogFileKnown ? [...droppedOids] : [],
+    rows: null,
+  };
 }
 
 /**
  * Returns the tables that the commit truncated or rewrote. REINDEX also replaces files, but takes exclusive
  * locks only on indexes. A move to another tablespace does not qualify as replacing a file.
  */
-function truncationIn(commit: Commit, catalog: Catalog): Judged {
+function truncationIn(commit: Commit, catalog: Catalog): JudgedChange {
   const { of } = commit;
-  const [created, kind] = [of("create"), rewrites(commit) ? "rewrite" : "truncate"] as const;
-  const oldest = created.keys().reduce((one, other) => Math.min(one, other), Infinity);
-  const locked =
+  const [created, kind] = [of("create"), isRewrite(commit) ? "rewrite" : "truncate"] as const;
+  const oldestCreatedFile = created.keys().reduce((one, other) => Math.min(one, other), Infinity);
+  const lockedOids =
     of("replace").size === 0
       ? []
       : [...new Set(of("lock").keys()).difference(created).difference(of("drop"))];
   // If a table's file is older than the transaction, the transaction only locked that table.
-  const tables = locked
+  const tables = lockedOids
     .flatMap((oid) => catalog.get(oid) ?? [])
-    .filter(({ isTable, file }) => isTable && file >= oldest);
+    .filter(({ isTable, file }) => isTable && file >= oldestCreatedFile);
   const relations =
-    tables.length > 0 ? tables.map(({ oid }) => oid) : locked.filter((oid) => !catalog.has(oid));
+    tables.length > 0 ? tables.map(({ oid }) => oid) : lockedOids.filter((oid) => !catalog.has(oid));
   const isUncertain =
     kind === "rewrite" || tables.length === 0 || tables.some(({ file }) => !created.has(file));
   return { kind, isUncertain, relations, rows: null };
@@ -119,9 +124,11 @@ function truncationIn(commit: Commit, catalog: Catalog): Judged {
  * Adds up the rows that the commit deleted or updated. The result is uncertain if a file no longer belongs to
  * any relation, because it may have been a TOAST table, whose rows are only chunks of values.
  */
-function rowsIn({ of }: Commit, catalog: Catalog, kind: "delete" | "update"): Judged {
-  const counted = [...of(kind)].filter(([file]) => catalog.get(file)?.isTable ?? file >= FIRST_NORMAL_OID);
-  const relations = counted.map(([file]) => catalog.get(file)?.oid ?? file);
-  const rows = counted.reduce((sum, [, count]) => sum + count, 0);
+function rowsIn({ of }: Commit, catalog: Catalog, kind: "delete" | "update"): JudgedChange {
+  const rowCountsByFile = [...of(kind)].filter(
+    ([file]) => catalog.get(file)?.isTable ?? file >= FIRST_NORMAL_OID,
+  );
+  const relations = rowCountsByFile.map(([file]) => catalog.get(file)?.oid ?? file);
+  const rows = rowCountsByFile.reduce((sum, [, count]) => sum + count, 0);
   return { kind, isUncertain: relations.some((id) => !catalog.has(id)), relations, rows };
 }

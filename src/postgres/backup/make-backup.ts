@@ -6,15 +6,15 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { type JobProgram, runProgram } from "../../system/program.ts";
 import { type CopyProgress, parseCopyProgress } from "../replication/clone.ts";
-import { mappingOption } from "../tablespaces.ts";
-import { encloseTablespaces, type Locations, TABLESPACES } from "./backup-tablespaces.ts";
+import { tablespaceMappingOption } from "../tablespaces.ts";
+import { encloseTablespaces, TABLESPACES_DIRECTORY, type TablespaceLocations } from "./backup-tablespaces.ts";
 
-export interface BackupRun {
+export interface BasebackupOptions {
   readonly binDirectory: string;
   /** The socket directory of the local server. */
   readonly socketDirectory: string;
   readonly port: number;
-  readonly tablespaces: Locations;
+  readonly tablespaces: TablespaceLocations;
   /** The empty directory into which the backup is written. */
   readonly target: string;
   readonly program: JobProgram;
@@ -22,7 +22,7 @@ export interface BackupRun {
 }
 
 /** The facts about a completed backup. */
-export interface MadeBackup {
+export interface CompletedBackup {
   /** The WAL file in which the recovery of the backup starts. */
   readonly startWal: string;
   /**
@@ -36,7 +36,7 @@ export interface MadeBackup {
  * PostgreSQL only warns, although the backup is then incomplete. Paths in a tablespace are absolute. Skipped
  * links to logs, certificates and configuration files do no harm.
  */
-const SKIPPED_DATA =
+const SKIPPED_DATA_WARNING =
   /skipping special file "(\/.*|\.\/(?:base|global|pg_(?:commit_ts|logical|multixact|tblspc|twophase|xact))(?:\/.*)?)"/;
 const SHELL = "/bin/sh";
 /**
@@ -44,23 +44,23 @@ const SHELL = "/bin/sh";
  * directory, whose storage may hang. The shell keeps its working directory, by which a later supervisor finds
  * it.
  */
-const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
+const RUN_IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
 
 /**
  * Takes a full backup of the server on this host, including the WAL that makes it consistent. Either the
  * backup is complete, or the error gives the reason.
  */
-export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
+export async function takeBasebackup(run: BasebackupOptions): Promise<Result<CompletedBackup, string>> {
   const { binDirectory, socketDirectory, port, target, program, onProgress } = run;
   const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup options='-c lc_messages=C -c client_min_messages=warning'`;
-  const leftOut = new AbortController();
+  const abortOnSkippedFile = new AbortController();
   const copied = await runProgram({
     command: [
       join(binDirectory, "pg_basebackup"),
       `--dbname=${connection}`,
       `--pgdata=${target}`,
       ...[...run.tablespaces].map(([oid, location]) =>
-        mappingOption(location, join(target, TABLESPACES, oid)),
+        tablespaceMappingOption(location, join(target, TABLESPACES_DIRECTORY, oid)),
       ),
       "--wal-method=stream",
       "--checkpoint=fast",
@@ -69,29 +69,36 @@ export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, str
       "--progress",
     ],
     ...program,
-    signal: AbortSignal.any([program.signal, leftOut.signal]),
+    signal: AbortSignal.any([program.signal, abortOnSkippedFile.signal]),
     onErrorLine: (line) => {
-      const skipped = SKIPPED_DATA.exec(line)?.[1];
-      if (skipped !== undefined) leftOut.abort(skipped);
+      const skipped = SKIPPED_DATA_WARNING.exec(line)?.[1];
+      if (skipped !== undefined) abortOnSkippedFile.abort(skipped);
       const progress = parseCopyProgress(line);
       if (progress !== null) onProgress(progress);
     },
   });
-  if (leftOut.signal.aborted)
+  if (abortOnSkippedFile.signal.aborted)
     return err(
-      `pg_basebackup leaves out ${leftOut.signal.reason}, which is a link or a special file. Put the data itself there, or move it with a tablespace`,
+      `pg_basebackup leaves out ${abortOnSkippedFile.signal.reason}, which is a link or a special file. Put the data itself there, or move it with a tablespace`,
     );
   if (!copied.ok) return err(copied.error.message);
   await encloseTablespaces(target, run.tablespaces);
   const label = await readFile(join(target, "backup_label"), "utf8");
   const startWal = /^START WAL LOCATION: .*\(file ([0-9A-F]{24})\)$/m.exec(label)?.[1];
   if (startWal === undefined) return err("the backup's label does not say where its recovery begins");
-  const verify = join(binDirectory, "pg_verifybackup");
-  if (!existsSync(verify)) return ok({ startWal, isVerified: false });
+  const verifyProgram = join(binDirectory, "pg_verifybackup");
+  if (!existsSync(verifyProgram)) return ok({ startWal, isVerified: false });
   const verified = await runProgram({
     // `pg_verifybackup` reads tablespaces through their links, so their directory is ignored. It passes the
     // backup's path to a shell, so it is given "." and not a path that contains arbitrary names.
-    command: [...IN_DIRECTORY, target, verify, "--quiet", `--ignore=${TABLESPACES}`, "."],
+    command: [
+      ...RUN_IN_DIRECTORY,
+      target,
+      verifyProgram,
+      "--quiet",
+      `--ignore=${TABLESPACES_DIRECTORY}`,
+      ".",
+    ],
     ...program,
   });
   return verified.ok

@@ -9,7 +9,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { BackupType, PgBackRest, RepositoryStanza } from "../../cluster/backup/backup-tool.ts";
-import { NOTED_HOMES } from "./backup-tablespaces.ts";
+import { PRE_BACKUP_LOCATIONS_FILE } from "./backup-tablespaces.ts";
 
 /** The keys of the annotations that guacamole gives a backup. */
 export const ANNOTATION = {
@@ -72,7 +72,7 @@ export function repositoryHostCommand(tool: PgBackRest): readonly string[] {
  * Before pgBackRest 2.55, `backup` and `expire` run only on the repository host. On any other host they fail
  * with `exitCode`.
  */
-export const ON_OTHER_HOST = {
+export const REMOTE_REPOSITORY_LIMITATION = {
   untilMinor: 55,
   exitCode: 72,
   why: "before 2.55, pgBackRest makes and removes backups only on its repository's host (repo-host). Install 2.55 or newer there and on the members' hosts, or run 'pgbackrest backup' there",
@@ -83,9 +83,9 @@ export const ON_OTHER_HOST = {
  * shows the `repo-host` of its first repository only.
  */
 export function whyNoBackups({ repository }: PgBackRest, help: string): string | null {
-  const isOld = Number(/^pgBackRest 2\.(\d+)/.exec(help)?.[1]) < ON_OTHER_HOST.untilMinor;
+  const isOld = Number(/^pgBackRest 2\.(\d+)/.exec(help)?.[1]) < REMOTE_REPOSITORY_LIMITATION.untilMinor;
   const labels = (repository ?? 1) === 1 ? "current|  repo1" : `  repo${repository}`;
-  return isOld && new RegExp(`^(?:${labels}): \\S`, "m").test(help) ? ON_OTHER_HOST.why : null;
+  return isOld && new RegExp(`^(?:${labels}): \\S`, "m").test(help) ? REMOTE_REPOSITORY_LIMITATION.why : null;
 }
 
 /**
@@ -97,23 +97,23 @@ export function shellCommand(words: readonly string[]): string {
   return words.map((word) => quoted(word).replaceAll("%p", "%''p")).join(" ");
 }
 
-const OWN_DIRECTORY = 'export PGBACKREST_PG1_PATH="$PWD"; ';
-const FIXED_PATH = / --pg1-path=(?:\/[^\s"'$`\\]*|"\/[^"$`]*")(?= )/g;
+const EXPORT_PG1_PATH = 'export PGBACKREST_PG1_PATH="$PWD"; ';
+const FIXED_PG1_PATH_OPTION = / --pg1-path=(?:\/[^\s"'$`\\]*|"\/[^"$`]*")(?= )/g;
 
 /**
  * Adapts a `restore_command` for the recovery of a copy, by setting pgBackRest's `pg1-path` to the working
  * directory. pgBackRest reads the control file in `pg1-path`. Its configuration file or the command sets that
  * path to the member's data directory, which may have no data.
  */
-export function inOwnDirectory(command: string): string {
-  return OWN_DIRECTORY + command.replace(OWN_DIRECTORY, "").replaceAll(FIXED_PATH, "");
+export function withWorkingPg1Path(command: string): string {
+  return EXPORT_PG1_PATH + command.replace(EXPORT_PG1_PATH, "").replaceAll(FIXED_PG1_PATH_OPTION, "");
 }
 
 /**
  * Options that make pgBackRest restore everything into a separate directory. Its configuration file may have
  * options for in-place restores, which would write into the live WAL and tablespaces, or leave out databases.
  */
-const WHOLE_AND_APART = [
+const SEPARATE_FULL_RESTORE_OPTIONS = [
   "--no-delta",
   "--no-link-all",
   "--reset-link-map",
@@ -128,20 +128,25 @@ const WHOLE_AND_APART = [
  * latest timeline. That option cannot be combined with `--type=none`, so pgBackRest writes recovery settings.
  * The other two options keep values from pgBackRest's configuration file out of those settings.
  */
-const NO_RECOVERY = [
+const NO_RECOVERY_OPTIONS = [
   "--target-timeline=current",
   "--recovery-option=restore_command=false",
   "--archive-mode=preserve",
 ];
 
-function restoreCommand(tool: PgBackRest, label: string): string {
-  const words = pgbackrestCommand(tool, `--set=${label}`, ...NO_RECOVERY, ...WHOLE_AND_APART);
+function backupRestoreCommand(tool: PgBackRest, label: string): string {
+  const words = pgbackrestCommand(
+    tool,
+    `--set=${label}`,
+    ...NO_RECOVERY_OPTIONS,
+    ...SEPARATE_FULL_RESTORE_OPTIONS,
+  );
   const restore = `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
-  // A backup that was taken by hand lacks the file `NOTED_HOMES` with the tablespace locations. The file is
+  // A backup that was taken by hand lacks the file `PRE_BACKUP_LOCATIONS_FILE` with the tablespace locations. The file is
   // then created from the output of `info`, which prints `NAME (OID) => DIRECTORY`.
   const info = shellCommand(pgbackrestCommand(tool, `--set=${label}`, ...logOptions("off"), "info"));
-  const homes = String.raw`sed -n 's/\\/&&/g; s/^ .* (\([0-9]*\)) => /\1 /p' > %p/${NOTED_HOMES}`;
-  return `${restore} && { test -e %p/${NOTED_HOMES} || test ! -d %p.tablespaces || ${info} | ${homes}; }`;
+  const writeLocations = String.raw`sed -n 's/\\/&&/g; s/^ .* (\([0-9]*\)) => /\1 /p' > %p/${PRE_BACKUP_LOCATIONS_FILE}`;
+  return `${restore} && { test -e %p/${PRE_BACKUP_LOCATIONS_FILE} || test ! -d %p.tablespaces || ${info} | ${writeLocations}; }`;
 }
 
 interface Status {
@@ -191,7 +196,7 @@ export interface ListedBackup {
 }
 
 /** The status codes that `info` reports for a repository. */
-const [FINE, NO_STANZA_PATH, NO_BACKUP, NO_STANZA_DATA] = [0, 1, 2, 3];
+const [STATUS_OK, STATUS_NO_STANZA_PATH, STATUS_NO_BACKUP, STATUS_NO_STANZA_DATA] = [0, 1, 2, 3];
 
 /**
  * Thrown if the repository lacks the stanza. A repository directory that is not mounted causes the same
@@ -209,7 +214,7 @@ export function backupsInInfo(tool: PgBackRest, output: string): readonly Listed
   const { stanza, key } = repositoryIn(tool, output);
   return stanza.backup
     .filter(({ database }) => database["repo-key"] === key)
-    .flatMap((each) => listed({ ...tool, repository: key }, stanza, each));
+    .flatMap((each) => toListedBackup({ ...tool, repository: key }, stanza, each));
 }
 
 /**
@@ -224,13 +229,15 @@ export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier
     stanza.db.some(
       (db) => db.id === database.id && db["repo-key"] === key && db["system-id"] === systemIdentifier,
     );
-  const fulls = stanza.backup.filter(({ type, database }) => type === "full" && database["repo-key"] === key);
+  const fullBackups = stanza.backup.filter(
+    ({ type, database }) => type === "full" && database["repo-key"] === key,
+  );
   return {
     repository: key,
-    fullCount: fulls.length,
+    fullCount: fullBackups.length,
     firstWal: stanza.archive.find(isOurs)?.min ?? null,
     lastWal: stanza.archive.find(isOurs)?.max ?? null,
-    firstNeededWal: fulls.find(isOurs)?.archive.start ?? null,
+    firstNeededWal: fullBackups.find(isOurs)?.archive.start ?? null,
   };
 }
 
@@ -247,12 +254,12 @@ export function repositoryIn(
   if (stanza === undefined || repository === undefined)
     throw new Error(`pgBackRest's info says nothing of a repository with stanza ${tool.stanza}`);
   const { key, status } = repository;
-  if (status.code === NO_STANZA_PATH || status.code === NO_STANZA_DATA)
+  if (status.code === STATUS_NO_STANZA_PATH || status.code === STATUS_NO_STANZA_DATA)
     throw new StanzaMissing(
       `pgBackRest's repository ${key} has no stanza ${tool.stanza} (${status.message}): it is not mounted, or the stanza is not created yet`,
     );
-  if (status.code !== FINE && status.code !== NO_BACKUP)
-    throw new Error(`pgBackRest cannot read repository ${key}: ${withoutHeaders(status.message)}`);
+  if (status.code !== STATUS_OK && status.code !== STATUS_NO_BACKUP)
+    throw new Error(`pgBackRest cannot read repository ${key}: ${shortenPgbackrestError(status.message)}`);
   return { stanza, key };
 }
 
@@ -265,14 +272,15 @@ export function stanzasInInfo(tool: PgBackRest, output: string): readonly Reposi
   if (repo.length === 0)
     throw new Error(`pgBackRest's info says nothing of a repository with stanza ${tool.stanza}`);
   return repo.map(({ key, status }) => {
-    if (status.code === NO_STANZA_PATH || status.code === NO_STANZA_DATA) return { key, system: null };
+    if (status.code === STATUS_NO_STANZA_PATH || status.code === STATUS_NO_STANZA_DATA)
+      return { key, system: null };
     const newest = db.filter((each) => each["repo-key"] === key).sort((one, other) => other.id - one.id)[0];
-    return (status.code === FINE || status.code === NO_BACKUP) && newest !== undefined
+    return (status.code === STATUS_OK || status.code === STATUS_NO_BACKUP) && newest !== undefined
       ? { key, system: newest["system-id"] }
       : {
           key,
           system: null,
-          problem: `pgBackRest cannot read repository ${key}: ${withoutHeaders(status.message)}`,
+          problem: `pgBackRest cannot read repository ${key}: ${shortenPgbackrestError(status.message)}`,
         };
   });
 }
@@ -281,7 +289,7 @@ export function stanzasInInfo(tool: PgBackRest, output: string): readonly Reposi
  * Shortens an error message of pgBackRest. After a refusal by an object store, pgBackRest prints the entire
  * request and response, of which only the store's error code adds anything to the first line.
  */
-export function withoutHeaders(message: string): string {
+export function shortenPgbackrestError(message: string): string {
   // The rest of this message is garbage that results from decrypting the file with the wrong key.
   if (/^\[(?:Crypto|Format)Error\] unable to load info file/.test(message))
     return "its info file cannot be decrypted: repo-cipher-pass or repo-cipher-type is wrong, or the file is damaged";
@@ -302,10 +310,10 @@ function parseInfo(output: string): readonly InfoStanza[] {
  * Converts one backup from the output of `info`. Returns an empty list for a backup of a stopped server,
  * because pgBackRest does not report where its WAL starts.
  */
-function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonly ListedBackup[] {
-  const { label, prior, archive, timestamp, database, annotation = {} } = told;
+function toListedBackup(tool: PgBackRest, { db }: InfoStanza, entry: InfoBackup): readonly ListedBackup[] {
+  const { label, prior, archive, timestamp, database, annotation = {} } = entry;
   if (archive.start === null || archive.stop === null) return [];
-  const lsn = parseLsn(told.lsn?.stop ?? "");
+  const lsn = parseLsn(entry.lsn?.stop ?? "");
   const timeline: TimelineId = timelineOfWal(archive.stop);
   const system = db.find((each) => each.id === database.id && each["repo-key"] === tool.repository);
   const stateKeys = annotation[ANNOTATION.stateKeys]?.split(",");
@@ -318,21 +326,24 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
     endedAtMs: (timestamp.stop + 1) * 1_000,
     startWal: archive.start,
     ...(lsn.ok ? { end: { timeline, lsn: lsn.value } } : {}),
-    bytes: told.info.size,
-    isVerified: told.error === false,
-    ...(told.error === true ? { hasDamagedPages: true } : {}),
+    bytes: entry.info.size,
+    isVerified: entry.error === false,
+    ...(entry.error === true ? { hasDamagedPages: true } : {}),
     ...(system === undefined ? {} : { systemIdentifier: system["system-id"] }),
-    type: told.type === "full" ? "full" : told.type === "diff" ? "differential" : "incremental",
+    type: entry.type === "full" ? "full" : entry.type === "diff" ? "differential" : "incremental",
     ...(prior === null ? {} : { prior }),
     // guacamole decides whether a backup with damaged pages is used, but pgBackRest 2.60 would refuse to
     // restore it. The check is turned off by an environment variable, because earlier releases fail on the
     // equivalent option.
-    command: `${told.error ? "PGBACKREST_CHECKSUM_PAGE_ERROR=n " : ""}${restoreCommand(tool, label)}`,
+    command: `${entry.error ? "PGBACKREST_CHECKSUM_PAGE_ERROR=n " : ""}${backupRestoreCommand(tool, label)}`,
     ...(stateKeys === undefined ? {} : { stateKeys }),
   };
-  const noted = annotation[ANNOTATION.tablespaces]?.split(",").filter((oid) => oid !== "none");
-  const detailed = told.tablespace === undefined ? null : (told.tablespace ?? []).map(({ oid }) => `${oid}`);
-  return [{ backup, tablespaces: detailed ?? noted ?? null, damagedFiles: told["error-list"] ?? [] }];
+  const annotatedOids = annotation[ANNOTATION.tablespaces]?.split(",").filter((oid) => oid !== "none");
+  const reportedOids =
+    entry.tablespace === undefined ? null : (entry.tablespace ?? []).map(({ oid }) => `${oid}`);
+  return [
+    { backup, tablespaces: reportedOids ?? annotatedOids ?? null, damagedFiles: entry["error-list"] ?? [] },
+  ];
 }
 
 /**
@@ -365,7 +376,7 @@ export function localRepositoryIn(line: string, repository: number): string | nu
  * Returns the time at which a backup started, from its label, which is in this host's local time. Returns
  * null if the text is not a label.
  */
-export function beginOfLabel(label: string): number | null {
+export function startTimeOfLabel(label: string): number | null {
   const time = /^(?:\d{8}-\d{6}F_(?=.*[DI]$))?(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)[FDI]$/.exec(label);
   if (time === null) return null;
   const [, year, month, day, ...clock] = time;
@@ -373,7 +384,7 @@ export function beginOfLabel(label: string): number | null {
 }
 
 /** Whether every repository in the output of `info` has a cipher. */
-export function areEncrypted(tool: PgBackRest, output: string): boolean {
+export function areRepositoriesEncrypted(tool: PgBackRest, output: string): boolean {
   const { repo = [] } = parseInfo(output).find(({ name }) => name === tool.stanza) ?? {};
   return repo.every(({ cipher }) => cipher !== "none");
 }

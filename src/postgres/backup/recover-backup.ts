@@ -11,14 +11,14 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
-import { controlOf } from "../control-data.ts";
+import { requireControlData } from "../control-data.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import { pauseInCopy } from "../replication/pause-subscriptions.ts";
 import { ScratchServer, type ScratchServerOptions, type ScratchSettings } from "../scratch-server.ts";
-import { LOG_LINE_PREFIX, resultIn, wrongSizeIn } from "./recovery-log.ts";
+import { LOG_LINE_PREFIX, recoveryResultIn, wrongSizeIn } from "./recovery-log.ts";
 import { withPath } from "./shell-path.ts";
-import { type Unusable, unusableIn } from "./unusable-objects.ts";
+import { type UnusableObject, unusableObjectsIn } from "./unusable-objects.ts";
 
 export interface BackupRecovery {
   readonly binDirectory: string;
@@ -58,7 +58,7 @@ export interface BackupRecovery {
 }
 
 /** Files that an earlier run or recovery of a server may have left in the data directory. */
-const LEFT_OVER = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
+const LEFTOVER_FILES = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
 
 /** Returns the path of the last recovery's log, which includes all output of `restore_command`. */
 export function recoveryLogOf(workDirectory: string): string {
@@ -72,17 +72,21 @@ export function recoveryLogOf(workDirectory: string): string {
  */
 export async function recoverBackup(
   recovery: BackupRecovery,
-): Promise<{ readonly isRecovered: boolean; readonly log: string; readonly unusable: readonly Unusable[] }> {
+): Promise<{
+  readonly isRecovered: boolean;
+  readonly log: string;
+  readonly unusable: readonly UnusableObject[];
+}> {
   const logFile = recoveryLogOf(recovery.workDirectory);
   rmSync(logFile, { force: true });
   let log = "";
   // Each further attempt continues from the last restartpoint.
   for (let attempt: BackupRecovery | null = recovery; attempt !== null; ) {
     const unusable = await runServer(attempt);
-    const before = log.length;
+    const previousLogLength = log.length;
     log = readFileSync(logFile, "utf8");
     if (unusable !== null) return { isRecovered: true, log, unusable };
-    attempt = await nextAttempt(attempt, log.slice(before));
+    attempt = await nextAttempt(attempt, log.slice(previousLogLength));
   }
   return { isRecovered: false, log, unusable: [] };
 }
@@ -93,7 +97,7 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
   if (log.includes("FATAL:  maximum number of prepared transactions reached")) {
     // Replay has written the primary's value at that time into the control file. PostgreSQL checks the other
     // limits only with `hot_standby`.
-    const control = await controlOf({ binDirectory }, dataDirectory);
+    const control = await requireControlData({ binDirectory }, dataDirectory);
     const preparedMax = control.limits.max_prepared_transactions;
     return preparedMax > failed.preparedMax ? { ...failed, preparedMax } : null;
   }
@@ -102,20 +106,25 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
   if (failed.stopLsn !== undefined && log.includes("stop point is before consistent recovery point"))
     return { ...failed, stopLsn: undefined };
   if (!failed.acceptsShorter) return null;
-  if (!resultIn(log).hasReachedTarget)
+  if (!recoveryResultIn(log).hasReachedTarget)
     return target?.kind === "latest"
       ? null
       : { ...failed, stopLsn: undefined, target: { kind: "latest", value: "" } };
   // `guacamole wal fetch` aborts a recovery if it cannot read the archive. A shorter result is accepted in
   // this case, so the retry treats that failure as the end of the WAL.
-  const ending = " || exit 1";
-  if (/FATAL: {2}could not restore file .* exit code/.test(log) && restoreCommand?.endsWith(ending) === false)
-    return { ...failed, restoreCommand: `(${restoreCommand}\n)${ending}` };
-  const wrong = wrongSizeIn(log);
-  if (wrong === null || restoreCommand === null) return null;
+  const failAsNotFound = " || exit 1";
+  if (
+    /FATAL: {2}could not restore file .* exit code/.test(log) &&
+    restoreCommand?.endsWith(failAsNotFound) === false
+  )
+    return { ...failed, restoreCommand: `(${restoreCommand}\n)${failAsNotFound}` };
+  const wrongSize = wrongSizeIn(log);
+  if (wrongSize === null || restoreCommand === null) return null;
   // If the short segment is padded with zeros, PostgreSQL replays it up to its last complete record.
-  const fill = ` && case %f in *.history) ;; *) truncate -c -s ${wrong.segmentBytes} %p;; esac`;
-  return restoreCommand.endsWith(fill) ? null : { ...failed, restoreCommand: `(${restoreCommand}\n)${fill}` };
+  const padWithZeros = ` && case %f in *.history) ;; *) truncate -c -s ${wrongSize.segmentBytes} %p;; esac`;
+  return restoreCommand.endsWith(padWithZeros)
+    ? null
+    : { ...failed, restoreCommand: `(${restoreCommand}\n)${padWithZeros}` };
 }
 
 /**
@@ -123,9 +132,9 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
  * @returns the unusable objects in the recovered data, or null if the server was not promoted or did not shut
  * down cleanly.
  */
-async function runServer(recovery: BackupRecovery): Promise<readonly Unusable[] | null> {
+async function runServer(recovery: BackupRecovery): Promise<readonly UnusableObject[] | null> {
   const { dataDirectory, workDirectory, clock, signal } = recovery;
-  for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
+  for (const name of LEFTOVER_FILES) rmSync(join(dataDirectory, name), { force: true });
   const recoverySignal = join(dataDirectory, "recovery.signal");
   // Somebody may have created `recovery.signal` as root, so the file is replaced and not overwritten.
   rmSync(recoverySignal, { force: true });
@@ -137,37 +146,37 @@ async function runServer(recovery: BackupRecovery): Promise<readonly Unusable[] 
   const links = join(dataDirectory, "pg_tblspc");
   if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
   try {
-    await using server = startSealed(recovery, { logFile: recoveryLogOf(workDirectory) });
+    await using server = startIsolatedServer(recovery, { logFile: recoveryLogOf(workDirectory) });
     const isPromoted = await server.untilReady(clock, () => !existsSync(recoverySignal));
     const isClean = isPromoted && (await server.stop("fast"));
     if (signal.aborted) throw new Error("it was cancelled");
     if (!isClean) return null;
     const paused = await pauseInCopy(server);
     if (!paused.ok) throw new Error(paused.error);
-    return await unusableIn(server);
+    return await unusableObjectsIn(server);
   } finally {
     if (existsSync(links)) chmodSync(links, 0o700);
   }
 }
 
 /** The options for starting an isolated server on a copy of a backup. */
-export type SealedServer = Omit<BackupRecovery, "mayLinkTablespaces" | "acceptsShorter">;
+export type IsolatedServerOptions = Omit<BackupRecovery, "mayLinkTablespaces" | "acceptsShorter">;
 
 /**
  * Starts an isolated server on a copy of a backup.
  * @param overrides the server's `pg_hba.conf` rule, its log file, and the settings that differ from those of
  * a recovery.
  */
-export function startSealed(
-  sealed: SealedServer,
-  own: Partial<Pick<ScratchServerOptions, "hba" | "logFile" | "settings">>,
+export function startIsolatedServer(
+  options: IsolatedServerOptions,
+  overrides: Partial<Pick<ScratchServerOptions, "hba" | "logFile" | "settings">>,
 ): ScratchServer {
-  const { binDirectory, dataDirectory, workDirectory, isBackground = false, signal } = sealed;
+  const { binDirectory, dataDirectory, workDirectory, isBackground = false, signal } = options;
   return new ScratchServer({
-    ...{ binDirectory, dataDirectory, workDirectory, isBackground, signal, ...own },
+    ...{ binDirectory, dataDirectory, workDirectory, isBackground, signal, ...overrides },
     name: "restore",
-    configuration: renderSettings(sealed),
-    settings: { ...recoverySettings(sealed), ...own.settings },
+    configuration: renderSettings(options),
+    settings: { ...recoverySettings(options), ...overrides.settings },
   });
 }
 
@@ -198,17 +207,21 @@ export function recoverySettings({
 }
 
 function targetSettings({ kind, value }: RestoreTarget, timeline: string): Readonly<Record<string, string>> {
-  const targets = ["recovery_target", "lsn", "name", "time", "xid"].map((name) =>
+  const targetParameters = ["recovery_target", "lsn", "name", "time", "xid"].map((name) =>
     name === "recovery_target" ? name : `recovery_target_${name}`,
   );
-  const wanted = kind === "latest" ? null : `recovery_target_${kind}`;
+  const chosenParameter = kind === "latest" ? null : `recovery_target_${kind}`;
   return {
     recovery_target_timeline: timeline,
     recovery_target_inclusive: "on",
-    ...Object.fromEntries(targets.filter((name) => name !== wanted).map((name) => [name, ""])),
+    ...Object.fromEntries(
+      targetParameters.filter((name) => name !== chosenParameter).map((name) => [name, ""]),
+    ),
     // The chosen target comes last, because PostgreSQL refuses to unset one target parameter while another is
     // set.
-    ...(wanted === null ? {} : { [wanted]: kind === "time" ? withOffset(value) : value }),
+    ...(chosenParameter === null
+      ? {}
+      : { [chosenParameter]: kind === "time" ? withUtcOffset(value) : value }),
   };
 }
 
@@ -216,7 +229,7 @@ function targetSettings({ kind, value }: RestoreTarget, timeline: string): Reado
  * Replaces a UTC zone name with a numeric offset, because PostgreSQL does not know time zone names yet when
  * it reads the target at startup.
  */
-function withOffset(time: string): string {
+function withUtcOffset(time: string): string {
   return time.replace(/ ?(?:Z|UTC|GMT)$/i, "+00");
 }
 
@@ -224,18 +237,18 @@ function withOffset(time: string): string {
  * Returns the text of the server's configuration file. `restore_command` goes into this file and not onto the
  * command line, because it may contain a secret key.
  */
-function renderSettings(recovery: SealedServer): string {
+function renderSettings(recovery: IsolatedServerOptions): string {
   const { memberConfigFile, memberDataDirectory, isBesideData, dataDirectory, restoreCommand } = recovery;
-  const members = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
-  const [, configured = "0"] = /^max_prepared_transactions = '(\d+)'/m.exec(members) ?? [];
+  const memberConfig = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
+  const [, configuredPreparedMax = "0"] = /^max_prepared_transactions = '(\d+)'/m.exec(memberConfig) ?? [];
   const baseFileIn = (directory: string) => quoteSetting(`${directory}/postgresql.conf`);
   return [
     // If the data was restored by hand, its `postgresql.conf` has moved to the copy's directory with it, so
     // the include is redirected.
     isBesideData
-      ? members
-      : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
-    `max_prepared_transactions = ${Math.max(recovery.preparedMax, Number(configured))}`,
+      ? memberConfig
+      : memberConfig.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
+    `max_prepared_transactions = ${Math.max(recovery.preparedMax, Number(configuredPreparedMax))}`,
     `restore_command = ${quoteSetting(withAbsolutePath(restoreCommand ?? "", dataDirectory)).replaceAll("\n", "\\n")}\n`,
   ].join("\n");
 }
@@ -245,6 +258,6 @@ function renderSettings(recovery: SealedServer): string {
  * names.
  */
 export function withAbsolutePath(command: string, dataDirectory: string): string {
-  const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
-  return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
+  const absolutePath = `${dataDirectory.replaceAll("%", "%%")}/%p`;
+  return withPath(command, absolutePath, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
 }

@@ -18,8 +18,10 @@ export interface ArchiveRun {
 /** Runs `archive_command` as PostgreSQL does. @returns why the command failed, or null if it succeeded. */
 export async function runArchiveCommand(run: ArchiveRun): Promise<string | null> {
   const { archiveCommand, wal, path = `pg_wal/${wal}`, logFile } = run;
-  const ran = await runWalCommand(archiveCommand, /%([pf%])/g, { ...run, path });
-  if (ran.ok) return null;
-  appendFileSync(logFile, `guacamole: archive_command for ${wal}: ${ran.error.message}\n`, { mode: 0o600 });
+  const result = await runWalCommand(archiveCommand, /%([pf%])/g, { ...run, path });
+  if (result.ok) return null;
+  appendFileSync(logFile, `guacamole: archive_command for ${wal}: ${result.error.message}\n`, {
+    mode: 0o600,
+  });
   return `archive_command failed for ${wal} (${logFile} has its output)`;
 }

@@ -5,28 +5,29 @@
 
 /**
  * Replaces `%p` with the path, quoted as its position in the command requires.
- * @param isMeant returns whether the `%p` at an offset is replaced.
+ * @param shouldReplace returns whether the `%p` at an offset is replaced.
  */
 export function withPath(
   command: string,
   path: string,
-  isMeant: (at: number) => boolean = () => true,
+  shouldReplace: (at: number) => boolean = () => true,
 ): string {
-  let quote = "";
+  let openQuote = "";
   return command.replace(/%p|["']|\\[^%']|\\'/gs, (token, at: number) => {
-    if (token === "%p") return isMeant(at) ? quoted(path, quote) : token;
+    if (token === "%p") return shouldReplace(at) ? quoted(path, openQuote) : token;
     // Between single quotes a backslash is an ordinary character.
-    const mark = token === "\\'" && quote === "'" ? "'" : token;
-    if (mark === quote) quote = "";
-    else if (quote === "" && (mark === "'" || mark === '"')) quote = mark;
+    const effectiveToken = token === "\\'" && openQuote === "'" ? "'" : token;
+    if (effectiveToken === openQuote) openQuote = "";
+    else if (openQuote === "" && (effectiveToken === "'" || effectiveToken === '"'))
+      openQuote = effectiveToken;
     return token;
   });
 }
 
-function quoted(path: string, quote: string): string {
+function quoted(path: string, openQuote: string): string {
   // A plain path is left unquoted, which is also correct inside a nested command, as after `sh -c` or `ssh`.
   if (/^[\w./%-]+$/.test(path)) return path;
-  if (quote === '"') return path.replace(/["$`\\]/g, "\\$&");
-  const inside = path.replaceAll("'", "'\\''");
-  return quote === "'" ? inside : `'${inside}'`;
+  if (openQuote === '"') return path.replace(/["$`\\]/g, "\\$&");
+  const escapedPath = path.replaceAll("'", "'\\''");
+  return openQuote === "'" ? escapedPath : `'${escapedPath}'`;
 }

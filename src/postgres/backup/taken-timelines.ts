@@ -12,19 +12,24 @@ import { formatLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import { touchDataFile, writeDataFile } from "../data-files.ts";
 import type { History } from "../wal/recovery-pages.ts";
-import { isPlaceholder, newestHistory, PLACEHOLDER, parseTimelineHistory } from "../wal/timeline-history.ts";
+import {
+  isPlaceholder,
+  newestHistory,
+  PLACEHOLDER_HISTORY,
+  parseTimelineHistory,
+} from "../wal/timeline-history.ts";
 
 /**
  * How many consecutive timeline numbers a search of the archive allows to be missing. A restore may skip
  * numbers, and PostgreSQL's own search stops at the first missing one.
  */
-export const NUMBERS_SKIPPED_MAX = 10;
+export const TIMELINES_SKIPPED_MAX = 10;
 
 /**
  * Creates placeholders, so that the next timeline of this data directory gets a number above `upTo`. The
  * files are empty, so a full disk cannot block a promotion.
  */
-export function holdTimelines(dataDirectory: string, after: TimelineId, upTo: TimelineId): void {
+export function reserveTimelines(dataDirectory: string, after: TimelineId, upTo: TimelineId): void {
   for (let timeline = after + 1; timeline <= upTo; timeline += 1) {
     const file = historyPath(dataDirectory, timeline);
     if (!existsSync(file)) touchDataFile(file);
@@ -35,7 +40,7 @@ export function holdTimelines(dataDirectory: string, after: TimelineId, upTo: Ti
  * Removes the placeholders above the timeline `after`. A starting server would take the last placeholder for
  * the timeline to follow.
  */
-export function releaseTimelines(dataDirectory: string, after: TimelineId): void {
+export function removeTimelinePlaceholders(dataDirectory: string, after: TimelineId): void {
   const walDirectory = join(dataDirectory, "pg_wal");
   for (const name of readdirSync(walDirectory)) {
     const file = join(walDirectory, name);
@@ -48,7 +53,7 @@ export function releaseTimelines(dataDirectory: string, after: TimelineId): void
  * some archive commands refuse an empty file.
  */
 export function fillPlaceholder(file: string): void {
-  if (!existsSync(file) || readFileSync(file).length === 0) writeDataFile(file, PLACEHOLDER);
+  if (!existsSync(file) || readFileSync(file).length === 0) writeDataFile(file, PLACEHOLDER_HISTORY);
 }
 
 /**
@@ -57,20 +62,20 @@ export function fillPlaceholder(file: string): void {
  *
  * @param hasTimeline returns whether the archive has a history file of that number that is not a placeholder.
  */
-export async function bridgeTimelines(
+export async function fillTimelineGaps(
   dataDirectory: string,
   from: TimelineId,
   hasTimeline: (timeline: TimelineId) => Promise<boolean>,
 ): Promise<void> {
-  const found = new Set<number>();
+  const archivedTimelines = new Set<number>();
   let newest = from;
-  for (let timeline = from + 1; timeline <= newest + NUMBERS_SKIPPED_MAX; timeline += 1) {
+  for (let timeline = from + 1; timeline <= newest + TIMELINES_SKIPPED_MAX; timeline += 1) {
     if (!(await hasTimeline(timeline as TimelineId))) continue;
     newest = timeline as TimelineId;
-    found.add(timeline);
+    archivedTimelines.add(timeline);
   }
   for (let timeline = from + 1; timeline < newest; timeline += 1)
-    if (!found.has(timeline)) touchDataFile(historyPath(dataDirectory, timeline));
+    if (!archivedTimelines.has(timeline)) touchDataFile(historyPath(dataDirectory, timeline));
 }
 
 /**
@@ -84,10 +89,10 @@ export function completeHistories(dataDirectory: string): void {
   // The file is read as latin1 to preserve its bytes, because the name of a restore point in it may have any
   // encoding.
   const lines = readFileSync(historyPath(dataDirectory, newest), "latin1").split("\n");
-  const numbers = lines.map((line) => parseTimelineHistory(line)[0]?.timeline);
-  const first = numbers.find((each) => each !== undefined) ?? newest;
+  const timelineOfLine = lines.map((line) => parseTimelineHistory(line)[0]?.timeline);
+  const first = timelineOfLine.find((each) => each !== undefined) ?? newest;
   for (let timeline = first + 1; timeline < newest; timeline += 1) {
-    const [file, at] = [historyPath(dataDirectory, timeline), numbers.indexOf(timeline as TimelineId)];
+    const [file, at] = [historyPath(dataDirectory, timeline), timelineOfLine.indexOf(timeline as TimelineId)];
     if (existsSync(file) && (at < 0 || !isPlaceholder(file))) continue;
     if (at < 0) touchDataFile(file);
     // PostgreSQL puts a line break between the contents of the parent's file and the new line, so this prefix

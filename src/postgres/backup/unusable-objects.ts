@@ -1,9 +1,9 @@
 /** Finds the databases, tablespaces and prepared transactions that make a part of recovered data unusable. */
-import { saidOf } from "../parameters/try-config.ts";
-import { ALONE } from "../replication/pause-subscriptions.ts";
+import { failureMessagesOf } from "../parameters/try-config.ts";
+import { SINGLE_USER_SETTINGS } from "../replication/pause-subscriptions.ts";
 import { runScratch, type ScratchServer } from "../scratch-server.ts";
 
-export interface Unusable {
+export interface UnusableObject {
   /**
    * `invalid` is a half-dropped database. `database` and `tablespace` are objects whose directory is missing.
    * `prepared` is a prepared transaction that holds an exclusive lock on a table.
@@ -18,7 +18,7 @@ export interface Unusable {
  * The query is joined into one line for a single-user server. It returns names in hexadecimal, because that
  * server prints them without escaping.
  */
-const QUERY = `
+const UNUSABLE_OBJECTS_QUERY = `
   WITH places AS (
     SELECT space.oid, spcname, space.xmax, CASE spcname WHEN 'pg_default' THEN 'base' WHEN 'pg_global' THEN 'global'
       ELSE format('pg_tblspc/%s/PG_%s_%s', space.oid, current_setting('server_version_num')::int / 10000, catalog_version_no) END AS path
@@ -42,19 +42,26 @@ const QUERY = `
  * and has been shut down.
  * @throws {Error} if the catalog cannot be read.
  */
-export async function unusableIn({ scratch }: ScratchServer): Promise<readonly Unusable[]> {
-  const asked = await runScratch({ ...scratch, settings: { ...scratch.settings, ...ALONE } }, QUERY);
-  if (!asked.ok)
-    throw new Error(`the databases cannot be listed: ${saidOf(asked.error.stderr) || asked.error.message}`);
-  return [...asked.value.stdout.matchAll(/found = "(\w+) (\d+) (\w*)"/g)].map(([, kind, xid, name = ""]) => ({
-    kind: kind as Unusable["kind"],
-    name: Buffer.from(name, "hex").toString(),
-    xid: Number(xid),
-  }));
+export async function unusableObjectsIn({ scratch }: ScratchServer): Promise<readonly UnusableObject[]> {
+  const result = await runScratch(
+    { ...scratch, settings: { ...scratch.settings, ...SINGLE_USER_SETTINGS } },
+    UNUSABLE_OBJECTS_QUERY,
+  );
+  if (!result.ok)
+    throw new Error(
+      `the databases cannot be listed: ${failureMessagesOf(result.error.stderr) || result.error.message}`,
+    );
+  return [...result.value.stdout.matchAll(/found = "(\w+) (\d+) (\w*)"/g)].map(
+    ([, kind, xid, name = ""]) => ({
+      kind: kind as UnusableObject["kind"],
+      name: Buffer.from(name, "hex").toString(),
+      xid: Number(xid),
+    }),
+  );
 }
 
 /** Describes the object's problem as a clause for use in a message. */
-export function describeUnusable({ kind, name }: Unusable): string {
+export function describeUnusable({ kind, name }: UnusableObject): string {
   const quoted = JSON.stringify(name);
   if (kind === "invalid") return `database ${quoted} is half dropped, and cannot be used`;
   if (kind !== "prepared") return `${kind} ${quoted} has no directory`;

@@ -16,11 +16,11 @@ export interface Verification extends Pick<ProgramOptions, "isBackground" | "onS
    */
   readonly isDataOnly?: true;
   /** Called with each error about a data file, including the errors that the result has no space for. */
-  readonly onDataError?: (words: string) => void;
+  readonly onDataError?: (message: string) => void;
 }
 
-const TOLD_MAX = 3;
-const DATA =
+const DIFFERENCES_LISTED_MAX = 3;
+const DATA_PATH =
   /^(?:base|global|pg_(?:tblspc|xact|multixact|commit_ts|twophase)|pg_logical\/replorigin_checkpoint|PG_VERSION|backup_label|backup_manifest)(?:\/|$)/;
 
 /**
@@ -30,9 +30,9 @@ const DATA =
  */
 export async function verifyFiles(verification: Verification): Promise<string | null> {
   const { binDirectory, copy, options, isDataOnly, onErrorLine, onDataError, ...run } = verification;
-  const found = new Set<string>();
-  let hasPassedOver = false;
-  const done = await runProgram({
+  const differences = new Set<string>();
+  let hasIgnoredError = false;
+  const result = await runProgram({
     ...run,
     // `pg_verifybackup` passes the backup's path to a shell, so it is given "." and not a path that contains
     // arbitrary names.
@@ -40,30 +40,30 @@ export async function verifyFiles(verification: Verification): Promise<string | 
     directory: copy,
     onErrorLine(line) {
       onErrorLine?.(line);
-      const words = /pg_\w+: (?:error|fatal): (.*)$/.exec(line)?.[1];
-      if (words === undefined) return;
-      if (isAboutData(words)) onDataError?.(words);
-      if (isDataOnly === true && !isAboutData(words)) hasPassedOver = true;
-      else if (found.size <= TOLD_MAX) found.add(words);
+      const message = /pg_\w+: (?:error|fatal): (.*)$/.exec(line)?.[1];
+      if (message === undefined) return;
+      if (isAboutData(message)) onDataError?.(message);
+      if (isDataOnly === true && !isAboutData(message)) hasIgnoredError = true;
+      else if (differences.size <= DIFFERENCES_LISTED_MAX) differences.add(message);
     },
   });
-  if (done.ok) return null;
-  if (done.error.wasCancelled) throw new Error(done.error.message);
-  if (found.size > 0)
-    return `${[...found].slice(0, TOLD_MAX).join("; ")}${found.size > TOLD_MAX ? "; and more" : ""}`;
-  if (hasPassedOver && done.error.message.includes("ended with exit code 1:")) return null;
-  throw new Error(done.error.message);
+  if (result.ok) return null;
+  if (result.error.wasCancelled) throw new Error(result.error.message);
+  if (differences.size > 0)
+    return `${[...differences].slice(0, DIFFERENCES_LISTED_MAX).join("; ")}${differences.size > DIFFERENCES_LISTED_MAX ? "; and more" : ""}`;
+  if (hasIgnoredError && result.error.message.includes("ended with exit code 1:")) return null;
+  throw new Error(result.error.message);
 }
 
 /**
  * Checks whether an error of `pg_verifybackup` concerns the data or the manifest. An error that names no file
  * concerns the manifest, and so does an error about an unparsable, invalid or duplicate entry.
  */
-function isAboutData(words: string): boolean {
-  const file = /(?:^|(?:file|directory) )"(?:\.\/)?([^"]*)"/.exec(words)?.[1];
+function isAboutData(message: string): boolean {
+  const file = /(?:^|(?:file|directory) )"(?:\.\/)?([^"]*)"/.exec(message)?.[1];
   return (
     file === undefined ||
-    /^(?:could not parse|invalid|duplicate) /.test(words) ||
-    (DATA.test(file) && !words.endsWith("but not in the manifest"))
+    /^(?:could not parse|invalid|duplicate) /.test(message) ||
+    (DATA_PATH.test(file) && !message.endsWith("but not in the manifest"))
   );
 }

@@ -13,7 +13,7 @@ import { readHead } from "../../disk/read-part.ts";
 import { askProgram } from "../../system/program.ts";
 
 /** The decompression program for each file extension. */
-const UNPACKERS: Readonly<Record<string, string>> = {
+const DECOMPRESSORS: Readonly<Record<string, string>> = {
   ".gz": "gzip",
   ".zst": "zstd",
   ".lz4": "lz4",
@@ -25,23 +25,24 @@ const UNPACKERS: Readonly<Record<string, string>> = {
  * files that `guacamole wal archive` has set aside. Timeline history files stay, because they are small and
  * every recovery reads them.
  */
-const NAME = /^[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?(?:\.(?:gz|zst|lz4|xz|bz2|incomplete))?$/;
-const SEGMENT_CHARACTERS = 24;
+const REMOVABLE_FILE_NAME =
+  /^[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?(?:\.(?:gz|zst|lz4|xz|bz2|incomplete))?$/;
+const SEGMENT_NAME_LENGTH = 24;
 /**
  * The byte offset of the system identifier in XLogLongPageHeaderData, the header at the start of each WAL
  * segment.
  */
-const SYSTEM_AT = 24;
-const HEAD_BYTES = SYSTEM_AT + 8;
+const SYSTEM_IDENTIFIER_OFFSET = 24;
+const HEADER_BYTES = SYSTEM_IDENTIFIER_OFFSET + 8;
 
 /**
  * Lists the complete segments and the timeline history files in the directory, under the names by which
  * `restore_command` is asked for them.
  * @throws {Error} if the directory cannot be read.
  */
-export async function archivedIn(path: string): Promise<readonly string[]> {
+export async function archivedWalIn(path: string): Promise<readonly string[]> {
   return (await readdir(path))
-    .map((name) => (extname(name) in UNPACKERS ? name.slice(0, -extname(name).length) : name))
+    .map((name) => (extname(name) in DECOMPRESSORS ? name.slice(0, -extname(name).length) : name))
     .filter((name) => /^[0-9A-F]{8}(?:[0-9A-F]{16}|\.history)$/.test(name));
 }
 
@@ -59,7 +60,7 @@ export class WalDirectory {
    * @throws {Error} if the directory may not be this cluster's archive.
    */
   async hasOld(cut: WalCut): Promise<boolean> {
-    return (await this.#old(cut).next()).done !== true;
+    return (await this.#oldFiles(cut).next()).done !== true;
   }
 
   /**
@@ -67,51 +68,57 @@ export class WalDirectory {
    * @throws {Error} if the directory may not be this cluster's archive, or if a file cannot be removed.
    */
   async removeOld(cut: WalCut, signal: AbortSignal): Promise<void> {
-    for await (const name of this.#old(cut)) {
+    for await (const name of this.#oldFiles(cut)) {
       signal.throwIfAborted();
       await rm(join(this.#path, name), { force: true });
     }
   }
 
-  async *#old({ before, timeline, evidence }: WalCut): AsyncGenerator<string> {
-    const names = (await readdir(this.#path)).filter((name) => NAME.test(name)).sort();
-    const isNote = (name: string) => /\.(?:backup|incomplete)/.test(name);
-    const shown = names.find((name) => name.startsWith(evidence) && !isNote(name));
-    if (shown === undefined)
+  async *#oldFiles({ before, timeline, evidence }: WalCut): AsyncGenerator<string> {
+    const names = (await readdir(this.#path)).filter((name) => REMOVABLE_FILE_NAME.test(name)).sort();
+    const isCompanionFile = (name: string) => /\.(?:backup|incomplete)/.test(name);
+    const evidenceFile = names.find((name) => name.startsWith(evidence) && !isCompanionFile(name));
+    if (evidenceFile === undefined)
       throw new Error(`${this.#path} does not have ${evidence}, which restore_command has returned`);
-    if (!(await this.#isOurs(shown)))
-      throw new Error(`${join(this.#path, shown)} cannot be read as WAL of this cluster`);
-    const old = names.filter(
+    if (!(await this.#isOurs(evidenceFile)))
+      throw new Error(`${join(this.#path, evidenceFile)} cannot be read as WAL of this cluster`);
+    const oldNames = names.filter(
       (name) => positionInName(name) < positionInName(before) && timelineOfWal(name) <= timeline,
     );
-    for (const files of Map.groupBy(old, (name) => name.slice(0, SEGMENT_CHARACTERS)).values()) {
-      const segments = files.filter((name) => !isNote(name));
-      const ours: string[] = [];
-      for (const name of segments) if (await this.#isOurs(name)) ours.push(name);
+    for (const files of Map.groupBy(oldNames, (name) => name.slice(0, SEGMENT_NAME_LENGTH)).values()) {
+      const segments = files.filter((name) => !isCompanionFile(name));
+      const ourSegments: string[] = [];
+      for (const name of segments) if (await this.#isOurs(name)) ourSegments.push(name);
       // A `.backup` or `.incomplete` file is not checked for a system identifier, so it is removed only
       // together with its segment.
-      if (ours.length > 0 && ours.length === segments.length) yield* files.filter(isNote);
-      yield* ours;
+      if (ourSegments.length > 0 && ourSegments.length === segments.length)
+        yield* files.filter(isCompanionFile);
+      yield* ourSegments;
     }
   }
 
   async #isOurs(name: string): Promise<boolean> {
     const path = join(this.#path, name);
-    const unpacker = UNPACKERS[extname(name)];
-    const head =
-      unpacker === undefined ? await readHead(path, HEAD_BYTES) : await unpackedHead(unpacker, path);
-    if (head?.length !== HEAD_BYTES) return false;
-    const system = endianness() === "LE" ? head.readBigUInt64LE(SYSTEM_AT) : head.readBigUInt64BE(SYSTEM_AT);
+    const decompressor = DECOMPRESSORS[extname(name)];
+    const header =
+      decompressor === undefined
+        ? await readHead(path, HEADER_BYTES)
+        : await decompressedHeader(decompressor, path);
+    if (header?.length !== HEADER_BYTES) return false;
+    const system =
+      endianness() === "LE"
+        ? header.readBigUInt64LE(SYSTEM_IDENTIFIER_OFFSET)
+        : header.readBigUInt64BE(SYSTEM_IDENTIFIER_OFFSET);
     return String(system) === this.#systemIdentifier;
   }
 }
 
 /**
  * Returns the first bytes of a compressed file. If the file cannot be decompressed, the result is shorter
- * than `HEAD_BYTES`, or null.
+ * than `HEADER_BYTES`, or null.
  */
-async function unpackedHead(unpacker: string, path: string): Promise<Buffer | null> {
-  const script = `"$1" -dc < "$2" | od -An -v -tx1 -N${HEAD_BYTES}`;
-  const ran = await askProgram(["/bin/sh", "-c", script, "sh", unpacker, path]);
-  return ran.ok ? Buffer.from(ran.value.stdout.replaceAll(/\s/g, ""), "hex") : null;
+async function decompressedHeader(decompressor: string, path: string): Promise<Buffer | null> {
+  const script = `"$1" -dc < "$2" | od -An -v -tx1 -N${HEADER_BYTES}`;
+  const result = await askProgram(["/bin/sh", "-c", script, "sh", decompressor, path]);
+  return result.ok ? Buffer.from(result.value.stdout.replaceAll(/\s/g, ""), "hex") : null;
 }

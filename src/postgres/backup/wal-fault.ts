@@ -7,7 +7,7 @@ import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Lineage } from "../../cluster/state.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
-import { restoredIn } from "./recovery-log.ts";
+import { restoredWalIn } from "./recovery-log.ts";
 
 /** The file at which recovery ended. `isReturned` is whether `restore_command` returned that file. */
 export type WalFault =
@@ -18,10 +18,10 @@ export type WalFault =
    */
   | { readonly file: string; readonly isReturned: true; readonly words: string; readonly isCut?: true };
 
-const ENDED =
+const WAL_ENDED_ERROR =
   /(?:FATAL|PANIC): {2}(?:recovery ended before configured|WAL ends before|could not locate (?:required|a valid) checkpoint)/;
 /** Matches the errors of `xlogreader.c`. */
-const UNREADABLE =
+const UNREADABLE_RECORD_ERROR =
   /postgres LOG: {2}((?:invalid (?:record|resource|magic|info|contrecord|block_id|compressed)|incorrect resource|record (?:with|length)|unexpected (?:pageaddr|timeline)|out-of-(?:sequence|order)|there is no contrecord|contrecord is|BKP|WAL file is from).*)/g;
 
 /**
@@ -37,14 +37,16 @@ export function walFaultIn(
   const [, timeline] = /FATAL: {2}recovery target timeline (\d+) does not exist/.exec(log) ?? [];
   if (timeline !== undefined)
     return { file: historyFileName(Number(timeline) as TimelineId), isReturned: false };
-  const [, cut, size = ""] = /FATAL: {2}archive file "(\w+)" has (wrong size.*)/.exec(log) ?? [];
-  if (cut !== undefined) return { file: cut, isReturned: true, words: size, isCut: true };
-  if (!ENDED.test(log)) return null;
-  const fetched = restoredIn(log);
+  const [, truncatedFile, sizeError = ""] =
+    /FATAL: {2}archive file "(\w+)" has (wrong size.*)/.exec(log) ?? [];
+  if (truncatedFile !== undefined)
+    return { file: truncatedFile, isReturned: true, words: sizeError, isCut: true };
+  if (!WAL_ENDED_ERROR.test(log)) return null;
+  const fetched = restoredWalIn(log);
   // PostgreSQL fetches the file with the checkpoint record before all others, and again when replay reaches
   // it. The second fetch may fail, so the first is not counted.
-  const isAhead = (fetched[0] ?? "") > startWal && log.includes("LOG:  redo starts at");
-  const restored = fetched.slice(isAhead ? 1 : 0);
+  const isCheckpointFetchedFirst = (fetched[0] ?? "") > startWal && log.includes("LOG:  redo starts at");
+  const restored = fetched.slice(isCheckpointFetchedFirst ? 1 : 0);
   const startOf = (wal: string | undefined) => parseWalSegment(wal ?? "", segmentBytes)?.startLsn ?? null;
   /**
    * The segment in which a timeline starts has the new timeline's name, although it begins with the parent's
@@ -59,22 +61,25 @@ export function walFaultIn(
       segmentBytes,
     );
   };
-  const [last, replayed] = [startOf(restored.at(-1)), lsnIn(/LOG: {2}redo done at .*/.exec(log)?.[0])];
-  const [, words] = [...log.matchAll(UNREADABLE)].at(-1) ?? [];
+  const [lastRestoredLsn, replayedLsn] = [
+    startOf(restored.at(-1)),
+    lsnIn(/LOG: {2}redo done at .*/.exec(log)?.[0]),
+  ];
+  const [, words] = [...log.matchAll(UNREADABLE_RECORD_ERROR)].at(-1) ?? [];
   if (words !== undefined) {
     const file = fileAt(
-      startOf(/[0-9A-F]{24}/.exec(words)?.[0]) ?? lsnIn(words) ?? last ?? startOf(startWal) ?? 0,
+      startOf(/[0-9A-F]{24}/.exec(words)?.[0]) ?? lsnIn(words) ?? lastRestoredLsn ?? startOf(startWal) ?? 0,
     );
     // If the archive did not return the file, PostgreSQL has read the backup's copy of it or the previous
     // timeline's file instead, both of which end early.
     return restored.includes(file) ? { file, isReturned: true, words } : { file, isReturned: false };
   }
-  if (last === null && replayed === null) return { file: startWal, isReturned: false };
-  return { file: fileAt(Math.max(last ?? 0, replayed ?? 0) + segmentBytes), isReturned: false };
+  if (lastRestoredLsn === null && replayedLsn === null) return { file: startWal, isReturned: false };
+  return { file: fileAt(Math.max(lastRestoredLsn ?? 0, replayedLsn ?? 0) + segmentBytes), isReturned: false };
 }
 
 /** Returns the last LSN in the message that follows "at" or "by". */
-function lsnIn(words = ""): Lsn | null {
-  const lsn = parseLsn([...words.matchAll(/ (?:at|by) ([0-9A-F]+\/[0-9A-F]+)/g)].at(-1)?.[1] ?? "");
+function lsnIn(message = ""): Lsn | null {
+  const lsn = parseLsn([...message.matchAll(/ (?:at|by) ([0-9A-F]+\/[0-9A-F]+)/g)].at(-1)?.[1] ?? "");
   return lsn.ok ? lsn.value : null;
 }

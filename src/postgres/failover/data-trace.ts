@@ -6,14 +6,14 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
-import type { FoundData, NotedData, WalPage } from "../../cluster/failover/noted-data.ts";
+import type { FoundData, RecordedData, WalPage } from "../../cluster/failover/noted-data.ts";
 import { isPresent, unlessMissingSync } from "../../disk/missing.ts";
-import { formOf } from "../control-data.ts";
-import { readOwnControl } from "../control-file.ts";
-import { isToRecover, readMarkerOrThrow } from "../data-directory.ts";
+import { walSizesOf } from "../control-data.ts";
+import { readControlDataCached } from "../control-file.ts";
+import { hasRecoverySignal, readMarkerOrThrow } from "../data-directory.ts";
 import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
 import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
-import type { WalForm } from "../wal/wal-segments.ts";
+import type { WalSizes } from "../wal/wal-segments.ts";
 import { hasResetSentinel } from "./reset-sentinel.ts";
 
 /**
@@ -23,7 +23,7 @@ import { hasResetSentinel } from "./reset-sentinel.ts";
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
 
 /** The result of reading a data directory's trace. */
-export interface ReadTrace {
+export interface TraceReading {
   readonly found: FoundData;
   /**
    * The newest WAL page that is complete and will not change, with its file. Null if there is no such page.
@@ -34,7 +34,7 @@ export interface ReadTrace {
    * one of them.
    */
   readonly growing: readonly string[];
-  readonly form: WalForm;
+  readonly form: WalSizes;
   /** True if the control file has `wal_level = minimal`, as it does after `pg_resetwal`. */
   readonly isMinimal: boolean;
 }
@@ -68,18 +68,18 @@ export function checkpointKey(dataDirectory: string): string {
 export async function readDataTrace(
   binDirectory: string,
   dataDirectory: string,
-  noted: Pick<NotedData, "page" | "tail" | "hasSentinel"> | null = null,
-): Promise<ReadTrace | null> {
-  const before = controlBytes(dataDirectory);
-  const control = await readOwnControl(binDirectory, dataDirectory);
+  recorded: Pick<RecordedData, "page" | "tail" | "hasSentinel"> | null = null,
+): Promise<TraceReading | null> {
+  const controlBefore = controlBytes(dataDirectory);
+  const control = await readControlDataCached(binDirectory, dataDirectory);
   const walDirectory = join(dataDirectory, "pg_wal");
   if (!control.ok || !existsSync(walDirectory)) return null;
   const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
-  const form = formOf(control.value);
+  const form = walSizesOf(control.value);
   const ancestors = readAncestors(dataDirectory, checkpointTimeline);
-  const { page = null, tail } = noted ?? {};
-  const server = serverOf(dataDirectory);
-  const lacksSentinel = noted?.hasSentinel === true && !hasResetSentinel(dataDirectory);
+  const { page = null, tail } = recorded ?? {};
+  const server = postmasterIdentityOf(dataDirectory);
+  const lacksSentinel = recorded?.hasSentinel === true && !hasResetSentinel(dataDirectory);
   const found: FoundData = {
     systemIdentifier,
     checkpoint: { timeline: checkpointTimeline, lsn: checkpointLsn },
@@ -89,7 +89,7 @@ export async function readDataTrace(
     newestTimeline: Math.max(timeline, newestHistory(dataDirectory) ?? 0) as TimelineId,
     isPrimary: PRIMARY_STATES.has(state),
     isBackup: isPresent(join(dataDirectory, "backup_label")),
-    isToRecover: isToRecover(dataDirectory),
+    isToRecover: hasRecoverySignal(dataDirectory),
     marker: readMarkerOrThrow(dataDirectory),
     pages: page === null ? [] : walPagesAt(walDirectory, page.lsn, form),
     ...(tail && { tails: walPagesAt(walDirectory, tail.lsn, form, tail.bytes) }),
@@ -98,16 +98,16 @@ export async function readDataTrace(
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
   const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];
-  return controlBytes(dataDirectory).equals(before)
+  return controlBytes(dataDirectory).equals(controlBefore)
     ? { found, newest, growing, form, isMinimal: control.value.isMinimal === true }
-    : readDataTrace(binDirectory, dataDirectory, noted);
+    : readDataTrace(binDirectory, dataDirectory, recorded);
 }
 
 /**
  * Returns the process id and the start time from `postmaster.pid`, or null if the file is missing or
  * incomplete.
  */
-function serverOf(dataDirectory: string): string | null {
+function postmasterIdentityOf(dataDirectory: string): string | null {
   const text = unlessMissingSync(() => readFileSync(join(dataDirectory, "postmaster.pid"), "latin1"));
   const [pid, , startedAt] = text?.split("\n") ?? [];
   return startedAt === undefined ? null : `${pid} ${startedAt}`;

@@ -5,18 +5,23 @@
 import postgres from "postgres";
 import { DeadlineExceeded } from "../../base/within.ts";
 import {
-  type ServerUsers,
-  UNLOGGED_NAMED_MAX,
+  type SessionsAndSlots,
+  UNLOGGED_TABLES_LISTED_MAX,
   type UnloggedTables,
 } from "../../cluster/failover/price-facts.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
-import { OWN_NAME, queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import {
+  GUACAMOLE_APPLICATION_NAME,
+  queriesWithin,
+  type SuperuserLoginInfo,
+  type SuperuserServer,
+} from "../own-session.ts";
 import { HAS_UNLOGGED } from "./unlogged-files.ts";
 
 /**
  * The lock timeout is short, so that a database whose catalog is locked leaves time for the other databases.
  */
-const NO_WAIT = { lock_timeout: "50" };
+const SHORT_LOCK_TIMEOUT = { lock_timeout: "50" };
 
 /**
  * Lists only the databases that have unlogged relations, because a session in each of several hundred
@@ -41,7 +46,7 @@ const TABLES_QUERY = `
   WHERE relpersistence = 'u' AND (relkind = 'r' OR relkind = 'S' AND NOT EXISTS (
     SELECT FROM pg_depend JOIN pg_class AS owner ON owner.oid = refobjid
     WHERE classid = 'pg_class'::regclass AND objid = pg_class.oid AND deptype IN ('a', 'i') AND owner.relpersistence = 'u'))
-  ORDER BY "isFilled" DESC, nspname, relname LIMIT ${UNLOGGED_NAMED_MAX}`;
+  ORDER BY "isFilled" DESC, nspname, relname LIMIT ${UNLOGGED_TABLES_LISTED_MAX}`;
 
 interface TableRow {
   readonly name: string;
@@ -56,38 +61,39 @@ interface TableRow {
  */
 export async function readUnloggedTables(
   server: SuperuserServer,
-  home: SuperuserHome,
+  home: SuperuserLoginInfo,
   deadlineMs: number,
 ): Promise<UnloggedTables> {
   const untilMs = server.clock.nowMs() + deadlineMs;
-  const ask = queriesWithin(server, home, deadlineMs, NO_WAIT);
-  const [{ databases } = { databases: [] }] = await ask<{ databases: string[] }>(
+  const runQuery = queriesWithin(server, home, deadlineMs, SHORT_LOCK_TIMEOUT);
+  const [{ databases } = { databases: [] }] = await runQuery<{ databases: string[] }>(
     home.database,
     DATABASES_QUERY,
   );
-  const read: (readonly TableRow[])[] = [];
+  const rowsByDatabase: (readonly TableRow[])[] = [];
   for (const database of databases) {
     if (server.clock.nowMs() >= untilMs) break;
     try {
-      read.push(await ask<TableRow>(database, TABLES_QUERY));
+      rowsByDatabase.push(await runQuery<TableRow>(database, TABLES_QUERY));
     } catch (error) {
       // After an SQL error or a timeout, this database counts as unread.
       if (!(error instanceof postgres.PostgresError || error instanceof DeadlineExceeded)) throw error;
     }
   }
-  const sum = (field: "count" | "filled") => read.reduce((all, [row]) => all + (row?.[field] ?? 0), 0);
-  const named = read.flat().toSorted((a, b) => Number(b.isFilled) - Number(a.isFilled));
+  const sum = (field: "count" | "filled") =>
+    rowsByDatabase.reduce((total, [row]) => total + (row?.[field] ?? 0), 0);
+  const filledFirst = rowsByDatabase.flat().toSorted((a, b) => Number(b.isFilled) - Number(a.isFilled));
   return {
     count: sum("count"),
     filled: sum("filled"),
-    first: named.slice(0, UNLOGGED_NAMED_MAX).map(({ name }) => name),
-    unreadDatabases: databases.length - read.length,
+    first: filledFirst.slice(0, UNLOGGED_TABLES_LISTED_MAX).map(({ name }) => name),
+    unreadDatabases: databases.length - rowsByDatabase.length,
   };
 }
 
-const USERS_QUERY = `
+const SESSIONS_AND_SLOTS_QUERY = `
   SELECT (SELECT count(*)::int FROM pg_stat_activity WHERE backend_type = 'client backend'
-      AND application_name <> '${OWN_NAME}' AND NOT starts_with(usename, '${OWN_NAME}_')) AS sessions,
+      AND application_name <> '${GUACAMOLE_APPLICATION_NAME}' AND NOT starts_with(usename, '${GUACAMOLE_APPLICATION_NAME}_')) AS sessions,
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical') ORDER BY slot_name), '[]')
       FROM pg_replication_slots
       WHERE NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND NOT starts_with(slot_name, '${MEMBER_SLOT_PREFIX}')) AS slots`;
@@ -98,15 +104,15 @@ const USERS_QUERY = `
  */
 export async function readServerUsers(
   server: SuperuserServer,
-  home: SuperuserHome,
+  home: SuperuserLoginInfo,
   deadlineMs: number,
-): Promise<ServerUsers> {
+): Promise<SessionsAndSlots> {
   const [row] = await queriesWithin(
     server,
     home,
     deadlineMs,
-    NO_WAIT,
-  )<ServerUsers>(home.database, USERS_QUERY);
+    SHORT_LOCK_TIMEOUT,
+  )<SessionsAndSlots>(home.database, SESSIONS_AND_SLOTS_QUERY);
   if (row === undefined) throw new Error("the server has not counted its sessions");
   return row;
 }

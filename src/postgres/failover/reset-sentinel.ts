@@ -16,21 +16,21 @@ import { isPresent } from "../../disk/missing.ts";
 import { touchDataFile } from "../data-files.ts";
 
 /** The suffix `.partial` keeps the sentinel out of the queries for the last archived segment. */
-const NAME = "000000000000000000000000.partial.done";
+const SENTINEL_NAME = "000000000000000000000000.partial.done";
 
-const directoryIn = (dataDirectory: string) => join(dataDirectory, "pg_wal", "archive_status");
+const archiveStatusDirectory = (dataDirectory: string) => join(dataDirectory, "pg_wal", "archive_status");
 
 /**
  * Checks whether the sentinel exists.
  * @throws errors of the file system, because a file that cannot be checked is not known to be gone.
  */
 export function hasResetSentinel(dataDirectory: string): boolean {
-  return isPresent(join(directoryIn(dataDirectory), NAME));
+  return isPresent(join(archiveStatusDirectory(dataDirectory), SENTINEL_NAME));
 }
 
 /** Creates the sentinel durably, unless it exists already. @throws errors of the file system. */
-export function placeResetSentinel(dataDirectory: string): void {
+export function createResetSentinel(dataDirectory: string): void {
   if (hasResetSentinel(dataDirectory)) return;
-  touchDataFile(join(directoryIn(dataDirectory), NAME));
-  syncDirectory(directoryIn(dataDirectory));
+  touchDataFile(join(archiveStatusDirectory(dataDirectory), SENTINEL_NAME));
+  syncDirectory(archiveStatusDirectory(dataDirectory));
 }

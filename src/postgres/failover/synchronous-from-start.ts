@@ -12,10 +12,10 @@ const FIXED_MINORS: Readonly<Record<number, number>> = { 15: 13, 16: 9, 17: 5 };
  * @see https://www.postgresql.org/docs/release/17.5/ (race condition in handling of synchronous_standby_names
  * after startup)
  */
-export function waitsFromItsStart(version: string): boolean {
+export function isSynchronousFromStart(version: string): boolean {
   const match = /^(\d+)(?:\.(\d+))?/.exec(version);
   if (match === null) return false;
   const [major, minor] = [Number(match[1]), Number(match[2] ?? 0)];
-  const fixed = FIXED_MINORS[major];
-  return fixed === undefined ? major >= 18 : minor >= fixed;
+  const firstFixedMinor = FIXED_MINORS[major];
+  return firstFixedMinor === undefined ? major >= 18 : minor >= firstFixedMinor;
 }

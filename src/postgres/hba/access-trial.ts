@@ -10,12 +10,12 @@
 
 import { existsSync, mkdtempDisposableSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { AccessFault, AccessTrial } from "../../cluster/hba/access-trial.ts";
-import type { OwnTls } from "../../cluster/identity/own-tls.ts";
-import { layOutWithoutWal, withAnyData } from "../parameters/dry-start.ts";
+import type { AccessFault, AccessTestResult } from "../../cluster/hba/access-trial.ts";
+import type { CustomTls } from "../../cluster/identity/own-tls.ts";
+import { createSkeletonWithoutWal, withAnyData } from "../parameters/dry-start.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 
-export interface AccessTrialOptions {
+export interface AccessTestOptions {
   readonly binDirectory: string;
   readonly version: string;
   /** The real data directory. Its control file is copied, because PostgreSQL does not start without one. */
@@ -32,52 +32,52 @@ export interface AccessTrialOptions {
   readonly ident: string;
 }
 
-const TRIAL_MS_MAX = 4_000;
-const TRIAL_PREFIX = "access-trial-";
+const TEST_MS_MAX = 4_000;
+const TEST_DIRECTORY_PREFIX = "access-trial-";
 /**
  * Tests the two files. Invalid rules never make the promise reject. If the test could not run, the result
  * says why.
  */
-export async function tryAccess(options: AccessTrialOptions): Promise<AccessTrial> {
+export async function testAccessRules(options: AccessTestOptions): Promise<AccessTestResult> {
   const { dataDirectory, workDirectory, caFile, certificateFile, keyFile, hba, ident, version } = options;
-  const needed = [
+  const requiredFiles = [
     join(dataDirectory, "global/pg_control"),
     join(dataDirectory, "PG_VERSION"),
     caFile,
     certificateFile,
     keyFile,
   ];
-  const missing = needed.find((file) => !existsSync(file));
+  const missing = requiredFiles.find((file) => !existsSync(file));
   if (missing !== undefined) return { kind: "untried", why: `there is no ${missing} yet` };
-  using made = mkdtempDisposableSync(join(workDirectory, TRIAL_PREFIX));
-  const directory = made.path;
-  const data = join(directory, "data");
-  layOutWithoutWal(dataDirectory, data);
+  using temporaryDirectory = mkdtempDisposableSync(join(workDirectory, TEST_DIRECTORY_PREFIX));
+  const directory = temporaryDirectory.path;
+  const testDataDirectory = join(directory, "data");
+  createSkeletonWithoutWal(dataDirectory, testDataDirectory);
   const files = { conf: "", hba, ident };
   for (const [name, text] of Object.entries(files))
     writeFileSync(join(directory, name), text, { mode: 0o600 });
   const run = await runScratch({
     binDirectory: options.binDirectory,
-    dataDirectory: data,
+    dataDirectory: testDataDirectory,
     settings: settingsOf(options, directory),
-    deadlineMs: TRIAL_MS_MAX,
+    deadlineMs: TEST_MS_MAX,
   });
   // The server is expected to exit with an error, because it has no data, so only its log decides the result.
-  return judge(run.ok ? run.value.stderr : run.error.stderr, {
+  return resultFromServerLog(run.ok ? run.value.stderr : run.error.stderr, {
     hba,
     hbaFile: join(directory, "hba"),
     version,
   });
 }
 
-/** Runs `tryAccess` before the host's first start, when the host may have no data. */
-export async function tryAccessUnconfigured(options: AccessTrialOptions): Promise<AccessTrial> {
-  using made = mkdtempDisposableSync(join(options.workDirectory, TRIAL_PREFIX));
-  const tried = await withAnyData(
-    { ...options, scratchDirectory: join(made.path, "data") },
-    (dataDirectory) => tryAccess({ ...options, dataDirectory }),
+/** Runs `testAccessRules` before the host's first start, when the host may have no data. */
+export async function testAccessRulesUnconfigured(options: AccessTestOptions): Promise<AccessTestResult> {
+  using temporaryDirectory = mkdtempDisposableSync(join(options.workDirectory, TEST_DIRECTORY_PREFIX));
+  const result = await withAnyData(
+    { ...options, scratchDirectory: join(temporaryDirectory.path, "data") },
+    (dataDirectory) => testAccessRules({ ...options, dataDirectory }),
   );
-  return tried.ok ? tried.value : { kind: "untried", why: tried.error };
+  return result.ok ? result.value : { kind: "untried", why: result.error };
 }
 
 /**
@@ -88,47 +88,49 @@ export async function tryAccessUnconfigured(options: AccessTrialOptions): Promis
  * @returns PostgreSQL's reason for refusing the certificates. Null if it accepts them, or if the host has no
  * data to test them with.
  */
-export async function tryOwnTls(
-  options: Omit<AccessTrialOptions, "hba" | "ident">,
-  { shown, clients }: OwnTls,
+export async function testUserCertificates(
+  options: Omit<AccessTestOptions, "hba" | "ident">,
+  { shown, clients }: CustomTls,
 ): Promise<string | null> {
-  using made = mkdtempDisposableSync(join(options.workDirectory, TRIAL_PREFIX));
-  const directory = made.path;
-  const fileOf = (name: string, text: string): string => {
+  using temporaryDirectory = mkdtempDisposableSync(join(options.workDirectory, TEST_DIRECTORY_PREFIX));
+  const directory = temporaryDirectory.path;
+  const writeTemporaryFile = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text, { mode: 0o600 });
     return join(directory, name);
   };
-  const trial = await tryAccess({
+  const result = await testAccessRules({
     ...options,
     ...(shown == null
       ? {}
       : {
-          certificateFile: fileOf("certificate-file", shown.certificatePem),
-          keyFile: fileOf("key-file", shown.privateKeyPem),
+          certificateFile: writeTemporaryFile("certificate-file", shown.certificatePem),
+          keyFile: writeTemporaryFile("key-file", shown.privateKeyPem),
         }),
-    ...(clients == null ? {} : { caFile: fileOf("client-ca-file", clients.caPem) }),
+    ...(clients == null ? {} : { caFile: writeTemporaryFile("client-ca-file", clients.caPem) }),
     ...(clients?.revocationsPem == null
       ? {}
-      : { crlFile: fileOf("client-crl-file", clients.revocationsPem) }),
+      : { crlFile: writeTemporaryFile("client-crl-file", clients.revocationsPem) }),
     hba: "local all all reject\n",
     ident: "",
   });
-  const said = trial.kind === "untried" ? trial.why.replaceAll(`${directory}/`, "") : "";
+  const failureOutput = result.kind === "untried" ? result.why.replaceAll(`${directory}/`, "") : "";
   return (
-    /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(said)?.[1] ??
-    null
+    /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(
+      failureOutput,
+    )?.[1] ?? null
   );
 }
 
 /** Removes the temporary directories that killed tests have left behind. */
-export function removeLeftOverTrials(workDirectory: string): void {
+export function removeLeftoverTestDirectories(workDirectory: string): void {
   if (!existsSync(workDirectory)) return;
   for (const name of readdirSync(workDirectory)) {
-    if (name.startsWith(TRIAL_PREFIX)) rmSync(join(workDirectory, name), { recursive: true, force: true });
+    if (name.startsWith(TEST_DIRECTORY_PREFIX))
+      rmSync(join(workDirectory, name), { recursive: true, force: true });
   }
 }
 
-function settingsOf(options: AccessTrialOptions, directory: string): ScratchSettings {
+function settingsOf(options: AccessTestOptions, directory: string): ScratchSettings {
   return {
     config_file: join(directory, "conf"),
     hba_file: join(directory, "hba"),
@@ -148,7 +150,7 @@ function settingsOf(options: AccessTrialOptions, directory: string): ScratchSett
   };
 }
 
-interface Tried {
+interface TestedRules {
   readonly hba: string;
   readonly hbaFile: string;
   readonly version: string;
@@ -158,35 +160,40 @@ interface Tried {
  * Derives the result from the test server's log. PostgreSQL loads the two files after it starts to listen and
  * before it turns to the data, so the messages between these points are errors in the files.
  */
-export function judge(stderr: string, { hba, hbaFile, version }: Tried): AccessTrial {
-  const entries = entriesOf(stderr);
-  const from = entries.findIndex(({ text }) => text.startsWith("LOG:  listening on Unix socket"));
-  const after = entries.slice(from + 1);
-  const to = after.findIndex(({ text }) => /^(FATAL|PANIC):|^LOG: {2}database system /.test(text));
-  const end = after[to]?.text ?? "";
-  if (from === -1 || to === -1)
+export function resultFromServerLog(
+  stderr: string,
+  { hba, hbaFile, version }: TestedRules,
+): AccessTestResult {
+  const entries = parseLogEntries(stderr);
+  const listeningIndex = entries.findIndex(({ text }) => text.startsWith("LOG:  listening on Unix socket"));
+  const entriesAfterListening = entries.slice(listeningIndex + 1);
+  const finalIndex = entriesAfterListening.findIndex(({ text }) =>
+    /^(FATAL|PANIC):|^LOG: {2}database system /.test(text),
+  );
+  const finalMessage = entriesAfterListening[finalIndex]?.text ?? "";
+  if (listeningIndex === -1 || finalIndex === -1)
     return { kind: "untried", why: `PostgreSQL reported: ${stderr.trim().slice(-500)}` };
   const lines = hba.split("\n");
-  const faults = after.slice(0, to).map(({ text, context }): AccessFault => {
+  const faults = entriesAfterListening.slice(0, finalIndex).map(({ text, context }): AccessFault => {
     const message = text.replace(/^[A-Z]+:\s+/, "");
-    const number = /line (\d+) of configuration file "(.*)"/.exec(context ?? "");
-    return { line: number?.[2] === hbaFile ? (lines[Number(number[1]) - 1] ?? null) : null, message };
+    const location = /line (\d+) of configuration file "(.*)"/.exec(context ?? "");
+    return { line: location?.[2] === hbaFile ? (lines[Number(location[1]) - 1] ?? null) : null, message };
   });
-  const hasLoaded = end.startsWith("LOG:  database system ");
-  if (!hasLoaded && !end.includes("could not load"))
-    return { kind: "untried", why: `the test server exited before it read the rules: ${end}` };
+  const hasLoaded = finalMessage.startsWith("LOG:  database system ");
+  if (!hasLoaded && !finalMessage.includes("could not load"))
+    return { kind: "untried", why: `the test server exited before it read the rules: ${finalMessage}` };
   if (faults.length > 0) return { kind: "bad", version, faults };
   return hasLoaded
     ? { kind: "good", version }
-    : { kind: "bad", version, faults: [{ line: null, message: end.replace(/^[A-Z]+:\s+/, "") }] };
+    : { kind: "bad", version, faults: [{ line: null, message: finalMessage.replace(/^[A-Z]+:\s+/, "") }] };
 }
 
-interface Entry {
+interface LogEntry {
   readonly text: string;
   readonly context: string | null;
 }
 
-function entriesOf(stderr: string): readonly Entry[] {
+function parseLogEntries(stderr: string): readonly LogEntry[] {
   const entries: { text: string; context: string | null }[] = [];
   for (const line of stderr.split("\n")) {
     const last = entries.at(-1);

@@ -12,10 +12,17 @@ import { basename, join } from "node:path";
 import { syncPath } from "../../disk/durable-file.ts";
 import type { ControlData } from "../control-data.ts";
 import { majorOfData } from "../data-directory.ts";
-import { linksOf, versionDirectoriesOf } from "../tablespaces.ts";
+import { tablespaceLinksOf, versionDirectoriesOf } from "../tablespaces.ts";
 import { segmentName } from "../wal/wal-segments.ts";
-import { isPostgresOwn } from "./own-entries.ts";
-import { eachOf, type FileTree, initForkOf, isMap, markOfRelation, walk } from "./relation-files.ts";
+import { isPostgresDataEntry } from "./own-entries.ts";
+import {
+  type FileTree,
+  forEachConcurrently,
+  initForkOf,
+  isMapFork,
+  listFileTree,
+  relationFingerprintOf,
+} from "./relation-files.ts";
 
 export interface Manifest {
   /**
@@ -25,7 +32,7 @@ export interface Manifest {
   readonly directories: readonly string[];
   /**
    * The files to link, with `from` as the path in the old data. `mark` is the fingerprint from
-   * `markOfRelation` that the standby's file must match. It is null for a free space map or visibility map,
+   * `relationFingerprintOf` that the standby's file must match. It is null for a free space map or visibility map,
    * of which each server has its own.
    */
   readonly links: readonly { readonly path: string; readonly from: string; readonly mark: string | null }[];
@@ -50,66 +57,70 @@ const NOT_COPIED = /^(?:pg_wal|pg_replslot|pg_stat|pg_stat_tmp|pg_dynshmem)\//;
  */
 function treeOf(dataDirectory: string, isWanted: (name: string) => boolean): Promise<FileTree> {
   const major = majorOfData(dataDirectory);
-  const own = readdirSync(dataDirectory, { withFileTypes: true })
+  const topDirectories = readdirSync(dataDirectory, { withFileTypes: true })
     .filter((entry) => isWanted(entry.name) && (entry.isDirectory() || entry.name === "pg_wal"))
     .map(({ name }) => name);
-  const tablespaces = linksOf(dataDirectory).flatMap((link) =>
+  const tablespaces = tablespaceLinksOf(dataDirectory).flatMap((link) =>
     versionDirectoriesOf(link, major).map((each) => join("pg_tblspc", basename(link), basename(each))),
   );
-  return walk(dataDirectory, [...own, ...tablespaces]);
+  return listFileTree(dataDirectory, [...topDirectories, ...tablespaces]);
 }
 
 /**
  * The fingerprint of a file that was written after the primary's shutdown. No standby's file matches it, so
  * standbys copy the file from the primary.
  */
-const WRITTEN_SINCE = "written since";
+const WRITTEN_AFTER_SHUTDOWN = "written since";
 
 /**
  * Builds the manifest by comparing the inodes in the old and the new data directory, and starts syncing the
  * new directory to disk.
  *
- * @param endedAtNs the modification time of the old control file after the shutdown whose checkpoint the
+ * @param shutdownAtNs the modification time of the old control file after the shutdown whose checkpoint the
  * standbys have replayed.
  */
-export async function describeUpgraded(
+export async function buildManifest(
   oldDirectory: string,
   newDirectory: string,
   control: ControlData,
-  endedAtNs: bigint,
+  shutdownAtNs: bigint,
 ): Promise<{ readonly manifest: Manifest; readonly synced: Promise<void> }> {
-  const [old, made] = await Promise.all([
+  const [oldTree, newTree] = await Promise.all([
     // Only relation files are linked, so the old WAL directory is not listed. It may contain the new WAL
     // directory, and a `lost+found`.
     treeOf(oldDirectory, (name) => name === "base"),
-    treeOf(newDirectory, isPostgresOwn),
+    treeOf(newDirectory, isPostgresDataEntry),
   ]);
-  const origins = new Map(old.files.map(({ inode, path }) => [inode, path]));
-  const paths = new Set(made.files.map(({ path }) => path));
-  const own = made.files.filter(({ inode }) => !origins.has(inode));
+  const oldPathsByInode = new Map(oldTree.files.map(({ inode, path }) => [inode, path]));
+  const newPaths = new Set(newTree.files.map(({ path }) => path));
+  const newFiles = newTree.files.filter(({ inode }) => !oldPathsByInode.has(inode));
   const links: Manifest["links"][number][] = [];
-  await eachOf(made.files, async ({ path, inode, writtenAtNs }) => {
-    const from = origins.get(inode);
+  await forEachConcurrently(newTree.files, async ({ path, inode, writtenAtNs }) => {
+    const from = oldPathsByInode.get(inode);
     // Skip the new files, and the files of unlogged tables, of which a standby has no rows.
-    if (from === undefined || paths.has(initForkOf(path))) return;
-    if (writtenAtNs > endedAtNs) links.push({ path, from, mark: WRITTEN_SINCE });
+    if (from === undefined || newPaths.has(initForkOf(path))) return;
+    if (writtenAtNs > shutdownAtNs) links.push({ path, from, mark: WRITTEN_AFTER_SHUTDOWN });
     else
-      links.push({ path, from, mark: isMap(path) ? null : await markOfRelation(join(newDirectory, path)) });
+      links.push({
+        path,
+        from,
+        mark: isMapFork(path) ? null : await relationFingerprintOf(join(newDirectory, path)),
+      });
   });
-  const copies = own
+  const copies = newFiles
     .filter(({ path }) => !NOT_COPIED.test(path))
     .map(({ path, bytes }) => ({ path, bytes, size: bytes }));
   const version = { path: "PG_VERSION", bytes: Bun.file(join(newDirectory, "PG_VERSION")).size };
-  const directories = made.directories.filter(
+  const directories = newTree.directories.filter(
     (path) => path !== "pg_wal" && !path.startsWith("pg_replslot/"),
   );
   return {
     manifest: {
       directories,
       links,
-      copies: [...copies, { ...version, size: version.bytes }, ...lastWal(newDirectory, control)],
+      copies: [...copies, { ...version, size: version.bytes }, ...checkpointWalOf(newDirectory, control)],
     },
-    synced: syncAll(newDirectory, [...own.map(({ path }) => path), ...made.directories]),
+    synced: syncAll(newDirectory, [...newFiles.map(({ path }) => path), ...newTree.directories]),
   };
 }
 
@@ -118,20 +129,22 @@ export async function describeUpgraded(
  * parent, and the directories of its tablespaces.
  */
 export function syncAll(dataDirectory: string, paths: readonly string[]): Promise<void> {
-  const top = readdirSync(dataDirectory, { withFileTypes: true }).filter((entry) => entry.isFile());
-  const all = [...paths, ...top.map(({ name }) => name), ".", ".."].map((path) => join(dataDirectory, path));
-  return eachOf([...all, ...linksOf(dataDirectory)], syncPath);
+  const topLevelFiles = readdirSync(dataDirectory, { withFileTypes: true }).filter((entry) => entry.isFile());
+  const all = [...paths, ...topLevelFiles.map(({ name }) => name), ".", ".."].map((path) =>
+    join(dataDirectory, path),
+  );
+  return forEachConcurrently([...all, ...tablespaceLinksOf(dataDirectory)], syncPath);
 }
 
 /**
  * Returns the WAL that a standby needs to start. It reaches up to the end of the page after the shutdown
  * checkpoint's page, because the checkpoint record may end in the next segment.
  */
-function lastWal(dataDirectory: string, control: ControlData): Manifest["copies"] {
+function checkpointWalOf(dataDirectory: string, control: ControlData): Manifest["copies"] {
   const { timeline, checkpointLsn, walSegmentBytes: size, walPageBytes } = control;
   const endLsn = (Math.floor(checkpointLsn / walPageBytes) + 2) * walPageBytes;
-  const first = checkpointLsn - (checkpointLsn % size);
-  return [first, first + size]
+  const segmentStartLsn = checkpointLsn - (checkpointLsn % size);
+  return [segmentStartLsn, segmentStartLsn + size]
     .map((start) => ({
       path: join("pg_wal", segmentName(timeline, start as ControlData["checkpointLsn"], size)),
       bytes: Math.min(size, endLsn - start),
@@ -154,7 +167,7 @@ export async function writeBundle(file: string, newDirectory: string, manifest: 
   await writeFrame(Buffer.from(JSON.stringify(manifest)));
   for (const parts of framesOf(manifest)) {
     const block = Buffer.alloc(FRAME_BYTES);
-    await eachOf(parts, async ({ path, offset, bytes, at }) => {
+    await forEachConcurrently(parts, async ({ path, offset, bytes, at }) => {
       await using input = await open(join(newDirectory, path), "r");
       if ((await input.read(block, at, bytes, offset)).bytesRead !== bytes)
         throw new Error(`${path} has changed`);
@@ -180,16 +193,16 @@ export interface FilePart {
 export function framesOf({ copies }: Manifest): readonly (readonly FilePart[])[] {
   const frames: FilePart[][] = [];
   let at = FRAME_BYTES;
-  for (const { path, bytes: all, size } of copies) {
+  for (const { path, bytes: totalBytes, size } of copies) {
     let offset = 0;
     do {
       if (at === FRAME_BYTES) at = 0;
       if (at === 0 && frames.at(-1)?.every(({ bytes }) => bytes === 0) !== true) frames.push([]);
-      const bytes = Math.min(all - offset, FRAME_BYTES - at);
+      const bytes = Math.min(totalBytes - offset, FRAME_BYTES - at);
       frames.at(-1)?.push({ path, size, offset, bytes, at });
       offset += bytes;
       at += bytes;
-    } while (offset < all);
+    } while (offset < totalBytes);
   }
   return frames;
 }
@@ -200,14 +213,14 @@ export function framesOf({ copies }: Manifest): readonly (readonly FilePart[])[]
  */
 export async function* readBundle(pieces: AsyncIterable<Buffer>, sha256: string): AsyncGenerator<Buffer> {
   const hash = new Bun.CryptoHasher("sha256");
-  let rest = Buffer.alloc(0);
+  let unparsed = Buffer.alloc(0);
   for await (const piece of pieces) {
     hash.update(piece);
-    rest = Buffer.concat([rest, piece]);
-    while (rest.length >= LENGTH_BYTES && rest.length >= LENGTH_BYTES + rest.readUInt32BE()) {
-      const end = LENGTH_BYTES + rest.readUInt32BE();
-      yield await Bun.zstdDecompress(rest.subarray(LENGTH_BYTES, end));
-      rest = rest.subarray(end);
+    unparsed = Buffer.concat([unparsed, piece]);
+    while (unparsed.length >= LENGTH_BYTES && unparsed.length >= LENGTH_BYTES + unparsed.readUInt32BE()) {
+      const end = LENGTH_BYTES + unparsed.readUInt32BE();
+      yield await Bun.zstdDecompress(unparsed.subarray(LENGTH_BYTES, end));
+      unparsed = unparsed.subarray(end);
     }
   }
   if (hash.digest("hex") !== sha256) throw new Error("the files from the primary have a wrong checksum");

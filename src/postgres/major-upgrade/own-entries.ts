@@ -7,22 +7,22 @@
 import { accessSync, constants, lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { syncDirectory } from "../../disk/durable-file.ts";
-import { MARKER } from "../data-conventions.ts";
+import { DATA_MARKER_FILE } from "../data-conventions.ts";
 
-const OF_POSTGRES =
+const POSTGRES_DATA_ENTRIES =
   /^(?:PG_VERSION|base|global|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact))$/;
 /** The entries that belong to one run of a server or of a tool. They are not carried over. */
-const OF_ONE_RUN =
+const TRANSIENT_ENTRIES =
   /^(?:(?:postmaster\.(?:pid|opts)|backup_(?:label|manifest)|tablespace_map)(?:\.old)?|(?:standby|recovery)\.signal|promote|current_logfiles|pg_upgrade_output\.d)$/;
 
 /** Checks whether an entry is part of PostgreSQL's data, which `pg_upgrade` creates anew. */
-export function isPostgresOwn(name: string): boolean {
-  return OF_POSTGRES.test(name);
+export function isPostgresDataEntry(name: string): boolean {
+  return POSTGRES_DATA_ENTRIES.test(name);
 }
 
-function takenAlong(dataDirectory: string): readonly string[] {
+function carriedOverEntriesOf(dataDirectory: string): readonly string[] {
   return readdirSync(dataDirectory).filter(
-    (name) => !isPostgresOwn(name) && !OF_ONE_RUN.test(name) && name !== MARKER,
+    (name) => !isPostgresDataEntry(name) && !TRANSIENT_ENTRIES.test(name) && name !== DATA_MARKER_FILE,
   );
 }
 
@@ -32,7 +32,7 @@ function takenAlong(dataDirectory: string): readonly string[] {
  * @throws {Error} with a message for the operator.
  */
 export function requireMovable(dataDirectory: string): void {
-  for (const path of takenAlong(dataDirectory).map((name) => join(dataDirectory, name))) {
+  for (const path of carriedOverEntriesOf(dataDirectory).map((name) => join(dataDirectory, name))) {
     try {
       if (lstatSync(path).isDirectory()) accessSync(path, constants.W_OK);
     } catch (cause) {
@@ -48,25 +48,26 @@ export function requireMovable(dataDirectory: string): void {
  * Creates symbolic links to the carried-over entries in the new data directory, for the servers that
  * `pg_upgrade` starts on the new data.
  */
-export function lendEntries(oldDirectory: string, newDirectory: string): void {
-  for (const name of takenAlong(oldDirectory)) {
+export function linkCarriedOverEntries(oldDirectory: string, newDirectory: string): void {
+  for (const name of carriedOverEntriesOf(oldDirectory)) {
     rmSync(join(newDirectory, name), { force: true });
     symlinkSync(join(oldDirectory, name), join(newDirectory, name));
   }
 }
 
 /**
- * Removes the links that `lendEntries` has created. Call it before the new directory replaces the old,
+ * Removes the links that `linkCarriedOverEntries` has created. Call it before the new directory replaces the old,
  * because each link would then point to itself.
  */
-export function removeLent(newDirectory: string): void {
+export function removeCarriedOverLinks(newDirectory: string): void {
   for (const entry of readdirSync(newDirectory, { withFileTypes: true }))
-    if (entry.isSymbolicLink() && !isPostgresOwn(entry.name)) rmSync(join(newDirectory, entry.name));
+    if (entry.isSymbolicLink() && !isPostgresDataEntry(entry.name)) rmSync(join(newDirectory, entry.name));
   syncDirectory(newDirectory);
 }
 
 /** Moves the carried-over entries into the new data directory. The move can be repeated after a crash. */
-export function moveEntries(oldDirectory: string, newDirectory: string): void {
-  for (const name of takenAlong(oldDirectory)) renameSync(join(oldDirectory, name), join(newDirectory, name));
+export function moveCarriedOverEntries(oldDirectory: string, newDirectory: string): void {
+  for (const name of carriedOverEntriesOf(oldDirectory))
+    renameSync(join(oldDirectory, name), join(newDirectory, name));
   for (const directory of [newDirectory, oldDirectory]) syncDirectory(directory);
 }

@@ -8,11 +8,11 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { type JobProgram, type ProgramFailure, runProgram, serverEnvironment } from "../../system/program.ts";
 import type { ControlData } from "../control-data.ts";
-import { saidOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/try-config.ts";
 import { runScratch, type ScratchSettings, scratchArguments } from "../scratch-server.ts";
 import { programSession, renderOptions } from "../session-settings.ts";
 import type { Installation } from "../versions.ts";
-import { lendEntries } from "./own-entries.ts";
+import { linkCarriedOverEntries } from "./own-entries.ts";
 import { modesOf } from "./relation-files.ts";
 import { type LocalServer, rolesEncodingOf } from "./survey-server.ts";
 
@@ -20,7 +20,7 @@ import { type LocalServer, rolesEncodingOf } from "./survey-server.ts";
  * The old or the new data directory of an upgrade, with the binaries and the configuration that its server
  * needs.
  */
-export interface Side {
+export interface UpgradeSide {
   readonly programs: Installation;
   readonly dataDirectory: string;
   /** The text of the server's configuration file. */
@@ -28,9 +28,9 @@ export interface Side {
 }
 
 export interface UpgradeRun {
-  readonly old: Side;
+  readonly old: UpgradeSide;
   /** The side of the new major version. */
-  readonly made: Side;
+  readonly made: UpgradeSide;
   /**
    * The working directory of `program`. It holds the sockets, the configuration files, and the logs of a
    * failed `pg_upgrade`.
@@ -46,9 +46,9 @@ export interface UpgradeRun {
   readonly onOutputLine?: (line: string) => void;
 }
 
-const OUTPUT = "pg_upgrade_output.d";
+const OUTPUT_DIRECTORY = "pg_upgrade_output.d";
 const JOBS_MAX = 8;
-const TOLD_CHARACTERS = 1_500;
+const MESSAGE_CHARACTERS_MAX = 1_500;
 
 /**
  * Writes the side's configuration file, and returns the settings for the side's server. The file's name is
@@ -61,12 +61,15 @@ function settingsOf(run: UpgradeRun, side: "old" | "made"): ScratchSettings {
   writeFileSync(join(run.workDirectory, file), text, { mode: 0o600 });
   // The cluster's own data keeps its `archive_mode`, so that its WAL is still queued for archiving if the
   // upgrade is undone. A copy retains only the WAL of its last checkpoint.
-  const ofOld = run.isCopy ? { wal_keep_size: "0", wal_recycle: "off" } : { archive_mode: null };
+  const oldSideSettings = run.isCopy ? { wal_keep_size: "0", wal_recycle: "off" } : { archive_mode: null };
   // A login event trigger would write to the data in each session of `pg_upgrade`.
-  const since17 = { event_triggers: "off", ...(run.isCopy ? { summarize_wal: "off" } : {}) };
-  const own = { ...(side === "old" ? ofOld : {}), ...(run[side].programs.major >= 17 ? since17 : {}) };
+  const settingsSince17 = { event_triggers: "off", ...(run.isCopy ? { summarize_wal: "off" } : {}) };
+  const sideSettings = {
+    ...(side === "old" ? oldSideSettings : {}),
+    ...(run[side].programs.major >= 17 ? settingsSince17 : {}),
+  };
   // `pg_upgrade` sets the socket directory itself.
-  return { config_file: file, unix_socket_directories: null, ...own };
+  return { config_file: file, unix_socket_directories: null, ...sideSettings };
 }
 
 /** Removes the upgrade's configuration files, because they contain parameters that may be secret. */
@@ -74,7 +77,7 @@ export function removeConfigurations(workDirectory: string): void {
   for (const side of ["old", "made"]) rmSync(join(workDirectory, `upgrade-${side}.conf`), { force: true });
 }
 
-function runIn(run: UpgradeRun, command: readonly string[]) {
+function runUpgradeProgram(run: UpgradeRun, command: readonly string[]) {
   const environment = {
     ...serverEnvironment(process.env, run.made.dataDirectory),
     PGOPTIONS: renderOptions(programSession(run.old.programs.major)),
@@ -94,20 +97,20 @@ export async function initdbLike(
   walDirectory: string | null,
 ): Promise<void> {
   const { programs, dataDirectory } = run.made;
-  const without = programs.major >= 18 ? ["--no-data-checksums"] : [];
+  const noChecksumsOptions = programs.major >= 18 ? ["--no-data-checksums"] : [];
   const command = [
     join(programs.binDirectory, "initdb"),
     `--pgdata=${dataDirectory}`,
-    ...(like.hasChecksums ? ["--data-checksums"] : without),
+    ...(like.hasChecksums ? ["--data-checksums"] : noChecksumsOptions),
     `--wal-segsize=${like.walSegmentBytes / 2 ** 20}`,
     ...(modesOf(run.old.dataDirectory).file === 0o600 ? [] : ["--allow-group-access"]),
     ...(walDirectory === null ? [] : [`--waldir=${walDirectory}`]),
     `--encoding=${await rolesEncodingOf(server)}`,
     ...["--username=postgres", "--auth=reject", "--locale=C", "--no-instructions"],
   ];
-  const made = await runIn(run, command);
-  if (!made.ok) throw new Error(made.error.message);
-  lendEntries(run.old.dataDirectory, dataDirectory);
+  const initdbResult = await runUpgradeProgram(run, command);
+  if (!initdbResult.ok) throw new Error(initdbResult.error.message);
+  linkCarriedOverEntries(run.old.dataDirectory, dataDirectory);
 }
 
 /**
@@ -115,13 +118,17 @@ export async function initdbLike(
  * @returns the server's output.
  * @throws {Error} with PostgreSQL's message.
  */
-export async function askAlone(run: UpgradeRun, side: "old" | "made", statement: string): Promise<string> {
+export async function querySingleUser(
+  run: UpgradeRun,
+  side: "old" | "made",
+  statement: string,
+): Promise<string> {
   const { programs, dataDirectory } = run[side];
   const scratch = { binDirectory: programs.binDirectory, dataDirectory, settings: settingsOf(run, side) };
-  const asked = await runScratch({ ...scratch, ...run.program }, statement);
-  if (asked.ok) return asked.value.stdout;
-  const said = saidOf(asked.error.stderr) || asked.error.message;
-  throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${said}`);
+  const result = await runScratch({ ...scratch, ...run.program }, statement);
+  if (result.ok) return result.value.stdout;
+  const reason = failureMessagesOf(result.error.stderr) || result.error.message;
+  throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${reason}`);
 }
 
 /**
@@ -134,11 +141,12 @@ export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promi
   const { old, made, workDirectory } = run;
   const jobs = pgUpgradeJobs();
   // The caller syncs the new files itself, because they are few compared with the linked files.
-  const how = livePort === null ? [`--jobs=${jobs}`, "--no-sync"] : ["--check", `--old-port=${livePort}`];
-  const port = livePort === 50_432 ? ["--new-port=50433"] : [];
-  const result = await runIn(run, [
+  const modeOptions =
+    livePort === null ? [`--jobs=${jobs}`, "--no-sync"] : ["--check", `--old-port=${livePort}`];
+  const portOptions = livePort === 50_432 ? ["--new-port=50433"] : [];
+  const result = await runUpgradeProgram(run, [
     join(made.programs.binDirectory, "pg_upgrade"),
-    ...["--link", ...how, ...port, "--username=postgres", `--socketdir=${workDirectory}`],
+    ...["--link", ...modeOptions, ...portOptions, "--username=postgres", `--socketdir=${workDirectory}`],
     ...[`--old-bindir=${old.programs.binDirectory}`, `--new-bindir=${made.programs.binDirectory}`],
     ...[`--old-datadir=${old.dataDirectory}`, `--new-datadir=${made.dataDirectory}`],
     `--old-options=${scratchArguments(settingsOf(run, "old")).join(" ")}`,
@@ -158,21 +166,30 @@ export function pgUpgradeJobs(): number {
  * files and the errors in its logs, cut to a maximum length. The logs are copied into the work directory.
  */
 function whyFailed({ made, workDirectory }: UpgradeRun, { message }: ProgramFailure): string {
-  const [written, kept] = [join(made.dataDirectory, OUTPUT), join(workDirectory, OUTPUT)];
-  rmSync(kept, { recursive: true, force: true });
+  const [outputDirectory, copiedDirectory] = [
+    join(made.dataDirectory, OUTPUT_DIRECTORY),
+    join(workDirectory, OUTPUT_DIRECTORY),
+  ];
+  rmSync(copiedDirectory, { recursive: true, force: true });
   // The dumps are not copied, because they contain password hashes.
-  if (existsSync(written))
-    cpSync(written, kept, { recursive: true, filter: (path) => !path.endsWith("/dump") });
-  const names = existsSync(kept) ? readdirSync(kept, { recursive: true, encoding: "utf8" }) : [];
+  if (existsSync(outputDirectory))
+    cpSync(outputDirectory, copiedDirectory, { recursive: true, filter: (path) => !path.endsWith("/dump") });
+  const names = existsSync(copiedDirectory)
+    ? readdirSync(copiedDirectory, { recursive: true, encoding: "utf8" })
+    : [];
   const details = names.flatMap((name) => {
     if (!/\.(?:txt|log)$/.test(name) || name.endsWith("internal.log")) return [];
-    const lines = readFileSync(join(kept, name), "utf8").split("\n");
+    const lines = readFileSync(join(copiedDirectory, name), "utf8").split("\n");
     return name.endsWith(".txt") ? lines : lines.filter((line) => /\b(?:ERROR|FATAL|error):/.test(line));
   });
-  const words =
-    message.split(/ ok\n/).at(-1)?.replaceAll(written, kept).replace("Failure, exiting", "") ?? "";
-  const text = [words, ...new Set(details)].join(" ").replace(/-{4,}/g, "").replace(/\s+/g, " ").trim();
-  return `pg_upgrade says: ${text.slice(0, TOLD_CHARACTERS)}`;
+  const lastOutput =
+    message
+      .split(/ ok\n/)
+      .at(-1)
+      ?.replaceAll(outputDirectory, copiedDirectory)
+      .replace("Failure, exiting", "") ?? "";
+  const text = [lastOutput, ...new Set(details)].join(" ").replace(/-{4,}/g, "").replace(/\s+/g, " ").trim();
+  return `pg_upgrade says: ${text.slice(0, MESSAGE_CHARACTERS_MAX)}`;
 }
 
 /**

@@ -7,7 +7,7 @@ import { lstat, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { unlessMissing } from "../../disk/missing.ts";
 
-const AT_ONCE = 16;
+const CONCURRENCY = 16;
 /**
  * PostgreSQL's default page size. With another page size, the fingerprint is only coarser or finer, in the
  * same way on both servers.
@@ -35,33 +35,34 @@ export interface FileTree {
  * Processes several items concurrently, so that a thousand small files do not take a thousand consecutive
  * waits for the disk.
  */
-export async function eachOf<Item>(
+export async function forEachConcurrently<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<void>,
 ): Promise<void> {
   const queue = items.values();
-  const lanes = Array.from({ length: AT_ONCE }, async () => {
+  const workers = Array.from({ length: CONCURRENCY }, async () => {
     for (const item of queue) await work(item);
   });
   // All workers finish before a failure is thrown, because the caller then removes the files that they work
   // on.
-  for (const ended of await Promise.allSettled(lanes)) if (ended.status === "rejected") throw ended.reason;
+  for (const outcome of await Promise.allSettled(workers))
+    if (outcome.status === "rejected") throw outcome.reason;
 }
 
 /**
  * Lists everything below the given relative paths. Symbolic links below those paths are not followed, and
  * files that a running server removes meanwhile are left out.
  */
-export async function walk(root: string, starts: readonly string[]): Promise<FileTree> {
+export async function listFileTree(root: string, starts: readonly string[]): Promise<FileTree> {
   const tree: FileTree = { directories: [...starts], files: [] };
   for (const directory of tree.directories) {
     const entries = await unlessMissing(readdir(join(root, directory), { withFileTypes: true }));
-    await eachOf(entries ?? [], async (entry) => {
+    await forEachConcurrently(entries ?? [], async (entry) => {
       const path = join(directory, entry.name);
       if (entry.isDirectory()) tree.directories.push(path);
-      const found = entry.isFile() ? await unlessMissing(lstat(join(root, path), { bigint: true })) : null;
-      if (found === null) return;
-      const { size, dev, ino, mtimeNs: writtenAtNs } = found;
+      const stats = entry.isFile() ? await unlessMissing(lstat(join(root, path), { bigint: true })) : null;
+      if (stats === null) return;
+      const { size, dev, ino, mtimeNs: writtenAtNs } = stats;
       tree.files.push({ path, bytes: Number(size), inode: `${dev}:${ino}`, writtenAtNs });
     });
   }
@@ -81,7 +82,7 @@ export function modesOf(dataDirectory: string): { readonly directory: number; re
  * Checks whether a file is a free space map or a visibility map. These maps differ between servers that have
  * replayed the same WAL, and may be missing.
  */
-export function isMap(path: string): boolean {
+export function isMapFork(path: string): boolean {
   return /_(?:fsm|vm)(?:\.\d+)?$/.test(path);
 }
 
@@ -95,7 +96,7 @@ export function initForkOf(path: string): string {
  * last of these pages. Empty pages at the end are ignored, because PostgreSQL adds them without writing WAL.
  * Returns null if the file does not exist.
  */
-export async function markOfRelation(file: string): Promise<string | null> {
+export async function relationFingerprintOf(file: string): Promise<string | null> {
   const opened = await unlessMissing(open(file, "r"));
   if (opened === null) return null;
   await using handle = opened;
@@ -103,9 +104,9 @@ export async function markOfRelation(file: string): Promise<string | null> {
   for (let pages = Math.floor((await handle.stat()).size / PAGE_BYTES); pages > 0; pages -= 1) {
     await handle.read(page, 0, PAGE_BYTES, (pages - 1) * PAGE_BYTES);
     if (page.equals(EMPTY_PAGE)) continue;
-    const last = page.toString("hex", 0, LSN_BYTES);
+    const lastPageLsn = page.toString("hex", 0, LSN_BYTES);
     await handle.read(page, 0, LSN_BYTES, 0);
-    return `${pages} ${page.toString("hex", 0, LSN_BYTES)} ${last}`;
+    return `${pages} ${page.toString("hex", 0, LSN_BYTES)} ${lastPageLsn}`;
   }
   return "0";
 }

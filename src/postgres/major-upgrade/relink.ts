@@ -7,11 +7,11 @@ import { constants, existsSync, realpathSync } from "node:fs";
 import { link, mkdir, open, symlink } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
-import { linksOf } from "../tablespaces.ts";
+import { tablespaceLinksOf } from "../tablespaces.ts";
 import { type FilePart, framesOf, type Manifest, readBundle, syncAll } from "./bundle.ts";
-import { eachOf, markOfRelation, modesOf } from "./relation-files.ts";
+import { forEachConcurrently, modesOf, relationFingerprintOf } from "./relation-files.ts";
 
-export interface Relink {
+export interface RelinkOptions {
   readonly oldDirectory: string;
   /** The new data directory, which does not exist yet. */
   readonly newDirectory: string;
@@ -27,48 +27,51 @@ export interface Relink {
  * @returns the number of files that were linked, and the number that differed from the primary's files and
  * were fetched from the primary.
  */
-export async function relink(run: Relink): Promise<{ readonly linked: number; readonly fetched: number }> {
-  const { oldDirectory, newDirectory, signal } = run;
-  const frames = readBundle(run.read(""), run.bundleHash);
+export async function relink(
+  options: RelinkOptions,
+): Promise<{ readonly linked: number; readonly fetched: number }> {
+  const { oldDirectory, newDirectory, signal } = options;
+  const frames = readBundle(options.read(""), options.bundleHash);
   const manifest = parseJson(String((await frames.next()).value)) as Manifest;
   const { file: mode } = modesOf(oldDirectory);
-  await layOut(run, manifest);
+  await createDirectories(options, manifest);
   const parts = framesOf(manifest).values();
   for await (const block of frames)
-    await eachOf(parts.next().value ?? [], (part) => writePart(newDirectory, mode, part, block));
+    await forEachConcurrently(parts.next().value ?? [], (part) => writePart(newDirectory, mode, part, block));
   if (parts.next().done !== true) throw new Error("the upgraded files from the primary are incomplete");
 
   const differing: string[] = [];
   let linked = 0;
-  await eachOf(manifest.links, async ({ path, from, mark }) => {
+  await forEachConcurrently(manifest.links, async ({ path, from, mark }) => {
     signal.throwIfAborted();
-    const own = join(oldDirectory, from);
-    if (mark === null ? existsSync(own) : (await markOfRelation(own)) === mark) {
-      await link(own, join(newDirectory, path));
+    const oldFile = join(oldDirectory, from);
+    if (mark === null ? existsSync(oldFile) : (await relationFingerprintOf(oldFile)) === mark) {
+      await link(oldFile, join(newDirectory, path));
       linked += 1;
     } else if (mark !== null) differing.push(path);
   });
   for (const path of differing) {
     await using file = await open(join(newDirectory, path), "wx", mode);
-    for await (const piece of run.read(path)) await file.writeFile(piece);
+    for await (const piece of options.read(path)) await file.writeFile(piece);
   }
   const written = manifest.copies.map(({ path }) => path);
   await syncAll(newDirectory, [...written, ...differing, ...manifest.directories, "pg_wal"]);
   return { linked, fetched: differing.length };
 }
 
-async function layOut(
-  { oldDirectory, newDirectory, walDirectory }: Relink,
+async function createDirectories(
+  { oldDirectory, newDirectory, walDirectory }: RelinkOptions,
   manifest: Manifest,
 ): Promise<void> {
-  const make = (path: string) => mkdir(path, { recursive: true, mode: modesOf(oldDirectory).directory });
-  await make(join(newDirectory, "pg_tblspc"));
-  await make(walDirectory ?? join(newDirectory, "pg_wal"));
+  const createDirectory = (path: string) =>
+    mkdir(path, { recursive: true, mode: modesOf(oldDirectory).directory });
+  await createDirectory(join(newDirectory, "pg_tblspc"));
+  await createDirectory(walDirectory ?? join(newDirectory, "pg_wal"));
   if (walDirectory !== null) await symlink(walDirectory, join(newDirectory, "pg_wal"));
   // Tablespaces keep their OIDs, and each host keeps its own locations for them.
-  for (const own of linksOf(oldDirectory))
-    await symlink(realpathSync(own), join(newDirectory, "pg_tblspc", basename(own)));
-  for (const directory of manifest.directories) await make(join(newDirectory, directory));
+  for (const tablespaceLink of tablespaceLinksOf(oldDirectory))
+    await symlink(realpathSync(tablespaceLink), join(newDirectory, "pg_tblspc", basename(tablespaceLink)));
+  for (const directory of manifest.directories) await createDirectory(join(newDirectory, directory));
 }
 
 async function writePart(

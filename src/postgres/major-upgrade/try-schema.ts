@@ -9,15 +9,15 @@ import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ProgramResult, runProgram } from "../../system/program.ts";
-import { saidOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/try-config.ts";
 import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { ScratchServer } from "../scratch-server.ts";
 import { programSession } from "../session-settings.ts";
 import { dumpSchema } from "./dump-schema.ts";
 import { initdbLike, type UpgradeRun } from "./pg-upgrade.ts";
-import { databasesOf, type LocalServer, NAMED_MAX, superuserAt } from "./survey-server.ts";
+import { databasesOf, type LocalServer, NAMES_LISTED_MAX, superuserEnvironmentOf } from "./survey-server.ts";
 
-export interface SchemaTrial {
+export interface SchemaTest {
   /** The parent of this run's new data directory is created for the test, and removed afterwards. */
   readonly run: UpgradeRun;
   readonly server: LocalServer;
@@ -28,19 +28,19 @@ export interface SchemaTrial {
 
 class SchemaRefused extends Error {}
 
-const TOLD_CHARACTERS = 300;
-const TRIALS_MAX = 3;
+const MESSAGE_CHARACTERS_MAX = 300;
+const ATTEMPTS_MAX = 3;
 /**
  * The SQLSTATEs that come from the host and say nothing about the schema: connection failures, deadlocks,
  * lack of resources, operator intervention, system errors, and a database in use.
  */
-const NO_VERDICT = /^(?:08|40|53|57|58|55006)/;
+const HOST_ERROR_CODES = /^(?:08|40|53|57|58|55006)/;
 
 /**
  * These settings override whatever is set for a role or a database, so that errors are logged in English, and
  * no table is created in a tablespace.
  */
-const SESSION = {
+const SESSION_SETTINGS = {
   log_min_messages: "error",
   log_min_error_statement: "error",
   log_error_verbosity: "default",
@@ -56,87 +56,97 @@ const SESSION = {
  * @returns sentences that say what was tested and what was not.
  * @throws {Error} with a message for the operator, if the new major version rejects the schema.
  */
-export async function trySchema(trial: SchemaTrial): Promise<readonly string[]> {
-  const { made, program } = trial.run;
-  const place = dirname(made.dataDirectory);
+export async function testSchema(schemaTest: SchemaTest): Promise<readonly string[]> {
+  const { made, program } = schemaTest.run;
+  const testDirectory = dirname(made.dataDirectory);
   const refusals: string[] = [];
   while (true) {
     try {
       // The directory is private, because the dumps contain the passwords of subscriptions and of user
       // mappings.
-      await mkdir(place, { mode: 0o700 });
-      return await tryIn(place, trial);
+      await mkdir(testDirectory, { mode: 0o700 });
+      return await testSchemaOnce(testDirectory, schemaTest);
     } catch (error) {
       const why = messageOf(error);
       if (program.signal.aborted || refusals.includes(why)) throw error;
-      if (error instanceof SchemaRefused && refusals.push(why) < TRIALS_MAX) continue;
-      const cause = error instanceof SchemaRefused ? "the schema changed during every attempt" : told(why);
+      if (error instanceof SchemaRefused && refusals.push(why) < ATTEMPTS_MAX) continue;
+      const cause =
+        error instanceof SchemaRefused ? "the schema changed during every attempt" : excerptOf(why);
       return [
         `the schema could not be tested on PostgreSQL ${made.programs.major}, so pg_upgrade may still refuse it: ${cause}`,
       ];
     } finally {
-      await rm(place, { recursive: true, force: true });
+      await rm(testDirectory, { recursive: true, force: true });
     }
   }
 }
 
-async function tryIn(place: string, trial: SchemaTrial): Promise<readonly string[]> {
-  const { run, server, mayRunCode, clock } = trial;
+async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Promise<readonly string[]> {
+  const { run, server, mayRunCode, clock } = schemaTest;
   const { binDirectory, major } = run.made.programs;
-  const [file, logFile] = [join(place, "dump"), join(place, "log")];
+  const [file, logFile] = [join(testDirectory, "dump"), join(testDirectory, "log")];
   const port = server.port === 50_432 ? 50_433 : 50_432;
   await initdbLike(run, server, { hasChecksums: false, walSegmentBytes: 16 * 2 ** 20 }, null);
   await using scratch = startScratch(run, port, logFile);
-  if (!(await scratch.untilReady(clock))) throw new Error(saidOf(readFileSync(logFile, "utf8")));
+  if (!(await scratch.untilReady(clock))) throw new Error(failureMessagesOf(readFileSync(logFile, "utf8")));
   const session: SuperuserSession = {
     kind: "superuser",
     socket: { directory: run.workDirectory, port },
-    settings: { ...programSession(major), ...SESSION },
+    settings: { ...programSession(major), ...SESSION_SETTINGS },
   };
-  const runTool = (name: string, args: readonly string[], more: object) =>
-    runProgram({ command: [join(binDirectory, name), "--no-password", ...args], ...more, ...run.program });
+  const runTool = (name: string, args: readonly string[], options: object) =>
+    runProgram({ command: [join(binDirectory, name), "--no-password", ...args], ...options, ...run.program });
 
   // Only the roles are dumped, because a restored tablespace would be created in the directory of the real
   // tablespace.
-  const roles = ["--roles-only", "--no-role-passwords", "--binary-upgrade", "--quote-all-identifiers"];
-  const dumped = await runTool("pg_dumpall", [...roles, "--no-sync", `--file=${file}`], {
-    environment: superuserAt(server),
+  const roleOptions = ["--roles-only", "--no-role-passwords", "--binary-upgrade", "--quote-all-identifiers"];
+  const dumped = await runTool("pg_dumpall", [...roleOptions, "--no-sync", `--file=${file}`], {
+    environment: superuserEnvironmentOf(server),
   });
   if (!dumped.ok) throw new Error(dumped.error.message);
-  const made = await psql({
+  const restoredRoles = await psql({
     binDirectory,
     session,
     script: ["\\i dump"],
-    directory: place,
+    directory: testDirectory,
     signal: run.program.signal,
   });
-  if (!made.ok) throw failureOf(run, logFile, made, null);
+  if (!restoredRoles.ok) throw failureOf(run, logFile, restoredRoles, null);
 
   const databases = await databasesOf(server);
   const leftOut: { readonly database: string; readonly why: string }[] = [];
   for (const database of databases) {
     const dump = await dumpSchema({ run, server, database, file, mayRunCode });
     if (!dump.ok) {
-      leftOut.push({ database, why: told(dump.error) });
+      leftOut.push({ database, why: excerptOf(dump.error) });
       continue;
     }
     let entry = "an object";
-    const clean = database === "template1" || database === "postgres" ? ["--clean"] : [];
-    const from = `--dbname=${database === "template1" ? "postgres" : "template1"}`;
-    const args = [...clean, "--create", "--exit-on-error", "--no-tablespaces", "--verbose", from, file];
+    const cleanOptions = database === "template1" || database === "postgres" ? ["--clean"] : [];
+    const databaseOption = `--dbname=${database === "template1" ? "postgres" : "template1"}`;
+    const args = [
+      ...cleanOptions,
+      "--create",
+      "--exit-on-error",
+      "--no-tablespaces",
+      "--verbose",
+      databaseOption,
+      file,
+    ];
     const restored = await runTool("pg_restore", args, {
       environment: superuserEnvironment(session),
       onErrorLine(line: string) {
         entry = /^pg_restore: creating (.*)/.exec(line)?.[1] ?? entry;
       },
     });
-    if (!restored.ok) throw failureOf(run, logFile, restored, `${told(entry)} in the database ${database}`);
+    if (!restored.ok)
+      throw failureOf(run, logFile, restored, `${excerptOf(entry)} in the database ${database}`);
   }
   return [
     `PostgreSQL ${major} accepts the roles, and the schema of ${databases.length - leftOut.length} of ${databases.length} databases`,
-    ...[...Map.groupBy(leftOut, ({ why }) => why)].slice(0, NAMED_MAX).map(([why, all]) => {
-      const names = all.slice(0, NAMED_MAX).map(({ database }) => database);
-      return `the schema of ${names.join(", ")}${all.length > NAMED_MAX ? " and more" : ""} was not tested: ${why}`;
+    ...[...Map.groupBy(leftOut, ({ why }) => why)].slice(0, NAMES_LISTED_MAX).map(([why, group]) => {
+      const names = group.slice(0, NAMES_LISTED_MAX).map(({ database }) => database);
+      return `the schema of ${names.join(", ")}${group.length > NAMES_LISTED_MAX ? " and more" : ""} was not tested: ${why}`;
     }),
   ];
 }
@@ -177,22 +187,22 @@ function failureOf(
   object: string | null,
 ): Error {
   const log = readFileSync(logFile, "utf8");
-  const [line, said] = /^\w{5} ERROR: +(.*?)(?: at character \d+)?$/m.exec(log) ?? [];
-  if (line === undefined || said === undefined)
+  const [line, serverMessage] = /^\w{5} ERROR: +(.*?)(?: at character \d+)?$/m.exec(log) ?? [];
+  if (line === undefined || serverMessage === undefined)
     return new Error(/\berror: .*/.exec(error.stderr)?.[0] ?? "the restore was ended");
-  if (NO_VERDICT.test(line)) return new Error(said);
+  if (HOST_ERROR_CODES.test(line)) return new Error(serverMessage);
   const statement = /^\w{5} STATEMENT: +([^'\n]*)/m.exec(log)?.[1]?.trim() ?? "a role";
   const { major, version } = made.programs;
   // The column versions in `pg_attver` protect stored composite values, so the remedy must not suggest
   // removing them from the catalog.
-  const wayOut = said.includes('"pg_attver"')
+  const remedy = serverMessage.includes('"pg_attver"')
     ? `PostgreSQL ${old.programs.version} gives each new column this option, and ${version} is too old to know it. Install the newest minor version of ${major} on every host`
     : "Change or drop it first";
   return new SchemaRefused(
-    `PostgreSQL ${version} refuses ${object ?? told(statement)}: ${told(said)}. ${wayOut}`,
+    `PostgreSQL ${version} refuses ${object ?? excerptOf(statement)}: ${excerptOf(serverMessage)}. ${remedy}`,
   );
 }
 
-function told(text: string): string {
-  return text.replace(/\s+/g, " ").trim().slice(0, TOLD_CHARACTERS);
+function excerptOf(text: string): string {
+  return text.replace(/\s+/g, " ").trim().slice(0, MESSAGE_CHARACTERS_MAX);
 }

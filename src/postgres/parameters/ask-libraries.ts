@@ -15,10 +15,10 @@ import type { LibraryAnswer } from "../../cluster/parameters/server-settings.ts"
 import { literal } from "../quote-sql.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 import { programSession } from "../session-settings.ts";
-import { makeEmptyData } from "./dry-start.ts";
+import { createEmptyData } from "./dry-start.ts";
 import { renderPostgresqlConf } from "./render-config.ts";
-import { PREFIXES } from "./settings-query.ts";
-import { saidOf, type Trial } from "./try-config.ts";
+import { LIBRARY_PREFIXES } from "./settings-query.ts";
+import { type ConfigTest, failureMessagesOf } from "./try-config.ts";
 
 /**
  * The time limit for querying the libraries. It counts from the request, so it includes the wait behind other
@@ -27,7 +27,7 @@ import { saidOf, type Trial } from "./try-config.ts";
  */
 export const LIBRARIES_DEADLINE_MS = 15_000;
 
-const SMALL: ScratchSettings = {
+const SMALL_SERVER_SETTINGS: ScratchSettings = {
   // Null keeps the configured value, because the ranges of a library's parameters may depend on
   // `max_worker_processes`.
   max_worker_processes: null,
@@ -47,7 +47,7 @@ const SMALL: ScratchSettings = {
  * nothing.
  */
 const statementsFor = (names: readonly string[]) => [
-  `CREATE TABLE public.preloaded AS SELECT ${PREFIXES} AS prefixes`,
+  `CREATE TABLE public.preloaded AS SELECT ${LIBRARY_PREFIXES} AS prefixes`,
   `CREATE TABLE public.asked AS SELECT json_array_elements_text(${literal(JSON.stringify(names))}) AS name`,
   `CREATE TABLE public.holders AS
     WITH missing AS (SELECT name FROM public.asked EXCEPT SELECT lower(name) FROM pg_settings),
@@ -72,25 +72,30 @@ const statementsFor = (names: readonly string[]) => [
  * @param names parameter names in lower case.
  */
 export async function askLibraries(
-  { binDirectory, settings, places, trialDirectory: dataDirectory }: Trial,
+  { binDirectory, settings, places: paths, trialDirectory: dataDirectory }: ConfigTest,
   names: readonly string[],
   signal: AbortSignal,
 ): Promise<Result<LibraryAnswer, string>> {
   try {
-    const made = await makeEmptyData(binDirectory, dataDirectory, { signal });
-    if (!made.ok) return err(made.error.message);
+    const initdbRun = await createEmptyData(binDirectory, dataDirectory, { signal });
+    if (!initdbRun.ok) return err(initdbRun.error.message);
     const configFile = join(dataDirectory, "postgresql.conf");
-    writeFileSync(configFile, renderPostgresqlConf(settings, places), { mode: 0o600 });
-    const asked = await runScratch(
-      { binDirectory, dataDirectory, settings: { ...programSession(places.major), ...SMALL }, signal },
+    writeFileSync(configFile, renderPostgresqlConf(settings, paths), { mode: 0o600 });
+    const queryRun = await runScratch(
+      {
+        binDirectory,
+        dataDirectory,
+        settings: { ...programSession(paths.major), ...SMALL_SERVER_SETTINGS },
+        signal,
+      },
       statementsFor(names)
         .map((each) => each.replaceAll("\n", " "))
         .join("\n"),
     );
-    if (!asked.ok) return err(saidOf(asked.error.stderr) || asked.error.message);
-    const found = /found = "(\w+)"/.exec(asked.value.stdout)?.[1];
-    if (found === undefined) return err(saidOf(asked.value.stderr));
-    return ok(parseJson(Buffer.from(found, "hex").toString()) as LibraryAnswer);
+    if (!queryRun.ok) return err(failureMessagesOf(queryRun.error.stderr) || queryRun.error.message);
+    const answerHex = /found = "(\w+)"/.exec(queryRun.value.stdout)?.[1];
+    if (answerHex === undefined) return err(failureMessagesOf(queryRun.value.stderr));
+    return ok(parseJson(Buffer.from(answerHex, "hex").toString()) as LibraryAnswer);
   } finally {
     rmSync(dataDirectory, { recursive: true, force: true });
   }

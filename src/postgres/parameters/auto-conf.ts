@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { mayCarrySecret } from "../../cluster/spec/secrets.ts";
 import type { AlteredValues } from "../../cluster/status/start-failure.ts";
 import { writeDataFile } from "../data-files.ts";
-import { RAISING_LINE } from "./keep-query.ts";
+import { WAL_KEEP_RAISING_LINE } from "./keep-query.ts";
 import { quoteSetting } from "./render-config.ts";
 
 /**
@@ -16,7 +16,7 @@ export function withoutOwnedSettings(text: string, owned: ReadonlySet<string>): 
   return text
     .split("\n")
     .filter((line) => {
-      const name = settingOf(line);
+      const name = parameterNameIn(line);
       return name === null || !owned.has(name);
     })
     .join("\n");
@@ -24,7 +24,7 @@ export function withoutOwnedSettings(text: string, owned: ReadonlySet<string>): 
 
 /** Returns the parameters in `owned` that the text of a configuration file sets. */
 export function ownedSettingsIn(text: string, owned: ReadonlySet<string>): readonly string[] {
-  const names = text.split("\n").flatMap((line) => settingOf(line) ?? []);
+  const names = text.split("\n").flatMap((line) => parameterNameIn(line) ?? []);
   return [...new Set(names.filter((name) => owned.has(name)))];
 }
 
@@ -33,11 +33,13 @@ export function ownedSettingsIn(text: string, owned: ReadonlySet<string>): reado
  * empty value are left out.
  */
 export function secretsIn(text: string): ReadonlyMap<string, string> {
-  const last = new Map(text.split("\n").map((line) => [settingOf(line) ?? "", line]));
-  return new Map([...last].filter(([name, line]) => mayCarrySecret(name) && !/^[^']*''(?!')/.test(line)));
+  const lastLines = new Map(text.split("\n").map((line) => [parameterNameIn(line) ?? "", line]));
+  return new Map(
+    [...lastLines].filter(([name, line]) => mayCarrySecret(name) && !/^[^']*''(?!')/.test(line)),
+  );
 }
 
-function settingOf(line: string): string | null {
+function parameterNameIn(line: string): string | null {
   return /^\s*([A-Za-z_][A-Za-z0-9_.$]*)/.exec(line)?.[1]?.toLowerCase() ?? null;
 }
 
@@ -51,16 +53,16 @@ export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>)
   const file = autoConfOf(dataDirectory);
   if (!existsSync(file)) return [];
   const text = readFileSync(file, "utf8");
-  const found = ownedSettingsIn(text, owned);
-  if (found.length > 0) writeDataFile(file, withoutOwnedSettings(text, owned), file);
-  return found;
+  const foundNames = ownedSettingsIn(text, owned);
+  if (foundNames.length > 0) writeDataFile(file, withoutOwnedSettings(text, owned), file);
+  return foundNames;
 }
 
 /** Sets a parameter in `postgresql.auto.conf`, replacing any earlier value. The file must exist. */
 export function setInAutoConf(dataDirectory: string, name: string, value: string): void {
   const file = autoConfOf(dataDirectory);
-  const others = withoutOwnedSettings(readFileSync(file, "utf8"), new Set([name])).trimEnd();
-  writeDataFile(file, `${others}\n${name} = ${quoteSetting(value).replaceAll("\n", "\\n")}\n`, file);
+  const otherLines = withoutOwnedSettings(readFileSync(file, "utf8"), new Set([name])).trimEnd();
+  writeDataFile(file, `${otherLines}\n${name} = ${quoteSetting(value).replaceAll("\n", "\\n")}\n`, file);
 }
 
 /**
@@ -77,10 +79,10 @@ export function valueInAutoConf(dataDirectory: string, name: string): string | n
  */
 export function valueInFile(file: string, name: string): string | null {
   const lines = existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
-  return quotedIn(lines.findLast((each) => settingOf(each) === name) ?? "");
+  return quotedValueIn(lines.findLast((each) => parameterNameIn(each) === name) ?? "");
 }
 
-function quotedIn(line: string): string | null {
+function quotedValueIn(line: string): string | null {
   const quoted = /^[^'#]*'((?:[^'\\]|\\.|'')*)'/.exec(line)?.[1];
   return (
     quoted?.replaceAll(/''|\\(.)/g, (_all, escaped: string = "'") => (escaped === "n" ? "\n" : escaped)) ??
@@ -88,38 +90,44 @@ function quotedIn(line: string): string | null {
   );
 }
 
-const TOLD_LENGTH_MAX = 200;
+const REPORTED_VALUE_LENGTH_MAX = 200;
 
 /**
  * Tracks the values that ALTER SYSTEM has set. `postgresql.auto.conf` is read again only when its inode,
  * modification time or size has changed.
  */
 export class AutoConfWatch {
-  #key = "";
-  #told: AlteredValues = [];
+  #fileVersion = "";
+  #values: AlteredValues = [];
 
   /** All values that the file had at the last call of `find`. A value that may contain a secret is null. */
-  get told(): AlteredValues {
-    return this.#told;
+  get values(): AlteredValues {
+    return this.#values;
   }
 
   /** Returns the parameters in `names` that `postgresql.auto.conf` sets. */
   find(dataDirectory: string, names: ReadonlySet<string>): readonly string[] {
     const file = autoConfOf(dataDirectory);
     const stat = statSync(file, { throwIfNoEntry: false });
-    const key = stat === undefined ? "" : `${stat.ino} ${stat.mtimeMs} ${stat.size}`;
-    if (key !== this.#key) this.#told = stat === undefined ? [] : toldIn(readFileSync(file, "utf8"));
-    this.#key = key;
-    return this.#told.flatMap(([name]) => (names.has(name) ? [name] : []));
+    const fileVersion = stat === undefined ? "" : `${stat.ino} ${stat.mtimeMs} ${stat.size}`;
+    if (fileVersion !== this.#fileVersion)
+      this.#values = stat === undefined ? [] : alteredValuesIn(readFileSync(file, "utf8"));
+    this.#fileVersion = fileVersion;
+    return this.#values.flatMap(([name]) => (names.has(name) ? [name] : []));
   }
 }
 
-function toldIn(text: string): AlteredValues {
-  const lines = text.replace(RAISING_LINE, "").split("\n");
-  return [...new Map(lines.map((line) => [settingOf(line), line]))].flatMap(([name, line]) =>
+function alteredValuesIn(text: string): AlteredValues {
+  const lines = text.replace(WAL_KEEP_RAISING_LINE, "").split("\n");
+  return [...new Map(lines.map((line) => [parameterNameIn(line), line]))].flatMap(([name, line]) =>
     name === null
       ? []
-      : [[name, mayCarrySecret(name) ? null : (quotedIn(line)?.slice(0, TOLD_LENGTH_MAX) ?? null)] as const],
+      : [
+          [
+            name,
+            mayCarrySecret(name) ? null : (quotedValueIn(line)?.slice(0, REPORTED_VALUE_LENGTH_MAX) ?? null),
+          ] as const,
+        ],
   );
 }
 

@@ -5,7 +5,7 @@
 import { copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
-import { BRIEF_MS_MAX, type ProgramResult, runProgram } from "../../system/program.ts";
+import { type ProgramResult, runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import type { Limit } from "../../system/program-limit.ts";
 
 /**
@@ -23,7 +23,7 @@ const DIRECTORIES = [
  * Creates `directory` as a skeleton of a data directory. `PG_VERSION` and `pg_control` are copied from
  * `dataDirectory`, because PostgreSQL does not start without them.
  */
-export function layOutWithoutWal(dataDirectory: string, directory: string): void {
+export function createSkeletonWithoutWal(dataDirectory: string, directory: string): void {
   mkdirSync(directory, { mode: 0o700 });
   for (const name of DIRECTORIES) mkdirSync(join(directory, name), { mode: 0o700 });
   for (const name of ["PG_VERSION", "global/pg_control"])
@@ -33,7 +33,11 @@ export function layOutWithoutWal(dataDirectory: string, directory: string): void
 /**
  * Runs `initdb` to create throwaway data in `directory`. Whatever the directory contained is deleted first.
  */
-export function makeEmptyData(binDirectory: string, directory: string, limit: Limit): Promise<ProgramResult> {
+export function createEmptyData(
+  binDirectory: string,
+  directory: string,
+  limit: Limit,
+): Promise<ProgramResult> {
   rmSync(directory, { recursive: true, force: true });
   const options = ["--no-sync", "--no-locale", "--auth=reject", "--wal-segsize=1"];
   return runProgram({
@@ -52,12 +56,14 @@ export async function withAnyData<T>(
     dataDirectory,
     scratchDirectory,
   }: Readonly<Record<"binDirectory" | "dataDirectory" | "scratchDirectory", string>>,
-  trial: (dataDirectory: string) => Promise<T>,
+  runTest: (dataDirectory: string) => Promise<T>,
 ): Promise<Result<T, string>> {
-  if (existsSync(join(dataDirectory, "PG_VERSION"))) return ok(await trial(dataDirectory));
+  if (existsSync(join(dataDirectory, "PG_VERSION"))) return ok(await runTest(dataDirectory));
   try {
-    const made = await makeEmptyData(binDirectory, scratchDirectory, { stillMs: BRIEF_MS_MAX });
-    return made.ok ? ok(await trial(scratchDirectory)) : err(made.error.message);
+    const initdbRun = await createEmptyData(binDirectory, scratchDirectory, {
+      stillMs: SHORT_PROGRAM_MS_MAX,
+    });
+    return initdbRun.ok ? ok(await runTest(scratchDirectory)) : err(initdbRun.error.message);
   } finally {
     rmSync(scratchDirectory, { recursive: true, force: true });
   }
@@ -76,7 +82,7 @@ export function hasReachedData(directory: string): boolean {
  * Removes `postmaster.opts`. Call this before a start, so that `hasReachedData` refers to that start and not
  * to an earlier one.
  */
-export function forgetReachedData(directory: string): void {
+export function resetReachedData(directory: string): void {
   rmSync(optionsFile(directory), { force: true });
 }
 

@@ -7,7 +7,7 @@ import { readdir, readFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 
-const INCLUDE =
+const INCLUDE_DIRECTIVE =
   /^\s*(include(?:_if_exists|_dir)?)(?:\s*=\s*|\s+|(?='))(?:'((?:[^'\\]|\\.|'')*)'|([^\s#']+))\s*(?:#.*)?$/is;
 /**
  * The maximum nesting depth of includes. PostgreSQL has the same limit, and rejects a file that nests deeper.
@@ -21,15 +21,15 @@ const DEPTH_MAX = 10;
 export async function readFlatConfig(file: string, depth = 0): Promise<string> {
   const lines: string[] = [];
   for (const line of (await readFile(file, "latin1")).split("\n")) {
-    const [, word, quoted, bare = ""] = INCLUDE.exec(line) ?? [];
-    if (word === undefined || depth >= DEPTH_MAX) {
+    const [, directive, quoted, unquoted = ""] = INCLUDE_DIRECTIVE.exec(line) ?? [];
+    if (directive === undefined || depth >= DEPTH_MAX) {
       lines.push(line);
       continue;
     }
-    const name = quoted?.replaceAll(/''|\\(.)/g, (_all, escaped: string = "'") => escaped) ?? bare;
+    const name = quoted?.replaceAll(/''|\\(.)/g, (_all, escaped: string = "'") => escaped) ?? unquoted;
     const path = resolve(dirname(file), Buffer.from(name, "latin1").toString());
-    const read = word.toLowerCase() === "include_dir" ? readDirectory : readFlatConfig;
-    lines.push(`# ${line}`, await read(path, depth + 1).catch(asComment));
+    const readIncluded = directive.toLowerCase() === "include_dir" ? readDirectory : readFlatConfig;
+    lines.push(`# ${line}`, await readIncluded(path, depth + 1).catch(asComment));
   }
   return lines.join("\n");
 }

@@ -1,9 +1,14 @@
 import { createHash } from "node:crypto";
 import { renderSynchronousStandbyNames } from "../../cluster/failover/synchronous-standby-names.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { AccessLines, LateReplay, ManagedSettings, Upstream } from "../../cluster/managed-settings.ts";
+import type {
+  AccessLines,
+  DelayedReplay,
+  ManagedSettings,
+  Upstream,
+} from "../../cluster/managed-settings.ts";
 import { type MemberFiles, renderStreamConninfo, STREAM_TIMEOUT_S } from "../conninfo.ts";
-import { heldLibraryPath, LIBRARY_PATH } from "../replication/hold-workers.ts";
+import { decoyLibraryPath, LIBRARY_PATH } from "../replication/hold-workers.ts";
 
 /**
  * Renders PostgreSQL's configuration file and command line from a member's `ManagedSettings`. The functions
@@ -19,7 +24,7 @@ import { heldLibraryPath, LIBRARY_PATH } from "../replication/hold-workers.ts";
  */
 
 /** The paths that the configuration refers to, and the facts about this host that it depends on. */
-export interface ConfigPlaces {
+export interface ConfigPaths {
   readonly dataDirectory: string;
   readonly configFile: string;
   readonly hbaFile: string;
@@ -44,7 +49,7 @@ export interface ConfigPlaces {
    */
   readonly keepsOldWal?: boolean;
   /**
-   * True if `suitsSyncfs` has found that crash recovery should use `syncfs`. Otherwise PostgreSQL syncs each
+   * True if `shouldUseSyncfs` has found that crash recovery should use `syncfs`. Otherwise PostgreSQL syncs each
    * file.
    */
   readonly prefersSyncfs?: boolean;
@@ -77,7 +82,7 @@ export function hashSettings(settings: ManagedSettings): string {
   const { memberName, clusterId, listenAddresses, port, socketDirectory, upstream, synchronousStandbyNames } =
     settings;
   const { access } = settings;
-  const others = JSON.stringify([
+  const jsonWithoutAccess = JSON.stringify([
     RENDER_VERSION,
     memberName,
     clusterId,
@@ -95,39 +100,49 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.admitsPoolers === true ? ["admits-poolers"] : []),
     ...(settings.admitsLink === true ? ["admits-link"] : []),
     ...(settings.holdsWorkers === true ? ["holds-workers"] : []),
-    ...(upstream?.outside === undefined ? [] : [["outside", outsideText(upstream.outside)]]),
+    ...(upstream?.outside === undefined ? [] : [["outside", serializeExternalUpstream(upstream.outside)]]),
     ...(upstream?.addresses === undefined ? [] : [["addresses", upstream.addresses]]),
     ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),
-    ...(settings.late === undefined ? [] : [["late", lateText(settings.late)]]),
+    ...(settings.late === undefined ? [] : [["late", serializeDelayedReplay(settings.late)]]),
     ...(settings.logical === undefined
       ? []
       : [["logical", settings.logical.slotName, settings.logical.awaitedSlots]]),
   ]);
   // Releases without configurable `pg_hba.conf` rules have no `access`, so it is appended only if present.
   // The same settings then have the same hash in all releases.
-  const canonical = access === undefined ? others : `${others.slice(0, -1)},${accessText(access)}]`;
+  const canonical =
+    access === undefined
+      ? jsonWithoutAccess
+      : `${jsonWithoutAccess.slice(0, -1)},${serializeAccess(access)}]`;
   return createHash("sha256").update(canonical).digest("hex").slice(0, 16);
 }
 
-function outsideText({ name, user, password, tls, caPem, slot }: NonNullable<Upstream["outside"]>): string {
+function serializeExternalUpstream({
+  name,
+  user,
+  password,
+  tls,
+  caPem,
+  slot,
+}: NonNullable<Upstream["outside"]>): string {
   return JSON.stringify([name, user, password, tls, caPem ?? null, slot ?? null]);
 }
 
-function lateText({ ms, restoreCommand, untilMs }: LateReplay): string {
+function serializeDelayedReplay({ ms, restoreCommand, untilMs }: DelayedReplay): string {
   return JSON.stringify([ms, restoreCommand ?? null, untilMs ?? null]);
 }
 
-const accessTexts = new WeakMap<AccessLines, string>();
+const serializedAccessCache = new WeakMap<AccessLines, string>();
 
 /**
  * Serializes the access rules for the hash. The text is cached, because there can be thousands of lines and
  * the hash is computed at each of the member's checks.
  */
-function accessText(access: AccessLines): string {
-  const known = accessTexts.get(access);
-  if (known !== undefined) return known;
+function serializeAccess(access: AccessLines): string {
+  const cached = serializedAccessCache.get(access);
+  if (cached !== undefined) return cached;
   const text = JSON.stringify(["access", access.revision, access.hba, access.identMaps]);
-  accessTexts.set(access, text);
+  serializedAccessCache.set(access, text);
   return text;
 }
 
@@ -144,18 +159,18 @@ export function sortedParameters({
  */
 function reloadableSettings(
   settings: ManagedSettings,
-  places: ConfigPlaces,
+  paths: ConfigPaths,
 ): readonly (readonly [string, string])[] {
   const slotName = settings.logical?.slotName ?? "";
   const outside = settings.upstream?.outside;
-  const pace = settings.upstream === null ? "alone" : outside === undefined ? "near" : "far";
+  const upstreamDistance = settings.upstream === null ? "alone" : outside === undefined ? "near" : "far";
   const conninfo =
     settings.upstream === null
       ? ""
       : renderStreamConninfo({
           ...settings.upstream,
           applicationName: settings.memberName,
-          ...places.upstreamFiles,
+          ...paths.upstreamFiles,
           // Slot synchronization needs a database, in which PostgreSQL queries the logical slots of the
           // upstream.
           database: slotName === "" ? null : MEMBER_DATABASES[0],
@@ -166,11 +181,11 @@ function reloadableSettings(
     ["restore_command", settings.late?.restoreCommand ?? ""],
     ["recovery_target_timeline", "latest"],
     ["recovery_min_apply_delay", String(settings.late?.ms ?? 0)],
-    ["synchronous_standby_names", renderRule(settings.synchronousStandbyNames)],
+    ["synchronous_standby_names", renderSyncStandbyRule(settings.synchronousStandbyNames)],
     ["synchronous_commit", "on"],
     // Unlike the other TLS files, the revocation list is set by a reload, because the file exists only while
     // a certificate is revoked.
-    ["ssl_crl_file", places.revocationsFile ?? ""],
+    ["ssl_crl_file", paths.revocationsFile ?? ""],
     ["ssl_crl_dir", ""],
     ["full_page_writes", "on"],
     ["fsync", "on"],
@@ -181,22 +196,22 @@ function reloadableSettings(
     // A standby has a long timeout, so that its stream survives a short outage: PostgreSQL starts a new WAL
     // receiver only after replay has reached the end of the WAL. On a primary the timeout terminates
     // subscription workers, whose publisher sends nothing while it skips a large transaction.
-    ["wal_receiver_timeout", pace === "alone" ? "60s" : `${STREAM_TIMEOUT_S}s`],
+    ["wal_receiver_timeout", upstreamDistance === "alone" ? "60s" : `${STREAM_TIMEOUT_S}s`],
     ["wal_receiver_create_temp_slot", "off"],
     // This timeout applies to consumers that are not members. A member requests its own timeout when it
     // connects.
     ["wal_sender_timeout", "60s"],
     // WAL senders get unlimited time at a shutdown, because a standby that lacks the last WAL cannot be
     // promoted. The supervisor itself terminates the senders that block a shutdown.
-    ...(places.major < 19 ? [] : ([["wal_sender_shutdown_timeout", "-1"]] as const)),
+    ...(paths.major < 19 ? [] : ([["wal_sender_shutdown_timeout", "-1"]] as const)),
     // Each attempt to connect writes a line to the log. A server without an upstream can retry slowly,
     // because a reload wakes it at once.
-    ["wal_retrieve_retry_interval", { alone: "5s", near: "100ms", far: "500ms" }[pace]],
-    ...(places.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),
-    ...(places.major < 16 ? ([["promote_trigger_file", ""]] as const) : []),
+    ["wal_retrieve_retry_interval", { alone: "5s", near: "100ms", far: "500ms" }[upstreamDistance]],
+    ...(paths.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),
+    ...(paths.major < 16 ? ([["promote_trigger_file", ""]] as const) : []),
     // These two are managed even without logical replication. If the base file listed a slot that no standby
     // uses, every logical consumer would stall.
-    ...(places.major < 17
+    ...(paths.major < 17
       ? []
       : ([
           ["sync_replication_slots", slotName === "" ? "off" : "on"],
@@ -213,12 +228,12 @@ function reloadableSettings(
  */
 function commandLineSettings(
   settings: ManagedSettings,
-  places: ConfigPlaces,
+  paths: ConfigPaths,
 ): readonly (readonly [string, string])[] {
   return [
-    ["config_file", places.configFile],
-    ["hba_file", places.hbaFile],
-    ["ident_file", places.identFile],
+    ["config_file", paths.configFile],
+    ["hba_file", paths.hbaFile],
+    ["ident_file", paths.identFile],
     ["cluster_name", settings.memberName],
     ["listen_addresses", settings.listenAddresses],
     ["port", String(settings.port)],
@@ -226,9 +241,9 @@ function commandLineSettings(
     ["hot_standby", "on"],
     ["wal_log_hints", "on"],
     ["ssl", "on"],
-    ["ssl_ca_file", places.caFile],
-    ["ssl_cert_file", places.certificateFile],
-    ["ssl_key_file", places.keyFile],
+    ["ssl_ca_file", paths.caFile],
+    ["ssl_cert_file", paths.certificateFile],
+    ["ssl_key_file", paths.keyFile],
     ["fsync", "on"],
     ["full_page_writes", "on"],
     ...RECOVERY_TARGETS.map((name) => [name, ""] as const),
@@ -238,7 +253,7 @@ function commandLineSettings(
     ...(settings.late?.untilMs === undefined
       ? []
       : ([
-          ["recovery_target_time", timestamp(settings.late.untilMs)],
+          ["recovery_target_time", formatTimestamp(settings.late.untilMs)],
           ["recovery_target_action", "pause"],
           ["recovery_min_apply_delay", "0"],
         ] as const)),
@@ -249,7 +264,7 @@ function commandLineSettings(
  * Formats a time with a numeric offset, because PostgreSQL does not know time zone names such as `Z` yet when
  * it parses its command line.
  */
-function timestamp(wallMs: number): string {
+function formatTimestamp(wallMs: number): string {
   return new Date(wallMs).toISOString().replace("T", " ").replace("Z", "+00:00");
 }
 
@@ -276,11 +291,11 @@ export const DEFAULTS: readonly (readonly [string, string])[] = [
 ];
 
 /** Returns the value of every parameter that guacamole manages, by lower-case name. */
-export function ownedSettings(settings: ManagedSettings, places: ConfigPlaces): ReadonlyMap<string, string> {
+export function ownedSettings(settings: ManagedSettings, paths: ConfigPaths): ReadonlyMap<string, string> {
   return new Map([
-    ["data_directory", places.dataDirectory],
-    ...reloadableSettings(settings, places),
-    ...commandLineSettings(settings, places),
+    ["data_directory", paths.dataDirectory],
+    ...reloadableSettings(settings, paths),
+    ...commandLineSettings(settings, paths),
   ]);
 }
 
@@ -288,66 +303,67 @@ export function ownedSettings(settings: ManagedSettings, places: ConfigPlaces): 
  * Returns the parameters that `postgresql.auto.conf` must not set: the ones that guacamole manages, and the
  * ones in the spec unless the spec tolerates ALTER SYSTEM.
  */
-export function settledSettings(settings: ManagedSettings, places: ConfigPlaces): ReadonlySet<string> {
-  const wanted = settings.toleratesAlterSystem === true ? [] : Object.keys(settings.parameters ?? {});
-  return new Set([...ownedSettings(settings, places).keys(), ...wanted]);
+export function forbiddenInAutoConf(settings: ManagedSettings, paths: ConfigPaths): ReadonlySet<string> {
+  const configuredNames =
+    settings.toleratesAlterSystem === true ? [] : Object.keys(settings.parameters ?? {});
+  return new Set([...ownedSettings(settings, paths).keys(), ...configuredNames]);
 }
 
 /** Returns the arguments for `postgres`, without the program name. */
-export function renderCommandLine(settings: ManagedSettings, places: ConfigPlaces): readonly string[] {
+export function renderCommandLine(settings: ManagedSettings, paths: ConfigPaths): readonly string[] {
   return [
     "-D",
-    places.dataDirectory,
-    ...commandLineSettings(settings, places).flatMap(([name, value]) => ["-c", `${name}=${value}`]),
+    paths.dataDirectory,
+    ...commandLineSettings(settings, paths).flatMap(([name, value]) => ["-c", `${name}=${value}`]),
   ];
 }
 
 /** Renders guacamole's `postgresql.conf`. */
-export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPlaces): string {
-  const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
+export function renderPostgresqlConf(settings: ManagedSettings, paths: ConfigPaths): string {
+  const renderLine = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
   const include = (file?: string) =>
     file === undefined ? [] : [`include_if_exists = ${quoteSetting(file)}`];
   const parameters = sortedParameters(settings);
-  const libraryPath = settings.parameters?.[LIBRARY_PATH] ?? places.baseLibraryPath;
+  const libraryPath = settings.parameters?.[LIBRARY_PATH] ?? paths.baseLibraryPath;
   return [
     "# Written by guacamole. Changes made here are lost: use the API, or the base file that is included below.",
     "",
     "# Defaults: the base file may change them.",
-    ...DEFAULTS.map(line),
-    ...include(places.walBuffersFile),
-    ...(places.prefersSyncfs === true ? [line(["recovery_init_sync_method", "syncfs"])] : []),
+    ...DEFAULTS.map(renderLine),
+    ...include(paths.walBuffersFile),
+    ...(paths.prefersSyncfs === true ? [renderLine(["recovery_init_sync_method", "syncfs"])] : []),
     "",
-    ...include(places.baseStandIn ?? `${places.dataDirectory}/postgresql.conf`),
+    ...include(paths.baseStandIn ?? `${paths.dataDirectory}/postgresql.conf`),
     "",
     ...(parameters.length === 0
       ? []
       : [
           "# Configured for the cluster, the role and the member: 'guacamole config show'.",
-          ...parameters.map(line),
+          ...parameters.map(renderLine),
           "",
         ]),
     "# Guacamole's own.",
-    line(["data_directory", places.dataDirectory]),
-    line(["hba_file", places.hbaFile]),
-    line(["ident_file", places.identFile]),
+    renderLine(["data_directory", paths.dataDirectory]),
+    renderLine(["hba_file", paths.hbaFile]),
+    renderLine(["ident_file", paths.identFile]),
     // These three are also on the command line. They are repeated to override the start guard in the base
     // file, which would make PostgreSQL log an error at each reload. The lines also let PostgreSQL report a
     // change of them as a pending restart.
-    line(["listen_addresses", settings.listenAddresses]),
-    line(["port", String(settings.port)]),
-    line(["unix_socket_directories", settings.socketDirectory]),
-    ...reloadableSettings(settings, places).map(line),
+    renderLine(["listen_addresses", settings.listenAddresses]),
+    renderLine(["port", String(settings.port)]),
+    renderLine(["unix_socket_directories", settings.socketDirectory]),
+    ...reloadableSettings(settings, paths).map(renderLine),
     // This value is set only briefly, so it is not among the parameters that are removed from
     // `postgresql.auto.conf`.
     ...(settings.holdsWorkers === true
-      ? [line([LIBRARY_PATH, heldLibraryPath(places.configFile, libraryPath)])]
+      ? [renderLine([LIBRARY_PATH, decoyLibraryPath(paths.configFile, libraryPath)])]
       : []),
-    ...include(places.keptWalFile),
+    ...include(paths.keptWalFile),
     "",
   ].join("\n");
 }
 
-function renderRule(rule: ManagedSettings["synchronousStandbyNames"]): string {
+function renderSyncStandbyRule(rule: ManagedSettings["synchronousStandbyNames"]): string {
   return rule === null ? "" : renderSynchronousStandbyNames(rule.k, rule.names);
 }
 

@@ -5,28 +5,33 @@
 import type { ArchiverReport } from "../../cluster/backup/archive.ts";
 import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
-import { PREPARED_LIMIT } from "../../cluster/parameters/values-in-force.ts";
+import { PREPARED_LIMIT_PARAMETER } from "../../cluster/parameters/values-in-force.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
-import { CONFIGURED_LINE, IS_RAISED, IS_RAISING } from "./keep-query.ts";
+import { FROM_CONFIGURED_WAL_KEEP_LINE, IS_WAL_KEEP_RAISED, IS_WAL_KEEP_RAISING_LINE } from "./keep-query.ts";
 
 /** The maximum number of ALTER ROLE and ALTER DATABASE overrides that are listed for one parameter. */
-const NAMED_MAX = 20;
+const OVERRIDES_LISTED_MAX = 20;
 
 /**
  * The parameters that the supervisor raises on the command line if the data needs more than the configuration
  * files set (`standby-limits.ts`, `required-capacity.ts`).
  */
-const RAISED = [...STANDBY_LIMITS, "wal_level", "max_replication_slots", "max_active_replication_origins"];
+const RAISABLE_PARAMETERS = [
+  ...STANDBY_LIMITS,
+  "wal_level",
+  "max_replication_slots",
+  "max_active_replication_origins",
+];
 
 /**
- * An SQL expression for a `pg_settings` row of one of the `RAISED` parameters: the value that the
+ * An SQL expression for a `pg_settings` row of one of the `RAISABLE_PARAMETERS` parameters: the value that the
  * configuration files set. A `max_wal_senders` below `WAL_SENDERS_MIN` counts as that minimum, because no
  * server is started with less.
  */
-const IN_FILES = `(
+const VALUE_IN_FILES = `(
   SELECT CASE
     WHEN pg_settings.vartype <> 'integer' THEN lower(value)
     WHEN value !~ '^[0-9]{1,9}$' THEN pg_settings.boot_val
@@ -44,10 +49,10 @@ const IN_FILES = `(
  *   raised there is pending while the files differ from it. A listen address, port or socket directory is
  *   pending if guacamole's own file has another value.
  */
-const IS_PENDING = `(CASE
+const IS_PENDING_RESTART = `(CASE
   WHEN source <> 'command line' THEN pending_restart AND (source <> 'default' OR EXISTS (
     SELECT FROM pg_file_settings AS file WHERE lower(file.name) = lower(pg_settings.name)))
-  WHEN name IN (${RAISED.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${IN_FILES}
+  WHEN name IN (${RAISABLE_PARAMETERS.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${VALUE_IN_FILES}
   WHEN name IN ('listen_addresses', 'port', 'unix_socket_directories') AND pending_restart THEN EXISTS (
     SELECT FROM pg_file_settings AS file
     WHERE file.name = pg_settings.name AND file.sourcefile = current_setting('config_file') AND file.setting <> pg_settings.setting)
@@ -57,7 +62,7 @@ const IS_PENDING = `(CASE
  * An SQL expression for a row of `pg_settings`: the number of prepared transactions for
  * `max_prepared_transactions`, and null for other parameters.
  */
-const IN_USE = `CASE name WHEN '${PREPARED_LIMIT}' THEN (SELECT count(*) FROM pg_prepared_xacts) END`;
+const PREPARED_COUNT = `CASE name WHEN '${PREPARED_LIMIT_PARAMETER}' THEN (SELECT count(*) FROM pg_prepared_xacts) END`;
 
 /**
  * An SQL expression for the source of a row of `pg_settings`. If this session has set the parameter, its
@@ -72,7 +77,7 @@ const SOURCE = `CASE WHEN source = 'session' AND EXISTS (
 /**
  * A subquery for the prefixes (the part before the dot) of the parameters that the loaded libraries define.
  */
-export const PREFIXES = `(SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
+export const LIBRARY_PREFIXES = `(SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
   FROM pg_settings WHERE name LIKE '%.%')`;
 
 /**
@@ -108,24 +113,24 @@ export const SETTINGS_QUERY = `
   SELECT
     (SELECT coalesce(json_agg(json_build_object(
         'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val
-          WHEN ${IS_RAISED} THEN (SELECT megabytes::text ${CONFIGURED_LINE}) ELSE setting END, ''),
+          WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT megabytes::text ${FROM_CONFIGURED_WAL_KEEP_LINE}) ELSE setting END, ''),
         'unit', unit, 'type', vartype, 'context', context,
         'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SOURCE},
-        'sourceFile', CASE WHEN ${IS_RAISED} THEN (SELECT sourcefile ${CONFIGURED_LINE}) ELSE sourcefile END,
-        'pendingRestart', ${IS_PENDING}, 'inUse', ${IN_USE}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
+        'sourceFile', CASE WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT sourcefile ${FROM_CONFIGURED_WAL_KEEP_LINE}) ELSE sourcefile END,
+        'pendingRestart', ${IS_PENDING_RESTART}, 'inUse', ${PREPARED_COUNT}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
       WHERE is_all OR lower(name) = ANY (names) OR pending_restart
         OR source NOT IN ('default', 'override', 'client', 'session') OR lower(name) IN (SELECT own.name FROM own)) AS settings,
     (SELECT coalesce(json_object_agg(name, json_build_object('count', count, 'first', first)), '{}')
       FROM (
         SELECT name, count, json_agg(json_build_object('role', role, 'database', database, 'value', value) ORDER BY place) AS first
-        FROM own WHERE place <= ${NAMED_MAX} GROUP BY name, count
+        FROM own WHERE place <= ${OVERRIDES_LISTED_MAX} GROUP BY name, count
       ) AS named) AS overrides,
     (SELECT coalesce(json_agg(json_build_object('name', name, 'value', setting) ORDER BY name), '[]') FROM (
       SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting FROM pg_file_settings
-      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL AND NOT ${IS_RAISING}
+      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL AND NOT ${IS_WAL_KEEP_RAISING_LINE}
       ORDER BY lower(name), seqno DESC) AS lines) AS altered,
-    ${PREFIXES} AS prefixes,
+    ${LIBRARY_PREFIXES} AS prefixes,
     (SELECT coalesce(json_agg(json_build_object(
         'file', coalesce(sourcefile, ''), 'line', coalesce(sourceline, 0), 'name', name, 'error', error) ORDER BY seqno), '[]')
       FROM pg_file_settings
@@ -158,7 +163,7 @@ export const ARCHIVE_FAILURE = `CASE WHEN current_setting('archive_mode') <> 'of
   ORDER BY is_refused DESC, wal LIMIT 1) END`;
 
 /** The maximum number of inactive replication slots that are listed. */
-const SLOTS_MAX = 5;
+const IDLE_SLOTS_LISTED_MAX = 5;
 
 /**
  * Reads the following from a server, in one row:
@@ -173,7 +178,7 @@ const SLOTS_MAX = 5;
 export const PENDING_QUERY = `
   SELECT
     (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings
-      WHERE ${IS_PENDING}) AS "pendingRestart",
+      WHERE ${IS_PENDING_RESTART}) AS "pendingRestart",
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'keptBytes', kept, 'database', database, 'plugin', plugin)), '[]') FROM (
       SELECT slot_name, database, plugin, pg_wal_lsn_diff(
         CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)::bigint AS kept
@@ -181,7 +186,7 @@ export const PENDING_QUERY = `
       -- A server that synchronizes slots keeps copies that nobody can use.
       WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL AND (to_jsonb(slot)->>'synced') IS DISTINCT FROM 'true'
         AND wal_status IS DISTINCT FROM 'lost'
-      ORDER BY kept DESC LIMIT ${SLOTS_MAX}) AS idle) AS "idleSlots",
+      ORDER BY kept DESC LIMIT ${IDLE_SLOTS_LISTED_MAX}) AS idle) AS "idleSlots",
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database) ORDER BY slot_name), '[]')
       FROM pg_replication_slots
       WHERE wal_status = 'lost' AND NOT starts_with(slot_name::text, '${MEMBER_SLOT_PREFIX}')) AS "lostSlots",
@@ -189,8 +194,8 @@ export const PENDING_QUERY = `
     ${ARCHIVE_FAILURE} AS "archiveFailure",
     (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
         'running', setting::bigint,
-        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${IN_FILES} ELSE setting END)::bigint,
-        'inUse', nullif(${IN_USE}, 0))))
+        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${VALUE_IN_FILES} ELSE setting END)::bigint,
+        'inUse', nullif(${PREPARED_COUNT}, 0))))
       FROM pg_settings WHERE name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
 
 /** One row of `PENDING_QUERY`. */

@@ -22,7 +22,7 @@ import { withoutGuard } from "../adopt/start-guard.ts";
 export type StandbyLimits = Readonly<Record<StandbyLimit, number>>;
 
 /** PostgreSQL's defaults. */
-const BUILT_IN: StandbyLimits = {
+const DEFAULT_LIMITS: StandbyLimits = {
   max_connections: 100,
   max_locks_per_transaction: 64,
   max_prepared_transactions: 0,
@@ -35,8 +35,8 @@ const BUILT_IN: StandbyLimits = {
  * senders. Without `data`, as for a restart in place, only the WAL senders have a minimum.
  */
 export function neededLimits(data?: StandbyLimits): StandbyLimits {
-  const none = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, 0])) as StandbyLimits;
-  const { max_wal_senders: senders, ...others } = data ?? none;
+  const zeroLimits = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, 0])) as StandbyLimits;
+  const { max_wal_senders: senders, ...others } = data ?? zeroLimits;
   return { ...others, max_wal_senders: Math.max(senders, WAL_SENDERS_MIN) };
 }
 
@@ -52,34 +52,39 @@ export async function renderRaisedLimits(options: {
   readonly needed: StandbyLimits;
 }): Promise<readonly string[]> {
   const { binDirectory, dataDirectory, commandLine, settings, needed } = options;
-  const wanted = Object.entries(settings.parameters ?? {}).map(([name, value]) => `${name} = '${value}'`);
+  const specLines = Object.entries(settings.parameters ?? {}).map(([name, value]) => `${name} = '${value}'`);
   const files = ["postgresql.conf", "postgresql.auto.conf"].map((name) => join(dataDirectory, name));
   const texts = files.filter(existsSync).map((file) => withoutGuard(readFileSync(file, "utf8")));
-  const doubtful = doubtfulLimits([...texts, wanted.join("\n")], needed);
-  const raised = await Promise.all(
-    doubtful.map(async (name) => {
-      const asked = await askProgram([join(binDirectory, "postgres"), ...commandLine, "-C", name]);
+  const possiblyLowNames = possiblyTooLowLimits([...texts, specLines.join("\n")], needed);
+  const raisingArguments = await Promise.all(
+    possiblyLowNames.map(async (name) => {
+      const showRun = await askProgram([join(binDirectory, "postgres"), ...commandLine, "-C", name]);
       // If PostgreSQL cannot read the configuration files, nothing is raised, and the start itself reports
       // the error.
-      const isLess = asked.ok && Number(asked.value.stdout.trim()) < needed[name];
-      return isLess ? ["-c", `${name}=${needed[name]}`] : [];
+      const isTooLow = showRun.ok && Number(showRun.value.stdout.trim()) < needed[name];
+      return isTooLow ? ["-c", `${name}=${needed[name]}`] : [];
     }),
   );
-  return raised.flat();
+  return raisingArguments.flat();
 }
 
 /**
  * Returns the limits that these configuration texts may set too low. Only `postgres -C` can give a certain
  * answer, and this check avoids running it for the other limits.
  */
-export function doubtfulLimits(texts: readonly string[], needed: StandbyLimits): readonly StandbyLimit[] {
-  const hasMoreFiles = texts.some((text) => /^\s*include/im.test(text));
+export function possiblyTooLowLimits(
+  texts: readonly string[],
+  needed: StandbyLimits,
+): readonly StandbyLimit[] {
+  const hasIncludes = texts.some((text) => /^\s*include/im.test(text));
   return STANDBY_LIMITS.filter((name) => {
     if (needed[name] === 0) return false;
-    const said = texts.flatMap((text) => valuesOf(name, text));
+    const configuredValues = texts.flatMap((text) => valuesOf(name, text));
     const isEnough =
-      said.length === 0 ? BUILT_IN[name] >= needed[name] : said.every((value) => value >= needed[name]);
-    return hasMoreFiles || !isEnough;
+      configuredValues.length === 0
+        ? DEFAULT_LIMITS[name] >= needed[name]
+        : configuredValues.every((value) => value >= needed[name]);
+    return hasIncludes || !isEnough;
   });
 }
 
@@ -88,8 +93,8 @@ export function doubtfulLimits(texts: readonly string[], needed: StandbyLimits):
  * becomes NaN, which never counts as high enough.
  */
 function valuesOf(name: StandbyLimit, text: string): readonly number[] {
-  const line = new RegExp(`^[ \\t]*${name}[ \\t]*(?:=[ \\t]*|[ \\t])('?)([^'#\\n]*)`, "gim");
-  return [...text.matchAll(line)].map(([, , value = ""]) =>
+  const linePattern = new RegExp(`^[ \\t]*${name}[ \\t]*(?:=[ \\t]*|[ \\t])('?)([^'#\\n]*)`, "gim");
+  return [...text.matchAll(linePattern)].map(([, , value = ""]) =>
     /^[1-9][0-9]*$|^0$/.test(value.trim()) ? Number(value) : Number.NaN,
   );
 }

@@ -21,119 +21,119 @@ import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { type ProgramFailure, runProgram } from "../../system/program.ts";
-import { withoutQuoted } from "../backup/log-without-keys.ts";
+import { maskQuotedValue } from "../backup/log-without-keys.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
-import { hasReachedData, layOutWithoutWal, withAnyData } from "./dry-start.ts";
-import { type ConfigPlaces, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
+import { createSkeletonWithoutWal, hasReachedData, withAnyData } from "./dry-start.ts";
+import { type ConfigPaths, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
 import { requiredCapacity } from "./required-capacity.ts";
 
-const TRIAL_DEADLINE_MS = 8_000;
+const TEST_DEADLINE_MS = 8_000;
 const MEGABYTE = 2 ** 20;
 
 /** The inputs of one configuration test. */
-export interface Trial {
+export interface ConfigTest {
   readonly binDirectory: string;
   readonly settings: ManagedSettings;
   /** The paths of the real server. */
-  readonly places: ConfigPlaces;
+  readonly places: ConfigPaths;
   /** A temporary directory, which the test creates and removes. */
   readonly trialDirectory: string;
   /** The parameters with which the real server was started, or null if they are unknown. */
   readonly started: Parameters | null;
 }
 
-interface TrialUnderWay extends Trial {
+interface RunningConfigTest extends ConfigTest {
   /** Aborts the whole test in time, so that it takes no longer than the requester waits. */
   readonly signal: AbortSignal;
 }
 
 /** Runs the test. The error says why PostgreSQL would not start, usually in PostgreSQL's own words. */
-export async function tryConfiguration(options: Trial): Promise<Result<null, string>> {
-  const { trialDirectory, places, settings } = options;
-  const trial = { ...options, signal: AbortSignal.timeout(TRIAL_DEADLINE_MS) };
+export async function testConfiguration(options: ConfigTest): Promise<Result<null, string>> {
+  const { trialDirectory, places: paths, settings } = options;
+  const test = { ...options, signal: AbortSignal.timeout(TEST_DEADLINE_MS) };
   rmSync(trialDirectory, { recursive: true, force: true });
   try {
-    layOutWithoutWal(places.dataDirectory, trialDirectory);
-    writeFileSync(configFileOf(trial), renderPostgresqlConf(settings, places), { mode: 0o600 });
-    const memory = await ask(trial, "shared_memory_size");
-    if (!memory.ok) return memory;
-    const fits = fitsMemory(Number(memory.value) * MEGABYTE, totalmem());
-    if (!fits.ok) return fits;
-    const flaw =
-      (await whyNoHugePages(trial)) ?? (await whyNoLog(trial)) ?? (await whyNoRoomForWhatIsKept(trial));
-    if (flaw !== null) return err(flaw);
-    return (await countsAtStart(trial)) ? await startDry(trial) : ok(null);
+    createSkeletonWithoutWal(paths.dataDirectory, trialDirectory);
+    writeFileSync(configFileOf(test), renderPostgresqlConf(settings, paths), { mode: 0o600 });
+    const sharedMemoryMb = await queryParameter(test, "shared_memory_size");
+    if (!sharedMemoryMb.ok) return sharedMemoryMb;
+    const memoryCheck = checkSharedMemory(Number(sharedMemoryMb.value) * MEGABYTE, totalmem());
+    if (!memoryCheck.ok) return memoryCheck;
+    const problem =
+      (await whyNoHugePages(test)) ?? (await whyLogUnwritable(test)) ?? (await whyTooLowForData(test));
+    if (problem !== null) return err(problem);
+    return (await needsDryStart(test)) ? await startDry(test) : ok(null);
   } finally {
     rmSync(trialDirectory, { recursive: true, force: true });
   }
 }
 
-/** Runs `tryConfiguration` on a host that guacamole has not configured yet, and that may have no data. */
-export async function tryUnconfigured(trial: Trial): Promise<Result<null, string>> {
-  const { binDirectory, places, trialDirectory } = trial;
-  const tried = await withAnyData(
-    { binDirectory, dataDirectory: places.dataDirectory, scratchDirectory: `${trialDirectory}-data` },
-    (dataDirectory) => tryConfiguration({ ...trial, places: { ...places, dataDirectory } }),
+/** Runs `testConfiguration` on a host that guacamole has not configured yet, and that may have no data. */
+export async function testOnUnconfiguredHost(test: ConfigTest): Promise<Result<null, string>> {
+  const { binDirectory, places: paths, trialDirectory } = test;
+  const result = await withAnyData(
+    { binDirectory, dataDirectory: paths.dataDirectory, scratchDirectory: `${trialDirectory}-data` },
+    (dataDirectory) => testConfiguration({ ...test, places: { ...paths, dataDirectory } }),
   );
-  return tried.ok ? tried.value : tried;
+  return result.ok ? result.value : result;
 }
 
-function configFileOf({ trialDirectory }: Trial): string {
+function configFileOf({ trialDirectory }: ConfigTest): string {
   return join(trialDirectory, "postgresql.conf");
 }
 
-function commandLineOf(trial: Trial): readonly string[] {
-  return renderCommandLine(trial.settings, { ...trial.places, configFile: configFileOf(trial) });
+function commandLineOf(test: ConfigTest): readonly string[] {
+  return renderCommandLine(test.settings, { ...test.places, configFile: configFileOf(test) });
 }
 
 /**
  * Runs `postgres -C` for one parameter. No server starts, so the configuration needs none of the overrides
  * that isolate a scratch server, and the value is that of the desired configuration.
  */
-async function ask(trial: TrialUnderWay, name: string): Promise<Result<string, string>> {
-  const { binDirectory, trialDirectory, signal } = trial;
+async function queryParameter(test: RunningConfigTest, name: string): Promise<Result<string, string>> {
+  const { binDirectory, trialDirectory, signal } = test;
   // These options come last, so they override the earlier ones on the command line.
-  const instead = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`, "-c", "lc_messages=C"];
-  const command = [join(binDirectory, "postgres"), ...commandLineOf(trial), ...instead, "-C", name];
+  const overrides = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`, "-c", "lc_messages=C"];
+  const command = [join(binDirectory, "postgres"), ...commandLineOf(test), ...overrides, "-C", name];
   const run = await runProgram({ command, signal });
   return run.ok ? ok(run.value.stdout.trim()) : err(whyFailed(run.error));
 }
 
 function whyFailed({ wasCancelled, stderr, message }: ProgramFailure): string {
   return wasCancelled
-    ? `PostgreSQL has not read this configuration within ${TRIAL_DEADLINE_MS / 1_000} s`
-    : saidOf(stderr) || message;
+    ? `PostgreSQL has not read this configuration within ${TEST_DEADLINE_MS / 1_000} s`
+    : failureMessagesOf(stderr) || message;
 }
 
 /**
  * Returns why the host has too few huge pages for `huge_pages = on`, or null. The pages are counted instead
  * of allocated, because the running server may hold all of them.
  */
-async function whyNoHugePages(trial: TrialUnderWay): Promise<string | null> {
-  if (!isOn(trial.settings.parameters?.["huge_pages"])) return null;
-  const needed = await ask(trial, "shared_memory_size_in_huge_pages");
-  const size = await ask(trial, "huge_page_size");
+async function whyNoHugePages(test: RunningConfigTest): Promise<string | null> {
+  if (!isOn(test.settings.parameters?.["huge_pages"])) return null;
+  const needed = await queryParameter(test, "shared_memory_size_in_huge_pages");
+  const size = await queryParameter(test, "huge_page_size");
   if (!needed.ok || !size.ok) return null;
   const meminfo = readFileSync("/proc/meminfo", "utf8");
-  const usualKb = Number(/^Hugepagesize:\s+(\d+) kB$/m.exec(meminfo)?.[1] ?? 0);
-  const sizeKb = kilobytesOf(size.value) || usualKb;
+  const defaultPageKb = Number(/^Hugepagesize:\s+(\d+) kB$/m.exec(meminfo)?.[1] ?? 0);
+  const sizeKb = kilobytesOf(size.value) || defaultPageKb;
   const directory = `/sys/kernel/mm/hugepages/hugepages-${sizeKb}kB`;
-  const had = ["nr_hugepages", "nr_overcommit_hugepages"].map((name) => {
+  const availablePages = ["nr_hugepages", "nr_overcommit_hugepages"].map((name) => {
     const file = join(directory, name);
     return existsSync(file) ? Number(readFileSync(file, "utf8")) : 0;
   });
-  return fitsHugePages(
+  return whyTooFewHugePages(
     Number(needed.value),
-    had.reduce((sum, each) => sum + each, 0),
+    availablePages.reduce((sum, each) => sum + each, 0),
   );
 }
 
 /**
  * Returns why the host's huge pages are too few, or null if there are enough or the needed number is unknown.
  */
-export function fitsHugePages(needed: number, had: number): string | null {
-  if (!(needed > had)) return null;
-  return `huge_pages = on needs ${needed} huge pages, and the host has ${had} (vm.nr_hugepages); huge_pages = try uses them only if there are enough`;
+export function whyTooFewHugePages(needed: number, availablePages: number): string | null {
+  if (!(needed > availablePages)) return null;
+  return `huge_pages = on needs ${needed} huge pages, and the host has ${availablePages} (vm.nr_hugepages); huge_pages = try uses them only if there are enough`;
 }
 
 function isOn(value: string | undefined): boolean {
@@ -152,21 +152,24 @@ function kilobytesOf(text: string): number {
  * the collector cannot open its first file. Only the permissions are checked, because a real attempt would
  * write into the real server's log.
  */
-async function whyNoLog(trial: TrialUnderWay): Promise<string | null> {
-  const { parameters = {} } = trial.settings;
+async function whyLogUnwritable(test: RunningConfigTest): Promise<string | null> {
+  const { parameters = {} } = test.settings;
   if (parameters["logging_collector"] === undefined && parameters["log_directory"] === undefined) return null;
-  const isCollecting = await ask(trial, "logging_collector");
-  const directory = await ask(trial, "log_directory");
+  const isCollecting = await queryParameter(test, "logging_collector");
+  const directory = await queryParameter(test, "log_directory");
   if (!isCollecting.ok || !directory.ok || !isOn(isCollecting.value)) return null;
   // PostgreSQL can create a log directory inside the data directory. Of an absolute path it creates only the
   // last component.
-  const place = directory.value;
-  if (!isAbsolute(place)) return null;
+  const logDirectory = directory.value;
+  if (!isAbsolute(logDirectory)) return null;
   try {
-    accessSync(existsSync(place) ? place : dirname(place), constants.W_OK | constants.X_OK);
+    accessSync(
+      existsSync(logDirectory) ? logDirectory : dirname(logDirectory),
+      constants.W_OK | constants.X_OK,
+    );
     return null;
   } catch {
-    return `its system user cannot write logs to log_directory = ${place}: create that directory first`;
+    return `its system user cannot write logs to log_directory = ${logDirectory}: create that directory first`;
   }
 }
 
@@ -175,18 +178,18 @@ async function whyNoLog(trial: TrialUnderWay): Promise<string | null> {
  * the data, or null. Unchanged parameters are not checked: the supervisor raises them at the start, and they
  * must not cause the refusal of an unrelated change.
  */
-async function whyNoRoomForWhatIsKept(trial: TrialUnderWay): Promise<string | null> {
-  const changed = changedNames(trial);
-  for (const need of requiredCapacity(trial.places.dataDirectory, trial.places.major)) {
-    if (!changed.includes(need.name)) continue;
-    const value = await ask(trial, need.name);
-    if (value.ok && !need.isMet(value.value)) return need.why;
+async function whyTooLowForData(test: RunningConfigTest): Promise<string | null> {
+  const changed = changedNames(test);
+  for (const requirement of requiredCapacity(test.places.dataDirectory, test.places.major)) {
+    if (!changed.includes(requirement.name)) continue;
+    const value = await queryParameter(test, requirement.name);
+    if (value.ok && !requirement.isMet(value.value)) return requirement.why;
   }
   return null;
 }
 
 /** Returns the parameters whose values differ from those with which the server was started. */
-function changedNames({ settings: { parameters = {} }, started }: Trial): readonly string[] {
+function changedNames({ settings: { parameters = {} }, started }: ConfigTest): readonly string[] {
   const before = started ?? {};
   return Object.keys({ ...before, ...parameters }).filter((name) => before[name] !== parameters[name]);
 }
@@ -195,7 +198,7 @@ function changedNames({ settings: { parameters = {} }, started }: Trial): readon
  * The parameters for the libraries that sessions load. PostgreSQL does not check them at its start, but
  * nobody can log in if they name a missing library.
  */
-const LOADING: ReadonlySet<string> = new Set([
+const SESSION_LIBRARY_PARAMETERS: ReadonlySet<string> = new Set([
   "dynamic_library_path",
   "local_preload_libraries",
   "session_preload_libraries",
@@ -205,34 +208,36 @@ const LOADING: ReadonlySet<string> = new Set([
  * Checks whether any changed parameter is one that only a start can test. Otherwise the dry start, which
  * takes half a second, is skipped.
  */
-async function countsAtStart(trial: TrialUnderWay): Promise<boolean> {
-  const { started, binDirectory, signal } = trial;
+async function needsDryStart(test: RunningConfigTest): Promise<boolean> {
+  const { started, binDirectory, signal } = test;
   if (started === null) return true;
-  const changed = changedNames(trial);
+  const changed = changedNames(test);
   const contexts = await contextsOf(binDirectory, signal);
   // The context of an extension's parameter is unknown, so the parameter is assumed to need a restart.
-  return changed.some((name) => LOADING.has(name) || (contexts.get(name) ?? "postmaster") === "postmaster");
+  return changed.some(
+    (name) => SESSION_LIBRARY_PARAMETERS.has(name) || (contexts.get(name) ?? "postmaster") === "postmaster",
+  );
 }
 
-const contextsKnown = new Map<string, ReadonlyMap<string, string>>();
+const contextsCache = new Map<string, ReadonlyMap<string, string>>();
 
 /**
  * Returns the context of each parameter by lower-case name, as `postgres --describe-config` lists it. The
  * result is cached for each `binDirectory`. The map is empty if the program fails.
  */
 async function contextsOf(binDirectory: string, signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
-  const known = contextsKnown.get(binDirectory);
-  if (known !== undefined) return known;
+  const cached = contextsCache.get(binDirectory);
+  if (cached !== undefined) return cached;
   const command = [join(binDirectory, "postgres"), "--describe-config"];
-  const described = await runProgram({ command, signal });
-  if (!described.ok) return new Map();
+  const describeRun = await runProgram({ command, signal });
+  if (!describeRun.ok) return new Map();
   const contexts = new Map(
-    described.value.stdout.split("\n").map((line) => {
+    describeRun.value.stdout.split("\n").map((line) => {
       const [name = "", context = ""] = line.split("\t");
       return [name.toLowerCase(), context] as const;
     }),
   );
-  contextsKnown.set(binDirectory, contexts);
+  contextsCache.set(binDirectory, contexts);
   return contexts;
 }
 
@@ -240,7 +245,7 @@ async function contextsOf(binDirectory: string, signal: AbortSignal): Promise<Re
  * The overrides that keep the dry start small. `ssl: null` keeps the configured value, so that the TLS files
  * are tested too.
  */
-const DRY: ScratchSettings = {
+const DRY_START_SETTINGS: ScratchSettings = {
   ssl: null,
   shared_buffers: "16",
   min_dynamic_shared_memory: "0",
@@ -259,19 +264,19 @@ const DRY: ScratchSettings = {
  * `postgres -C` has already loaded `shared_preload_libraries`. So this server preloads the sessions'
  * libraries instead, because a missing one would prevent every login.
  */
-async function startDry(trial: TrialUnderWay): Promise<Result<null, string>> {
-  const { binDirectory, settings, places, trialDirectory, signal } = trial;
-  const dry = {
-    ...DRY,
-    ...(places.major < 16 ? {} : { reserved_connections: "0" }),
+async function startDry(test: RunningConfigTest): Promise<Result<null, string>> {
+  const { binDirectory, settings, places: paths, trialDirectory, signal } = test;
+  const drySettings = {
+    ...DRY_START_SETTINGS,
+    ...(paths.major < 16 ? {} : { reserved_connections: "0" }),
     shared_preload_libraries: sessionLibraries(settings.parameters ?? {}),
   };
-  const commandLine = commandLineOf(trial);
+  const commandLine = commandLineOf(test);
   const run = await runScratch({
     binDirectory,
     dataDirectory: trialDirectory,
     commandLine,
-    settings: dry,
+    settings: drySettings,
     signal,
   });
   // A dry start is expected to exit with an error, because it has no data.
@@ -289,26 +294,26 @@ function sessionLibraries(parameters: Parameters): string {
 }
 
 /** Refuses a configuration whose shared memory exceeds the host's total memory. */
-export function fitsMemory(neededBytes: number, totalBytes: number): Result<null, string> {
+export function checkSharedMemory(neededBytes: number, totalBytes: number): Result<null, string> {
   if (!(neededBytes > totalBytes)) return ok(null);
   const inMb = (bytes: number) => `${Math.round(bytes / MEGABYTE)} MB`;
   return err(`it needs ${inMb(neededBytes)} of shared memory, and the host has ${inMb(totalBytes)} in all`);
 }
 
-const NO_NEWS =
+const ROUTINE_MESSAGE =
   /^(?:skipping missing configuration file|starting PostgreSQL|listening on|(?:redirecting|ending|Future) log output|database system is shut down)|contains errors$/;
 
 /**
  * Extracts the reason for a failure from PostgreSQL's stderr: the last six messages, without log prefixes,
  * routine messages and passwords.
  */
-export function saidOf(stderr: string): string {
-  const words = stderr.split("\n").flatMap((line) => {
-    const said =
+export function failureMessagesOf(stderr: string): string {
+  const messages = stderr.split("\n").flatMap((line) => {
+    const message =
       /(?:LOG|FATAL|ERROR|PANIC|HINT|DETAIL): {2}(.*)$/.exec(line)?.[1] ??
       /^\S*postgres: (.*)$/.exec(line)?.[1];
-    const isNews = said !== undefined && !NO_NEWS.test(said);
-    return isNews ? [maskedText(withoutQuoted(said))] : [];
+    const isRelevant = message !== undefined && !ROUTINE_MESSAGE.test(message);
+    return isRelevant ? [maskedText(maskQuotedValue(message))] : [];
   });
-  return words.slice(-6).join("; ");
+  return messages.slice(-6).join("; ");
 }

@@ -30,7 +30,7 @@ export type LogSettings = Pick<ServerSettings, "settings" | "overrides">;
  * The text that marks a candidate line in each log format. All other lines are skipped. `log_statement` and
  * similar settings write none of these texts for a `DEALLOCATE` that succeeds.
  */
-const SIGNS: Readonly<Record<LogFormat, RegExp>> = {
+const CANDIDATE_PATTERNS: Readonly<Record<LogFormat, RegExp>> = {
   stderr: /(?:: {2}| : )DEALLOCATE (?:pdo_stmt|dbdpg)_/g,
   csvlog: /,26000,"/g,
   jsonlog: /"state_code":"26000"/g,
@@ -39,7 +39,7 @@ const SIGNS: Readonly<Record<LogFormat, RegExp>> = {
  * The most candidate lines that are examined in one piece of the log. Skipping the rest is acceptable,
  * because a driver that fails once fails again.
  */
-const LINES_MAX = 2_000;
+const CANDIDATE_LINES_MAX = 2_000;
 /** Only this many characters at the start of a stderr or CSV line are parsed. */
 const LINE_CHARS_MAX = 1_000;
 
@@ -47,11 +47,11 @@ const LINE_CHARS_MAX = 1_000;
  * Matches the statement exactly as PDO and DBD::Pg send it. Both drivers hide its error. psycopg 3 raises the
  * error instead, and so reports no commit.
  */
-const DEALLOCATE = /^DEALLOCATE (pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d{1,10}_[0-9a-f]{1,8})$/;
+const DRIVER_DEALLOCATE = /^DEALLOCATE (pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d{1,10}_[0-9a-f]{1,8})$/;
 
 /** Checks cheaply whether `failuresIn` may find a failure in this text. */
-export function hasSigns(log: string, format: LogFormat): boolean {
-  return log.search(SIGNS[format]) !== -1;
+export function hasCandidateLines(log: string, format: LogFormat): boolean {
+  return log.search(CANDIDATE_PATTERNS[format]) !== -1;
 }
 
 /**
@@ -63,9 +63,9 @@ export function hasSigns(log: string, format: LogFormat): boolean {
  */
 export function failuresIn(log: string, format: LogFormat, prefix: string): readonly LoggedFailure[] {
   const readLine = lineReader(prefix);
-  const found = new Map<number | null, LoggedFailure>();
+  const failuresByPid = new Map<number | null, LoggedFailure>();
   let [end, count] = [-1, 0];
-  for (const { index } of log.matchAll(SIGNS[format])) {
+  for (const { index } of log.matchAll(CANDIDATE_PATTERNS[format])) {
     if (index < end) continue;
     const start = log.lastIndexOf("\n", index) + 1;
     end = log.indexOf("\n", index) + 1 || log.length + 1;
@@ -74,12 +74,12 @@ export function failuresIn(log: string, format: LogFormat, prefix: string): read
     if (line.startsWith("\t")) continue;
     const failure =
       format === "stderr"
-        ? ofLines([line, ...linesBefore(log, start)].map(readLine), loginNamesIn(prefix))
-        : (format === "csvlog" ? ofCsv : ofJson)(line);
-    if (failure !== null) found.set(failure.pid, failure);
-    if (++count >= LINES_MAX) break;
+        ? failureOfLines([line, ...linesBefore(log, start)].map(readLine), countLoginNames(prefix))
+        : (format === "csvlog" ? failureOfCsv : failureOfJson)(line);
+    if (failure !== null) failuresByPid.set(failure.pid, failure);
+    if (++count >= CANDIDATE_LINES_MAX) break;
   }
-  return [...found.values()];
+  return [...failuresByPid.values()];
 }
 
 /**
@@ -95,7 +95,7 @@ function linesBefore(log: string, start: number): readonly string[] {
 }
 
 /** A parsed line of a log in the stderr format. */
-interface Line {
+interface LogLine {
   readonly pid: number | null;
   /** The transaction id, if the prefix has one. */
   readonly xid: string | undefined;
@@ -108,7 +108,7 @@ interface Line {
  * Counts how often the prefix contains the role (`%u`) or the database (`%d`). PostgreSQL writes both names
  * as a client sent them, including line breaks, even if it refuses the login.
  */
-function loginNamesIn(prefix: string): number {
+function countLoginNames(prefix: string): number {
   return escapesOf(prefix).filter((name) => name === "u" || name === "d").length;
 }
 
@@ -120,34 +120,37 @@ function escapesOf(prefix: string): readonly string[] {
  * How many bytes of forged log text fit into one role or database name. PostgreSQL truncates each name to 63
  * bytes, and a forgery spends some of them on line breaks and the error's severity.
  */
-const IMITATED_BYTES_PER_NAME = 60;
-const LOCATION = /^\w+, prepare\.c:\d+$/;
+const FORGED_BYTES_PER_NAME = 60;
+const ERROR_LOCATION = /^\w+, prepare\.c:\d+$/;
 
 /**
  * Returns a failure if the first line is a driver's `DEALLOCATE`, and the error that was logged before it
  * quotes the prepared statement's name. The lines are given newest first.
  */
-function ofLines([line, second, third]: readonly (Line | null)[], loginNames: number): LoggedFailure | null {
-  const statement = DEALLOCATE.exec(line?.text ?? "")?.[1];
-  const error = LOCATION.test(second?.text ?? "") ? third : second;
+function failureOfLines(
+  [line, second, third]: readonly (LogLine | null)[],
+  loginNameCount: number,
+): LoggedFailure | null {
+  const statement = DRIVER_DEALLOCATE.exec(line?.text ?? "")?.[1];
+  const error = ERROR_LOCATION.test(second?.text ?? "") ? third : second;
   if (line == null || statement === undefined || error?.pid !== line.pid) return null;
   // A colon would belong to the refused login's own error message. That message would make a forged line
   // longer than the names, and so defeat the length check below.
   if (!error.text.includes(statement) || error.text.includes(":")) return null;
-  if (Buffer.byteLength(error.text) + line.bytes < loginNames * IMITATED_BYTES_PER_NAME) return null;
-  return { pid: line.pid, statement, needsSession: loginNames > 0, mayBeHarmless: line.xid === "0" };
+  if (Buffer.byteLength(error.text) + line.bytes < loginNameCount * FORGED_BYTES_PER_NAME) return null;
+  return { pid: line.pid, statement, needsSession: loginNameCount > 0, mayBeHarmless: line.xid === "0" };
 }
 
 /** Matches the separator between a line's severity and its message. French messages use the second form. */
-const MARKS = /: {2}| : {1,2}/g;
-const MARKS_MAX = 3;
+const SEVERITY_SEPARATORS = /: {2}| : {1,2}/g;
+const SEPARATORS_TRIED_MAX = 3;
 const SEVERITY = "[^a-z:\\s][^a-z:]{0,19}";
 const TIME = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [\w:+-]+`;
 /**
  * The pattern for each escape of `log_line_prefix`. Apart from the names that a client chooses, all other
  * escapes write one word or nothing.
  */
-const ESCAPES: Readonly<Record<string, string>> = {
+const ESCAPE_PATTERNS: Readonly<Record<string, string>> = {
   m: TIME,
   t: TIME,
   s: TIME,
@@ -164,30 +167,30 @@ const ESCAPES: Readonly<Record<string, string>> = {
  * Returns a parser for the lines of a log with this prefix. The parser returns null for a line that does not
  * start as PostgreSQL starts a message.
  */
-function lineReader(prefix: string): (line: string) => Line | null {
-  const headWith = (chosen: string) => {
+function lineReader(prefix: string): (line: string) => LogLine | null {
+  const prefixPatternWith = (clientNamePattern: string) => {
     const source = prefix.replace(/%(-?\d*)(.?)|[^%]+/gs, (all, width: string | undefined, name: string) => {
       if (width === undefined) return RegExp.escape(all);
-      const value = /[aud]/.test(name) ? chosen : (ESCAPES[name] ?? String.raw`\S*`);
+      const value = /[aud]/.test(name) ? clientNamePattern : (ESCAPE_PATTERNS[name] ?? String.raw`\S*`);
       return width === "" ? value : ` *${value} *`;
     });
     return new RegExp(`^${source}${SEVERITY}$`);
   };
   // An application name can imitate the rest of the prefix. The shortest and the longest match of the name
   // then give different fields, and such fields are not trusted.
-  const heads = [headWith(".{0,63}?"), headWith(".{0,63}")];
-  const captured = escapesOf(prefix).filter((name) => "pcx".includes(name));
-  return (whole) => {
-    const line = whole.slice(0, LINE_CHARS_MAX);
-    for (const { index, 0: mark } of line.matchAll(MARKS).take(MARKS_MAX)) {
-      const [first, second] = heads.map((head) => head.exec(line.slice(0, index)));
-      if (first == null) continue;
-      const text = line.slice(index + mark.length).replace(/^26000: /, "");
-      const escaped = (names: string) => {
-        const group = captured.findIndex((name) => names.includes(name)) + 1;
-        return group > 0 && first[group] === second?.[group] ? first[group] : undefined;
+  const prefixPatterns = [prefixPatternWith(".{0,63}?"), prefixPatternWith(".{0,63}")];
+  const capturedEscapes = escapesOf(prefix).filter((name) => "pcx".includes(name));
+  return (fullLine) => {
+    const line = fullLine.slice(0, LINE_CHARS_MAX);
+    for (const { index, 0: separator } of line.matchAll(SEVERITY_SEPARATORS).take(SEPARATORS_TRIED_MAX)) {
+      const [shortest, longest] = prefixPatterns.map((pattern) => pattern.exec(line.slice(0, index)));
+      if (shortest == null) continue;
+      const text = line.slice(index + separator.length).replace(/^26000: /, "");
+      const fieldOf = (names: string) => {
+        const group = capturedEscapes.findIndex((name) => names.includes(name)) + 1;
+        return group > 0 && shortest[group] === longest?.[group] ? shortest[group] : undefined;
       };
-      return { pid: pidOf(escaped("pc")), xid: escaped("x"), text, bytes: Buffer.byteLength(line) };
+      return { pid: pidOf(fieldOf("pc")), xid: fieldOf("x"), text, bytes: Buffer.byteLength(line) };
     }
     return null;
   };
@@ -208,19 +211,19 @@ const QUOTED = '"(?:[^"]|"")+"';
  * client's text cannot imitate such a record: quotes within a field are doubled, but the client's address is
  * enclosed in quotes that are not.
  */
-const CSV = new RegExp(
+const CSV_FAILURE = new RegExp(
   `^${TIME},${QUOTED},${QUOTED},(\\d+),"[^",]+",(?:[^,]*,){5}(\\d+),[^,]*,26000,${QUOTED},{6}"([^"]+)",`,
 );
 
-function ofCsv(line: string): LoggedFailure | null {
-  const [, pid, xid, query] = CSV.exec(line.slice(0, LINE_CHARS_MAX)) ?? [];
-  return ofFields(Number(pid), Number(xid), query);
+function failureOfCsv(line: string): LoggedFailure | null {
+  const [, pid, xid, query] = CSV_FAILURE.exec(line.slice(0, LINE_CHARS_MAX)) ?? [];
+  return failureOfFields(Number(pid), Number(xid), query);
 }
 
-function ofJson(line: string): LoggedFailure | null {
+function failureOfJson(line: string): LoggedFailure | null {
   try {
     const { pid, txid, statement } = parseJson(line) as Record<string, unknown>;
-    return ofFields(Number(pid), Number(txid), statement);
+    return failureOfFields(Number(pid), Number(txid), statement);
   } catch {
     // The line may be damaged: a full disk leaves half a line, and the next line is appended to it.
     return null;
@@ -231,8 +234,8 @@ function ofJson(line: string): LoggedFailure | null {
  * Returns a failure if the query is a driver's `DEALLOCATE`. The fields must come from an error with SQLSTATE
  * 26000, which means in any language that a prepared statement does not exist.
  */
-function ofFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
-  const statement = DEALLOCATE.exec(String(query))?.[1];
+function failureOfFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
+  const statement = DRIVER_DEALLOCATE.exec(String(query))?.[1];
   return statement === undefined ? null : { pid, statement, needsSession: false, mayBeHarmless: xid === 0 };
 }
 
@@ -265,12 +268,13 @@ export function whyUnlogged(settings: LogSettings): string | null {
   if (!/stderr|csvlog|jsonlog/.test(destination)) return "log_destination names no file";
   for (const name of ["log_min_messages", "log_min_error_statement"]) {
     if (isAboveError(value(name))) return `${name} is above error`;
-    const own = settings.overrides?.[name]?.first.find((each) => isAboveError(each.value));
-    if (own !== undefined) return `${name} of ${own.role ?? own.database ?? "all roles"} is above error`;
+    const override = settings.overrides?.[name]?.first.find((each) => isAboveError(each.value));
+    if (override !== undefined)
+      return `${name} of ${override.role ?? override.database ?? "all roles"} is above error`;
   }
   if (value("logging_collector") === "on" && /csvlog|jsonlog/.test(destination)) return null;
   const escapes = escapesOf(prefixOf(settings)).join("");
   if (!/[pc]/.test(escapes)) return "log_line_prefix lacks %p";
   // Without a timestamp, real lines are short enough to be forged within the names of a refused login.
-  return loginNamesIn(prefixOf(settings)) > 1 && !/[mt]/.test(escapes) ? "log_line_prefix lacks %m" : null;
+  return countLoginNames(prefixOf(settings)) > 1 && !/[mt]/.test(escapes) ? "log_line_prefix lacks %m" : null;
 }

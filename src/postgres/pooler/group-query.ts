@@ -27,10 +27,10 @@ export function parseGroups(asked: GroupsQuestion, rows: readonly Row[]): GroupM
   return { asked, found: rows.map(parseGroup) };
 }
 
-function parseGroup({ name: hex = "", is_database, members: hexes = "" }: Row): Group {
-  const [name, all] = [textOf(hex), hexes.split(" ").map(textOf)];
-  const members = canBeWritten(name) ? all.filter(canBeWritten) : [];
-  return { name, members, isWhole: members.length === all.length, isDatabase: is_database === "t" };
+function parseGroup({ name: hex = "", is_database, members: memberHexes = "" }: Row): Group {
+  const [name, allMembers] = [textOf(hex), memberHexes.split(" ").map(textOf)];
+  const members = canBeWritten(name) ? allMembers.filter(canBeWritten) : [];
+  return { name, members, isWhole: members.length === allMembers.length, isDatabase: is_database === "t" };
 }
 
 function textOf(hex: string): string {

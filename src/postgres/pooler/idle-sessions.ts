@@ -1,4 +1,4 @@
-import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
 
 /** The deadline is short, because the poolers' clients wait during the query. */
 const DEADLINE_MS = 1_000;
@@ -9,10 +9,14 @@ const DEADLINE_MS = 1_000;
  */
 export async function idleAmong(
   server: SuperuserServer,
-  home: SuperuserHome,
+  loginInfo: SuperuserLoginInfo,
   pids: readonly number[],
 ): Promise<readonly number[]> {
   const query = "SELECT pid FROM pg_stat_activity WHERE state = 'idle'";
-  const rows = await queriesWithin(server, home, DEADLINE_MS)<{ pid: number }>(home.database, query);
+  const rows = await queriesWithin(
+    server,
+    loginInfo,
+    DEADLINE_MS,
+  )<{ pid: number }>(loginInfo.database, query);
   return pids.filter((pid) => rows.some((row) => row.pid === pid));
 }

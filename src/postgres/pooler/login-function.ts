@@ -4,9 +4,9 @@
  */
 
 import { SCRAM_ITERATIONS } from "../../base/scram.ts";
-import { WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import { PGBOUNCER_NAME_PATTERN } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { GROUNDS } from "../../cluster/pooler/refusals.ts";
+import { REFUSAL_RULES } from "../../cluster/pooler/refusals.ts";
 
 export const LOGIN_FUNCTION = "public.login";
 /**
@@ -22,7 +22,7 @@ export const STANDING_SIGNATURE = `${STANDING_FUNCTION}(text)`;
  * The list is stored as the comment of a function. Only a superuser can write that comment, and standbys and
  * backups have it. A table would make the database look like a user's (`pooler-role.ts`).
  */
-export const ADMISSIONS = `obj_description(to_regprocedure('${STANDING_SIGNATURE}'), 'pg_proc')`;
+export const ADMISSIONS_SQL = `obj_description(to_regprocedure('${STANDING_SIGNATURE}'), 'pg_proc')`;
 
 /** Returns SQL for the bytes of a name in hexadecimal, as a client sends them. */
 export function hexOf(name: string): string {
@@ -33,11 +33,11 @@ export function hexOf(name: string): string {
  * Returns SQL for the oid to which the admission of this name is bound. The value is NULL if the name has no
  * admission.
  */
-export function admittedOid(name: string): string {
-  return `substring(${ADMISSIONS} FROM '(?:^| )' || ${hexOf(name)} || ':([0-9]+)')`;
+export function admittedOidSql(name: string): string {
+  return `substring(${ADMISSIONS_SQL} FROM '(?:^| )' || ${hexOf(name)} || ':([0-9]+)')`;
 }
 
-const ONLY_FOR_POOLERS = `IF session_user <> '${POOLER_ROLE}' THEN
+const REQUIRE_POOLER_ROLE = `IF session_user <> '${POOLER_ROLE}' THEN
       RAISE insufficient_privilege USING MESSAGE = 'only ${POOLER_ROLE} may ask for a login';
     END IF;`;
 
@@ -52,12 +52,12 @@ export const CREATE_STANDING_FUNCTION = `
     asked record;
     admitted text;
   BEGIN
-    ${ONLY_FOR_POOLERS}
+    ${REQUIRE_POOLER_ROLE}
     SELECT * INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
-    admitted := ${admittedOid("asked.rolname")};
+    admitted := ${admittedOidSql("asked.rolname")};
     salt := substring(asked.rolpassword FROM '^(?:md5|SCRAM-SHA-256[$][^$]*[$])');
     refusal := CASE
-      ${Object.entries(GROUNDS)
+      ${Object.entries(REFUSAL_RULES)
         .map(([refusal, { sql }]) => `WHEN ${sql} THEN '${refusal}'`)
         .join("\n      ")}
     END;
@@ -70,34 +70,34 @@ export const CREATE_STANDING_FUNCTION = `
 export const UNKNOWN_ROLE = "guacamole_unknown";
 
 /** A SCRAM key of zeros in Base64, which no password produces. */
-const NO_KEY = `${"A".repeat(43)}=`;
+const ZERO_KEY = `${"A".repeat(43)}=`;
 
 /**
  * Checks whether the login function has returned a hash that no password matches, which means that the role
  * is refused.
  */
-export function isRefusal(secret: string): boolean {
-  return secret.endsWith(`$${NO_KEY}:${NO_KEY}`);
+export function isUnusableHash(secret: string): boolean {
+  return secret.endsWith(`$${ZERO_KEY}:${ZERO_KEY}`);
 }
 
 /**
  * SQL for the poolers' server connections that are outside any transaction. They are recognized by the name
  * in their certificate.
  */
-const IDLE_POOLED = `pg_catalog.pg_stat_get_activity(NULL)
+const IDLE_POOLED_SESSIONS = `pg_catalog.pg_stat_get_activity(NULL)
   WHERE state = 'idle' AND starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/')`;
 
 /**
  * Terminates the poolers' idle connections to a database. A pooler keeps such connections long after its
  * clients have disconnected, and PostgreSQL neither drops nor copies a database that has connections.
  */
-export const END_POOLED_QUERY = `
-  SELECT pg_terminate_backend(pid) FROM ${IDLE_POOLED} AND datid = (SELECT oid FROM pg_database WHERE datname = $1)`;
+export const TERMINATE_IDLE_POOLED_QUERY = `
+  SELECT pg_terminate_backend(pid) FROM ${IDLE_POOLED_SESSIONS} AND datid = (SELECT oid FROM pg_database WHERE datname = $1)`;
 
 /**
  * Returns PgBouncer's `auth_query` for a database.
  *
- * @param database a name that matches `WRITABLE_NAME`, or null for the databases without a line in
+ * @param database a name that matches `PGBOUNCER_NAME_PATTERN`, or null for the databases without a line in
  * `[databases]`.
  */
 export function authQuery(database: string | null): string {
@@ -119,14 +119,14 @@ export const CREATE_LOGIN_FUNCTION = `
   DECLARE
     asked record;
   BEGIN
-    ${ONLY_FOR_POOLERS}
+    ${REQUIRE_POOLER_ROLE}
     SELECT oid, rolname, rolpassword, (${STANDING_FUNCTION}(wanted)).refusal
       INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
     login := coalesce(asked.rolname, '${UNKNOWN_ROLE}');
     SELECT '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:`}'
-        || encode(substr(sha256(textsend(rolpassword || wanted)), 1, 16), 'base64') || '$${NO_KEY}:${NO_KEY}'
+        || encode(substr(sha256(textsend(rolpassword || wanted)), 1, 16), 'base64') || '$${ZERO_KEY}:${ZERO_KEY}'
       INTO secret FROM pg_catalog.pg_authid WHERE rolname = session_user;
-    secret := coalesce(secret, '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:${NO_KEY}$${NO_KEY}:${NO_KEY}`}');
+    secret := coalesce(secret, '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:${ZERO_KEY}$${ZERO_KEY}:${ZERO_KEY}`}');
     IF asked.oid IS NULL OR asked.refusal IS NOT NULL THEN
       RETURN;
     END IF;
@@ -135,13 +135,13 @@ export const CREATE_LOGIN_FUNCTION = `
       WHERE datname = wanted_database AND NOT (datallowconn AND datconnlimit <> 0 AND has_database_privilege(asked.oid, oid, 'CONNECT'));
     ELSE
       PERFORM FROM pg_catalog.pg_database AS d
-      WHERE datname !~ '${WRITABLE_NAME}' AND NOT (datallowconn AND datconnlimit <> 0 AND has_database_privilege(asked.oid, d.oid, 'CONNECT'))
+      WHERE datname !~ '${PGBOUNCER_NAME_PATTERN}' AND NOT (datallowconn AND datconnlimit <> 0 AND has_database_privilege(asked.oid, d.oid, 'CONNECT'))
         AND EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE datid = d.oid AND usesysid = asked.oid);
     END IF;
     IF FOUND THEN
       RETURN;
     END IF;
-    PERFORM pg_terminate_backend(pid, 1000) FROM ${IDLE_POOLED}
+    PERFORM pg_terminate_backend(pid, 1000) FROM ${IDLE_POOLED_SESSIONS}
       AND NOT EXISTS (SELECT FROM pg_catalog.pg_authid WHERE oid = usesysid);
     secret := asked.rolpassword;
   END $body$`;

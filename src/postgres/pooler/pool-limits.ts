@@ -7,26 +7,26 @@
  * the reserve pool with that setting.
  */
 import { ownModesOf, type PoolerSpec, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
-import type { Share } from "../../cluster/pooler/share-budget.ts";
+import type { BudgetShare } from "../../cluster/pooler/share-budget.ts";
 
 /** Values of PgBouncer's settings, by name. */
 export type PoolLimits = Readonly<Record<string, string>>;
 
-export const GATE_OPEN = { reserve_pool_timeout: "0.00001" } as const;
-export const GATE_SHUT = { reserve_pool_timeout: "0" } as const;
+export const RESERVE_POOL_OPEN = { reserve_pool_timeout: "0.00001" } as const;
+export const RESERVE_POOL_CLOSED = { reserve_pool_timeout: "0" } as const;
 /**
  * With this timeout, idle connections soon return to the budget. `min_pool_size` protects a pool's last
  * connection from it.
  */
-const GIVES_BACK = { server_idle_timeout: "3" } as const;
+const SHORT_IDLE_TIMEOUT = { server_idle_timeout: "3" } as const;
 
 /**
  * Returns PgBouncer's default lifetime and idle timeout, except that idle connections are closed soon if they
  * are reset after each transaction anyway. Without the reset, an application that has a pool to itself keeps
  * its `SET` for as long as the connections last.
  */
-export function unhurried(resets: boolean): PoolLimits {
-  return { server_lifetime: "3600", ...(resets ? GIVES_BACK : { server_idle_timeout: "600" }) };
+export function normalTimeouts(resets: boolean): PoolLimits {
+  return { server_lifetime: "3600", ...(resets ? SHORT_IDLE_TIMEOUT : { server_idle_timeout: "600" }) };
 }
 
 /**
@@ -36,8 +36,8 @@ export function unhurried(resets: boolean): PoolLimits {
 export const NO_GROWTH = {
   default_pool_size: "1",
   max_user_connections: "1",
-  ...GATE_SHUT,
-  ...unhurried(false),
+  ...RESERVE_POOL_CLOSED,
+  ...normalTimeouts(false),
 };
 
 /**
@@ -50,18 +50,20 @@ export const UNLIMITED = 1_000_000;
  * Returns `reserve_pool_size`, that is, how far a pool of this mode may grow beyond its size while the
  * reserve pool is open.
  */
-export function beyondSize(mode: PoolMode): number {
+export function reservePoolSizeOf(mode: PoolMode): number {
   return mode === "session" ? UNLIMITED : 0;
 }
 
 /**
  * Returns the pool size for PgBouncer's configuration file, which applies while no supervisor runs. Nobody
- * then raises the size for cancel requests (see `sizeForCancel`), so the size is large unless it has to limit
+ * then raises the size for cancel requests (see `poolSizeForCancel`), so the size is large unless it has to limit
  * a transaction pool.
  */
-export function sizeInFile(spec: PoolerSpec): number {
-  const hasTransactions = [spec.mode, ...ownModesOf(spec).map(([, mode]) => mode)].includes("transaction");
-  return hasTransactions ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
+export function poolSizeInFile(spec: PoolerSpec): number {
+  const hasTransactionPools = [spec.mode, ...ownModesOf(spec).map(([, mode]) => mode)].includes(
+    "transaction",
+  );
+  return hasTransactionPools ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
 }
 
 /**
@@ -69,7 +71,7 @@ export function sizeInFile(spec: PoolerSpec): number {
  * PgBouncer does that only while the pool has fewer connections than twice its size. Until then the request
  * keeps the pool's waiting clients from getting a connection.
  */
-export function sizeForCancel(servers: number): number {
+export function poolSizeForCancel(servers: number): number {
   return Math.floor(servers / 2) + 1;
 }
 
@@ -82,16 +84,16 @@ export function sizeForCancel(servers: number): number {
  * a second.
  */
 export function poolLimits(
-  { size, most, takesBack, isCrowded, hasLeftovers }: Share,
+  { size, most, takesBack, isCrowded, hasLeftovers }: BudgetShare,
   resets = false,
 ): PoolLimits {
   return {
     default_pool_size: String(size),
     max_db_connections: String(Math.min(most, UNLIMITED)),
     min_pool_size: hasLeftovers ? "0" : "1",
-    ...GATE_SHUT,
-    ...unhurried(resets),
-    ...(isCrowded ? GIVES_BACK : {}),
+    ...RESERVE_POOL_CLOSED,
+    ...normalTimeouts(resets),
+    ...(isCrowded ? SHORT_IDLE_TIMEOUT : {}),
     ...(takesBack ? { server_lifetime: String(size / 10) } : {}),
   };
 }

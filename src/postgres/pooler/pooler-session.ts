@@ -8,7 +8,7 @@ import { within } from "../../base/within.ts";
 
 export type Row = Readonly<Record<string, string>>;
 
-export interface SessionPlace {
+export interface PoolerSessionTarget {
   readonly socketPath: string;
   readonly user: string;
   readonly database: string;
@@ -17,25 +17,25 @@ export interface SessionPlace {
 }
 
 /** A query or login whose response is not complete yet. */
-interface Awaited extends PromiseWithResolvers<readonly Row[]> {
+interface PendingQuery extends PromiseWithResolvers<readonly Row[]> {
   readonly rows: Row[];
   columns: readonly string[];
   error: string | null;
 }
 
-const PROTOCOL = 3 << 16;
+const PROTOCOL_VERSION = 3 << 16;
 
 /** A session that connects at its first query, and connects again at the first query after an error. */
 export class PoolerSession {
-  readonly #place: SessionPlace;
+  readonly #target: PoolerSessionTarget;
   readonly #clock: Clock;
   readonly #onLost: () => void;
   #connection: Promise<Connection> | null = null;
 
   /** @param onLost is called when PgBouncer has closed the connection. */
-  constructor(place: SessionPlace, clock: Clock, onLost: () => void = ignore) {
+  constructor(target: PoolerSessionTarget, clock: Clock, onLost: () => void = ignore) {
     this.#onLost = onLost;
-    this.#place = place;
+    this.#target = target;
     this.#clock = clock;
   }
 
@@ -46,14 +46,14 @@ export class PoolerSession {
   async query(sql: string, deadlineMs: number): Promise<readonly Row[]> {
     const connection: Promise<Connection> =
       this.#connection ??
-      Connection.open(this.#place, () => {
+      Connection.open(this.#target, () => {
         if (this.#connection !== connection) return;
         this.#connection = null;
         this.#onLost();
       });
     this.#connection = connection;
     try {
-      const answer = connection.then((open) => open.query(sql));
+      const answer = connection.then((opened) => opened.query(sql));
       return await within(answer, deadlineMs, { clock: this.#clock, what: "PgBouncer" });
     } catch (error) {
       if (this.#connection === connection) this.close();
@@ -64,7 +64,7 @@ export class PoolerSession {
   close(): void {
     // A failure to connect can be ignored, because the query that opened the connection has already been
     // rejected with it.
-    this.#connection?.then((open) => open.end(), ignore);
+    this.#connection?.then((opened) => opened.end(), ignore);
     this.#connection = null;
   }
 }
@@ -72,12 +72,12 @@ export class PoolerSession {
 class Connection {
   #socket: Bun.Socket | null = null;
   #unread = Buffer.alloc(0);
-  readonly #awaited: Awaited[] = [];
+  readonly #pendingQueries: PendingQuery[] = [];
   #login: Promise<unknown> = Promise.resolve();
   #whyClosed: string | null = null;
 
   static async open(
-    { socketPath, user, database, settings }: SessionPlace,
+    { socketPath, user, database, settings }: PoolerSessionTarget,
     onClose: () => void,
   ): Promise<Connection> {
     const connection = new Connection();
@@ -87,11 +87,11 @@ class Connection {
     };
     connection.#socket = await Bun.connect({
       unix: socketPath,
-      socket: { data: (_socket, chunk) => connection.#read(chunk), close, error: close },
+      socket: { data: (_socket, chunk) => connection.#onData(chunk), close, error: close },
     });
     const parameters = Object.entries({ user, database, application_name: "guacamole", ...settings });
     const body = Buffer.from(`\0\0\0\0${parameters.flat().join("\0")}\0\0`);
-    body.writeInt32BE(PROTOCOL);
+    body.writeInt32BE(PROTOCOL_VERSION);
     connection.#login = connection.#send("", body);
     return connection;
   }
@@ -108,38 +108,38 @@ class Connection {
 
   #send(type: string, body: Buffer): Promise<readonly Row[]> {
     if (this.#whyClosed !== null) return Promise.reject(new Error(this.#whyClosed));
-    const awaited = { ...Promise.withResolvers<readonly Row[]>(), rows: [], columns: [], error: null };
-    this.#awaited.push(awaited);
+    const pending = { ...Promise.withResolvers<readonly Row[]>(), rows: [], columns: [], error: null };
+    this.#pendingQueries.push(pending);
     this.#socket?.write(frame(type, body));
-    return awaited.promise;
+    return pending.promise;
   }
 
   #close(why: string): void {
     this.#whyClosed ??= why;
-    for (const { reject, error } of this.#awaited.splice(0)) reject(new Error(error ?? why));
+    for (const { reject, error } of this.#pendingQueries.splice(0)) reject(new Error(error ?? why));
   }
 
-  #read(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     let unread = Buffer.concat([this.#unread, chunk]);
     while (unread.length >= 5 && unread.length > unread.readInt32BE(1)) {
       const end = 1 + unread.readInt32BE(1);
-      this.#take(String.fromCharCode(unread[0] ?? 0), unread.subarray(5, end));
+      this.#handleMessage(String.fromCharCode(unread[0] ?? 0), unread.subarray(5, end));
       unread = unread.subarray(end);
     }
     this.#unread = unread;
   }
 
-  #take(type: string, body: Buffer): void {
-    const [awaited] = this.#awaited;
-    if (awaited === undefined) return;
-    if (type === "T") awaited.columns = columnsOf(body);
-    else if (type === "D") awaited.rows.push(rowOf(body, awaited.columns));
-    else if (type === "E") awaited.error = /(?:^|\0)M([^\0]*)/.exec(body.toString())?.[1] ?? "an error";
+  #handleMessage(type: string, body: Buffer): void {
+    const [pending] = this.#pendingQueries;
+    if (pending === undefined) return;
+    if (type === "T") pending.columns = columnsOf(body);
+    else if (type === "D") pending.rows.push(rowOf(body, pending.columns));
+    else if (type === "E") pending.error = /(?:^|\0)M([^\0]*)/.exec(body.toString())?.[1] ?? "an error";
     else if (type === "R" && body.readInt32BE() !== 0) this.#close("PgBouncer asks for a password");
     else if (type === "Z") {
-      this.#awaited.shift();
-      if (awaited.error === null) awaited.resolve(awaited.rows);
-      else awaited.reject(new Error(awaited.error));
+      this.#pendingQueries.shift();
+      if (pending.error === null) pending.resolve(pending.rows);
+      else pending.reject(new Error(pending.error));
     }
   }
 }
@@ -156,25 +156,25 @@ function frame(type: string, body: Buffer): Buffer {
  * The size of the fields that follow each column name in a `RowDescription` message: table, column, type,
  * size, modifier and format.
  */
-const COLUMN_BYTES = 18;
+const COLUMN_FIELDS_BYTES = 18;
 
 function columnsOf(body: Buffer): readonly string[] {
   const columns: string[] = [];
-  for (let at = 2; at < body.length; ) {
-    const end = body.indexOf(0, at);
-    columns.push(body.toString("utf8", at, end));
-    at = end + 1 + COLUMN_BYTES;
+  for (let offset = 2; offset < body.length; ) {
+    const end = body.indexOf(0, offset);
+    columns.push(body.toString("utf8", offset, end));
+    offset = end + 1 + COLUMN_FIELDS_BYTES;
   }
   return columns;
 }
 
 function rowOf(body: Buffer, columns: readonly string[]): Row {
-  let at = 2;
+  let offset = 2;
   return Object.fromEntries(
     columns.map((column) => {
-      const from = at + 4;
-      at = from + Math.max(0, body.readInt32BE(at));
-      return [column, body.toString("utf8", from, at)];
+      const from = offset + 4;
+      offset = from + Math.max(0, body.readInt32BE(offset));
+      return [column, body.toString("utf8", from, offset)];
     }),
   );
 }

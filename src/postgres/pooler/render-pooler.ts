@@ -8,16 +8,22 @@
 import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
 import {
+  PGBOUNCER_NAME_PATTERN,
   type PooledDatabase,
   type PooledServer,
   type PoolerSettings,
   READ_SUFFIX,
-  WRITABLE_NAME,
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { hostFields } from "../conninfo.ts";
 import { authQuery } from "./login-function.ts";
-import { beyondSize, GATE_OPEN, sizeInFile, UNLIMITED, unhurried } from "./pool-limits.ts";
+import {
+  normalTimeouts,
+  poolSizeInFile,
+  RESERVE_POOL_OPEN,
+  reservePoolSizeOf,
+  UNLIMITED,
+} from "./pool-limits.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 
@@ -25,7 +31,7 @@ import { userLines } from "./render-pooler-users.ts";
  * A custom parameter that identifies the server connections of readers. Once it has been set, a session knows
  * the parameter's name for ever, even after `RESET ALL`.
  */
-const READER = "guacamole.pooled_reader";
+const READER_PARAMETER = "guacamole.pooled_reader";
 
 /**
  * The query that resets a server connection between two clients. It lists the parts of `DISCARD ALL`, because
@@ -44,7 +50,7 @@ const RESET_QUERY = [
   ...["SET LOCAL application_name TO DEFAULT", "SET LOCAL TimeZone TO DEFAULT"],
   ...["RESET ALL", "SET SESSION AUTHORIZATION DEFAULT", "CLOSE ALL", "UNLISTEN *", "DISCARD TEMP"],
   ...["DISCARD SEQUENCES", "DEALLOCATE ALL", "BEGIN", "COMMIT"],
-  `SELECT pg_catalog.pg_advisory_unlock_all(), CASE WHEN pg_catalog.current_setting('${READER}', true) IS NOT NULL THEN pg_catalog.set_config('default_transaction_read_only', 'on', false) END`,
+  `SELECT pg_catalog.pg_advisory_unlock_all(), CASE WHEN pg_catalog.current_setting('${READER_PARAMETER}', true) IS NOT NULL THEN pg_catalog.set_config('default_transaction_read_only', 'on', false) END`,
 ].join("; ");
 
 export const INI_FILE = "pgbouncer.ini";
@@ -53,14 +59,14 @@ export const INI_FILE = "pgbouncer.ini";
  * role reaches the two servers, and through `watch` it keeps a session on the primary. `mark` is routed to no
  * server, and carries the fingerprint of the files.
  */
-export const OWN_NAMES = {
+export const INTERNAL_NAMES = {
   primary: "guacamole_primary",
   standby: "guacamole_standby",
   watch: "guacamole_watch",
   mark: "guacamole_mark",
 } as const;
 /** The database names that no client may use. */
-const RESERVED: readonly string[] = ["pgbouncer", POOLER_DATABASE, ...Object.values(OWN_NAMES)];
+const RESERVED_NAMES: readonly string[] = ["pgbouncer", POOLER_DATABASE, ...Object.values(INTERNAL_NAMES)];
 const FILES = {
   users: "users.txt",
   hba: "hba.conf",
@@ -70,7 +76,7 @@ const FILES = {
 };
 
 /** The paths that PgBouncer's configuration refers to. */
-export interface PoolerPlaces {
+export interface PoolerPaths {
   readonly poolerDirectory: string;
   /**
    * The certificate, key and CA files are those of PostgreSQL, so that a client sees the same certificate on
@@ -85,12 +91,12 @@ export interface PoolerPlaces {
  * Maps each name that is routed to the standby (`NAME_ro`) to its database. A database whose own name is such
  * a name keeps it.
  */
-export function readNames(databases: readonly string[]): ReadonlyMap<string, string> {
-  const taken = new Set(databases);
+export function readerNamesFor(databases: readonly string[]): ReadonlyMap<string, string> {
+  const databaseNames = new Set(databases);
   const names = databases
-    .filter(canBeNamed)
+    .filter(canHaveLine)
     .map((database) => [`${database}${READ_SUFFIX}`, database] as const);
-  return new Map(names.filter(([name]) => !taken.has(name) && canBeNamed(name)));
+  return new Map(names.filter(([name]) => !databaseNames.has(name) && canHaveLine(name)));
 }
 
 /** A name that has a line in the section `[databases]`, and the database that the name is routed to. */
@@ -104,12 +110,14 @@ export interface PooledName {
  * then the readers' names.
  */
 export function pooledNames(databases: readonly PooledDatabase[]): readonly PooledName[] {
-  const open = new Map(databases.filter(({ isOpen }) => isOpen).map((each) => [each.name, each]));
-  const own = [...open.keys()].filter(canBeNamed).map((name) => [name, name] as const);
-  return [...own, ...readNames(databases.map(({ name }) => name))].flatMap(([name, target]) => {
-    const database = open.get(target);
-    return database === undefined ? [] : [{ name, database }];
-  });
+  const openDatabases = new Map(databases.filter(({ isOpen }) => isOpen).map((each) => [each.name, each]));
+  const writerNames = [...openDatabases.keys()].filter(canHaveLine).map((name) => [name, name] as const);
+  return [...writerNames, ...readerNamesFor(databases.map(({ name }) => name))].flatMap(
+    ([name, databaseName]) => {
+      const database = openDatabases.get(databaseName);
+      return database === undefined ? [] : [{ name, database }];
+    },
+  );
 }
 
 /** Maps each of the readers' names (`NAME_ro`) among `names` to the name of its database. */
@@ -120,13 +128,13 @@ export function readersOf(names: readonly PooledName[]): ReadonlyMap<string, str
 
 /**
  * Checks whether a name can have a line in `[databases]`. PgBouncer 1.24 has no syntax for names that do not
- * match `WRITABLE_NAME`.
+ * match `PGBOUNCER_NAME_PATTERN`.
  */
-function canBeNamed(name: string): boolean {
-  return new RegExp(WRITABLE_NAME).test(name) && !RESERVED.includes(name);
+function canHaveLine(name: string): boolean {
+  return new RegExp(PGBOUNCER_NAME_PATTERN).test(name) && !RESERVED_NAMES.includes(name);
 }
 
-export interface PoolerFiles {
+export interface RenderedPoolerFiles {
   /** The text of each file, by its name in the pooler's directory. */
   readonly files: ReadonlyMap<string, string>;
   /**
@@ -136,7 +144,7 @@ export interface PoolerFiles {
   readonly mark: string;
 }
 
-interface Rendered extends PoolerSettings {
+interface RenderSettings extends PoolerSettings {
   /**
    * If true, writers' logins wait for the name without a server, which the supervisor has paused (see
    * `WriterHold`).
@@ -154,22 +162,24 @@ interface Rendered extends PoolerSettings {
  * `formerRoles`.
  */
 export function renderPooler(
-  settings: Rendered,
+  settings: RenderSettings,
   allNames: readonly PooledName[],
-  places: PoolerPlaces,
+  paths: PoolerPaths,
   formerRoles: readonly string[] = [],
-): PoolerFiles {
+): RenderedPoolerFiles {
   const { access } = settings;
-  const withheld = withholdsReaders(settings) ? [...readersOf(allNames).keys()] : [];
-  const names = allNames.filter(({ name }) => !withheld.includes(name));
+  const withheldNames = withholdsReaders(settings) ? [...readersOf(allNames).keys()] : [];
+  const names = allNames.filter(({ name }) => !withheldNames.includes(name));
   const users = userLines(settings, formerRoles);
   const ini = [
     "; Written by guacamole, which replaces every change.",
     "[peers]",
-    ...(settings.peers?.others ?? []).map((peer) => `${peer.id} = ${target(peer, { pool_size: "20" })}`),
+    ...(settings.peers?.others ?? []).map(
+      (peer) => `${peer.id} = ${connectString(peer, { pool_size: "20" })}`,
+    ),
     ...(users.length === 0 ? [] : ["[users]", ...users]),
     "[pgbouncer]",
-    ...Object.entries({ ...settingsOf(settings), ...accessSettingsOf(settings, places) }).map(
+    ...Object.entries({ ...settingsOf(settings), ...accessSettingsOf(settings, paths) }).map(
       ([name, value]) => `${name} = ${value}`,
     ),
     `peer_id = ${settings.peers?.ownId ?? 0}`,
@@ -177,18 +187,21 @@ export function renderPooler(
     ...databaseLines(settings, names),
   ];
   const caPem = access.caPem ?? access.namelessCaPem;
-  const others = [
+  const otherFiles = [
     [FILES.users, `"${POOLER_ROLE}" "${access.password}"\n`],
-    [FILES.hba, renderPoolerHba(access, readersOf(names), [...RESERVED, ...withheld])],
+    [FILES.hba, renderPoolerHba(access, readersOf(names), [...RESERVED_NAMES, ...withheldNames])],
     [FILES.key, access.privateKeyPem],
     [FILES.certificate, access.certificatePem],
     // PgBouncer reads the CA file at each connection. So when the new settings have no CA, the old file is
     // not touched: the running PgBouncer may still verify servers with it.
     ...(caPem === undefined ? [] : [[FILES.ca, caPem] as const]),
   ] as const;
-  const mark = hashJson([ini, others, access.shownId]).slice(0, 16);
-  const last = `${OWN_NAMES.mark} = host=/nonexistent dbname=${mark}`;
-  return { files: new Map([...others, [INI_FILE, `${[...ini, last].join("\n")}\n`]]), mark };
+  const fingerprint = hashJson([ini, otherFiles, access.shownId]).slice(0, 16);
+  const fingerprintLine = `${INTERNAL_NAMES.mark} = host=/nonexistent dbname=${fingerprint}`;
+  return {
+    files: new Map([...otherFiles, [INI_FILE, `${[...ini, fingerprintLine].join("\n")}\n`]]),
+    mark: fingerprint,
+  };
 }
 
 /**
@@ -223,44 +236,46 @@ export function loginEnvironment(
   };
 }
 
-function databaseLines(settings: Rendered, names: readonly PooledName[]): string[] {
+function databaseLines(settings: RenderSettings, names: readonly PooledName[]): string[] {
   const { spec, holdsWriters, avoidsNames, budget = UNLIMITED } = settings;
   // PgBouncer rotates through a list of hosts in the same way as through the addresses of a host name.
-  const placed = ({ host, port, addresses = [host] }: PooledServer) => ({
+  const addressOf = ({ host, port, addresses = [host] }: PooledServer) => ({
     host: avoidsNames === true ? addresses.join() : host,
     port,
   });
-  const [primary, standby] = [placed(settings.primary), placed(settings.standby)];
-  const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
+  const [primary, standby] = [addressOf(settings.primary), addressOf(settings.standby)];
+  const writerOptions = { auth_dbname: holdsWriters === true ? INTERNAL_NAMES.mark : INTERNAL_NAMES.primary };
   // The budget does not limit the pooler's own pools, so that a login can get a new connection while others
   // hang on a dead server.
-  const spared = { pool_size: "20", server_lifetime: "3600", max_db_connections: String(UNLIMITED) };
-  const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
+  const exemptLimits = { pool_size: "20", server_lifetime: "3600", max_db_connections: String(UNLIMITED) };
+  const internalOptions = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...exemptLimits };
   // The supervisor adjusts the global limits to the primary's budget. Readers on a standby have fixed limits,
   // so that neither server limits the other.
-  const poolSize = String(Math.max(1, Math.min(sizeInFile(spec), budget)));
-  const isApart = settings.standby.member !== settings.primary.member;
-  const fixed = isApart ? { pool_size: poolSize, max_db_connections: String(UNLIMITED) } : {};
+  const poolSize = String(Math.max(1, Math.min(poolSizeInFile(spec), budget)));
+  const hasSeparateStandby = settings.standby.member !== settings.primary.member;
+  const fixedLimits = hasSeparateStandby
+    ? { pool_size: poolSize, max_db_connections: String(UNLIMITED) }
+    : {};
   return [
-    `${OWN_NAMES.primary} = ${target(primary, own)}`,
-    `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
-    `${OWN_NAMES.standby} = ${target(standby, own)}`,
+    `${INTERNAL_NAMES.primary} = ${connectString(primary, internalOptions)}`,
+    `${INTERNAL_NAMES.watch} = ${connectString(primary, { ...internalOptions, pool_mode: "session" })}`,
+    `${INTERNAL_NAMES.standby} = ${connectString(standby, internalOptions)}`,
     ...names.map(({ name, database: { name: dbname, oid } }) => {
       // The login function learns which database a client asks for only through an `auth_query` on that
       // database's own line.
       const auth = { auth_query: authQuery(dbname) };
-      if (name === dbname) return `${name} = ${target(primary, { ...writing, ...auth })}`;
-      const reading = {
-        auth_dbname: OWN_NAMES.standby,
-        connect_query: readerSetup(oid),
+      if (name === dbname) return `${name} = ${connectString(primary, { ...writerOptions, ...auth })}`;
+      const readerOptions = {
+        auth_dbname: INTERNAL_NAMES.standby,
+        connect_query: readerConnectQuery(oid),
       };
-      return `${name} = ${target(standby, { dbname, ...reading, ...fixed, ...auth })}`;
+      return `${name} = ${connectString(standby, { dbname, ...readerOptions, ...fixedLimits, ...auth })}`;
     }),
-    `* = ${target(primary, writing)}`,
+    `* = ${connectString(primary, writerOptions)}`,
   ];
 }
 
-function target(
+function connectString(
   { host, port }: Pick<PooledServer, "host" | "port">,
   options: Readonly<Record<string, string>>,
 ): string {
@@ -270,7 +285,7 @@ function target(
 }
 
 function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
-  const patienceSeconds = Math.ceil(patienceMs / 1000);
+  const heartbeatTimeoutSeconds = Math.ceil(patienceMs / 1000);
   return {
     listen_addr: host.listen.host,
     listen_port: host.listen.port,
@@ -283,12 +298,12 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     unix_socket_mode: "0700",
     pool_mode: spec.mode,
     // These limits apply while no supervisor runs. A supervisor lowers them to fit the budget.
-    default_pool_size: sizeInFile(spec),
-    reserve_pool_size: beyondSize(spec.mode),
+    default_pool_size: poolSizeInFile(spec),
+    reserve_pool_size: reservePoolSizeOf(spec.mode),
     max_db_connections: 0,
     max_user_connections: 0,
-    ...GATE_OPEN,
-    ...unhurried(resets === true),
+    ...RESERVE_POOL_OPEN,
+    ...normalTimeouts(resets === true),
     // The supervisor has up to six sessions of its own.
     max_client_conn: spec.maxClients + 6,
     server_reset_query: RESET_QUERY,
@@ -302,12 +317,12 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     // The timeout is more than twice the heartbeat timeout, because a failed server login disconnects the
     // clients that wait for it, and TCP retries at doubling intervals. A change of the primary aborts the
     // attempt at once.
-    server_connect_timeout: Math.max(5, 2 * patienceSeconds + 2),
+    server_connect_timeout: Math.max(5, 2 * heartbeatTimeoutSeconds + 2),
     // Keepalives detect a host without power, which rejects no packet. An outage may start just before the
     // first probe, so the probes last longer than the heartbeat timeout.
     tcp_keepidle: 5,
     tcp_keepintvl: 2,
-    tcp_keepcnt: Math.max(3, Math.floor(patienceSeconds / 2) + 2),
+    tcp_keepcnt: Math.max(3, Math.floor(heartbeatTimeoutSeconds / 2) + 2),
     // pgJDBC sends this parameter. Any other startup parameter that PgBouncer cannot track for each client is
     // refused, not dropped.
     ignore_startup_parameters: "extra_float_digits",
@@ -315,29 +330,29 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
   };
 }
 
-function accessSettingsOf({ access, avoidsNames }: PoolerSettings, places: PoolerPlaces) {
-  const own = (name: string) => join(places.poolerDirectory, name);
-  const withoutNames = access.namelessCaPem === undefined ? "require" : "verify-ca";
-  const withNames = avoidsNames === true ? "verify-ca" : "verify-full";
-  const sslMode = access.caPem === null ? withoutNames : withNames;
+function accessSettingsOf({ access, avoidsNames }: PoolerSettings, paths: PoolerPaths) {
+  const pathOf = (name: string) => join(paths.poolerDirectory, name);
+  const sslModeWithoutNames = access.namelessCaPem === undefined ? "require" : "verify-ca";
+  const sslModeWithNames = avoidsNames === true ? "verify-ca" : "verify-full";
+  const sslMode = access.caPem === null ? sslModeWithoutNames : sslModeWithNames;
   return {
     auth_type: "hba",
-    auth_hba_file: own(FILES.hba),
-    auth_file: own(FILES.users),
+    auth_hba_file: pathOf(FILES.hba),
+    auth_file: pathOf(FILES.users),
     auth_user: POOLER_ROLE,
     auth_query: authQuery(null),
     // The HBA rules decide which clients need TLS.
     client_tls_sslmode: "prefer",
     client_tls_protocols: access.needsTls13 === true ? "tlsv1.3" : "secure",
-    client_tls_cert_file: places.certificateFile,
-    client_tls_key_file: places.keyFile,
+    client_tls_cert_file: paths.certificateFile,
+    client_tls_key_file: paths.keyFile,
     // PgBouncer refuses a client that presents a certificate without being asked, unless the certificate's CA
     // is known.
-    client_tls_ca_file: places.caFile,
+    client_tls_ca_file: paths.caFile,
     server_tls_sslmode: sslMode,
-    server_tls_ca_file: sslMode === "require" ? "" : own(FILES.ca),
-    server_tls_cert_file: own(FILES.certificate),
-    server_tls_key_file: own(FILES.key),
+    server_tls_ca_file: sslMode === "require" ? "" : pathOf(FILES.ca),
+    server_tls_cert_file: pathOf(FILES.certificate),
+    server_tls_key_file: pathOf(FILES.key),
   };
 }
 
@@ -348,8 +363,8 @@ function accessSettingsOf({ access, avoidsNames }: PoolerSettings, places: Poole
  * Renaming a database terminates no session on a standby, and the rename reaches the standby late. So a
  * connection that finds another database than `oid` under that name terminates itself.
  */
-function readerSetup(oid: number): string {
-  const other = `pg_catalog.pg_database WHERE datname = pg_catalog.current_database() AND oid <> ${oid}`;
-  const end = "pg_catalog.pg_terminate_backend(pg_catalog.pg_backend_pid())";
-  return `BEGIN; SET default_transaction_read_only = on; SET ${READER} = on; COMMIT; SELECT ${end} FROM ${other}`;
+function readerConnectQuery(oid: number): string {
+  const otherDatabase = `pg_catalog.pg_database WHERE datname = pg_catalog.current_database() AND oid <> ${oid}`;
+  const terminateSelf = "pg_catalog.pg_terminate_backend(pg_catalog.pg_backend_pid())";
+  return `BEGIN; SET default_transaction_read_only = on; SET ${READER_PARAMETER} = on; COMMIT; SELECT ${terminateSelf} FROM ${otherDatabase}`;
 }

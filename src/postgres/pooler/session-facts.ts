@@ -11,7 +11,7 @@ import type { Row } from "./pooler-session.ts";
  * sent. A reload applies the server's own settings to every session, but PgBouncer sets `TimeZone` and
  * `IntervalStyle` back to the values of a pool's first login, so these two are facts as well.
  */
-const FACTS = `
+const FACTS_SQL = `
   SELECT 'identity', rolname, '', oid::text FROM pg_roles
   UNION ALL SELECT 'identity', '', datname, oid::text FROM pg_database
   UNION ALL SELECT 'settings', coalesce(rolname, ''), coalesce(datname, ''), hashtextextended(setconfig::text, 0)::text
@@ -29,33 +29,33 @@ export interface ServerFacts {
  */
 export function factsQuery(known: ServerFacts | null, logins: readonly Login[]): string {
   const pairs = logins.map(({ role, database }) => `(${literal(role)}, ${literal(database)})`);
-  const refused = `UNION ALL SELECT 'refused', rolname, datname, '', ''
+  const refusedSql = `UNION ALL SELECT 'refused', rolname, datname, '', ''
     FROM (VALUES ${pairs.join(", ")}) AS login (role, database)
       JOIN pg_roles ON rolname = role JOIN pg_database ON datname = database
     WHERE NOT has_database_privilege(pg_roles.oid, pg_database.oid, 'CONNECT')`;
-  return `WITH fact (kind, role, database, value) AS (${FACTS}),
+  return `WITH fact (kind, role, database, value) AS (${FACTS_SQL}),
       whole (digest) AS (SELECT sum(hashtextextended(fact::text, 0))::text FROM fact)
-    SELECT * FROM fact, whole WHERE digest <> ${literal(known?.digest ?? "")} ${pairs.length === 0 ? "" : refused}`;
+    SELECT * FROM fact, whole WHERE digest <> ${literal(known?.digest ?? "")} ${pairs.length === 0 ? "" : refusedSql}`;
 }
 
 /**
  * Parses the result of `factsQuery`. `changed` is null if the facts equal the known ones. `refused` lists the
  * logins that lack `CONNECT`.
  */
-export function readFacts(rows: readonly Row[]): {
+export function parseFacts(rows: readonly Row[]): {
   readonly changed: ServerFacts | null;
   readonly refused: readonly Login[];
 } {
   const loginOf = ({ role = "", database = "" }: Row) => ({ role, database });
-  const sent = rows.filter(({ kind }) => kind !== "refused");
-  const facts = sent.map(
+  const factRows = rows.filter(({ kind }) => kind !== "refused");
+  const facts = factRows.map(
     (row): SessionFact => ({
       ...loginOf(row),
       kind: row["kind"] === "identity" ? "identity" : "settings",
       value: row["value"] ?? "",
     }),
   );
-  const digest = sent[0]?.["digest"];
+  const digest = factRows[0]?.["digest"];
   return {
     changed: digest === undefined ? null : { digest, facts },
     refused: rows.filter(({ kind }) => kind === "refused").map(loginOf),

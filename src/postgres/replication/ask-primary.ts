@@ -3,7 +3,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { Locations } from "../backup/backup-tablespaces.ts";
+import type { TablespaceLocations } from "../backup/backup-tablespaces.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { psql } from "../psql.ts";
 
@@ -15,7 +15,7 @@ export interface PrimaryFacts {
   readonly flushedLsn: Lsn;
   /** The name of the primary's WAL segment with the lowest position. */
   readonly oldestWal: string;
-  readonly tablespaces: Locations;
+  readonly tablespaces: TablespaceLocations;
 }
 
 const STATEMENTS = [
@@ -31,14 +31,14 @@ export async function askPrimary(
   primary: ReplicationConnection,
   signal: AbortSignal,
 ): Promise<Result<PrimaryFacts, string>> {
-  const asked = await psql({
+  const result = await psql({
     binDirectory,
     session: { kind: "guest", server: primary },
     script: STATEMENTS,
     signal,
   });
-  if (!asked.ok) return err(asked.error.message);
-  const [version = "", lsn = "", oldestWal = "", ...rows] = asked.value.lines;
+  if (!result.ok) return err(result.error.message);
+  const [version = "", lsn = "", oldestWal = "", ...rows] = result.value.lines;
   const flushed = parseLsn(lsn);
   if (!flushed.ok) return flushed;
   const tablespaces = new Map(
@@ -56,15 +56,15 @@ export async function askPrimary(
  * Fetches the history file of a timeline from the primary. The content is preserved byte for byte, because
  * this member may later archive the file.
  */
-export async function askHistory(
+export async function fetchTimelineHistory(
   binDirectory: string,
   primary: ReplicationConnection,
   timeline: TimelineId,
   signal: AbortSignal,
 ): Promise<Result<string, string>> {
   const session = { kind: "replication", server: primary } as const;
-  const asked = await psql({ binDirectory, session, script: [`TIMELINE_HISTORY ${timeline}`], signal });
-  if (!asked.ok) return err(asked.error.message);
-  const { stdout } = asked.value;
+  const result = await psql({ binDirectory, session, script: [`TIMELINE_HISTORY ${timeline}`], signal });
+  if (!result.ok) return err(result.error.message);
+  const { stdout } = result.value;
   return ok(stdout.slice(stdout.indexOf("|") + 1, -1));
 }

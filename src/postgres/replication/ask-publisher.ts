@@ -8,17 +8,17 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { within } from "../../base/within.ts";
 import {
-  type OwnPlace,
+  type LocalSocket,
   PUBLISHER_LOCKED,
   type SubscriptionSpec,
   splitHost,
 } from "../../cluster/replication/logical-replication.ts";
 import type { ObservedPublisher, PublisherAccess } from "../../cluster/replication/subscriptions.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { OWN_NAME } from "../own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "../own-session.ts";
 import { literal } from "../quote-sql.ts";
-import { GUEST_STATEMENTS, superuserSession } from "../session-settings.ts";
-import { PUBLISHER_QUERY, type Published, publishedQuery } from "./logical-catalog-query.ts";
+import { FOREIGN_SERVER_PREAMBLE, superuserSession } from "../session-settings.ts";
+import { PUBLISHER_QUERY, type PublishedRow, publishedQuery } from "./logical-catalog-query.ts";
 
 /** What a publisher reports about its server and its replication slots. */
 export interface PublisherServer
@@ -31,13 +31,13 @@ export interface PublisherServer
 
 /** What a publisher reports about its server, together with the contents of a subscription's publications. */
 export interface PublisherFacts extends PublisherServer {
-  readonly declared: Published;
+  readonly declared: PublishedRow;
   /** The contents of the subscription's former publications. Null if they were not requested. */
-  readonly former: Published | null;
+  readonly former: PublishedRow | null;
 }
 
 /** The PostgreSQL on this host, which is the publisher of a subscription that has no `hosts`. */
-export interface OwnServer extends OwnPlace {
+export interface LocalPublisher extends LocalSocket {
   /** The major version. Null if it is unknown. */
   readonly major: number | null;
 }
@@ -47,21 +47,21 @@ const DEADLINE_MS = 4_000;
  * The shorter deadline for reading only the slots, because a user may be waiting for the list of
  * subscriptions.
  */
-const BRIEF_MS = 2_000;
+const SLOTS_DEADLINE_MS = 2_000;
 /**
  * The extra time allowed for each table on the publisher, which is ten times what a table adds to listing a
  * publication. Other declarations wait for that list, so the publisher's table count is trusted only up to
- * `TABLES_MAX`.
+ * `COUNTED_TABLES_MAX`.
  */
-const TABLE_MS = 1;
-const TABLES_MAX = 300_000;
-const COUNT_QUERY = "SELECT count(*)::int AS tables FROM pg_class WHERE relkind IN ('r', 'p')";
+const PER_TABLE_MS = 1;
+const COUNTED_TABLES_MAX = 300_000;
+const TABLE_COUNT_QUERY = "SELECT count(*)::int AS tables FROM pg_class WHERE relkind IN ('r', 'p')";
 
 /**
  * Returns SQL that sets timeouts on the server, because a session that is waiting does not notice that its
  * client has given up.
  */
-const limitsOf = (deadlineMs: number) =>
+const timeoutsSqlOf = (deadlineMs: number) =>
   `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${deadlineMs}', true);`;
 
 interface Address {
@@ -78,17 +78,18 @@ type Query = <Row>(text: string, deadlineMs?: number) => Promise<Row>;
 export function askPublisher(
   spec: SubscriptionSpec,
   formerPublications: readonly string[] | null,
-  own: OwnServer,
+  localServer: LocalPublisher,
   clock: Clock,
 ): Promise<Result<PublisherFacts, string>> {
-  return askHosts(spec, own, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
+  return askHosts(spec, localServer, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
     const server = await query<PublisherServer>(PUBLISHER_QUERY);
-    const { tables } = await query<{ tables: number }>(COUNT_QUERY);
-    const listMs = DEADLINE_MS + TABLE_MS * Math.min(tables, TABLES_MAX);
-    const ask = (names: readonly string[]) => query<Published>(publishedQuery(names, server.major), listMs);
+    const { tables } = await query<{ tables: number }>(TABLE_COUNT_QUERY);
+    const listDeadlineMs = DEADLINE_MS + PER_TABLE_MS * Math.min(tables, COUNTED_TABLES_MAX);
+    const queryPublications = (names: readonly string[]) =>
+      query<PublishedRow>(publishedQuery(names, server.major), listDeadlineMs);
     const [declared, former] = [
-      await ask(spec.publications),
-      formerPublications === null ? null : await ask(formerPublications),
+      await queryPublications(spec.publications),
+      formerPublications === null ? null : await queryPublications(formerPublications),
     ];
     // The server's state is read again last, so that the publications' contents are older than the returned
     // WAL position.
@@ -97,12 +98,12 @@ export function askPublisher(
 }
 
 /** Queries a publisher's state and slots, without the tables of its publications. */
-export function askSlots(
+export function askPublisherSlots(
   spec: SubscriptionSpec,
-  own: OwnServer,
+  localServer: LocalPublisher,
   clock: Clock,
 ): Promise<Result<PublisherServer, string>> {
-  return askHosts(spec, own, { clock, deadlineMs: BRIEF_MS }, (query) =>
+  return askHosts(spec, localServer, { clock, deadlineMs: SLOTS_DEADLINE_MS }, (query) =>
     query<PublisherServer>(PUBLISHER_QUERY),
   );
 }
@@ -113,11 +114,11 @@ export function askSlots(
  */
 export function dropSlots(
   access: PublisherAccess,
-  own: OwnServer,
+  localServer: LocalPublisher,
   clock: Clock,
   choose: (server: PublisherServer) => readonly string[],
 ): Promise<Result<PublisherServer, string>> {
-  return askHosts(access, own, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
+  return askHosts(access, localServer, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
     const server = await query<PublisherServer>(PUBLISHER_QUERY);
     const names = choose(server);
     for (const { name, confirmedLsn } of server.slots.filter((each) => names.includes(each.name)))
@@ -127,7 +128,7 @@ export function dropSlots(
   });
 }
 
-interface Limit {
+interface QueryDeadline {
   readonly clock: Clock;
   /** The deadline of each query that does not specify its own. */
   readonly deadlineMs: number;
@@ -135,32 +136,36 @@ interface Limit {
 
 async function askHosts<Facts extends PublisherServer>(
   spec: PublisherAccess,
-  own: OwnServer,
-  limit: Limit,
+  localServer: LocalPublisher,
+  limit: QueryDeadline,
   work: (query: Query) => Promise<Facts>,
 ): Promise<Result<Facts, string>> {
-  const addresses = spec.source.hosts?.map(splitHost) ?? [{ host: own.socketDirectory, port: own.port }];
-  const settings = spec.source.hosts === undefined ? superuserSession(own.major) : {};
-  const asked = addresses.map((address) => ask(spec, address, settings, limit, work));
+  const addresses = spec.source.hosts?.map(splitHost) ?? [
+    { host: localServer.socketDirectory, port: localServer.port },
+  ];
+  const settings = spec.source.hosts === undefined ? superuserSession(localServer.major) : {};
+  const attempts = addresses.map((address) => askHost(spec, address, settings, limit, work));
   // Of several servers, the one that accepts writes is the publisher. Once it has answered, the other servers
   // are not waited for.
-  const isMeant = (answer: Result<Facts, string>) =>
-    answer.ok && (asked.length === 1 || !answer.value.isStandby);
-  const first = Promise.withResolvers<Result<Facts, string>>();
-  const all = Promise.all(
-    asked.map((each) => each.then((answer) => (isMeant(answer) ? first.resolve(answer) : answer))),
+  const isFromPublisher = (answer: Result<Facts, string>) =>
+    answer.ok && (attempts.length === 1 || !answer.value.isStandby);
+  const publisherAnswer = Promise.withResolvers<Result<Facts, string>>();
+  const allAnswers = Promise.all(
+    attempts.map((each) =>
+      each.then((answer) => (isFromPublisher(answer) ? publisherAnswer.resolve(answer) : answer)),
+    ),
   );
-  const none = all.then(
+  const failure = allAnswers.then(
     (answers) => answers.find((each) => each?.ok === false) ?? err("none of its hosts accepts writes"),
   );
-  return Promise.race([first.promise, none]);
+  return Promise.race([publisherAnswer.promise, failure]);
 }
 
-async function ask<Facts>(
+async function askHost<Facts>(
   { source, password }: PublisherAccess,
   address: Address,
   settings: Readonly<Record<string, string>>,
-  { clock, deadlineMs }: Limit,
+  { clock, deadlineMs }: QueryDeadline,
   work: (query: Query) => Promise<Facts>,
 ): Promise<Result<Facts, string>> {
   const { hosts, database, user = SUPERUSER, tls = "require", caFile } = source;
@@ -185,12 +190,14 @@ async function ask<Facts>(
     backoff: () => 0,
     fetch_types: false,
     onnotice: () => undefined,
-    connection: { application_name: OWN_NAME, ...settings },
+    connection: { application_name: GUACAMOLE_APPLICATION_NAME, ...settings },
   });
   try {
     const query = async <Row>(text: string, limitMs = deadlineMs): Promise<Row> => {
-      const asked = sql.unsafe<Row[][]>(GUEST_STATEMENTS + limitsOf(limitMs) + text).simple();
-      const row = (await within(asked, limitMs, { clock, what: "the publisher" })).at(-1)?.[0];
+      const pendingQuery = sql
+        .unsafe<Row[][]>(FOREIGN_SERVER_PREAMBLE + timeoutsSqlOf(limitMs) + text)
+        .simple();
+      const row = (await within(pendingQuery, limitMs, { clock, what: "the publisher" })).at(-1)?.[0];
       if (row === undefined) throw new Error("the publisher returned no row");
       return row;
     };

@@ -1,5 +1,5 @@
 import { err, ok, type Result } from "../../base/result.ts";
-import { BRIEF_MS_MAX } from "../../system/program.ts";
+import { SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { psql } from "../psql.ts";
 
@@ -21,15 +21,15 @@ export async function askSource(
   source: ReplicationConnection,
   signal: AbortSignal,
 ): Promise<Result<SourceFacts, string>> {
-  const asked = await psql({
+  const answer = await psql({
     binDirectory,
     session: { kind: "guest", server: source },
     script: STATEMENTS,
     signal,
-    deadlineMs: BRIEF_MS_MAX,
+    deadlineMs: SHORT_PROGRAM_MS_MAX,
   });
-  if (!asked.ok) return err(asked.error.message);
-  const [version = "", ...locations] = asked.value.lines;
+  if (!answer.ok) return err(answer.error.message);
+  const [version = "", ...locations] = answer.value.lines;
   const major = Math.floor(Number(version) / 10_000);
   if (!(major > 0)) return err(`it reports the version '${version}'`);
   // A tablespace inside the data directory (`allow_in_place_tablespaces`) has a relative path, and needs no

@@ -6,7 +6,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { type JobProgram, type ProgramFailure, runProgram } from "../../system/program.ts";
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
-import { mappingOption } from "../tablespaces.ts";
+import { tablespaceMappingOption } from "../tablespaces.ts";
 
 export interface CloneRun {
   readonly binDirectory: string;
@@ -41,8 +41,8 @@ export interface CopyProgress {
  * removed.
  */
 export async function runBaseBackup(run: CloneRun): Promise<Result<void, ProgramFailure>> {
-  const copied = await copy(run);
-  if (!copied.ok) return copied;
+  const result = await copyPreferringSlot(run);
+  if (!result.ok) return result;
   markDataDirectory(run.workDirectory, run.clusterId);
   ensureStandbySignal(run.workDirectory);
   return ok(undefined);
@@ -53,12 +53,16 @@ export async function runBaseBackup(run: CloneRun): Promise<Result<void, Program
  * arrives only if the source accepts this member's login and has a free WAL sender, and if the target
  * directories on this host are usable.
  */
-export async function tryBaseBackup(run: CloneRun): Promise<Result<void, ProgramFailure>> {
-  const begun = new AbortController();
-  const signal = AbortSignal.any([run.program.signal, begun.signal]);
-  const tried = await copy({ ...run, program: { ...run.program, signal }, onProgress: () => begun.abort() });
-  await removeWork(run);
-  return begun.signal.aborted && !run.program.signal.aborted ? ok(undefined) : tried;
+export async function testBaseBackup(run: CloneRun): Promise<Result<void, ProgramFailure>> {
+  const firstData = new AbortController();
+  const signal = AbortSignal.any([run.program.signal, firstData.signal]);
+  const result = await copyPreferringSlot({
+    ...run,
+    program: { ...run.program, signal },
+    onProgress: () => firstData.abort(),
+  });
+  await removeWorkDirectories(run);
+  return firstData.signal.aborted && !run.program.signal.aborted ? ok(undefined) : result;
 }
 
 /**
@@ -66,27 +70,27 @@ export async function tryBaseBackup(run: CloneRun): Promise<Result<void, Program
  * written during the copy. If that run fails before any data arrives, as when the source has no free slot, a
  * second run uses no slot. That run streams the WAL as it is written, which is usually in time.
  */
-async function copy(run: CloneRun): Promise<Result<void, ProgramFailure>> {
-  let hasBegun = false;
+async function copyPreferringSlot(run: CloneRun): Promise<Result<void, ProgramFailure>> {
+  let hasStarted = false;
   const onProgress: CloneRun["onProgress"] = (progress, phase) => {
-    hasBegun = true;
+    hasStarted = true;
     run.onProgress(progress, phase);
   };
   const withSlot = await copyOnce({ ...run, onProgress }, []);
-  if (withSlot.ok || hasBegun || withSlot.error.wasCancelled) return withSlot;
+  if (withSlot.ok || hasStarted || withSlot.error.wasCancelled) return withSlot;
   const withoutSlot = await copyOnce({ ...run, onProgress }, ["--no-slot"]);
-  return withoutSlot.ok || hasBegun ? withoutSlot : withSlot;
+  return withoutSlot.ok || hasStarted ? withoutSlot : withSlot;
 }
 
 async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Result<void, ProgramFailure>> {
-  await removeWork(run);
-  const copied = await runProgram({
+  await removeWorkDirectories(run);
+  const result = await runProgram({
     command: [
       join(run.binDirectory, "pg_basebackup"),
       `--dbname=${renderCopyConninfo(run.source)}`,
       `--pgdata=${run.workDirectory}`,
       ...(run.walDirectory === null ? [] : [`--waldir=${run.walDirectory}`]),
-      ...run.tablespaces.map(([location, place]) => mappingOption(location, place)),
+      ...run.tablespaces.map(([location, localPath]) => tablespaceMappingOption(location, localPath)),
       ...(run.rateMax === null ? [] : [`--max-rate=${Math.ceil(run.rateMax / 1024)}`]),
       ...options,
       "--wal-method=stream",
@@ -102,18 +106,18 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
         run.onProgress(progress, / (\d+)\/\1 tablespace/.test(line) ? "finishing" : "copying");
     },
   });
-  if (copied.ok) return ok(undefined);
-  await removeWork(run);
-  return err(copied.error);
+  if (result.ok) return ok(undefined);
+  await removeWorkDirectories(run);
+  return err(result.error);
 }
 
 /**
  * Removes the copy's data, WAL and tablespace directories. The removal can take minutes, so it is
  * asynchronous, and no pledge has to wait for it.
  */
-async function removeWork({ workDirectory, walDirectory, tablespaces }: CloneRun): Promise<void> {
-  const places = tablespaces.map(([, place]) => place);
-  for (const directory of [workDirectory, walDirectory, ...places])
+async function removeWorkDirectories({ workDirectory, walDirectory, tablespaces }: CloneRun): Promise<void> {
+  const tablespacePaths = tablespaces.map(([, localPath]) => localPath);
+  for (const directory of [workDirectory, walDirectory, ...tablespacePaths])
     if (directory !== null) await rm(directory, { recursive: true, force: true });
 }
 

@@ -5,7 +5,7 @@
  * checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs all WAL from
  * there to the point of divergence. Hard links preserve these segments at no cost in space or time.
  *
- * Unused spare segments that were renamed with the prefix `ASIDE` are linked in the same way. `pg_rewind`
+ * Unused spare segments that were renamed with the prefix `ASIDE_PREFIX` are linked in the same way. `pg_rewind`
  * then removes only their names, and their blocks are freed later.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
@@ -13,8 +13,8 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
-import { makeDataDirectory } from "../data-files.ts";
-import { ASIDE } from "../wal/spare-segments.ts";
+import { createDataDirectory } from "../data-files.ts";
+import { ASIDE_PREFIX } from "../wal/spare-segments.ts";
 import { parseWalSegment } from "../wal/wal-segments.ts";
 
 export interface CommonWal {
@@ -28,7 +28,7 @@ export interface CommonWal {
   readonly forkLsn: Lsn;
 }
 
-const STATUS_DIRECTORY = "archive_status";
+const ARCHIVE_STATUS_DIRECTORY = "archive_status";
 
 /**
  * Hard-links every segment that ends before the point of divergence into `keptDirectory`, with its archive
@@ -37,19 +37,19 @@ const STATUS_DIRECTORY = "archive_status";
  * @throws errors of the file system, for example if `keptDirectory` and the WAL are on different file
  * systems. Then no link remains.
  */
-export function keepCommonWal({ dataDirectory, keptDirectory, ...fork }: CommonWal): void {
+export function preserveCommonWal({ dataDirectory, keptDirectory, ...divergence }: CommonWal): void {
   rmSync(keptDirectory, { recursive: true, force: true });
   const walDirectory = realpathSync(join(dataDirectory, "pg_wal"));
-  mkdirSync(join(keptDirectory, STATUS_DIRECTORY), { recursive: true, mode: 0o700 });
+  mkdirSync(join(keptDirectory, ARCHIVE_STATUS_DIRECTORY), { recursive: true, mode: 0o700 });
   try {
     for (const name of readdirSync(walDirectory))
-      if (isCommon(name, fork) || name.startsWith(ASIDE))
+      if (isCommon(name, divergence) || name.startsWith(ASIDE_PREFIX))
         linkSync(join(walDirectory, name), join(keptDirectory, name));
-    const statusDirectory = join(walDirectory, STATUS_DIRECTORY);
+    const statusDirectory = join(walDirectory, ARCHIVE_STATUS_DIRECTORY);
     if (!existsSync(statusDirectory)) return;
     for (const name of readdirSync(statusDirectory)) {
-      if (!isCommon(name.replace(/\.(ready|done)$/, ""), fork)) continue;
-      linkSync(join(statusDirectory, name), join(keptDirectory, STATUS_DIRECTORY, name));
+      if (!isCommon(name.replace(/\.(ready|done)$/, ""), divergence)) continue;
+      linkSync(join(statusDirectory, name), join(keptDirectory, ARCHIVE_STATUS_DIRECTORY, name));
     }
   } catch (error) {
     rmSync(keptDirectory, { recursive: true, force: true });
@@ -62,31 +62,31 @@ export function keepCommonWal({ dataDirectory, keptDirectory, ...fork }: CommonW
  * and syncs the directories.
  * @returns the number of restored segments, without the spare ones.
  */
-export function putCommonWalBack({
+export function restoreCommonWal({
   dataDirectory,
   keptDirectory,
 }: Pick<CommonWal, "dataDirectory" | "keptDirectory">): number {
   if (!existsSync(keptDirectory)) return 0;
   const walDirectory = realpathSync(join(dataDirectory, "pg_wal"));
-  const missing = readdirSync(keptDirectory).filter(
-    (name) => name !== STATUS_DIRECTORY && !existsSync(join(walDirectory, name)),
+  const missingNames = readdirSync(keptDirectory).filter(
+    (name) => name !== ARCHIVE_STATUS_DIRECTORY && !existsSync(join(walDirectory, name)),
   );
-  for (const name of missing) linkSync(join(keptDirectory, name), join(walDirectory, name));
-  const statusDirectory = join(walDirectory, STATUS_DIRECTORY);
-  if (!existsSync(statusDirectory)) makeDataDirectory(statusDirectory, walDirectory);
-  for (const name of missing)
+  for (const name of missingNames) linkSync(join(keptDirectory, name), join(walDirectory, name));
+  const statusDirectory = join(walDirectory, ARCHIVE_STATUS_DIRECTORY);
+  if (!existsSync(statusDirectory)) createDataDirectory(statusDirectory, walDirectory);
+  for (const name of missingNames)
     for (const status of [`${name}.done`, `${name}.ready`]) {
-      const kept = join(keptDirectory, STATUS_DIRECTORY, status);
-      if (existsSync(kept) && !existsSync(join(statusDirectory, status)))
-        linkSync(kept, join(statusDirectory, status));
+      const preservedFile = join(keptDirectory, ARCHIVE_STATUS_DIRECTORY, status);
+      if (existsSync(preservedFile) && !existsSync(join(statusDirectory, status)))
+        linkSync(preservedFile, join(statusDirectory, status));
     }
   syncDirectory(statusDirectory);
   syncDirectory(walDirectory);
-  return missing.filter((name) => !name.startsWith(ASIDE)).length;
+  return missingNames.filter((name) => !name.startsWith(ASIDE_PREFIX)).length;
 }
 
 /** Removes the hard links, once the preserved segments are not needed. */
-export function forgetCommonWal(keptDirectory: string): void {
+export function removeCommonWalLinks(keptDirectory: string): void {
   rmSync(keptDirectory, { recursive: true, force: true });
 }
 
@@ -94,9 +94,9 @@ export function forgetCommonWal(keptDirectory: string): void {
  * Checks whether a file is a WAL segment of the common history that ends at or before the point of
  * divergence.
  */
-function isCommon(name: string, { segmentBytes, forkTimeline, forkLsn }: ForkPlace): boolean {
+function isCommon(name: string, { segmentBytes, forkTimeline, forkLsn }: DivergencePoint): boolean {
   const segment = parseWalSegment(name, segmentBytes);
   return segment !== null && segment.timeline <= forkTimeline && segment.startLsn + segmentBytes <= forkLsn;
 }
 
-type ForkPlace = Pick<CommonWal, "segmentBytes" | "forkTimeline" | "forkLsn">;
+type DivergencePoint = Pick<CommonWal, "segmentBytes" | "forkTimeline" | "forkLsn">;

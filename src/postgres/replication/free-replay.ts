@@ -1,9 +1,9 @@
 import type postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
-import { FREE_REPLAY_QUERY } from "../probe-query.ts";
+import { UNBLOCK_REPLAY_QUERY } from "../probe-query.ts";
 
 /** The time that a terminated session takes to exit, and that WAL replay takes to notice the exit. */
-const SESSION_END_MS = 5;
+const SESSION_EXIT_MS = 5;
 
 /**
  * Unblocks a standby's WAL replay: resumes paused replay, or terminates the sessions that replay waits for,
@@ -17,15 +17,15 @@ export async function freeReplay(
   onEnded: (session: string | null) => void,
 ): Promise<void> {
   for (;;) {
-    const ended = await sql.unsafe<{ session: string | null }[]>(FREE_REPLAY_QUERY);
-    for (const { session } of ended) onEnded(session);
+    const removedBlockers = await sql.unsafe<{ session: string | null }[]>(UNBLOCK_REPLAY_QUERY);
+    for (const { session } of removedBlockers) onEnded(session);
     // No further query follows a resume. If PostgreSQL had paused replay by itself, it shuts down when replay
     // is resumed.
-    if (ended.every(({ session }) => session === null)) return;
-    await clock.sleep(SESSION_END_MS);
+    if (removedBlockers.every(({ session }) => session === null)) return;
+    await clock.sleep(SESSION_EXIT_MS);
     // Replay sleeps for up to a second before it checks whether the sessions have exited. Any signal wakes
     // it, and a reload sends one.
     await sql.unsafe("SELECT pg_reload_conf()");
-    await clock.sleep(SESSION_END_MS);
+    await clock.sleep(SESSION_EXIT_MS);
   }
 }

@@ -13,7 +13,7 @@ import { dirname, join } from "node:path";
  * The name of the decoy's directory. It explains itself, because PostgreSQL logs it for each worker that
  * exits.
  */
-const DIRECTORY = "subscriptions-await-their-pause";
+const DECOY_DIRECTORY = "subscriptions-await-their-pause";
 
 /** The parameter that is used to prevent workers from starting. */
 export const LIBRARY_PATH = "dynamic_library_path";
@@ -21,15 +21,15 @@ export const LIBRARY_PATH = "dynamic_library_path";
 /**
  * Returns the value of `dynamic_library_path` that prevents workers from starting. The decoy's directory is
  * beside PostgreSQL's configuration file.
- * @param usual the value that the parameter has otherwise, if a configuration file sets one.
+ * @param usualPath the value that the parameter has otherwise, if a configuration file sets one.
  */
-export function heldLibraryPath(configFile: string, usual?: string | null): string {
-  return `${join(dirname(configFile), DIRECTORY)}:${usual || "$libdir"}`;
+export function decoyLibraryPath(configFile: string, usualPath?: string | null): string {
+  return `${join(dirname(configFile), DECOY_DIRECTORY)}:${usualPath || "$libdir"}`;
 }
 
 /** Creates the decoy `libpqwalreceiver`. The file is empty, so it needs no disk space. */
-export function placeDecoy(configFile: string): void {
-  const directory = join(dirname(configFile), DIRECTORY);
+export function createDecoyLibrary(configFile: string): void {
+  const directory = join(dirname(configFile), DECOY_DIRECTORY);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   writeFileSync(join(directory, "libpqwalreceiver"), "", { mode: 0o600 });
 }

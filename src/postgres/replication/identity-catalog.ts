@@ -5,16 +5,16 @@
 import type postgres from "postgres";
 import { namedTables } from "../../cluster/replication/publications.ts";
 import type {
-  IdentifiedTable,
   ObservedIdentities,
   PublicationChanges,
   PublicationFacts,
   PublicationShape,
+  TableWithIdentity,
 } from "../../cluster/replication/replica-identity.ts";
 import { publicationsQuery, readPublications } from "./publication-catalog.ts";
 import { FILTERED_COLUMNS, type JudgeFilters } from "./row-filter-trial.ts";
 
-const SHAPES_QUERY = publicationsQuery(`'filtered', ${FILTERED_COLUMNS}`, "true");
+const PUBLICATION_SHAPES_QUERY = publicationsQuery(`'filtered', ${FILTERED_COLUMNS}`, "true");
 
 const IS_KEY = "indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indexprs IS NULL";
 const KEY_COLUMNS = "pg_attribute WHERE attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1])";
@@ -62,23 +62,24 @@ export async function readIdentities(
   sql: postgres.Sql,
   changes: PublicationChanges = {},
 ): Promise<ObservedIdentities> {
-  const [row] = await sql.unsafe<{ publications: readonly PublicationShape[] | null }[]>(SHAPES_QUERY);
+  const [row] =
+    await sql.unsafe<{ publications: readonly PublicationShape[] | null }[]>(PUBLICATION_SHAPES_QUERY);
   const publications = row?.publications ?? [];
-  const wanted = Object.values(changes).flatMap((spec) => spec ?? []);
-  const all = [...publications, ...wanted];
-  if (all.length === 0) return { publications, tables: [] };
-  const named = [
+  const plannedSpecs = Object.values(changes).flatMap((spec) => spec ?? []);
+  const allPublications = [...publications, ...plannedSpecs];
+  if (allPublications.length === 0) return { publications, tables: [] };
+  const tableEntries = [
     ...publications.flatMap(({ tables }) =>
       tables.map(({ schema, table, columns, filtered }) => [schema, table, (columns ?? filtered) !== null]),
     ),
-    ...wanted
+    ...plannedSpecs
       .flatMap(namedTables)
       .map(({ schema, table, columns, where }) => [schema, table, (columns ?? where) !== undefined]),
   ];
-  const schemas = all.some(({ allTables }) => allTables === true)
+  const schemas = allPublications.some(({ allTables }) => allTables === true)
     ? null
-    : JSON.stringify(all.flatMap((each) => each.schemas ?? []));
-  const tables = await sql.unsafe<IdentifiedTable[]>(TABLES_QUERY, [JSON.stringify(named), schemas]);
+    : JSON.stringify(allPublications.flatMap((each) => each.schemas ?? []));
+  const tables = await sql.unsafe<TableWithIdentity[]>(TABLES_QUERY, [JSON.stringify(tableEntries), schemas]);
   return { publications, tables };
 }
 

@@ -4,24 +4,24 @@
  */
 import type postgres from "postgres";
 import {
-  DONE_PREFIX,
-  doneMarkOf,
+  APPLIED_PAUSE_ORIGIN_PREFIX,
+  appliedPauseOriginOf,
   type RestorePause,
-  type SubscriptionPlace,
+  type SubscriptionRef,
 } from "../../cluster/replication/paused-subscriptions.ts";
-import { MARK, PAUSE } from "./pause-subscriptions.ts";
+import { PAUSE_ORIGIN_NAME, PAUSE_SUBSCRIPTIONS_SQL } from "./pause-subscriptions.ts";
 
 /**
  * Drops the replication origins that record a pause, for subscriptions that somebody has enabled or dropped
  * since.
  */
-const FORGET_MARKS = `
+const DROP_STALE_PAUSE_ORIGINS = `
   SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin
-  WHERE starts_with(roname, 'guacamole_paused_') AND roname NOT IN (SELECT ${MARK} FROM pg_subscription WHERE NOT subenabled)`;
+  WHERE starts_with(roname, 'guacamole_paused_') AND roname NOT IN (SELECT ${PAUSE_ORIGIN_NAME} FROM pg_subscription WHERE NOT subenabled)`;
 
-const MARKED_QUERY = `
+const PAUSED_SUBSCRIPTIONS_QUERY = `
   SELECT datname AS database, subname AS name
-  FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid JOIN pg_replication_origin ON roname = ${MARK}
+  FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid JOIN pg_replication_origin ON roname = ${PAUSE_ORIGIN_NAME}
   WHERE NOT subenabled ORDER BY datname, subname`;
 
 /**
@@ -34,10 +34,10 @@ const MARKED_QUERY = `
 export async function keepPaused(
   sql: postgres.Sql,
   pause: RestorePause | null,
-): Promise<readonly SubscriptionPlace[]> {
+): Promise<readonly SubscriptionRef[]> {
   if (pause !== null) await pauseOnce(sql, pause);
-  await sql.unsafe(FORGET_MARKS);
-  return [...(await sql.unsafe<SubscriptionPlace[]>(MARKED_QUERY))];
+  await sql.unsafe(DROP_STALE_PAUSE_ORIGINS);
+  return [...(await sql.unsafe<SubscriptionRef[]>(PAUSED_SUBSCRIPTIONS_QUERY))];
 }
 
 /**
@@ -47,17 +47,17 @@ export async function keepPaused(
  */
 async function pauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> {
   const { slots = [], slotsSinceMs = Number.POSITIVE_INFINITY } = pause;
-  const done = doneMarkOf(pause);
-  const marks = await sql.unsafe<{ roname: string }[]>(
-    `SELECT roname FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}')`,
+  const doneOrigin = appliedPauseOriginOf(pause);
+  const doneOrigins = await sql.unsafe<{ roname: string }[]>(
+    `SELECT roname FROM pg_replication_origin WHERE starts_with(roname, '${APPLIED_PAUSE_ORIGIN_PREFIX}')`,
   );
-  if (marks.some(({ roname }) => roname === done)) return;
-  const wereDropped = marks.some(({ roname }) => Number(roname.split("_").at(-1)) >= slotsSinceMs);
-  if (slots.length > 0 && !wereDropped) await dropSlots(sql, slots);
+  if (doneOrigins.some(({ roname }) => roname === doneOrigin)) return;
+  const hasDroppedSlots = doneOrigins.some(({ roname }) => Number(roname.split("_").at(-1)) >= slotsSinceMs);
+  if (slots.length > 0 && !hasDroppedSlots) await dropSlots(sql, slots);
   await sql.unsafe(`
-    ${PAUSE};
-    SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}');
-    SELECT pg_replication_origin_create('${done}')`);
+    ${PAUSE_SUBSCRIPTIONS_SQL};
+    SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE starts_with(roname, '${APPLIED_PAUSE_ORIGIN_PREFIX}');
+    SELECT pg_replication_origin_create('${doneOrigin}')`);
   // Under a supervisor of an older release, workers have already started. A worker that is copying a table
   // would notice the pause only after the copy.
   await sql.unsafe("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE pid IS NOT NULL");
@@ -67,14 +67,14 @@ async function pauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> 
  * Drops each of the logical slots in `$1`, or terminates its WAL sender if the slot is in use. A slot in use
  * cannot be dropped, and its consumer reconnects at once, so the statement is repeated quickly.
  */
-const END_OR_DROP = `
+const TERMINATE_OR_DROP_SLOTS = `
   SELECT CASE WHEN active THEN pg_terminate_backend(active_pid)::text ELSE pg_drop_replication_slot(slot_name)::text END
   FROM pg_replication_slots WHERE slot_type = 'logical' AND slot_name = ANY (string_to_array($1, ','))`;
-const DROP_TRIES = 500;
+const DROP_ATTEMPTS_MAX = 500;
 
 async function dropSlots(sql: postgres.Sql, slots: readonly string[]): Promise<void> {
-  for (let tries = 0; tries < DROP_TRIES; tries++) {
-    if ((await sql.unsafe(END_OR_DROP, [slots.join()])).length === 0) return;
+  for (let attempts = 0; attempts < DROP_ATTEMPTS_MAX; attempts++) {
+    if ((await sql.unsafe(TERMINATE_OR_DROP_SLOTS, [slots.join()])).length === 0) return;
     await sql.unsafe("SELECT pg_sleep(0.005)");
   }
   throw new Error(`one of these logical slots is still in use: ${slots.join(", ")}`);

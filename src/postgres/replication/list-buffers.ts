@@ -3,8 +3,8 @@
  * function is created as a temporary function, in a transaction that is rolled back. So no other session or
  * dump sees the function, and nothing waits for a synchronous standby.
  */
-import { type HotPart, PART_BLOCKS } from "../../cluster/replication/hot-blocks.ts";
-import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { BLOCKS_PER_PART, type HotPart } from "../../cluster/replication/hot-blocks.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
 import { errorCode } from "../probe-session.ts";
 
 /** Selects a sum that grows whenever other blocks may have entered shared buffers. */
@@ -15,7 +15,7 @@ export const TURNOVER_QUERY =
  * Selects the event triggers that `CREATE FUNCTION` would fire despite `session_replication_role = replica`.
  * Before PostgreSQL 17, no setting prevents them from firing.
  */
-const TRIGGERS_QUERY = `
+const EVENT_TRIGGERS_QUERY = `
   SELECT evtname FROM pg_event_trigger
   WHERE evtenabled IN ('A', 'R') AND evtevent LIKE 'ddl%' AND (evttags IS NULL OR 'CREATE FUNCTION' = ANY (evttags))
     AND current_setting('event_triggers', true) IS DISTINCT FROM 'off'`;
@@ -32,9 +32,9 @@ const SETTINGS = { session_replication_role: "replica", lock_timeout: "1000", wo
 /**
  * Returns an SQL aggregate for the blocks of a file part that meet the condition, as a hexadecimal bitmap.
  */
-const blocksWhere = (condition: string) => `
+const blockBitmapWhere = (condition: string) => `
   coalesce(ltrim(substr(encode(bit_send(
-    bit_or(1::bit(${PART_BLOCKS}) << (block % ${PART_BLOCKS})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
+    bit_or(1::bit(${BLOCKS_PER_PART}) << (block % ${BLOCKS_PER_PART})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
 
 // Lists the buffered blocks by file part, hottest part first. `LOAD` comes first, because it fails without
 // writing WAL if the library is missing. The function is called in a select list, where it streams its rows.
@@ -50,14 +50,14 @@ const LIST_SCRIPT = `
       '/', file, (ARRAY['_fsm', '_vm', '_init'])[fork], '.' || nullif(first / blocks_per_segment, 0)) AS path,
     (first % blocks_per_segment * database_block_size)::float8 AS "offset", database_block_size AS "blockBytes", reused, others, buffers
   FROM pg_control_system(), pg_control_init(), (
-    SELECT space, db, file, fork, block / ${PART_BLOCKS} * ${PART_BLOCKS} AS first, count(*)::int AS buffers, sum(uses) AS heat,
-      ${blocksWhere("uses > 1")} AS reused, ${blocksWhere("uses <= 1")} AS others
+    SELECT space, db, file, fork, block / ${BLOCKS_PER_PART} * ${BLOCKS_PER_PART} AS first, count(*)::int AS buffers, sum(uses) AS heat,
+      ${blockBitmapWhere("uses > 1")} AS reused, ${blockBitmapWhere("uses <= 1")} AS others
     FROM (SELECT (page).* FROM (SELECT pg_temp.buffers() AS page OFFSET 0) AS called) AS pages
     WHERE block IS NOT NULL GROUP BY 1, 2, 3, 4, 5 ORDER BY heat DESC LIMIT ${PARTS_MAX}) AS parts
   ORDER BY heat DESC;
   ROLLBACK`;
 
-type Row = Omit<HotPart, "tiers"> & { reused: string; others: string; buffers: number };
+type PartRow = Omit<HotPart, "tiers"> & { reused: string; others: string; buffers: number };
 
 export interface ListedBuffers {
   /**
@@ -73,14 +73,14 @@ export interface ListedBuffers {
  * @throws {Error} if the library of `pg_buffercache` is missing, an event trigger would fire, or the server
  * does not answer.
  */
-export async function listBuffers(server: SuperuserServer, home: SuperuserHome): Promise<ListedBuffers> {
-  const ask = queriesWithin(server, home, DEADLINE_MS, SETTINGS);
-  const [trigger] = await ask<{ evtname: string }>(home.database, TRIGGERS_QUERY);
+export async function listBuffers(server: SuperuserServer, home: SuperuserLoginInfo): Promise<ListedBuffers> {
+  const query = queriesWithin(server, home, DEADLINE_MS, SETTINGS);
+  const [trigger] = await query<{ evtname: string }>(home.database, EVENT_TRIGGERS_QUERY);
   if (trigger !== undefined)
     throw new Error(
       `shared buffers are not listed, because the event trigger ${trigger.evtname} in the database ${home.database} would fire: limit it to ordinary sessions with ALTER EVENT TRIGGER … ENABLE`,
     );
-  const results = await ask<Row[]>(home.database, LIST_SCRIPT).catch((error: unknown) => {
+  const results = await query<PartRow[]>(home.database, LIST_SCRIPT).catch((error: unknown) => {
     if (errorCode(error) !== UNDEFINED_FILE) throw error;
     throw new Error(
       "shared buffers are not listed, because PostgreSQL lacks the module pg_buffercache: install its contrib package on every host",

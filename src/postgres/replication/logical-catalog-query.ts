@@ -2,9 +2,13 @@
  * The queries that read subscriptions, logical slots and published tables, on this server and on publishers.
  */
 
-import type { TableForm } from "../../cluster/replication/logical-replication.ts";
+import type { TableDefinition } from "../../cluster/replication/logical-replication.ts";
 import type { ObservedSubscription } from "../../cluster/replication/subscriptions.ts";
-import { readComment, type TableEntries, withReplaced } from "../../cluster/replication/table-record.ts";
+import {
+  readComment,
+  type TableEntries,
+  withReplacedEntries,
+} from "../../cluster/replication/table-record.ts";
 import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
 import { literal } from "../quote-sql.ts";
 import { OWNERSHIP } from "./subscription-owner.ts";
@@ -16,19 +20,19 @@ const THIS_DATABASE = "(SELECT oid FROM pg_database WHERE datname = current_data
  * True if a subscription's commits wait until the synchronous standbys have flushed them. `remote_write` is
  * not in the list, because it does not wait for a standby's disk.
  */
-const IS_SAFE = "lower(subsynccommit) IN ('on', 'true', 'yes', '1', 'remote_apply')";
+const IS_SYNCHRONOUS = "lower(subsynccommit) IN ('on', 'true', 'yes', '1', 'remote_apply')";
 /**
  * The columns that identify a running server. They include the start time, because a promoted copy of a
  * server has the same system identifier.
  */
-const SERVER =
+const SERVER_IDENTITY_COLUMNS =
   "(SELECT system_identifier::text FROM pg_control_system()) AS system, extract(epoch FROM pg_postmaster_start_time())::float8 AS started";
 
 /**
  * The column `slots`, with all replication slots as `PublisherSlot` objects. Some values are read through
  * `to_jsonb`, because older servers lack their columns.
  */
-const SLOTS = `
+const SLOTS_COLUMN = `
   (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'isInUse', active,
       'isLost', coalesce(row->>'wal_status' = 'lost' OR row->>'conflicting' = 'true', false) OR row->>'invalidation_reason' IS NOT NULL,
       'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn)), '[]')
@@ -51,7 +55,7 @@ export const LOGICAL_QUERY = `
     split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
     current_setting('port')::int AS port,
     (SELECT coalesce(json_agg(json_build_object(
-        'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', coalesce(subconninfo, ''),
+        'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SYNCHRONOUS}, 'source', coalesce(subconninfo, ''),
         'isConnected', EXISTS (SELECT FROM pg_stat_subscription WHERE subid = own.oid AND relid IS NULL AND received_lsn IS NOT NULL),
         'publications', to_json(subpublications), 'slot', subslotname, 'ownership', ${OWNERSHIP},
         'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
@@ -65,7 +69,7 @@ export const LOGICAL_QUERY = `
       FROM pg_subscription AS own WHERE subname IN ${namesIn("$1")} AND subdbid = ${THIS_DATABASE}) AS subscriptions,
     (SELECT coalesce(json_agg(json_build_object('slot', subslotname, 'isOwn', coalesce(${publisherOf("own")} = '', false))), '[]')
       FROM pg_subscription AS own WHERE subslotname IS NOT NULL) AS "subscribedSlots",
-    ${SLOTS},
+    ${SLOTS_COLUMN},
     (SELECT coalesce(json_agg(roname), '[]') FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
 
 export interface LogicalRow extends Pick<ObservedLogical, "slots" | "subscribedSlots"> {
@@ -101,7 +105,7 @@ export const DATABASES_QUERY = `
  * it is connected to its publisher. The join checks `worker_type`, because the worker for sequences (since
  * PostgreSQL 19) has no table and no leader either.
  */
-const WORKERS = `
+const SUBSCRIPTIONS_WITH_WORKERS = `
   pg_subscription
     JOIN pg_stat_subscription_stats AS stats ON stats.subid = pg_subscription.oid
     LEFT JOIN pg_stat_subscription AS worker
@@ -111,41 +115,41 @@ const WORKERS = `
  * The sum of a subscription's error counters. The columns are matched by a pattern, because they have other
  * names since PostgreSQL 19.
  */
-const ERRORS =
+const ERRORS_COLUMN =
   "(SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE '%error_count') AS errors";
 /**
  * The `FROM` clause for a subscription's tables. It leaves out sequences, which `pg_subscription_rel` also
  * lists since PostgreSQL 19.
  */
-const SUBSCRIBED = `FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid
+const FROM_SUBSCRIBED_TABLES = `FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid
   AND NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = srrelid)`;
-const COPYING = `${SUBSCRIBED} AND srsubstate NOT IN ('r', 's')`;
+const FROM_SYNCING_TABLES = `${FROM_SUBSCRIBED_TABLES} AND srsubstate NOT IN ('r', 's')`;
 
 /** Selects the current state of each subscription of the connected database. */
 export const SUBSCRIPTIONS_QUERY = `
   SELECT current_database() AS database, pg_subscription.subname AS name, subslotname AS slot,
     worker.received_lsn IS NOT NULL AS "isRunning",
-    (SELECT count(*)::int ${SUBSCRIBED}) AS tables,
-    (SELECT count(*)::int ${COPYING}) AS copying,
+    (SELECT count(*)::int ${FROM_SUBSCRIBED_TABLES}) AS tables,
+    (SELECT count(*)::int ${FROM_SYNCING_TABLES}) AS copying,
     to_char(worker.last_msg_receipt_time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS "heardAt",
-    ${ERRORS},
+    ${ERRORS_COLUMN},
     (SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE 'confl\\_%') AS conflicts
-  FROM ${WORKERS} WHERE subdbid = ${THIS_DATABASE} ORDER BY pg_subscription.subname`;
+  FROM ${SUBSCRIPTIONS_WITH_WORKERS} WHERE subdbid = ${THIS_DATABASE} ORDER BY pg_subscription.subname`;
 
 /**
  * Selects a `SubscriptionSample` for each subscription of every database. It reads nothing about the
  * subscribed tables.
  */
-export const SAMPLES_QUERY = `
+export const SUBSCRIPTION_SAMPLES_QUERY = `
   SELECT pg_subscription.oid::int8::float8 AS id, pg_database.datname AS database, pg_subscription.subname AS name,
-    subenabled AS "isEnabled", ${IS_SAFE} AS "isSafe", worker.pid, ${ERRORS},
+    subenabled AS "isEnabled", ${IS_SYNCHRONOUS} AS "isSafe", worker.pid, ${ERRORS_COLUMN},
     (worker.received_lsn - '0/0'::pg_lsn)::float8 AS "receivedLsn",
     extract(epoch FROM clock_timestamp() - worker.last_msg_receipt_time)::float8 * 1000 AS "silentMs",
     (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
-  FROM ${WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
+  FROM ${SUBSCRIPTIONS_WITH_WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
 
-/** Selects the facts for a `LeftSlot`, before the subscription `$1` of the connected database is dropped. */
-export const LEAVING_QUERY = `
+/** Selects the facts for a `LeftoverSlot`, before the subscription `$1` of the connected database is dropped. */
+export const LEFTOVER_SLOT_QUERY = `
   SELECT own.oid::int8::float8 AS id, subslotname AS slot, subconninfo AS conninfo,
     coalesce(obj_description(own.oid, 'pg_subscription'), '') AS comment,
     format('^pg_%s_sync_[0-9]+_%s$', own.oid, (SELECT system_identifier FROM pg_control_system())) AS "copySlots",
@@ -154,12 +158,12 @@ export const LEAVING_QUERY = `
   FROM pg_subscription AS own WHERE subname = $1 AND subdbid = ${THIS_DATABASE} AND subslotname IS NOT NULL`;
 
 /**
- * Selects the progress of the initial table sync (`ProgressMarks.copy`) for each subscription of the
+ * Selects the progress of the initial table sync (`ProgressFingerprints.copy`) for each subscription of the
  * connected database.
  */
-export const COPIES_QUERY = `
+export const TABLE_SYNC_PROGRESS_QUERY = `
   SELECT oid::int8::float8 AS id, subname AS name, subslotname AS slot,
-    nullif((SELECT count(*) ${COPYING}), 0) || ' ' || (
+    nullif((SELECT count(*) ${FROM_SYNCING_TABLES}), 0) || ' ' || (
       SELECT concat(sum(bytes_processed), ' ', max(received_lsn::text))
       FROM pg_stat_subscription AS worker LEFT JOIN pg_stat_progress_copy USING (pid)
       WHERE subid = pg_subscription.oid AND worker.relid IS NOT NULL) AS copy
@@ -189,7 +193,7 @@ export const TABLES_QUERY = `
       'isUnlogged', EXISTS (
         WITH RECURSIVE parts (id) AS (SELECT pg_class.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id WHERE pg_class.relkind = 'p')
         SELECT FROM parts JOIN pg_class AS part ON part.oid = id WHERE part.relpersistence = 'u'))), '[]') AS tables,
-    ${SERVER}
+    ${SERVER_IDENTITY_COLUMNS}
   FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
   WHERE relkind IN ('r', 'p')
     AND (nspname, relname) IN (SELECT each->>0, each->>1 FROM json_array_elements($1::text::json) AS each)`;
@@ -198,7 +202,7 @@ export const TABLES_QUERY = `
  * Selects the quoted names of the tables that store rows, among the table `$1`, its partitions and the tables
  * that inherit from it.
  */
-export const PARTS_QUERY = `
+export const STORAGE_TABLES_QUERY = `
   WITH RECURSIVE parts (id) AS (SELECT $1::text::regclass::oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id)
   SELECT id::regclass::text AS name FROM parts JOIN pg_class ON pg_class.oid = id WHERE relkind = 'r' AND relpersistence <> 't'`;
 
@@ -207,7 +211,7 @@ export const PARTS_QUERY = `
  * position.
  */
 export const PUBLISHER_QUERY = `
-  SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS},
+  SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER_IDENTITY_COLUMNS}, ${SLOTS_COLUMN},
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'::pg_lsn)::float8 AS lsn`;
 
 /**
@@ -215,18 +219,18 @@ export const PUBLISHER_QUERY = `
  * publish each table (`cluster/replication/table-record.ts`).
  */
 export function publishedQuery(publications: readonly string[], major: number): string {
-  const asked = namesIn(literal(JSON.stringify(publications)));
-  const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
+  const publicationNames = namesIn(literal(JSON.stringify(publications)));
+  const tableAndAncestors = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
   // The `xmin` of the `pg_inherits` and `pg_depend` rows is part of an entry, because PostgreSQL writes these
   // rows anew when a partition is attached again, or a table returns to its schema.
-  const attached = `(SELECT string_agg('i' || xmin, '' ORDER BY inhrelid) FROM pg_inherits WHERE inhrelid IN ${family})`;
-  const schemas = `
-    UNION ALL SELECT concat('s', entry.oid, 'n', placed.xmin, CASE WHEN objid <> pg_class.oid THEN ${attached} END)
+  const attachmentXmins = `(SELECT string_agg('i' || xmin, '' ORDER BY inhrelid) FROM pg_inherits WHERE inhrelid IN ${tableAndAncestors})`;
+  const schemaEntries = `
+    UNION ALL SELECT concat('s', entry.oid, 'n', placed.xmin, CASE WHEN objid <> pg_class.oid THEN ${attachmentXmins} END)
       FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
         JOIN pg_depend AS placed ON classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass AND refobjid = pnnspid
-      WHERE objid IN ${family}`;
+      WHERE objid IN ${tableAndAncestors}`;
   return `
-  WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${asked})
+  WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${publicationNames})
   SELECT (SELECT coalesce(json_agg(pubname), '[]') FROM wanted) AS publications,
     (SELECT coalesce(json_agg(coalesce(obj_description(oid, 'pg_publication'), '')), '[]') FROM wanted) AS comments,
     (SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname,
@@ -234,19 +238,19 @@ export function publishedQuery(publications: readonly string[], major: number): 
         'isHidden', row_security_active(pg_class.oid),
         'entries', (SELECT coalesce(json_agg(entry || '.' || pg_class.oid ORDER BY entry), '[]') FROM (
           SELECT 'p' || oid AS entry FROM wanted WHERE puballtables
-          UNION ALL SELECT concat('t', entry.oid, CASE WHEN prrelid <> pg_class.oid THEN ${attached} END) FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
-            WHERE prrelid IN ${family}${major >= 15 ? schemas : ""}) AS entries))), '[]')
+          UNION ALL SELECT concat('t', entry.oid, CASE WHEN prrelid <> pg_class.oid THEN ${attachmentXmins} END) FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
+            WHERE prrelid IN ${tableAndAncestors}${major >= 15 ? schemaEntries : ""}) AS entries))), '[]')
       FROM (SELECT DISTINCT ON (schemaname, tablename) schemaname, tablename, to_jsonb(pg_publication_tables)->'attnames' AS names
-          FROM pg_publication_tables WHERE pubname IN ${asked}) AS published
+          FROM pg_publication_tables WHERE pubname IN ${publicationNames}) AS published
         JOIN pg_namespace ON nspname = schemaname
         JOIN pg_class ON relnamespace = pg_namespace.oid AND relname = tablename) AS tables`;
 }
 
 /** The row of `publishedQuery`. */
-export interface Published {
+export interface PublishedRow {
   readonly publications: readonly string[];
   readonly comments: readonly string[];
-  readonly tables: readonly (TableForm & {
+  readonly tables: readonly (TableDefinition & {
     readonly entries: readonly string[];
     readonly isHidden: boolean;
   })[];
@@ -257,9 +261,9 @@ export interface Published {
  * @param system the publisher's system identifier, to include the earlier entries that the publications
  * record as replaced on that system. If null, replaced entries are left out.
  */
-export function entriesOf({ comments, tables }: Published, system: string | null): TableEntries {
+export function entriesOf({ comments, tables }: PublishedRow, system: string | null): TableEntries {
   const records = comments.flatMap((each) => readComment(each).record ?? []);
-  return withReplaced(
+  return withReplacedEntries(
     Object.fromEntries(tables.map(({ schema, table, entries }) => [`${schema}.${table}`, entries])),
     records.flatMap((each) => (each.system === system ? [each.tables] : [])),
   );

@@ -6,42 +6,51 @@ import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isSameSet } from "../../base/same-set.ts";
-import { accessIn } from "../../cluster/replication/left-slots.ts";
+import { parsePublisherAccess } from "../../cluster/replication/left-slots.ts";
 import {
   DEFAULT_PLUGIN,
   type SubscriptionSpec,
   type SubscriptionState,
-  type TableForm,
-  whyNotStored,
+  type TableDefinition,
+  whyNotStorable,
 } from "../../cluster/replication/logical-replication.ts";
 import type { PublicationStatement } from "../../cluster/replication/publications.ts";
 import type {
-  LeftSlot,
-  NoteLeftSlot,
+  LeftoverSlot,
   ObservedPublisher,
   ObservedSubscription,
-  ProgressMarks,
+  ProgressFingerprints,
+  RecordLeftoverSlot,
   SlotStatement,
   SubscriptionStatement,
 } from "../../cluster/replication/subscriptions.ts";
-import { commentWith, readComment, replacedBetween } from "../../cluster/replication/table-record.ts";
+import {
+  commentWithRecord,
+  readComment,
+  replacedEntriesBetween,
+} from "../../cluster/replication/table-record.ts";
 import type { LogicalStatement, ObservedLogical } from "../../cluster/roles/catalog.ts";
-import type { InsideQuestion } from "../../cluster/roles/declared.ts";
+import type { ContentsRequest } from "../../cluster/roles/declared.ts";
 import { identifier, literal } from "../quote-sql.ts";
-import { askPublisher, askSlots, type OwnServer, type PublisherServer } from "./ask-publisher.ts";
+import {
+  askPublisher,
+  askPublisherSlots,
+  type LocalPublisher,
+  type PublisherServer,
+} from "./ask-publisher.ts";
 import { readIdentities } from "./identity-catalog.ts";
 import {
-  COPIES_QUERY,
   entriesOf,
-  LEAVING_QUERY,
+  LEFTOVER_SLOT_QUERY,
   LOGICAL_QUERY,
   type LogicalRow,
-  PARTS_QUERY,
   PUBLISHER_QUERY,
-  type Published,
+  type PublishedRow,
   parseLogicalRow,
   publishedQuery,
+  STORAGE_TABLES_QUERY,
   SUBSCRIPTIONS_QUERY,
+  TABLE_SYNC_PROGRESS_QUERY,
   TABLES_QUERY,
 } from "./logical-catalog-query.ts";
 import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql.ts";
@@ -54,28 +63,34 @@ import type { JudgeFilters } from "./row-filter-trial.ts";
  */
 export async function readLogical(
   sql: postgres.Sql,
-  { publications = {}, subscriptions = {} }: NonNullable<InsideQuestion["logical"]>,
+  { publications = {}, subscriptions = {} }: NonNullable<ContentsRequest["logical"]>,
   major: number | null,
   clock: Clock,
   judge: JudgeFilters,
 ): Promise<ObservedLogical> {
   const [row] = await sql.unsafe<LogicalRow[]>(LOGICAL_QUERY, [JSON.stringify(Object.keys(subscriptions))]);
   if (row === undefined) throw new Error("the query for logical replication answers with no row");
-  const own = parseLogicalRow(row);
-  const wanted = Object.entries(subscriptions).flatMap(([name, spec]) =>
+  const observed = parseLogicalRow(row);
+  const declaredSubscriptions = Object.entries(subscriptions).flatMap(([name, spec]) =>
     spec === null ? [] : [{ name, spec }],
   );
   const publishers = await Promise.all(
-    wanted.map(
+    declaredSubscriptions.map(
       async ({ name, spec }) =>
         [
           name,
-          await describePublisher(sql, spec, own.subscriptions.get(name), { ...own.place, major }, clock),
+          await describePublisher(
+            sql,
+            spec,
+            observed.subscriptions.get(name),
+            { ...observed.place, major },
+            clock,
+          ),
         ] as const,
     ),
   );
   return {
-    ...own,
+    ...observed,
     publications: await readPublications(sql, publications, judge),
     identities: await readIdentities(sql),
     publishers: new Map(publishers),
@@ -85,46 +100,52 @@ export async function readLogical(
 async function describePublisher(
   sql: postgres.Sql,
   spec: SubscriptionSpec,
-  present: ObservedSubscription | undefined,
-  own: OwnServer,
+  existing: ObservedSubscription | undefined,
+  localServer: LocalPublisher,
   clock: Clock,
 ): Promise<Result<ObservedPublisher, string>> {
-  const others =
-    present === undefined || isSameSet(present.publications, spec.publications) ? null : present.publications;
-  const facts = await askPublisher(spec, others, own, clock);
+  const formerPublications =
+    existing === undefined || isSameSet(existing.publications, spec.publications)
+      ? null
+      : existing.publications;
+  const facts = await askPublisher(spec, formerPublications, localServer, clock);
   if (!facts.ok) return err(facts.error);
   const { started, declared, former, ...server } = facts.value;
   const { tables, publications } = declared;
-  type Here = Pick<PublisherServer, "system" | "started"> & { readonly tables: readonly TableForm[] };
-  const [here] = await sql.unsafe<Here[]>(TABLES_QUERY, [
+  type LocalTablesRow = Pick<PublisherServer, "system" | "started"> & {
+    readonly tables: readonly TableDefinition[];
+  };
+  const [local] = await sql.unsafe<LocalTablesRow[]>(TABLES_QUERY, [
     JSON.stringify(tables.map(({ schema, table }) => [schema, table])),
   ]);
-  const nameOf = ({ schema, table }: TableForm) => `${schema}.${table}`;
-  const subscribed = new Set(present?.tables);
+  const nameOf = ({ schema, table }: TableDefinition) => `${schema}.${table}`;
+  const subscribedTables = new Set(existing?.tables);
   const filled: string[] = [];
-  const isNew = (each: TableForm) => !subscribed.has(nameOf(each));
-  const sent = new Map(tables.map((each) => [nameOf(each), each.columns]));
-  const hasSentKey = (table: TableForm) =>
-    table.keys?.some((key) => key.every((column) => Object.hasOwn(sent.get(nameOf(table)) ?? {}, column)));
+  const isNew = (each: TableDefinition) => !subscribedTables.has(nameOf(each));
+  const publishedColumns = new Map(tables.map((each) => [nameOf(each), each.columns]));
+  const hasPublishedKey = (table: TableDefinition) =>
+    table.keys?.some((key) =>
+      key.every((column) => Object.hasOwn(publishedColumns.get(nameOf(table)) ?? {}, column)),
+    );
   // A table that is about to be copied into must be empty, with one exception. A new subscription may add to
   // the rows from other publishers if the table has a key whose columns are published, because PostgreSQL
   // then refuses a duplicate row.
-  for (const each of (here?.tables ?? []).filter(
-    (table) => isNew(table) && (present !== undefined || !hasSentKey(table)),
+  for (const each of (local?.tables ?? []).filter(
+    (table) => isNew(table) && (existing !== undefined || !hasPublishedKey(table)),
   ))
     if (await hasRows(sql, each)) filled.push(nameOf(each));
   return ok({
     ...server,
-    isSelf: here?.system === server.system && here.started === started,
+    isSelf: local?.system === server.system && local.started === started,
     publications,
     tables: entriesOf(declared, server.system),
     formerTables:
-      former !== null && former.publications.length === others?.length
+      former !== null && former.publications.length === formerPublications?.length
         ? entriesOf(former, server.system)
         : null,
     filled,
     hidden: tables.filter((each) => each.isHidden && isNew(each)).map(nameOf),
-    obstacles: whyNotStored(tables, here?.tables ?? []),
+    obstacles: whyNotStorable(tables, local?.tables ?? []),
   });
 }
 
@@ -135,12 +156,12 @@ async function describePublisher(
  * there are none. Any other error from PostgreSQL, as for a locked table, also returns true, because the
  * table may have rows.
  */
-async function hasRows(sql: postgres.Sql, { schema, table }: TableForm): Promise<boolean> {
+async function hasRows(sql: postgres.Sql, { schema, table }: TableDefinition): Promise<boolean> {
   try {
-    const parts = await sql.unsafe<{ name: string }[]>(PARTS_QUERY, [
+    const storageTables = await sql.unsafe<{ name: string }[]>(STORAGE_TABLES_QUERY, [
       `${identifier(schema)}.${identifier(table)}`,
     ]);
-    for (const { name } of parts) await sql.unsafe(`COPY ${name} TO '/dev/full'`);
+    for (const { name } of storageTables) await sql.unsafe(`COPY ${name} TO '/dev/full'`);
     return false;
   } catch (error) {
     if (error instanceof postgres.PostgresError) return true;
@@ -155,14 +176,14 @@ async function hasRows(sql: postgres.Sql, { schema, table }: TableForm): Promise
 export async function readSubscriptionStates(
   sql: postgres.Sql,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
-  own: OwnServer,
+  localServer: LocalPublisher,
   clock: Clock,
 ): Promise<readonly SubscriptionState[]> {
   const rows = await sql.unsafe<Omit<SubscriptionState, "behindBytes">[]>(SUBSCRIPTIONS_QUERY);
   return Promise.all(
     rows.map(async (row) => ({
       ...row,
-      behindBytes: (await askLag(row, declared, own, clock))?.behindBytes ?? null,
+      behindBytes: (await askLag(row, declared, localServer, clock))?.behindBytes ?? null,
     })),
   );
 }
@@ -170,26 +191,28 @@ export async function readSubscriptionStates(
 /**
  * Returns the progress indicators of each subscription of the connected database, by the subscription's OID.
  */
-export async function readProgressMarks(
+export async function readSubscriptionProgress(
   sql: postgres.Sql,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
-  own: OwnServer,
+  localServer: LocalPublisher,
   clock: Clock,
-): Promise<readonly (readonly [id: number, marks: ProgressMarks])[]> {
+): Promise<readonly (readonly [id: number, marks: ProgressFingerprints])[]> {
   const rows =
-    await sql.unsafe<{ id: number; name: string; slot: string | null; copy: string | null }[]>(COPIES_QUERY);
-  const marksOf = async (row: (typeof rows)[number]) => {
-    const lag = await askLag(row, declared, own, clock);
-    const changes = lag !== null && lag.behindBytes > UNFINISHED_BYTES ? String(lag.confirmedLsn) : null;
+    await sql.unsafe<{ id: number; name: string; slot: string | null; copy: string | null }[]>(
+      TABLE_SYNC_PROGRESS_QUERY,
+    );
+  const progressOf = async (row: (typeof rows)[number]) => {
+    const lag = await askLag(row, declared, localServer, clock);
+    const changes = lag !== null && lag.behindBytes > IGNORED_LAG_BYTES_MAX ? String(lag.confirmedLsn) : null;
     return [row.id, { changes, copy: row.copy }] as const;
   };
-  return Promise.all(rows.map(marksOf));
+  return Promise.all(rows.map(progressOf));
 }
 
 /**
  * A lag of up to this size is treated as none, because the WAL of an idle publisher may end inside a record.
  */
-const UNFINISHED_BYTES = 16_384;
+const IGNORED_LAG_BYTES_MAX = 16_384;
 
 /**
  * Queries a subscription's publisher for the subscription's lag. Returns null if the subscription is not
@@ -198,22 +221,22 @@ const UNFINISHED_BYTES = 16_384;
 async function askLag(
   { name, slot }: Pick<SubscriptionState, "name" | "slot">,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
-  own: OwnServer,
+  localServer: LocalPublisher,
   clock: Clock,
 ): Promise<{ readonly confirmedLsn: number; readonly behindBytes: number } | null> {
   const spec = Object.hasOwn(declared, name) ? (declared[name] ?? null) : null;
-  const asked = spec === null ? null : await askSlots(spec, own, clock);
-  if (asked?.ok !== true) return null;
-  const confirmedLsn = asked.value.slots.find((each) => each.name === slot)?.confirmedLsn ?? null;
+  const answer = spec === null ? null : await askPublisherSlots(spec, localServer, clock);
+  if (answer?.ok !== true) return null;
+  const confirmedLsn = answer.value.slots.find((each) => each.name === slot)?.confirmedLsn ?? null;
   return confirmedLsn === null
     ? null
-    : { confirmedLsn, behindBytes: Math.max(0, asked.value.lsn - confirmedLsn) };
+    : { confirmedLsn, behindBytes: Math.max(0, answer.value.lsn - confirmedLsn) };
 }
 
 /**
  * The driver's options for a prepared statement, for which the protocol accepts only a single SQL statement.
  */
-const ALONE = { prepare: true, simple: false };
+const SINGLE_STATEMENT = { prepare: true, simple: false };
 const PUBLISHER_DEADLINE = "10s";
 
 /**
@@ -221,36 +244,40 @@ const PUBLISHER_DEADLINE = "10s";
  * when a subscription is dropped, the slot is recorded as leftover, and the subscription is dropped without
  * it. Rejects with PostgreSQL's message.
  */
-export async function carryOutLogical(
+export async function executeLogicalStatement(
   sql: postgres.Sql,
   statement: LogicalStatement,
   major: number,
-  noteLeft: NoteLeftSlot | undefined,
+  recordLeftoverSlot: RecordLeftoverSlot | undefined,
 ): Promise<void> {
   if ("publication" in statement) return changePublication(sql, statement, major);
   if (statement.kind !== "drop-subscription" || statement.isDetached === true)
-    return carryOut(sql, statement, major);
+    return executeStatement(sql, statement, major);
   const { inside: database, subscription } = statement;
-  type Leaving = Pick<LeftSlot, "slot" | "copySlots" | "receivedLsn"> & {
+  type LeftoverSlotRow = Pick<LeftoverSlot, "slot" | "copySlots" | "receivedLsn"> & {
     id: number;
     conninfo: string;
     comment: string;
   };
   // The slot's facts are read first, because even a `DROP SUBSCRIPTION` that fails stops the worker and loses
   // the position of the replication origin.
-  const [leaving] = await sql.unsafe<Leaving[]>(LEAVING_QUERY, [subscription]);
+  const [slotRow] = await sql.unsafe<LeftoverSlotRow[]>(LEFTOVER_SLOT_QUERY, [subscription]);
   try {
     await sql.unsafe(`SET statement_timeout = '${PUBLISHER_DEADLINE}'`);
-    await carryOut(sql, statement, major);
+    await executeStatement(sql, statement, major);
   } catch (error) {
-    const isSilent = error instanceof postgres.PostgresError && /^(?:08|57014)/.test(error.code);
-    if (!isSilent) throw error;
-    if (leaving !== undefined) {
-      const { id, conninfo, comment, ...facts } = leaving;
+    const isPublisherUnreachable =
+      error instanceof postgres.PostgresError && /^(?:08|57014)/.test(error.code);
+    if (!isPublisherUnreachable) throw error;
+    if (slotRow !== undefined) {
+      const { id, conninfo, comment, ...facts } = slotRow;
       const system = readComment(comment).record?.system ?? null;
-      await noteLeft?.({ database, subscription, ...accessIn(conninfo), ...facts, system }, id);
+      await recordLeftoverSlot?.(
+        { database, subscription, ...parsePublisherAccess(conninfo), ...facts, system },
+        id,
+      );
     }
-    await carryOut(sql, { ...statement, isDetached: true }, major);
+    await executeStatement(sql, { ...statement, isDetached: true }, major);
   }
 }
 
@@ -266,31 +293,32 @@ async function changePublication(
 ): Promise<void> {
   const { kind, publication } = statement;
   await sql.begin(async (transaction) => {
-    const read = async () => (await transaction.unsafe<Published[]>(publishedQuery([publication], major)))[0];
+    const read = async () =>
+      (await transaction.unsafe<PublishedRow[]>(publishedQuery([publication], major)))[0];
     const before = kind === "set-publication" || kind === "replace-publication" ? await read() : undefined;
-    for (const text of publicationSql(statement)) await transaction.unsafe(text, [], ALONE);
+    for (const text of publicationSql(statement)) await transaction.unsafe(text, [], SINGLE_STATEMENT);
     if (before === undefined) return;
     const [after = before, [{ system = "" } = {}]] = [
       await read(),
       await transaction.unsafe<PublisherServer[]>(PUBLISHER_QUERY),
     ];
-    const tables = replacedBetween(entriesOf(before, system), entriesOf(after, null));
+    const tables = replacedEntriesBetween(entriesOf(before, system), entriesOf(after, null));
     const { comment, record } = readComment(before.comments[0] ?? "");
     if (record === null && Object.keys(tables).length === 0) return;
     await transaction.unsafe(
-      `COMMENT ON PUBLICATION ${identifier(publication)} IS ${literal(commentWith(comment, { system, tables }))}`,
+      `COMMENT ON PUBLICATION ${identifier(publication)} IS ${literal(commentWithRecord(comment, { system, tables }))}`,
     );
   });
 }
 
-async function carryOut(
+async function executeStatement(
   sql: postgres.Sql,
   statement: SubscriptionStatement | SlotStatement,
   major: number,
 ): Promise<void> {
   const { texts, isTransaction } = renderLogicalStatement(statement, major);
   const run = async (session: postgres.Sql) => {
-    for (const text of texts) await session.unsafe(text, [], ALONE);
+    for (const text of texts) await session.unsafe(text, [], SINGLE_STATEMENT);
   };
   if (isTransaction === true) await sql.begin((transaction) => run(transaction as unknown as postgres.Sql));
   else await run(sql);
@@ -301,7 +329,7 @@ async function carryOut(
  * `source` is a connection to that other database. The slot is dropped again if PostgreSQL refuses the
  * subscription.
  */
-export async function withOwnSlot(
+export async function withLocalSlot(
   source: postgres.Sql,
   slot: string,
   major: number,

@@ -41,4 +41,4 @@ export const LOGICAL_SLOTS_QUERY = `
  * the slot's consumer has passed such a record. PostgreSQL writes one by itself every 15 seconds, but not on
  * an idle server.
  */
-export const MARK_STATEMENT = "SELECT pg_log_standby_snapshot()";
+export const LOG_SNAPSHOT_STATEMENT = "SELECT pg_log_standby_snapshot()";

@@ -1,6 +1,6 @@
 /** Renders changes of subscriptions and logical slots as SQL. */
 import { unreachable } from "../../base/assert.ts";
-import { slotMark } from "../../cluster/replication/logical-replication.ts";
+import { slotOriginOf } from "../../cluster/replication/logical-replication.ts";
 import type { SlotStatement, SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
 import { identifier, literal } from "../quote-sql.ts";
 import { ownerChange, roleRemoval } from "./subscription-owner.ts";
@@ -19,19 +19,21 @@ export interface LogicalSql {
  * Turns the timeouts off for the creation of a slot. A new slot waits for all open transactions, in the same
  * way as for a lock. If the creation is cancelled, the slot may remain on the publisher.
  */
-const PATIENT = ["SET lock_timeout = 0", "SET statement_timeout = 0"];
+const DISABLE_TIMEOUTS = ["SET lock_timeout = 0", "SET statement_timeout = 0"];
 /**
  * Makes the next commit wait for the synchronous standbys, because the next primary must have the replication
  * origin that records a slot's creation.
  */
-const REPLICATED = "SET synchronous_commit = on";
+const SET_SYNCHRONOUS_COMMIT = "SET synchronous_commit = on";
 
 /** Renders one change of a subscription or a logical slot. @param major the major version of PostgreSQL. */
 export function renderLogicalStatement(
   statement: SubscriptionStatement | SlotStatement,
   major: number,
 ): LogicalSql {
-  return "subscription" in statement ? ofSubscription(statement) : { texts: ofSlot(statement, major) };
+  return "subscription" in statement
+    ? renderSubscriptionStatement(statement)
+    : { texts: renderSlotStatement(statement, major) };
 }
 
 /**
@@ -39,10 +41,10 @@ export function renderLogicalStatement(
  * standbys synchronize.
  */
 export function slotCreation(slot: string, plugin: string, major: number): readonly string[] {
-  const isKept = major >= 17 ? ", false, false, true" : "";
+  const failoverArguments = major >= 17 ? ", false, false, true" : "";
   return [
-    ...PATIENT,
-    `SELECT pg_create_logical_replication_slot(${literal(slot)}, ${literal(plugin)}${isKept})`,
+    ...DISABLE_TIMEOUTS,
+    `SELECT pg_create_logical_replication_slot(${literal(slot)}, ${literal(plugin)}${failoverArguments})`,
   ];
 }
 
@@ -51,29 +53,29 @@ export function slotRemoval(slot: string): string {
   return `SELECT pg_drop_replication_slot(${literal(slot)})`;
 }
 
-function ofSlot(statement: SlotStatement, major: number): readonly string[] {
-  const mark = literal(slotMark(statement.slot));
+function renderSlotStatement(statement: SlotStatement, major: number): readonly string[] {
+  const originName = literal(slotOriginOf(statement.slot));
   // The replication origin may exist already. guacamole may read the catalog after the slot is created but
   // before its origin is, and then two sessions create the origin.
-  const once = `BEGIN PERFORM pg_replication_origin_create(${mark}); EXCEPTION WHEN unique_violation THEN NULL; END`;
-  const marking = [REPLICATED, `DO ${literal(once)}`];
+  const createOriginIfMissing = `BEGIN PERFORM pg_replication_origin_create(${originName}); EXCEPTION WHEN unique_violation THEN NULL; END`;
+  const originStatements = [SET_SYNCHRONOUS_COMMIT, `DO ${literal(createOriginIfMissing)}`];
   switch (statement.kind) {
     case "create-logical-slot":
-      return [...slotCreation(statement.slot, statement.plugin, major), ...marking];
+      return [...slotCreation(statement.slot, statement.plugin, major), ...originStatements];
     case "mark-logical-slot":
-      return marking;
+      return originStatements;
     case "drop-logical-slot":
       return [
         ...(statement.isThere ? [slotRemoval(statement.slot)] : []),
-        REPLICATED,
-        `SELECT pg_replication_origin_drop(${mark})`,
+        SET_SYNCHRONOUS_COMMIT,
+        `SELECT pg_replication_origin_drop(${originName})`,
       ];
     default:
       return unreachable(statement);
   }
 }
 
-function ofSubscription(statement: SubscriptionStatement): LogicalSql {
+function renderSubscriptionStatement(statement: SubscriptionStatement): LogicalSql {
   const name = identifier(statement.subscription);
   const alter = `ALTER SUBSCRIPTION ${name}`;
   switch (statement.kind) {
@@ -89,17 +91,19 @@ function ofSubscription(statement: SubscriptionStatement): LogicalSql {
         ...(ownSource === null ? [] : ["create_slot = false"]),
         ...(isKept ? ["failover = true"] : []),
       ];
-      const of = publications.map(identifier).join(", ");
-      const create = `CREATE SUBSCRIPTION ${name} CONNECTION ${literal(source)} PUBLICATION ${of} WITH (${options.join(", ")})`;
-      return { texts: [...PATIENT, create] };
+      const publicationList = publications.map(identifier).join(", ");
+      const create = `CREATE SUBSCRIPTION ${name} CONNECTION ${literal(source)} PUBLICATION ${publicationList} WITH (${options.join(", ")})`;
+      return { texts: [...DISABLE_TIMEOUTS, create] };
     }
     case "set-subscription": {
       const { source, publications, isEnabled, isSafe, comment } = statement;
-      const of = (publications ?? []).map(identifier).join(", ");
+      const publicationList = (publications ?? []).map(identifier).join(", ");
       const texts = [
         ...(source === undefined ? [] : [`${alter} CONNECTION ${literal(source)}`]),
         ...(isSafe === undefined ? [] : [`${alter} SET (synchronous_commit = on)`]),
-        ...(publications === undefined ? [] : [`${alter} SET PUBLICATION ${of} WITH (refresh = false)`]),
+        ...(publications === undefined
+          ? []
+          : [`${alter} SET PUBLICATION ${publicationList} WITH (refresh = false)`]),
         ...(isEnabled === undefined ? [] : [`${alter} ${isEnabled ? "ENABLE" : "DISABLE"}`]),
         ...(comment === undefined ? [] : [`COMMENT ON SUBSCRIPTION ${name} IS ${literal(comment)}`]),
       ];

@@ -6,23 +6,23 @@
  */
 
 import { err, ok, type Result } from "../../base/result.ts";
-import { saidOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/try-config.ts";
 import { runScratch, type ScratchServer } from "../scratch-server.ts";
 
 /** The SQL expression for the name of the replication origin that records a subscription's pause. */
-export const MARK = "'guacamole_paused_' || pg_subscription.oid";
+export const PAUSE_ORIGIN_NAME = "'guacamole_paused_' || pg_subscription.oid";
 
 /**
  * Creates the replication origins and disables all subscriptions, in one transaction. The text is one line,
  * because a single-user server ends a command at a line break.
  */
-export const PAUSE = [
-  `SELECT pg_replication_origin_create(${MARK}) FROM pg_subscription WHERE ${MARK} NOT IN (SELECT roname FROM pg_replication_origin)`,
+export const PAUSE_SUBSCRIPTIONS_SQL = [
+  `SELECT pg_replication_origin_create(${PAUSE_ORIGIN_NAME}) FROM pg_subscription WHERE ${PAUSE_ORIGIN_NAME} NOT IN (SELECT roname FROM pg_replication_origin)`,
   "UPDATE pg_subscription SET subenabled = false WHERE subenabled",
 ].join("; ");
 
 /** The settings of a single-user server. They override the cluster's configuration. */
-export const ALONE = {
+export const SINGLE_USER_SETTINGS = {
   synchronous_commit: "local",
   default_transaction_read_only: "off",
   search_path: "pg_catalog",
@@ -37,7 +37,12 @@ export const ALONE = {
  * recovery and shut down. The error says why the pause failed.
  */
 export async function pauseInCopy({ scratch }: ScratchServer): Promise<Result<null, string>> {
-  const paused = await runScratch({ ...scratch, settings: { ...scratch.settings, ...ALONE } }, PAUSE);
-  if (paused.ok) return ok(null);
-  return err(`its subscriptions could not be paused: ${saidOf(paused.error.stderr) || paused.error.message}`);
+  const result = await runScratch(
+    { ...scratch, settings: { ...scratch.settings, ...SINGLE_USER_SETTINGS } },
+    PAUSE_SUBSCRIPTIONS_SQL,
+  );
+  if (result.ok) return ok(null);
+  return err(
+    `its subscriptions could not be paused: ${failureMessagesOf(result.error.stderr) || result.error.message}`,
+  );
 }

@@ -3,7 +3,7 @@ import postgres from "postgres";
 import { err } from "../../base/result.ts";
 import type { PublicationSpec } from "../../cluster/replication/logical-replication.ts";
 import {
-  type JudgedTable,
+  type CheckedPublicationTable,
   namedTables,
   type ObservedPublication,
   type ObservedPublications,
@@ -14,9 +14,9 @@ import {
   tableKey,
 } from "../../cluster/replication/publications.ts";
 import { identifier, literal } from "../quote-sql.ts";
-import { EXACT_NUMBERS, type JudgeFilters } from "./row-filter-trial.ts";
+import { type JudgeFilters, SET_EXACT_FLOATS } from "./row-filter-trial.ts";
 
-type Declared = Readonly<Record<string, PublicationSpec | null>>;
+type DeclaredPublications = Readonly<Record<string, PublicationSpec | null>>;
 
 /**
  * Returns the query for the publications that meet `condition`.
@@ -83,31 +83,40 @@ interface TableRow extends TableName {
  */
 export async function readPublications(
   sql: postgres.Sql,
-  declared: Declared,
+  declared: DeclaredPublications,
   judge: JudgeFilters,
 ): Promise<ObservedPublications> {
-  await sql.unsafe(EXACT_NUMBERS);
+  await sql.unsafe(SET_EXACT_FLOATS);
   const names = Object.keys(declared);
-  const all = await readPresent(sql, names);
-  const each: (readonly Present[] | null)[] = [];
+  const readTogether = await readExisting(sql, names);
+  const readSeparately: (readonly ExistingPublication[] | null)[] = [];
   // PostgreSQL can print a row filter only under a lock on its table. If a table is locked, the publications
   // are read one by one, so that the lock affects no other publication.
-  for (const name of all === null ? names : []) each.push(await readPresent(sql, [name]));
+  for (const name of readTogether === null ? names : []) readSeparately.push(await readExisting(sql, [name]));
   return {
-    present: new Map((all ?? each.flatMap((found) => found ?? [])).map(({ name, ...rest }) => [name, rest])),
-    locked: names.filter((_, at) => each[at] === null),
+    present: new Map(
+      (readTogether ?? readSeparately.flatMap((found) => found ?? [])).map(({ name, ...rest }) => [
+        name,
+        rest,
+      ]),
+    ),
+    locked: names.filter((_, at) => readSeparately[at] === null),
     declared: await judgeTables(sql, declared, judge),
   };
 }
 
-type Present = ObservedPublication & { readonly name: string };
+type ExistingPublication = ObservedPublication & { readonly name: string };
 
 /** Reads the publications with these names. Returns null if one of their tables is locked. */
-async function readPresent(sql: postgres.Sql, names: readonly string[]): Promise<readonly Present[] | null> {
+async function readExisting(
+  sql: postgres.Sql,
+  names: readonly string[],
+): Promise<readonly ExistingPublication[] | null> {
   try {
-    const [row] = await sql.unsafe<{ publications: readonly Present[] | null }[]>(PUBLICATIONS_QUERY, [
-      JSON.stringify(names),
-    ]);
+    const [row] = await sql.unsafe<{ publications: readonly ExistingPublication[] | null }[]>(
+      PUBLICATIONS_QUERY,
+      [JSON.stringify(names)],
+    );
     return row?.publications ?? [];
   } catch (error) {
     if (error instanceof postgres.PostgresError && error.code === "55P03") return null;
@@ -117,31 +126,33 @@ async function readPresent(sql: postgres.Sql, names: readonly string[]): Promise
 
 async function judgeTables(
   sql: postgres.Sql,
-  declared: Declared,
+  declared: DeclaredPublications,
   judge: JudgeFilters,
 ): Promise<ObservedPublications["declared"]> {
-  const named = Object.entries(declared).map(([name, spec]) => [name, namedTables(spec ?? {})] as const);
-  const all = named.flatMap(([, tables]) => tables);
+  const tablesByPublication = Object.entries(declared).map(
+    ([name, spec]) => [name, namedTables(spec ?? {})] as const,
+  );
+  const allTables = tablesByPublication.flatMap(([, tables]) => tables);
   const rows = await sql.unsafe<TableRow[]>(TABLES_QUERY, [
-    JSON.stringify(all.map(({ schema, table }) => [schema, table])),
+    JSON.stringify(allTables.map(({ schema, table }) => [schema, table])),
   ]);
-  const found = new Map(rows.map((row) => [tableKey(row), row]));
-  const asked = all.flatMap((each) => {
-    const row = found.get(tableKey(each));
+  const rowsByTable = new Map(rows.map((row) => [tableKey(row), row]));
+  const filterQuestions = allTables.flatMap((each) => {
+    const row = rowsByTable.get(tableKey(each));
     if (row === undefined || each.where === undefined) return [];
     const { table, columns, settings } = row;
     return [{ each, question: { table, columns, settings, where: withoutSchema(each.where, row) } }];
   });
-  const answers = await judge(asked.map(({ question }) => question));
-  const verdicts = new Map(asked.map(({ each }, at) => [each, answers[at]]));
-  const judged = (each: (typeof all)[number]): JudgedTable => ({
+  const answers = await judge(filterQuestions.map(({ question }) => question));
+  const verdicts = new Map(filterQuestions.map(({ each }, at) => [each, answers[at]]));
+  const judgedTableOf = (each: (typeof allTables)[number]): CheckedPublicationTable => ({
     schema: each.schema,
     table: each.table,
     columns: each.columns ?? null,
     filter: each.where === undefined ? null : (verdicts.get(each) ?? err("the table does not exist")),
-    heirs: found.get(tableKey(each))?.heirs ?? [],
+    heirs: rowsByTable.get(tableKey(each))?.heirs ?? [],
   });
-  return new Map(named.map(([name, tables]) => [name, tables.map(judged)]));
+  return new Map(tablesByPublication.map(([name, tables]) => [name, tables.map(judgedTableOf)]));
 }
 
 /**
@@ -158,8 +169,8 @@ const QUALIFIER =
 function withoutSchema(where: string, { schema, table }: TableName): string {
   const nameOf = (text = "") =>
     text.startsWith('"') ? text.slice(1, -1).replaceAll('""', '"') : text.toLowerCase();
-  return where.replace(QUALIFIER, (all, first?: string, second?: string) =>
-    nameOf(first) === schema && nameOf(second) === table ? "" : all,
+  return where.replace(QUALIFIER, (match, first?: string, second?: string) =>
+    nameOf(first) === schema && nameOf(second) === table ? "" : match,
   );
 }
 
@@ -172,13 +183,13 @@ export function publicationSql(statement: PublicationStatement): readonly string
   if (statement.kind === "drop-publication") return [drop];
   if (statement.kind === "set-publication") {
     const { dropped, options, added } = statement;
-    const bare = dropped.tables.map((each) => ({ ...each, columns: null, where: null }));
+    const droppedTables = dropped.tables.map((each) => ({ ...each, columns: null, where: null }));
     const alter = (verb: string, list: string) =>
       list === "" ? [] : [`ALTER PUBLICATION ${name} ${verb} ${list}`];
     // The options are set between DROP and ADD, because they decide whether a partitioned table may have a
     // column list or a row filter.
     return [
-      ...alter("DROP", contentsSql({ ...dropped, tables: bare })),
+      ...alter("DROP", contentsSql({ ...dropped, tables: droppedTables })),
       ...alter("SET", optionsSql(options)),
       ...alter("ADD", contentsSql(added)),
     ];
@@ -194,9 +205,9 @@ function optionsSql({ operations, viaRoot }: PublicationOptions): string {
 }
 
 function contentsSql({ schemas, tables }: PublicationContents): string {
-  const named = tables.map(({ schema, table, columns, where }) => {
-    const only = columns === null ? "" : ` (${columns.map(identifier).join(", ")})`;
-    return `TABLE ONLY ${identifier(schema)}.${identifier(table)}${only}${where === null ? "" : ` WHERE (${where})`}`;
+  const tableClauses = tables.map(({ schema, table, columns, where }) => {
+    const columnList = columns === null ? "" : ` (${columns.map(identifier).join(", ")})`;
+    return `TABLE ONLY ${identifier(schema)}.${identifier(table)}${columnList}${where === null ? "" : ` WHERE (${where})`}`;
   });
-  return [...named, ...schemas.map((schema) => `TABLES IN SCHEMA ${identifier(schema)}`)].join(", ");
+  return [...tableClauses, ...schemas.map((schema) => `TABLES IN SCHEMA ${identifier(schema)}`)].join(", ");
 }

@@ -1,6 +1,6 @@
 import { finished } from "node:stream/promises";
 import { within } from "../../base/within.ts";
-import { openAsSuperuser, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { openAsSuperuser, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
 import type { SystemRow } from "../probe-row.ts";
 
 const DEADLINE_MS = 5_000;
@@ -9,7 +9,7 @@ const DEADLINE_MS = 5_000;
  * A hot standby feedback message without an xmin horizon: the byte `h`, then zeros for the clock, `xmin`,
  * `catalog_xmin` and their transaction ID epochs.
  */
-const NO_HORIZON = Buffer.concat([Buffer.from("h"), Buffer.alloc(24)]);
+const FEEDBACK_WITHOUT_XMIN = Buffer.concat([Buffer.from("h"), Buffer.alloc(24)]);
 
 /**
  * Clears `xmin` and `catalog_xmin` of an inactive physical slot, by sending the feedback of a standby whose
@@ -23,7 +23,7 @@ const NO_HORIZON = Buffer.concat([Buffer.from("h"), Buffer.alloc(24)]);
  */
 export async function releaseHorizon(
   server: SuperuserServer,
-  home: SuperuserHome,
+  home: SuperuserLoginInfo,
   slot: string,
 ): Promise<void> {
   const sql = openAsSuperuser(server, home, { idleTimeout: 0, settings: { replication: "database" } });
@@ -32,7 +32,7 @@ export async function releaseHorizon(
     if (system === undefined) throw new Error("IDENTIFY_SYSTEM answers with no row");
     // The stream starts at the end of the WAL, so that PostgreSQL has almost nothing to send.
     const stream = await sql.unsafe(`START_REPLICATION SLOT "${slot}" PHYSICAL ${system.xlogpos}`).writable();
-    await finished(stream.end(NO_HORIZON).on("data", () => undefined));
+    await finished(stream.end(FEEDBACK_WITHOUT_XMIN).on("data", () => undefined));
   };
   try {
     await within(release(), DEADLINE_MS, { clock: server.clock, what: `the replication slot ${slot}` });

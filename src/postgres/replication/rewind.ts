@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
-import { AWAITS_FILE_LIST } from "../../cluster/replication/copies.ts";
+import { PHASE_LISTING_FILES } from "../../cluster/replication/copies.ts";
 import { lacksConnection } from "../../cluster/status/crowding.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import {
@@ -15,8 +15,8 @@ import {
   runProgram,
 } from "../../system/program.ts";
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
-import { countWritten } from "../wal/wal-pages.ts";
-import { openIfThere, segmentsFrom, type WalForm, type WalSegment } from "../wal/wal-segments.ts";
+import { countWrittenPages } from "../wal/wal-pages.ts";
+import { openIfExists, segmentsFrom, type WalSegment, type WalSizes } from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
 
 export interface RewindRun {
@@ -35,7 +35,7 @@ export interface RewindRun {
    * Called when `pg_rewind` starts to modify the data directory. The call comes before `runRewind` resolves,
    * even if the program is killed.
    */
-  readonly onTouching: () => void;
+  readonly onModifying: () => void;
 }
 
 /**
@@ -60,9 +60,9 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
       // `pg_rewind` prints "need to copy" just before its "point of no return".
-      if (progress !== null || line.includes("need to copy")) run.onTouching();
+      if (progress !== null || line.includes("need to copy")) run.onModifying();
       if (progress !== null) run.onProgress("copying", progress);
-      else if (line.includes("reading source file list")) run.onProgress(AWAITS_FILE_LIST, null);
+      else if (line.includes("reading source file list")) run.onProgress(PHASE_LISTING_FILES, null);
       else if (line.includes("reading target file list")) run.onProgress("comparing", null);
     },
   });
@@ -72,7 +72,7 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
  * Checks whether a failed rewind may succeed in another database of the source. That is so if `pg_rewind`
  * could not connect to this database, or could not read the source's files through it.
  */
-export function mayGoElsewhere(stderr: string): boolean {
+export function mayWorkInOtherDatabase(stderr: string): boolean {
   // A lack of free connections is no reason to change the database. If a connection came free just then, the
   // rewind would run in a database where it may not be allowed to read files, and that failure would lead to
   // a clone.
@@ -80,8 +80,8 @@ export function mayGoElsewhere(stderr: string): boolean {
   return /could not fetch remote file|connection to server .*failed|could not translate host/s.test(stderr);
 }
 
-/** What `archiveFork` needs to save the WAL that a server wrote after it diverged at `forkLsn`. */
-export interface ForkArchive extends WalForm {
+/** What `archiveDivergedWal` needs to save the WAL that a server wrote after it diverged at `forkLsn`. */
+export interface DivergedWalArchive extends WalSizes {
   readonly dataDirectory: string;
   /** The directory that has one subdirectory for each saved set of diverged WAL. */
   readonly forkedDirectory: string;
@@ -94,7 +94,7 @@ export interface ForkArchive extends WalForm {
 }
 
 /** The name of the empty marker file in a set of diverged WAL that only an operator removes. */
-const LASTING = "lasting";
+const PERMANENT_MARKER_FILE = "lasting";
 
 /**
  * Copies the server's diverged WAL to a separate directory and syncs it, before a rewind discards it. That
@@ -102,7 +102,7 @@ const LASTING = "lasting";
  *
  * @returns the directory with the copy.
  */
-export async function archiveFork(archive: ForkArchive): Promise<string> {
+export async function archiveDivergedWal(archive: DivergedWalArchive): Promise<string> {
   const walDirectory = join(archive.dataDirectory, "pg_wal");
   const name = `${archive.timeline}-${formatLsn(archive.forkLsn).replace("/", "_")}`;
   const segments = segmentsFrom(
@@ -113,7 +113,7 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
   ).filter((segment) => isWritten(walDirectory, segment, archive));
   const files = segments.map((segment) => segment.name);
   let target = join(archive.forkedDirectory, name);
-  for (let count = 2; await isOtherLastingFork(target, walDirectory, files); count += 1)
+  for (let count = 2; await holdsOtherPermanentWal(target, walDirectory, files); count += 1)
     target = join(archive.forkedDirectory, `${name}.${count}`);
   mkdirSync(target, { recursive: true, mode: 0o700 });
   for (const segment of segments) {
@@ -121,10 +121,10 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
     await copyFile(join(walDirectory, segment.name), copy);
     syncDirectory(copy);
   }
-  if (archive.isLasting) writeFileSync(join(target, LASTING), "", { mode: 0o600 });
+  if (archive.isLasting) writeFileSync(join(target, PERMANENT_MARKER_FILE), "", { mode: 0o600 });
   syncDirectory(target);
   syncDirectory(archive.forkedDirectory);
-  prune(archive.forkedDirectory, archive.keep);
+  pruneDivergedWal(archive.forkedDirectory, archive.keep);
   return target;
 }
 
@@ -133,11 +133,11 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
  * WAL, and those are not saved. The other files are saved in full, because `pg_waldump` needs complete
  * segments.
  */
-function isWritten(walDirectory: string, segment: WalSegment, form: WalForm): boolean {
-  const file = openIfThere(join(walDirectory, segment.name));
+function isWritten(walDirectory: string, segment: WalSegment, form: WalSizes): boolean {
+  const file = openIfExists(join(walDirectory, segment.name));
   if (file === null) return false;
   try {
-    return countWritten(walDirectory, file, segment, form) > 0;
+    return countWrittenPages(walDirectory, file, segment, form) > 0;
   } finally {
     closeSync(file);
   }
@@ -148,26 +148,27 @@ function isWritten(walDirectory: string, segment: WalSegment, form: WalForm): bo
  * source is set back twice, a server may diverge from it twice at the same LSN, and the first set must not be
  * overwritten. A repeated attempt to save the same set has identical files.
  */
-async function isOtherLastingFork(
-  fork: string,
+async function holdsOtherPermanentWal(
+  savedDirectory: string,
   walDirectory: string,
   files: readonly string[],
 ): Promise<boolean> {
-  if (!existsSync(join(fork, LASTING))) return false;
+  if (!existsSync(join(savedDirectory, PERMANENT_MARKER_FILE))) return false;
   for (const file of files) {
-    if (!existsSync(join(fork, file))) return true;
-    if (!(await readFile(join(fork, file))).equals(await readFile(join(walDirectory, file)))) return true;
+    if (!existsSync(join(savedDirectory, file))) return true;
+    if (!(await readFile(join(savedDirectory, file))).equals(await readFile(join(walDirectory, file))))
+      return true;
   }
   return false;
 }
 
-function prune(forkedDirectory: string, keep: number): void {
-  if (!existsSync(forkedDirectory)) return;
-  const newestFirst = readdirSync(forkedDirectory)
-    .filter((name) => !existsSync(join(forkedDirectory, name, LASTING)))
-    .map((name) => ({ name, atMs: statSync(join(forkedDirectory, name)).mtimeMs }))
+function pruneDivergedWal(divergedDirectory: string, retainedCount: number): void {
+  if (!existsSync(divergedDirectory)) return;
+  const newestFirst = readdirSync(divergedDirectory)
+    .filter((name) => !existsSync(join(divergedDirectory, name, PERMANENT_MARKER_FILE)))
+    .map((name) => ({ name, atMs: statSync(join(divergedDirectory, name)).mtimeMs }))
     .sort((a, b) => b.atMs - a.atMs);
-  for (const { name } of newestFirst.slice(keep)) {
-    rmSync(join(forkedDirectory, name), { recursive: true, force: true });
+  for (const { name } of newestFirst.slice(retainedCount)) {
+    rmSync(join(divergedDirectory, name), { recursive: true, force: true });
   }
 }

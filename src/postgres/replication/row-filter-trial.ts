@@ -29,7 +29,7 @@ export interface FilterQuestion {
 
 type Verdict = Result<RowFilter, string>;
 
-interface Answer {
+interface CachedAnswer {
   readonly verdict: Verdict;
   /** The time at which the cached answer expires, and PostgreSQL is asked again. */
   readonly untilMs: number;
@@ -45,7 +45,7 @@ export type JudgeFilters = (questions: readonly FilterQuestion[]) => Promise<rea
  * Must run in each session in which PostgreSQL prints a row filter. With a lower `extra_float_digits`,
  * PostgreSQL rounds the filter's numbers.
  */
-export const EXACT_NUMBERS = "SET extra_float_digits = 1";
+export const SET_EXACT_FLOATS = "SET extra_float_digits = 1";
 
 /**
  * An SQL expression for the columns that the filter of a `pg_publication_rel` row reads, or null if the row
@@ -59,28 +59,28 @@ export const FILTERED_COLUMNS = `CASE WHEN prqual IS NOT NULL THEN (
  * The time after which the session that parses a filter is terminated. `statement_timeout` is not enough,
  * because a domain's check can run forever and catch the timeout's error.
  */
-const TRIAL_MS = 5_000;
+const PARSE_MS_MAX = 5_000;
 /**
  * The wait before a filter that timed out is checked again. Without the wait, each reading of the database
  * would be delayed by that filter. The timeout is not final, because the host may have been busy.
  */
-const SLOW_AGAIN_MS = 300_000;
+const RETRY_AFTER_TIMEOUT_MS = 300_000;
 /**
  * The SQLSTATE classes of errors that would recur for the same filter: feature not supported, invalid data,
  * failed constraint, syntax error, and errors raised by PL/pgSQL.
  */
-const LASTING = /^(?:0A|22|23|42|P0)/;
-const MESSAGE_MAX = 1_000;
+const PERMANENT_SQLSTATES = /^(?:0A|22|23|42|P0)/;
+const MESSAGE_CHARACTERS_MAX = 1_000;
 
 /**
  * Checks row filters, and caches the answers. A check writes WAL, and a reading of a database in which
  * nothing has changed must write none.
  */
-export class RowFilterTrials {
+export class RowFilterChecker {
   readonly #connect: (database: string) => postgres.Sql;
   readonly #clock: Clock;
   /** For each database, the answers for the filters of its last reading, by the question as JSON. */
-  readonly #known = new Map<string, Map<string, Answer>>();
+  readonly #answersByDatabase = new Map<string, Map<string, CachedAnswer>>();
 
   /** @param connect opens a new superuser session in a database. */
   constructor(connect: (database: string) => postgres.Sql, clock: Clock) {
@@ -91,41 +91,46 @@ export class RowFilterTrials {
   /**
    * Returns a function that checks row filters in this database.
    * @param sql a superuser session, which terminates checks that take too long.
-   * @param isLook false for filters that are not declared yet. Their answers must not replace the cached
+   * @param shouldCache false for filters that are not declared yet. Their answers must not replace the cached
    * answers for the declared filters.
    */
-  judgeIn(database: string, sql: postgres.Sql, isLook = true): JudgeFilters {
+  judgeIn(database: string, sql: postgres.Sql, shouldCache = true): JudgeFilters {
     return async (questions) => {
-      const asked = new Set(questions.map((each) => JSON.stringify(each)));
+      const questionKeys = new Set(questions.map((each) => JSON.stringify(each)));
       const nowMs = this.#clock.nowMs();
-      const before = [...(this.#known.get(database) ?? [])];
-      const known = new Map(before.filter(([key, { untilMs }]) => asked.has(key) && nowMs < untilMs));
-      if (isLook) this.#known.set(database, known);
+      const earlierAnswers = [...(this.#answersByDatabase.get(database) ?? [])];
+      const cachedAnswers = new Map(
+        earlierAnswers.filter(([key, { untilMs }]) => questionKeys.has(key) && nowMs < untilMs),
+      );
+      if (shouldCache) this.#answersByDatabase.set(database, cachedAnswers);
       const verdicts: Verdict[] = [];
       for (const question of questions) {
         const key = JSON.stringify(question);
-        const answer = known.get(key) ?? (await this.#try(database, sql, question));
-        known.set(key, answer);
+        const answer = cachedAnswers.get(key) ?? (await this.#checkFilter(database, sql, question));
+        cachedAnswers.set(key, answer);
         verdicts.push(answer.verdict);
       }
       return verdicts;
     };
   }
 
-  async #try(database: string, sql: postgres.Sql, question: FilterQuestion): Promise<Answer> {
+  async #checkFilter(database: string, sql: postgres.Sql, question: FilterQuestion): Promise<CachedAnswer> {
     // The name is random, so that nobody can create an object of that name beforehand.
     const name = `guacamole_trial_${randomBytes(8).toString("hex")}`;
     const session = this.#connect(database);
     try {
-      const [own] = await session.unsafe<{ pid: number }[]>("SELECT pg_backend_pid() AS pid");
-      await session.unsafe(stageSql(name, question)).simple();
+      const [backend] = await session.unsafe<{ pid: number }[]>("SELECT pg_backend_pid() AS pid");
+      await session.unsafe(sandboxSql(name, question)).simple();
       const judging = session.unsafe<RowFilter[]>(`SELECT * FROM ${name}.judge($1)`, [question.where]);
-      const rows = await withinOr(judging, TRIAL_MS, this.#clock, () => null);
+      const rows = await withinOr(judging, PARSE_MS_MAX, this.#clock, () => null);
       if (rows === null) {
-        await sql.unsafe("SELECT pg_terminate_backend($1::int, $2::bigint)", [own?.pid ?? null, TRIAL_MS]);
+        await sql.unsafe("SELECT pg_terminate_backend($1::int, $2::bigint)", [
+          backend?.pid ?? null,
+          PARSE_MS_MAX,
+        ]);
         return {
-          verdict: err(`PostgreSQL has not parsed it within ${TRIAL_MS / 1_000} s`),
-          untilMs: this.#clock.nowMs() + SLOW_AGAIN_MS,
+          verdict: err(`PostgreSQL has not parsed it within ${PARSE_MS_MAX / 1_000} s`),
+          untilMs: this.#clock.nowMs() + RETRY_AFTER_TIMEOUT_MS,
         };
       }
       const [row] = rows;
@@ -136,10 +141,10 @@ export class RowFilterTrials {
       };
     } catch (error) {
       if (!(error instanceof postgres.PostgresError)) throw error;
-      const said = [error.message, error.detail].filter((each) => each !== undefined).join(". ");
+      const message = [error.message, error.detail].filter((each) => each !== undefined).join(". ");
       return {
-        verdict: err(said.replace(/\.$/, "").slice(0, MESSAGE_MAX)),
-        untilMs: LASTING.test(error.code) ? Number.POSITIVE_INFINITY : 0,
+        verdict: err(message.replace(/\.$/, "").slice(0, MESSAGE_CHARACTERS_MAX)),
+        untilMs: PERMANENT_SQLSTATES.test(error.code) ? Number.POSITIVE_INFINITY : 0,
       };
     } finally {
       await session.end({ timeout: 0 });
@@ -156,8 +161,8 @@ export class RowFilterTrials {
  * filter ends any SQL comment in it. Each block ends by raising an error, which rolls back everything that
  * was done in the block, including changes of settings.
  */
-function stageSql(name: string, { table, columns }: FilterQuestion): string {
-  const copy = `${name}.${identifier(table)}`;
+function sandboxSql(name: string, { table, columns }: FilterQuestion): string {
+  const tableCopy = `${name}.${identifier(table)}`;
   const body = `
     DECLARE
       unread refcursor;
@@ -166,13 +171,13 @@ function stageSql(name: string, { table, columns }: FilterQuestion): string {
       FOR round IN 1..2 LOOP
         rewritten := NULL;
         BEGIN
-          OPEN unread FOR EXECUTE ${literal(`SELECT FROM ${copy} WHERE false AND ARRAY[`)} || given || E'\\n] IS NULL';
+          OPEN unread FOR EXECUTE ${literal(`SELECT FROM ${tableCopy} WHERE false AND ARRAY[`)} || given || E'\\n] IS NULL';
           CLOSE unread;
           RAISE SQLSTATE 'GT000';
         EXCEPTION WHEN SQLSTATE 'GT000' THEN
         END;
         BEGIN
-          EXECUTE ${literal(`ALTER PUBLICATION ${name} ADD TABLE ${copy} WHERE (`)} || given || E'\\n)';
+          EXECUTE ${literal(`ALTER PUBLICATION ${name} ADD TABLE ${tableCopy} WHERE (`)} || given || E'\\n)';
           SET LOCAL search_path = pg_catalog, pg_temp;
           SELECT pg_get_expr(prqual, prrelid), ${FILTERED_COLUMNS} INTO rewritten, filtered
             FROM pg_publication_rel JOIN pg_publication ON pg_publication.oid = prpubid WHERE pubname = '${name}';
@@ -186,14 +191,14 @@ function stageSql(name: string, { table, columns }: FilterQuestion): string {
     END`;
   return `
     BEGIN;
-    ${EXACT_NUMBERS};
+    ${SET_EXACT_FLOATS};
     -- People's event triggers have nothing to learn here.
     SET session_replication_role = replica;
     CREATE ROLE ${name};
     CREATE SCHEMA ${name};
     GRANT USAGE ON SCHEMA ${name} TO ${name};
-    CREATE TABLE ${copy} (${columns});
-    ALTER TABLE ${copy} OWNER TO ${name};
+    CREATE TABLE ${tableCopy} (${columns});
+    ALTER TABLE ${tableCopy} OWNER TO ${name};
     CREATE PUBLICATION ${name};
     ALTER PUBLICATION ${name} OWNER TO ${name};
     CREATE FUNCTION ${name}.judge(text, OUT written text, OUT rewritten text, OUT filtered json)

@@ -38,16 +38,17 @@ export interface SealedStandbyOptions {
  */
 export const INBOX = "pg_wal/guacamole-inbox";
 
-const MISSED = "not in the inbox:";
+const INBOX_MISS_PREFIX = "not in the inbox:";
 const TIMELINE_DIGITS = 8;
-const ROUTINE = /waiting for WAL|restartpoint|streaming WAL from|restored log file|shut ?down|shutting down/;
+const ROUTINE_MESSAGES =
+  /waiting for WAL|restartpoint|streaming WAL from|restored log file|shut ?down|shutting down/;
 
 export class SealedStandby extends ScratchServer {
   #misses = 0;
   #wantedWal: string | null = null;
   #hasReachedGoal = false;
-  #fatal: string | null = null;
-  #lastWords = "PostgreSQL logged no reason";
+  #fatalMessage: string | null = null;
+  #lastUnusualMessage = "PostgreSQL logged no reason";
 
   constructor(options: SealedStandbyOptions) {
     const { binDirectory, dataDirectory, workDirectory, parameters, signal } = options;
@@ -63,7 +64,7 @@ export class SealedStandby extends ScratchServer {
       name: "replay",
       configuration: `${lines.join("\n")}\n`,
       settings: settingsOf(options),
-      onErrorLine: (line) => this.#read(line),
+      onErrorLine: (line) => this.#parseLogLine(line),
     });
   }
 
@@ -88,8 +89,9 @@ export class SealedStandby extends ScratchServer {
 
   /** Why the server has exited or is stuck, according to its log. */
   get problem(): string {
-    if (this.#fatal?.includes('"pg_tblspc/') === true) return "a tablespace was created after the backup";
-    return this.#fatal ?? this.#lastWords;
+    if (this.#fatalMessage?.includes('"pg_tblspc/') === true)
+      return "a tablespace was created after the backup";
+    return this.#fatalMessage ?? this.#lastUnusualMessage;
   }
 
   /**
@@ -100,23 +102,23 @@ export class SealedStandby extends ScratchServer {
     this.#misses = 0;
   }
 
-  #read(line: string): void {
-    const missed = line.startsWith(MISSED) ? /[0-9A-F]{24}$/.exec(line)?.[0] : undefined;
+  #parseLogLine(line: string): void {
+    const missedSegment = line.startsWith(INBOX_MISS_PREFIX) ? /[0-9A-F]{24}$/.exec(line)?.[0] : undefined;
     // The server tries its inbox first, even for files that are already in `pg_wal`. So only the furthest
     // missing segment is tracked.
     if (
-      missed !== undefined &&
-      missed.slice(TIMELINE_DIGITS) > (this.#wantedWal ?? "").slice(TIMELINE_DIGITS)
+      missedSegment !== undefined &&
+      missedSegment.slice(TIMELINE_DIGITS) > (this.#wantedWal ?? "").slice(TIMELINE_DIGITS)
     ) {
-      this.#wantedWal = missed;
+      this.#wantedWal = missedSegment;
       this.#misses = 0;
-    } else if (missed !== undefined && missed === this.#wantedWal) this.#misses += 1;
-    const [, level, words] = /\b(LOG|FATAL|PANIC): {2}(.*)/.exec(line) ?? [];
-    if (words === undefined) return;
-    if (words.startsWith("restored log file")) this.#misses = 0;
-    if (words.startsWith("recovery stopping before")) this.#hasReachedGoal = true;
-    if (level !== "LOG") this.#fatal = words;
-    else if (!ROUTINE.test(words)) this.#lastWords = words;
+    } else if (missedSegment !== undefined && missedSegment === this.#wantedWal) this.#misses += 1;
+    const [, level, message] = /\b(LOG|FATAL|PANIC): {2}(.*)/.exec(line) ?? [];
+    if (message === undefined) return;
+    if (message.startsWith("restored log file")) this.#misses = 0;
+    if (message.startsWith("recovery stopping before")) this.#hasReachedGoal = true;
+    if (level !== "LOG") this.#fatalMessage = message;
+    else if (!ROUTINE_MESSAGES.test(message)) this.#lastUnusualMessage = message;
   }
 }
 
@@ -127,7 +129,7 @@ function settingsOf({ timeline, goal }: SealedStandbyOptions): ScratchSettings {
       : ({ kind: "lsn", value: formatLsn(goal.lsn) } as const);
   return {
     ...recoverySettings({ target, timeline: String(timeline) }),
-    restore_command: `mv ${INBOX}/%f %p 2>/dev/null || { echo '${MISSED} %f' >&2; false; }`,
+    restore_command: `mv ${INBOX}/%f %p 2>/dev/null || { echo '${INBOX_MISS_PREFIX} %f' >&2; false; }`,
     primary_conninfo: goal === null ? "" : renderStreamConninfo(goal.primary),
     primary_slot_name: "",
     recovery_target_action: "shutdown",

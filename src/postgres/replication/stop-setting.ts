@@ -4,7 +4,7 @@
  */
 
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
-import type { LateStatus } from "../../cluster/replication/late-status.ts";
+import type { DelayedStatus } from "../../cluster/replication/late-status.ts";
 
 export const STOP_SETTING = "guacamole.replay_stop";
 
@@ -38,7 +38,9 @@ export function stopArguments({ kind, untilMs, xid, lsn }: ReplayStop): readonly
 }
 
 /** Parses the reason for a stop. @param setting the value of `STOP_SETTING`. */
-export function stopIn(setting: string): Pick<LateStatus, "untilMs" | "shortOfXid" | "lacksWal"> {
+export function parseStopSetting(
+  setting: string,
+): Pick<DelayedStatus, "untilMs" | "shortOfXid" | "lacksWal"> {
   const [kind, untilMs, xid] = setting.split(",");
   return {
     untilMs: Number(untilMs),

@@ -21,7 +21,7 @@ export const withPartitions = (tables: string) => `(
     UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id JOIN pg_class AS part ON part.oid = inhrelid AND part.relispartition)
   SELECT id FROM parts)`;
 
-const SUBSCRIBED = withPartitions("SELECT srrelid FROM pg_subscription_rel WHERE srsubid = own.oid");
+const SUBSCRIBED_TABLES = withPartitions("SELECT srrelid FROM pg_subscription_rel WHERE srsubid = own.oid");
 
 /**
  * The owners of the subscribed tables. `pg_database_owner` cannot be granted to a role, so the database's
@@ -29,7 +29,7 @@ const SUBSCRIBED = withPartitions("SELECT srrelid FROM pg_subscription_rel WHERE
  */
 const TABLE_OWNERS = `(
   SELECT CASE WHEN relowner = 'pg_database_owner'::regrole THEN datdba ELSE relowner END AS id
-  FROM pg_class, pg_database WHERE pg_class.oid IN ${SUBSCRIBED} AND pg_database.oid = own.subdbid)`;
+  FROM pg_class, pg_database WHERE pg_class.oid IN ${SUBSCRIBED_TABLES} AND pg_database.oid = own.subdbid)`;
 
 /** An SQL expression for the `SubscriptionOwnership` of the `pg_subscription` row with the alias `own`. */
 export const OWNERSHIP = `(
@@ -45,7 +45,7 @@ export const OWNERSHIP = `(
         AND pg_has_role(owners.id, power.oid, 'MEMBER') ORDER BY 1),
     'memberOf', ARRAY(SELECT DISTINCT pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = role.oid ORDER BY 1),
     'closedSchemas', ARRAY(SELECT nspname FROM pg_namespace
-      WHERE oid IN (SELECT relnamespace FROM pg_class WHERE oid IN ${SUBSCRIBED})
+      WHERE oid IN (SELECT relnamespace FROM pg_class WHERE oid IN ${SUBSCRIBED_TABLES})
         AND has_schema_privilege(role.oid, pg_namespace.oid, 'USAGE') IS NOT TRUE ORDER BY 1),
     'isReady', coalesce(role.rolcanlogin AND has_database_privilege(role.oid, subdbid, 'CONNECT')
       AND to_jsonb(own) @> '{"subpasswordrequired": false}', false))

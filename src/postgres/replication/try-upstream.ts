@@ -5,7 +5,7 @@ import { psql } from "../psql.ts";
  * The timeout of a probe. libpq's `connect_timeout` is not enough, because it does not cover the time that it
  * takes to resolve a host name.
  */
-export const TRY_UPSTREAM_MS_MAX = 5_000;
+export const PROBE_UPSTREAM_MS_MAX = 5_000;
 
 /**
  * Connects to an upstream as a WAL receiver does, but requests no WAL. The real WAL receiver reports its
@@ -13,18 +13,18 @@ export const TRY_UPSTREAM_MS_MAX = 5_000;
  *
  * @returns why the connection fails. Null if it works, or if this installation has no `psql` for the probe.
  */
-export async function tryUpstream(
+export async function probeUpstream(
   binDirectory: string,
   source: ReplicationConnection,
 ): Promise<string | null> {
   const session = { kind: "replication", server: source } as const;
-  const tried = await psql({
+  const result = await psql({
     binDirectory,
     session,
     script: ["IDENTIFY_SYSTEM"],
-    deadlineMs: TRY_UPSTREAM_MS_MAX,
+    deadlineMs: PROBE_UPSTREAM_MS_MAX,
   });
-  if (tried.ok) return null;
-  if (tried.error.hasTimedOut) return `no connection within ${TRY_UPSTREAM_MS_MAX / 1_000} s`;
-  return tried.error.stderr.trim() === "" ? null : tried.error.why;
+  if (result.ok) return null;
+  if (result.error.hasTimedOut) return `no connection within ${PROBE_UPSTREAM_MS_MAX / 1_000} s`;
+  return result.error.stderr.trim() === "" ? null : result.error.why;
 }

@@ -1,27 +1,27 @@
 import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
-import { openAsSuperuser, type SuperuserHome } from "../own-session.ts";
+import { openAsSuperuser, type SuperuserLoginInfo } from "../own-session.ts";
 import { identifier } from "../quote-sql.ts";
 
 export interface BreakGlassRolesOptions {
   readonly socketDirectory: string;
   readonly port: number;
   /** Returns the database that the superuser connects to, and what is known about the server. */
-  readonly home: () => SuperuserHome;
+  readonly home: () => SuperuserLoginInfo;
 }
 
 /**
  * The settings for a session that changes a role. Its commits must not wait for synchronous standbys, because
  * too few of them may remain.
  */
-const LOCAL: readonly string[] = [
+const SESSION_SETUP: readonly string[] = [
   "SET synchronous_commit = local",
   "SET lock_timeout = '5s'",
   "SET statement_timeout = '30s'",
   "SET idle_in_transaction_session_timeout = 0",
 ];
-const LOOK = `SELECT rolname AS name, rolcanlogin AND rolsuper AS "isOpen",
+const LIST_ROLES_QUERY = `SELECT rolname AS name, rolcanlogin AND rolsuper AS "isOpen",
     (extract(epoch FROM rolvaliduntil) * 1000)::float8 AS "validUntilMs"
   FROM pg_roles WHERE starts_with(rolname, $1) ORDER BY rolname`;
 
@@ -38,24 +38,26 @@ export class BreakGlassRoles {
   }
 
   /** Returns every role whose name has the break-glass prefix. Rejects if PostgreSQL does not answer. */
-  look(): Promise<readonly BreakGlassRole[]> {
-    return this.#with(this.#options.home().database, async (sql) => {
+  list(): Promise<readonly BreakGlassRole[]> {
+    return this.#withSession(this.#options.home().database, async (sql) => {
       await sql.unsafe("SET statement_timeout = '5s'");
-      return [...(await sql.unsafe<BreakGlassRole[]>(LOOK, [BREAK_GLASS_PREFIX]))];
+      return [...(await sql.unsafe<BreakGlassRole[]>(LIST_ROLES_QUERY, [BREAK_GLASS_PREFIX]))];
     });
   }
 
   /** Creates the role if it is missing, and makes it a superuser that can log in until `validUntilMs`. */
   open(role: string, verifier: string, validUntilMs: number): Promise<void> {
-    return this.#with(this.#options.home().database, async (sql) => {
-      for (const statement of LOCAL) await sql.unsafe(statement);
+    return this.#withSession(this.#options.home().database, async (sql) => {
+      for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       const name = identifier(role);
       await sql.begin(async (transaction) => {
         const found = await transaction.unsafe("SELECT FROM pg_roles WHERE rolname = $1", [role]);
         if (found.length === 0) {
           await transaction.unsafe(`CREATE ROLE ${name} NOLOGIN`);
-          const before = JSON.stringify(await powerfulRoles(transaction));
-          await transaction.unsafe(`COMMENT ON ROLE ${name} IS ${literal(`${POWERFUL_BEFORE}${before}`)}`);
+          const privilegedBefore = JSON.stringify(await readPrivilegedRoles(transaction));
+          await transaction.unsafe(
+            `COMMENT ON ROLE ${name} IS ${literal(`${ROLE_COMMENT_PREFIX}${privilegedBefore}`)}`,
+          );
         }
         const until = literal(new Date(validUntilMs).toISOString());
         await transaction.unsafe(
@@ -79,20 +81,20 @@ export class BreakGlassRoles {
    *
    * Rejects with the error that prevents the drop.
    *
-   * @param onLeftBehind is called with the roles that have gained the rights of a superuser since this role
+   * @param onNewlyPrivileged is called with the roles that have gained the rights of a superuser since this role
    * was created, if there are any.
    */
-  async close(role: string, onLeftBehind: (names: readonly string[]) => void): Promise<void> {
+  async close(role: string, onNewlyPrivileged: (names: readonly string[]) => void): Promise<void> {
     const name = identifier(role);
-    const databases = await this.#with(this.#options.home().database, async (sql) => {
-      for (const statement of LOCAL) await sql.unsafe(statement);
-      const left = await leftBehind(sql, role);
-      if (left.length > 0) onLeftBehind(left);
+    const databases = await this.#withSession(this.#options.home().database, async (sql) => {
+      for (const statement of SESSION_SETUP) await sql.unsafe(statement);
+      const newlyPrivileged = await readNewlyPrivilegedRoles(sql, role);
+      if (newlyPrivileged.length > 0) onNewlyPrivileged(newlyPrivileged);
       await sql.unsafe(
         `ALTER ROLE ${name} NOLOGIN NOSUPERUSER NOCREATEROLE NOCREATEDB NOREPLICATION NOBYPASSRLS PASSWORD NULL`,
       );
       await sql.unsafe("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1", [role]);
-      if (await dropped(sql, name)) return [];
+      if (await tryDropRole(sql, name)) return [];
       const rows = await sql.unsafe<{ datname: string }[]>(
         "SELECT datname FROM pg_database WHERE datallowconn ORDER BY datname",
       );
@@ -100,19 +102,19 @@ export class BreakGlassRoles {
     });
     if (databases.length === 0) return;
     for (const database of databases) {
-      await this.#with(database, async (sql) => {
-        for (const statement of LOCAL) await sql.unsafe(statement);
+      await this.#withSession(database, async (sql) => {
+        for (const statement of SESSION_SETUP) await sql.unsafe(statement);
         await sql.unsafe(`REASSIGN OWNED BY ${name} TO postgres`);
         await sql.unsafe(`DROP OWNED BY ${name}`);
       });
     }
-    await this.#with(this.#options.home().database, async (sql) => {
-      for (const statement of LOCAL) await sql.unsafe(statement);
+    await this.#withSession(this.#options.home().database, async (sql) => {
+      for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       await sql.unsafe(`DROP ROLE IF EXISTS ${name}`);
     });
   }
 
-  async #with<T>(database: string, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
+  async #withSession<T>(database: string, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const sql = openAsSuperuser(this.#options, { ...this.#options.home(), database }, { idleTimeout: 0 });
     try {
       return await work(sql);
@@ -126,9 +128,9 @@ export class BreakGlassRoles {
  * The start of a break-glass role's SQL comment. The list of the roles that were privileged at its creation
  * follows. The comment is replicated with the role, so it reaches whichever server has to remove the role.
  */
-const POWERFUL_BEFORE = "break-glass access; as powerful as a superuser before it: ";
+const ROLE_COMMENT_PREFIX = "break-glass access; as powerful as a superuser before it: ";
 
-async function powerfulRoles(sql: Pick<postgres.Sql, "unsafe">): Promise<readonly string[]> {
+async function readPrivilegedRoles(sql: Pick<postgres.Sql, "unsafe">): Promise<readonly string[]> {
   const rows = await sql.unsafe<{ name: string }[]>(
     `SELECT rolname AS name FROM pg_roles
       WHERE (rolsuper OR rolcreaterole OR rolreplication OR rolbypassrls) AND NOT starts_with(rolname, $1) ORDER BY rolname`,
@@ -142,15 +144,15 @@ async function powerfulRoles(sql: Pick<postgres.Sql, "unsafe">): Promise<readonl
  * role's SQL comment lacks guacamole's prefix, because somebody created the role or changed the comment by
  * hand.
  */
-async function leftBehind(sql: postgres.Sql, role: string): Promise<readonly string[]> {
+async function readNewlyPrivilegedRoles(sql: postgres.Sql, role: string): Promise<readonly string[]> {
   const [found] = await sql.unsafe<{ comment: string | null }[]>(
     "SELECT shobj_description(oid, 'pg_authid') AS comment FROM pg_roles WHERE rolname = $1",
     [role],
   );
   const comment = found?.comment ?? "";
-  if (!comment.startsWith(POWERFUL_BEFORE)) return [];
-  const before = new Set(parseNames(comment.slice(POWERFUL_BEFORE.length)));
-  return (await powerfulRoles(sql)).filter((name) => !before.has(name));
+  if (!comment.startsWith(ROLE_COMMENT_PREFIX)) return [];
+  const privilegedBefore = new Set(parseNames(comment.slice(ROLE_COMMENT_PREFIX.length)));
+  return (await readPrivilegedRoles(sql)).filter((name) => !privilegedBefore.has(name));
 }
 
 function parseNames(text: string): readonly unknown[] {
@@ -163,7 +165,7 @@ function parseNames(text: string): readonly unknown[] {
 }
 
 /** Drops the role. @returns false if an object depends on the role. */
-async function dropped(sql: postgres.Sql, name: string): Promise<boolean> {
+async function tryDropRole(sql: postgres.Sql, name: string): Promise<boolean> {
   try {
     await sql.unsafe(`DROP ROLE IF EXISTS ${name}`);
     return true;

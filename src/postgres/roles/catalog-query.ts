@@ -5,24 +5,24 @@
 import type {
   ObservedCatalog,
   ObservedDatabase,
-  ObservedInside,
+  ObservedDatabaseContents,
   ObservedMembership,
   ObservedObject,
   ObservedPrivileges,
   ObservedRole,
 } from "../../cluster/roles/catalog.ts";
-import type { MadeKind, ObjectKind } from "../../cluster/roles/grants.ts";
+import type { CreatableKind, ObjectKind } from "../../cluster/roles/grants.ts";
 
-const INSTANT = `'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'`;
-const NOW = `to_char(clock_timestamp() AT TIME ZONE 'UTC', ${INSTANT}) AS now`;
+const TIMESTAMP_FORMAT = `'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'`;
+const NOW_COLUMN = `to_char(clock_timestamp() AT TIME ZONE 'UTC', ${TIMESTAMP_FORMAT}) AS now`;
 
 /**
  * Returns a fingerprint that changes with every added, changed or removed row in the catalogs of roles and
  * databases. The query identifies a row by its OID or `ctid`, and by its `xmin`. It takes milliseconds for
  * ten thousand rows.
  */
-export const GLANCE_QUERY = `
-  SELECT ${NOW}, concat_ws(' ',
+export const FINGERPRINT_QUERY = `
+  SELECT ${NOW_COLUMN}, concat_ws(' ',
     (SELECT count(*) || ':' || coalesce(sum(hashint8((oid::bigint << 32) # xmin::text::bigint)), 0) FROM pg_authid),
     (SELECT count(*) || ':' || coalesce(sum(hashtext(ctid::text) # hashint8(xmin::text::bigint)), 0) FROM pg_auth_members),
     (SELECT count(*) || ':' || coalesce(sum(hashtext(ctid::text) # hashint8(xmin::text::bigint)), 0) FROM pg_db_role_setting),
@@ -34,7 +34,7 @@ export const GLANCE_QUERY = `
  * with.
  */
 export const CATALOG_QUERY = `
-  SELECT ${NOW},
+  SELECT ${NOW_COLUMN},
     current_setting('server_version_num')::int / 10000 AS major,
     (SELECT json_agg(json_build_array(
         datname, oid::bigint, pg_get_userbyid(datdba), pg_encoding_to_char(encoding), datcollate, datconnlimit,
@@ -45,7 +45,7 @@ export const CATALOG_QUERY = `
     (SELECT json_agg(json_build_array(
         rolname, rolcanlogin, rolsuper, rolcreatedb, rolcreaterole, rolreplication, rolbypassrls, rolinherit, rolconnlimit,
         CASE WHEN isfinite(rolvaliduntil)
-          THEN to_char(rolvaliduntil AT TIME ZONE 'UTC', ${INSTANT}) END,
+          THEN to_char(rolvaliduntil AT TIME ZONE 'UTC', ${TIMESTAMP_FORMAT}) END,
         rolpassword, oid::bigint))
       FROM pg_authid) AS roles,
     (SELECT json_agg(json_build_array(
@@ -101,9 +101,9 @@ const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${param
 
 /**
  * Returns the contents of the connected database in one row. The parameters are four JSON lists from an
- * `InsideQuestion`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
+ * `ContentsRequest`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
  */
-export const INSIDE_QUERY = `
+export const DATABASE_CONTENTS_QUERY = `
   SELECT
     (SELECT json_agg(json_build_array(extname, pg_extension.oid::bigint, extversion, nspname))
       FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace) AS extensions,
@@ -170,8 +170,8 @@ export const INSIDE_QUERY = `
         WHERE defaclobjtype IN ('r', 'S', 'f', 'T') AND rolname IN ${namesIn("$3")}
       ) AS each) AS defaults`;
 
-/** The row of `INSIDE_QUERY`. */
-export interface InsideRow {
+/** The row of `DATABASE_CONTENTS_QUERY`. */
+export interface DatabaseContentsRow {
   readonly extensions:
     | readonly (readonly [name: string, oid: number, version: string, schema: string])[]
     | null;
@@ -192,14 +192,19 @@ export interface InsideRow {
     | readonly (readonly [
         creator: string,
         schema: string | null,
-        kind: MadeKind,
+        kind: CreatableKind,
         privileges: PrivilegeRows,
       ])[]
     | null;
 }
 
-/** Converts the row of `INSIDE_QUERY` to the contents of a database. */
-export function parseInsideRow({ extensions, available, schemas, ...rest }: InsideRow): ObservedInside {
+/** Converts the row of `DATABASE_CONTENTS_QUERY` to the contents of a database. */
+export function parseDatabaseContentsRow({
+  extensions,
+  available,
+  schemas,
+  ...rest
+}: DatabaseContentsRow): ObservedDatabaseContents {
   return {
     extensions: new Map(
       (extensions ?? []).map(([name, oid, version, schema]) => [name, { oid, version, schema }]),
@@ -213,7 +218,9 @@ export function parseInsideRow({ extensions, available, schemas, ...rest }: Insi
   };
 }
 
-function parseObjects(rows: NonNullable<InsideRow["objects"]>): ObservedInside["objects"] {
+function parseObjects(
+  rows: NonNullable<DatabaseContentsRow["objects"]>,
+): ObservedDatabaseContents["objects"] {
   const schemas = new Map<string, Record<ObjectKind, ObservedObject[]>>();
   for (const [schema, kind, name, detail, owner, isDangerous, privileges] of rows) {
     const all = schemas.get(schema) ?? { tables: [], sequences: [], functions: [], types: [], columns: [] };
@@ -223,19 +230,21 @@ function parseObjects(rows: NonNullable<InsideRow["objects"]>): ObservedInside["
   return schemas;
 }
 
-function parseDefaults(rows: NonNullable<InsideRow["defaults"]>): ObservedInside["defaults"] {
+function parseDefaults(
+  rows: NonNullable<DatabaseContentsRow["defaults"]>,
+): ObservedDatabaseContents["defaults"] {
   const none: ObservedPrivileges = new Map();
   const creators = new Map<
     string,
     {
-      everywhere: Record<MadeKind, ObservedPrivileges>;
-      schemas: Map<string, Partial<Record<MadeKind, ObservedPrivileges>>>;
+      everywhere: Record<CreatableKind, ObservedPrivileges>;
+      schemas: Map<string, Partial<Record<CreatableKind, ObservedPrivileges>>>;
     }
   >();
   for (const [creator, schema, kind, privileges] of rows) {
     const all = creators.get(creator) ?? {
       everywhere: { tables: none, sequences: none, functions: none, types: none },
-      schemas: new Map<string, Partial<Record<MadeKind, ObservedPrivileges>>>(),
+      schemas: new Map<string, Partial<Record<CreatableKind, ObservedPrivileges>>>(),
     };
     const parsed = parsePrivileges(privileges);
     if (schema === null) all.everywhere[kind] = parsed;
@@ -277,9 +286,9 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
     memberOf.set(member, all);
   }
   const settings = new Map<string, Map<string | null, ReadonlyMap<string, string>>>();
-  const ofDatabases = new Map<string, ReadonlyMap<string, string>>();
+  const settingsByDatabase = new Map<string, ReadonlyMap<string, string>>();
   for (const [role, database, lines] of row.settings ?? []) {
-    if (role === null && database !== null) ofDatabases.set(database, parseSettings(lines));
+    if (role === null && database !== null) settingsByDatabase.set(database, parseSettings(lines));
     if (role === null) continue;
     const all = settings.get(role) ?? new Map<string | null, ReadonlyMap<string, string>>();
     all.set(database, parseSettings(lines));
@@ -299,7 +308,7 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
   ] of row.roles) {
     const [connectionLimit, validUntil, password, oid] = rest;
     const flags = { login, superuser, createdb, createrole, replication, bypassrls, inherit };
-    const own = settings.get(name);
+    const roleSettings = settings.get(name);
     roles.set(name, {
       ...flags,
       oid,
@@ -307,8 +316,8 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
       validUntil,
       password,
       memberOf: memberOf.get(name) ?? [],
-      settings: own?.get(null) ?? NO_SETTINGS,
-      databaseSettings: own === undefined ? NO_DATABASES : inDatabases(own),
+      settings: roleSettings?.get(null) ?? NO_SETTINGS,
+      databaseSettings: roleSettings === undefined ? NO_DATABASES : perDatabaseSettingsOf(roleSettings),
     });
   }
   const databases = new Map<string, ObservedDatabase>();
@@ -319,7 +328,7 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
       encoding,
       locale,
       connectionLimit,
-      settings: ofDatabases.get(name) ?? NO_SETTINGS,
+      settings: settingsByDatabase.get(name) ?? NO_SETTINGS,
       privileges: parsePrivileges(privileges),
       inside: null,
     });
@@ -329,7 +338,7 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
 const NO_SETTINGS: ReadonlyMap<string, string> = new Map();
 const NO_DATABASES: ReadonlyMap<string, ReadonlyMap<string, string>> = new Map();
 
-function inDatabases(
+function perDatabaseSettingsOf(
   all: ReadonlyMap<string | null, ReadonlyMap<string, string>>,
 ): ReadonlyMap<string, ReadonlyMap<string, string>> {
   return new Map(

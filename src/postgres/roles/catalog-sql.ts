@@ -4,15 +4,15 @@ import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import type {
   CatalogStatement,
   DatabaseStatement,
-  InsideStatement,
+  InDatabaseStatement,
   LogicalStatement,
   RoleAttributes,
 } from "../../cluster/roles/catalog.ts";
-import { EVERYBODY, ROLE_FLAGS, type RoleFlag } from "../../cluster/roles/declared.ts";
+import { PUBLIC_ROLE, ROLE_FLAGS, type RoleFlag } from "../../cluster/roles/declared.ts";
 import type { ObjectKind } from "../../cluster/roles/grants.ts";
 import { identifier, literal } from "../quote-sql.ts";
 
-const WORDS: Readonly<Record<RoleFlag, string>> = {
+const FLAG_KEYWORDS: Readonly<Record<RoleFlag, string>> = {
   login: "LOGIN",
   superuser: "SUPERUSER",
   createdb: "CREATEDB",
@@ -26,9 +26,9 @@ const WORDS: Readonly<Record<RoleFlag, string>> = {
 export function renderCatalogStatement(statement: Exclude<CatalogStatement, LogicalStatement>): string {
   switch (statement.kind) {
     case "create-role":
-      return `CREATE ROLE ${identifier(statement.role)}${attributes(statement.attributes)}`;
+      return `CREATE ROLE ${identifier(statement.role)}${renderAttributes(statement.attributes)}`;
     case "alter-role":
-      return `ALTER ROLE ${identifier(statement.role)}${attributes(statement.attributes)}`;
+      return `ALTER ROLE ${identifier(statement.role)}${renderAttributes(statement.attributes)}`;
     case "drop-role":
       return `DROP ROLE ${identifier(statement.role)}`;
     case "grant-role": {
@@ -44,10 +44,10 @@ export function renderCatalogStatement(statement: Exclude<CatalogStatement, Logi
     case "set-role": {
       const { role, database, name, value } = statement;
       const where = database === null ? "" : ` IN DATABASE ${identifier(database)}`;
-      return `ALTER ROLE ${identifier(role)}${where} ${setting(name, value)}`;
+      return `ALTER ROLE ${identifier(role)}${where} ${renderSetting(name, value)}`;
     }
     default:
-      return "inside" in statement ? renderInside(statement) : renderDatabase(statement);
+      return "inside" in statement ? renderInDatabase(statement) : renderDatabase(statement);
   }
 }
 
@@ -56,13 +56,13 @@ function renderDatabase(statement: DatabaseStatement): string {
   switch (statement.kind) {
     case "create-database": {
       const { owner, template, encoding, locale } = statement;
-      const words = [
+      const clauses = [
         ...(owner === undefined ? [] : [`OWNER ${identifier(owner)}`]),
         ...(template === undefined ? [] : [`TEMPLATE ${identifier(template)}`]),
         ...(encoding === undefined ? [] : [`ENCODING ${literal(encoding)}`]),
         ...(locale === undefined ? [] : [`LOCALE ${literal(locale)}`]),
       ];
-      return [`CREATE DATABASE ${database}`, ...words].join(" ");
+      return [`CREATE DATABASE ${database}`, ...clauses].join(" ");
     }
     case "drop-database":
       return `DROP DATABASE ${database}`;
@@ -71,17 +71,17 @@ function renderDatabase(statement: DatabaseStatement): string {
     case "limit-database":
       return `ALTER DATABASE ${database} CONNECTION LIMIT ${statement.connectionLimit}`;
     case "set-database":
-      return `ALTER DATABASE ${database} ${setting(statement.name, statement.value)}`;
+      return `ALTER DATABASE ${database} ${renderSetting(statement.name, statement.value)}`;
     case "grant-database":
-      return `GRANT ${words(statement.privileges)} ON DATABASE ${database} TO ${grantee(statement.role)}`;
+      return `GRANT ${renderPrivileges(statement.privileges)} ON DATABASE ${database} TO ${renderGrantee(statement.role)}`;
     case "revoke-database":
-      return `REVOKE ${words(statement.privileges)} ON DATABASE ${database} FROM ${grantee(statement.role)}`;
+      return `REVOKE ${renderPrivileges(statement.privileges)} ON DATABASE ${database} FROM ${renderGrantee(statement.role)}`;
     default:
       return unreachable(statement);
   }
 }
 
-function renderInside(statement: InsideStatement): string {
+function renderInDatabase(statement: InDatabaseStatement): string {
   switch (statement.kind) {
     case "create-schema": {
       const owner = statement.owner === null ? "" : ` AUTHORIZATION ${identifier(statement.owner)}`;
@@ -92,14 +92,14 @@ function renderInside(statement: InsideStatement): string {
     case "drop-schema":
       return `DROP SCHEMA ${identifier(statement.schema)}`;
     case "grant-schema":
-      return `GRANT ${words(statement.privileges)} ON SCHEMA ${identifier(statement.schema)} TO ${grantee(statement.role)}`;
+      return `GRANT ${renderPrivileges(statement.privileges)} ON SCHEMA ${identifier(statement.schema)} TO ${renderGrantee(statement.role)}`;
     case "revoke-schema":
-      return `REVOKE ${words(statement.privileges)} ON SCHEMA ${identifier(statement.schema)} FROM ${grantee(statement.role)}`;
+      return `REVOKE ${renderPrivileges(statement.privileges)} ON SCHEMA ${identifier(statement.schema)} FROM ${renderGrantee(statement.role)}`;
     case "create-extension": {
       const { extension, schema, version } = statement;
       const where = schema === null ? "" : ` SCHEMA ${identifier(schema)}`;
-      const which = version === null ? "" : ` VERSION ${literal(version)}`;
-      return `CREATE EXTENSION ${identifier(extension)}${where}${which}`;
+      const versionClause = version === null ? "" : ` VERSION ${literal(version)}`;
+      return `CREATE EXTENSION ${identifier(extension)}${where}${versionClause}`;
     }
     case "update-extension":
       return `ALTER EXTENSION ${identifier(statement.extension)} UPDATE TO ${literal(statement.version)}`;
@@ -108,19 +108,19 @@ function renderInside(statement: InsideStatement): string {
     case "drop-extension":
       return `DROP EXTENSION ${identifier(statement.extension)}`;
     case "grant-objects":
-      return `GRANT ${onObjects(statement)} TO ${grantee(statement.role)}`;
+      return `GRANT ${renderPrivilegesOnObjects(statement)} TO ${renderGrantee(statement.role)}`;
     case "revoke-objects":
-      return `REVOKE ${onObjects(statement)} FROM ${grantee(statement.role)}`;
+      return `REVOKE ${renderPrivilegesOnObjects(statement)} FROM ${renderGrantee(statement.role)}`;
     case "grant-default":
-      return `${defaultsOf(statement)} GRANT ${words(statement.privileges)} ON ${statement.objects.toUpperCase()} TO ${grantee(statement.role)}`;
+      return `${renderAlterDefaults(statement)} GRANT ${renderPrivileges(statement.privileges)} ON ${statement.objects.toUpperCase()} TO ${renderGrantee(statement.role)}`;
     case "revoke-default":
-      return `${defaultsOf(statement)} REVOKE ${words(statement.privileges)} ON ${statement.objects.toUpperCase()} FROM ${grantee(statement.role)}`;
+      return `${renderAlterDefaults(statement)} REVOKE ${renderPrivileges(statement.privileges)} ON ${statement.objects.toUpperCase()} FROM ${renderGrantee(statement.role)}`;
     default:
       return unreachable(statement);
   }
 }
 
-const OBJECT_WORDS: Readonly<Record<ObjectKind, string>> = {
+const OBJECT_KEYWORDS: Readonly<Record<ObjectKind, string>> = {
   tables: "TABLE",
   sequences: "SEQUENCE",
   functions: "ROUTINE",
@@ -128,57 +128,57 @@ const OBJECT_WORDS: Readonly<Record<ObjectKind, string>> = {
   columns: "TABLE",
 };
 
-type OfObjects = Extract<InsideStatement, { readonly names: unknown }>;
+type ObjectsStatement = Extract<InDatabaseStatement, { readonly names: unknown }>;
 
 /**
  * Renders the `privileges ON objects` part of `GRANT` and `REVOKE`. The argument types of a function are
  * inserted unchanged, because they come from PostgreSQL, which has quoted them where necessary.
  */
-function onObjects({ objects, schema, names, privileges }: OfObjects): string {
-  const place = (name: string) => `${identifier(schema)}.${identifier(name)}`;
+function renderPrivilegesOnObjects({ objects, schema, names, privileges }: ObjectsStatement): string {
+  const qualify = (name: string) => `${identifier(schema)}.${identifier(name)}`;
   if (objects === "columns") {
     const columns = names.map(({ detail }) => identifier(detail ?? "")).join(", ");
-    const tables = [...new Set(names.map(({ name }) => place(name)))];
-    const all = privileges.map((each) => `${words([each])} (${columns})`);
-    return `${all.join(", ")} ON ${OBJECT_WORDS[objects]} ${tables.join(", ")}`;
+    const tables = [...new Set(names.map(({ name }) => qualify(name)))];
+    const all = privileges.map((each) => `${renderPrivileges([each])} (${columns})`);
+    return `${all.join(", ")} ON ${OBJECT_KEYWORDS[objects]} ${tables.join(", ")}`;
   }
-  const all = names.map(({ name, detail }) => `${place(name)}${detail === null ? "" : `(${detail})`}`);
-  return `${words(privileges)} ON ${OBJECT_WORDS[objects]} ${all.join(", ")}`;
+  const all = names.map(({ name, detail }) => `${qualify(name)}${detail === null ? "" : `(${detail})`}`);
+  return `${renderPrivileges(privileges)} ON ${OBJECT_KEYWORDS[objects]} ${all.join(", ")}`;
 }
 
-type OfDefaults = Extract<InsideStatement, { readonly creator: string }>;
+type DefaultsStatement = Extract<InDatabaseStatement, { readonly creator: string }>;
 
-function defaultsOf({ creator, schema }: OfDefaults): string {
+function renderAlterDefaults({ creator, schema }: DefaultsStatement): string {
   const where = schema === null ? "" : ` IN SCHEMA ${identifier(schema)}`;
   return `ALTER DEFAULT PRIVILEGES FOR ROLE ${identifier(creator)}${where}`;
 }
 
 /** Renders privileges as keywords. They come from fixed lists, and the server refuses any other word. */
-function words(privileges: readonly string[]): string {
+function renderPrivileges(privileges: readonly string[]): string {
   return privileges.map((each) => each.toUpperCase().replace(/[^A-Z]/g, "")).join(", ");
 }
 
-function grantee(role: string): string {
-  return role === EVERYBODY ? "PUBLIC" : identifier(role);
+function renderGrantee(role: string): string {
+  return role === PUBLIC_ROLE ? "PUBLIC" : identifier(role);
 }
 
-function attributes(wanted: RoleAttributes): string {
+function renderAttributes(wanted: RoleAttributes): string {
   const { connectionLimit, validUntil, password } = wanted;
-  const words = ROLE_FLAGS.flatMap((flag) => {
+  const clauses = ROLE_FLAGS.flatMap((flag) => {
     const value = wanted[flag];
-    return value === undefined ? [] : [value ? WORDS[flag] : `NO${WORDS[flag]}`];
+    return value === undefined ? [] : [value ? FLAG_KEYWORDS[flag] : `NO${FLAG_KEYWORDS[flag]}`];
   });
-  if (connectionLimit !== undefined) words.push(`CONNECTION LIMIT ${connectionLimit}`);
-  if (validUntil !== undefined) words.push(`VALID UNTIL ${literal(validUntil ?? "infinity")}`);
-  if (password !== undefined) words.push(`PASSWORD ${password === null ? "NULL" : literal(password)}`);
-  return words.length === 0 ? "" : ` ${words.join(" ")}`;
+  if (connectionLimit !== undefined) clauses.push(`CONNECTION LIMIT ${connectionLimit}`);
+  if (validUntil !== undefined) clauses.push(`VALID UNTIL ${literal(validUntil ?? "infinity")}`);
+  if (password !== undefined) clauses.push(`PASSWORD ${password === null ? "NULL" : literal(password)}`);
+  return clauses.length === 0 ? "" : ` ${clauses.join(" ")}`;
 }
 
-function setting(name: string, value: string | null): string {
+function renderSetting(name: string, value: string | null): string {
   const parameter = name.split(".").map(identifier).join(".");
   if (value === null) return `RESET ${parameter}`;
   const names = namesInSetting(name, value);
   // The grammar of `SET` has no empty list, so an empty list is written as one empty name.
-  const words = names === null || names.length === 0 ? [value] : names;
-  return `SET ${parameter} TO ${words.map(literal).join(", ")}`;
+  const values = names === null || names.length === 0 ? [value] : names;
+  return `SET ${parameter} TO ${values.map(literal).join(", ")}`;
 }

@@ -3,52 +3,56 @@ import { inBatches } from "../../base/in-batches.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import { type LogFormat, type Message, messagesIn } from "../../cluster/monitoring/server-messages.ts";
-import { accessIn } from "../../cluster/replication/left-slots.ts";
+import { parsePublisherAccess } from "../../cluster/replication/left-slots.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
-import type { RestorePause, SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { RestorePause, SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
 import type { PublicationChanges, PublicationFacts } from "../../cluster/replication/replica-identity.ts";
 import type {
-  NoteLeftSlot,
   PublisherAccess,
+  RecordLeftoverSlot,
   SubscriptionSample,
 } from "../../cluster/replication/subscriptions.ts";
 import {
   type CatalogFailure,
-  type CatalogGlance,
+  type CatalogFingerprint,
   type CatalogStatement,
   isLogicalStatement,
   type LogicalStatement,
   type ObjectNames,
   type ObservedCatalog,
-  type ObservedInside,
+  type ObservedDatabaseContents,
 } from "../../cluster/roles/catalog.ts";
-import type { DatabaseSpec, InsideQuestion } from "../../cluster/roles/declared.ts";
+import type { ContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
-import { mayStand, openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
-import { END_POOLED_QUERY } from "../pooler/login-function.ts";
+import { mayStayConnected, openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
+import { TERMINATE_IDLE_POOLED_QUERY } from "../pooler/login-function.ts";
 import { dropSlots } from "../replication/ask-publisher.ts";
-import { readExposedAtSource, readExposedHere } from "../replication/exposed-tables.ts";
+import { readExposedAtSource, readExposedAtSubscriber } from "../replication/exposed-tables.ts";
 import { readPublicationFacts } from "../replication/identity-catalog.ts";
 import { keepPaused } from "../replication/keep-paused.ts";
 import {
-  carryOutLogical,
+  executeLogicalStatement,
   readLogical,
-  readProgressMarks,
+  readSubscriptionProgress,
   readSubscriptionStates,
-  withOwnSlot,
+  withLocalSlot,
 } from "../replication/logical-catalog.ts";
-import { DATABASES_QUERY, LOG_TAIL_QUERY, SAMPLES_QUERY } from "../replication/logical-catalog-query.ts";
-import { RowFilterTrials } from "../replication/row-filter-trial.ts";
-import { eventsSeen } from "../session-settings.ts";
+import {
+  DATABASES_QUERY,
+  LOG_TAIL_QUERY,
+  SUBSCRIPTION_SAMPLES_QUERY,
+} from "../replication/logical-catalog-query.ts";
+import { RowFilterChecker } from "../replication/row-filter-trial.ts";
+import { enableEventTriggersStatement } from "../session-settings.ts";
 import {
   CATALOG_QUERY,
   type CatalogRow,
-  GLANCE_QUERY,
-  INSIDE_QUERY,
-  type InsideRow,
+  DATABASE_CONTENTS_QUERY,
+  type DatabaseContentsRow,
+  FINGERPRINT_QUERY,
   NAMES_QUERY,
   parseCatalogRow,
-  parseInsideRow,
+  parseDatabaseContentsRow,
 } from "./catalog-query.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
 import { changeExtension } from "./change-extension.ts";
@@ -63,14 +67,14 @@ import { SlowStatements } from "./slow-statements.ts";
  * or with the size of a template, and a cancelled statement would start again from nothing. A slow statement
  * continues in the background while other declarations are applied (`slow-statements.ts`).
  */
-const SESSION: Readonly<Record<string, string>> = {
+const SESSION_SETTINGS: Readonly<Record<string, string>> = {
   synchronous_commit: "local",
   lock_timeout: "2s",
   idle_in_transaction_session_timeout: "60s",
 };
 
 /** Matches a SCRAM verifier, so that it can be masked wherever the server has put it in an error. */
-const VERIFIER = /SCRAM-SHA-256\$[^\s'"]*/g;
+const VERIFIER_PATTERN = /SCRAM-SHA-256\$[^\s'"]*/g;
 
 /**
  * Finds the background workers of extensions that are connected to a database. PostgreSQL's error counts them
@@ -82,43 +86,46 @@ const WORKERS_QUERY = `SELECT backend_type AS name FROM pg_stat_activity WHERE d
 /**
  * The SQLSTATE classes and codes of transient errors, which do not mean that the statement itself is wrong.
  */
-const PASSING = /^(?:08|53|57|40|58)|^25006$|^55P03$|^55006$|^XX000$/;
+const TRANSIENT_SQLSTATE = /^(?:08|53|57|40|58)|^25006$|^55P03$|^55006$|^XX000$/;
 
 /** The maximum number of statements in one transaction. */
-const BATCH = 200;
+const BATCH_STATEMENTS_MAX = 200;
 
 /**
  * How many batches of `CREATE ROLE` and `ALTER ROLE` run at the same time. PostgreSQL derives a key for each
  * verifier that it gets, to check that the password is not empty. That takes milliseconds, and is nearly the
  * whole cost of a role.
  */
-const LANES = 4;
+const ROLE_BATCH_CONCURRENCY = 4;
 /** How many databases query the publishers of their subscriptions at the same time. */
-const PUBLISHER_LANES = 8;
+const PUBLISHER_CONCURRENCY = 8;
 
 /** Reads and changes the catalogs of roles and databases, as the superuser over the Unix socket. */
 export class Catalog {
   readonly #options: SuperuserAccess;
-  readonly #filters: RowFilterTrials;
-  readonly #slow: SlowStatements;
-  /** The short-lived sessions that `#in` has open now. */
-  readonly #inside = new Set<postgres.Sql>();
+  readonly #rowFilterTests: RowFilterChecker;
+  readonly #slowStatements: SlowStatements;
+  /** The short-lived sessions that `#inDatabase` has open now. */
+  readonly #databaseSessions = new Set<postgres.Sql>();
   #sql: postgres.Sql | null = null;
-  #closes = 0;
+  #closeCount = 0;
 
   constructor(options: SuperuserAccess) {
     this.#options = options;
-    this.#filters = new RowFilterTrials((database) => this.#connect(database, SESSION, 1), options.clock);
-    this.#slow = new SlowStatements(options.clock);
+    this.#rowFilterTests = new RowFilterChecker(
+      (database) => this.#connect(database, SESSION_SETTINGS, 1),
+      options.clock,
+    );
+    this.#slowStatements = new SlowStatements(options.clock);
   }
 
   /**
    * Returns a fingerprint that changes when any role, membership, setting or database is added, changed or
    * removed. Rejects if PostgreSQL does not answer.
    */
-  async glance(): Promise<CatalogGlance> {
-    const [row] = await this.#within((sql) =>
-      sql.unsafe<CatalogGlance[]>(GLANCE_QUERY, [], { prepare: true }),
+  async glance(): Promise<CatalogFingerprint> {
+    const [row] = await this.#withPool((sql) =>
+      sql.unsafe<CatalogFingerprint[]>(FINGERPRINT_QUERY, [], { prepare: true }),
     );
     if (row === undefined) throw new Error("the query for catalog changes returned no row");
     return row;
@@ -130,23 +137,23 @@ export class Catalog {
    *
    * @param inside for each database, the parts of its contents to read.
    */
-  async read(inside: ReadonlyMap<string, InsideQuestion> = new Map()): Promise<ObservedCatalog> {
-    const [row] = await this.#within((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
+  async read(inside: ReadonlyMap<string, ContentsRequest> = new Map()): Promise<ObservedCatalog> {
+    const [row] = await this.#withPool((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
     if (row === undefined) throw new Error("the catalog query returned no row");
     const catalog = parseCatalogRow(row);
     const databases = new Map(catalog.databases);
-    const look = async ([name, question]: readonly [string, InsideQuestion]) => {
+    const readContents = async ([name, question]: readonly [string, ContentsRequest]) => {
       const database = databases.get(name);
       if (database !== undefined)
-        databases.set(name, { ...database, inside: await this.#look(name, question) });
+        databases.set(name, { ...database, inside: await this.#readContents(name, question) });
     };
     // A publisher may not answer. So the databases with subscriptions are read concurrently, and their
     // timeouts overlap.
     const { subscribing = [], others = [] } = Object.groupBy(inside, ([, { logical }]) =>
       logical?.subscriptions === undefined ? "others" : "subscribing",
     );
-    await inLanes(subscribing, PUBLISHER_LANES, look);
-    await inLanes(others, 1, look);
+    await mapConcurrently(subscribing, PUBLISHER_CONCURRENCY, readContents);
+    await mapConcurrently(others, 1, readContents);
     return { ...catalog, databases };
   }
 
@@ -156,9 +163,13 @@ export class Catalog {
    */
   async names(database: string | null): Promise<ObjectNames> {
     const read = async (sql: postgres.Sql) => (await sql.unsafe<ObjectNames[]>(NAMES_QUERY))[0] ?? {};
-    const { schema, extension, ...shared } = await this.#in(this.#options.home().database, SESSION, read);
+    const { schema, extension, ...shared } = await this.#inDatabase(
+      this.#options.home().database,
+      SESSION_SETTINGS,
+      read,
+    );
     return database !== null && shared.database?.includes(database)
-      ? this.#in(database, SESSION, read)
+      ? this.#inDatabase(database, SESSION_SETTINGS, read)
       : shared;
   }
 
@@ -167,17 +178,22 @@ export class Catalog {
    * some. Rejects if the state cannot be read.
    */
   async replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport> {
-    const [row] = await this.#within((sql) =>
+    const [row] = await this.#withPool((sql) =>
       sql.unsafe<Pick<ReplicationReport, "databases">[]>(DATABASES_QUERY),
     );
     const databases = row?.databases ?? [];
     const { socketDirectory, port, home, clock } = this.#options;
-    const own = { socketDirectory, port, major: home().major };
-    const asked = Object.entries(declared).filter(
+    const localServer = { socketDirectory, port, major: home().major };
+    const subscribingDatabases = Object.entries(declared).filter(
       ([name, spec]) => databases.includes(name) && spec.subscriptions !== undefined,
     );
-    const states = await inLanes(asked, PUBLISHER_LANES, ([database, { subscriptions = {} }]) =>
-      this.#in(database, SESSION, (sql) => readSubscriptionStates(sql, subscriptions, own, clock)),
+    const states = await mapConcurrently(
+      subscribingDatabases,
+      PUBLISHER_CONCURRENCY,
+      ([database, { subscriptions = {} }]) =>
+        this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
+          readSubscriptionStates(sql, subscriptions, localServer, clock),
+        ),
     );
     return { databases, subscriptions: states.flat() };
   }
@@ -188,8 +204,8 @@ export class Catalog {
    */
   async publicationFacts(database: string, changes: PublicationChanges): Promise<PublicationFacts | null> {
     try {
-      return await this.#in(database, SESSION, (sql) =>
-        readPublicationFacts(sql, changes, this.#filters.judgeIn(database, sql, false)),
+      return await this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
+        readPublicationFacts(sql, changes, this.#rowFilterTests.judgeIn(database, sql, false)),
       );
     } catch (error) {
       if (error instanceof postgres.PostgresError && error.code === "3D000") return null;
@@ -204,20 +220,28 @@ export class Catalog {
   async sampleSubscriptions(
     declared: Readonly<Record<string, DatabaseSpec>> | null,
   ): Promise<readonly SubscriptionSample[]> {
-    const samples = await this.#within((sql) => sql.unsafe<SubscriptionSample[]>(SAMPLES_QUERY));
+    const samples = await this.#withPool((sql) =>
+      sql.unsafe<SubscriptionSample[]>(SUBSCRIPTION_SAMPLES_QUERY),
+    );
     if (declared === null) return samples;
     const { socketDirectory, port, home, clock } = this.#options;
-    const own = { socketDirectory, port, major: home().major };
-    const running = new Set(samples.flatMap(({ database, pid }) => (pid === null ? [] : [database])));
-    const read = await inLanes([...running], PUBLISHER_LANES, (database) => {
-      const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
-      return this.#in(database, SESSION, (sql) => readProgressMarks(sql, subscriptions, own, clock));
-    });
-    const marks = new Map(read.flat());
-    return inLanes(samples, 1, async (each) => ({
+    const localServer = { socketDirectory, port, major: home().major };
+    const activeDatabases = new Set(samples.flatMap(({ database, pid }) => (pid === null ? [] : [database])));
+    const progressByDatabase = await mapConcurrently(
+      [...activeDatabases],
+      PUBLISHER_CONCURRENCY,
+      (database) => {
+        const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
+        return this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
+          readSubscriptionProgress(sql, subscriptions, localServer, clock),
+        );
+      },
+    );
+    const progressById = new Map(progressByDatabase.flat());
+    return mapConcurrently(samples, 1, async (each) => ({
       ...each,
-      marks: marks.get(each.id) ?? { changes: null, copy: null },
-      ...(await this.#exposedBy(each, declared)),
+      marks: progressById.get(each.id) ?? { changes: null, copy: null },
+      ...(await this.#readExposedTables(each, declared)),
     }));
   }
 
@@ -226,7 +250,7 @@ export class Catalog {
    * Returns an empty object if a database accepts no connections or is locked, so that the previous finding
    * remains valid.
    */
-  async #exposedBy(
+  async #readExposedTables(
     { id, database, name, isEnabled }: SubscriptionSample,
     declared: Readonly<Record<string, DatabaseSpec>>,
   ): Promise<Pick<SubscriptionSample, "exposed">> {
@@ -234,16 +258,21 @@ export class Catalog {
     const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
     const spec = Object.hasOwn(subscriptions, name) ? (subscriptions[name] ?? null) : null;
     try {
-      const here = await this.#in(database, SESSION, (sql) => readExposedHere(sql, id));
+      const here = await this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
+        readExposedAtSubscriber(sql, id),
+      );
       const atSource =
         spec === null || spec.source.hosts !== undefined
           ? []
-          : await this.#in(spec.source.database, SESSION, (sql) =>
+          : await this.#inDatabase(spec.source.database, SESSION_SETTINGS, (sql) =>
               readExposedAtSource(sql, spec.publications),
             );
       return { exposed: { here, atSource } };
     } catch (error) {
-      if (error instanceof postgres.PostgresError && (error.severity === "FATAL" || PASSING.test(error.code)))
+      if (
+        error instanceof postgres.PostgresError &&
+        (error.severity === "FATAL" || TRANSIENT_SQLSTATE.test(error.code))
+      )
         return {};
       throw error;
     }
@@ -251,13 +280,13 @@ export class Catalog {
 
   /** Returns the publishers of this server's subscriptions that use a slot of this name. */
   async slotHolders(slot: string): Promise<readonly PublisherAccess[]> {
-    const rows = await this.#within((sql) =>
+    const rows = await this.#withPool((sql) =>
       sql.unsafe<{ conninfo: string }[]>(
         "SELECT coalesce(subconninfo, '') AS conninfo FROM pg_subscription WHERE subslotname = $1",
         [slot],
       ),
     );
-    return rows.map(({ conninfo }) => accessIn(conninfo));
+    return rows.map(({ conninfo }) => parsePublisherAccess(conninfo));
   }
 
   /**
@@ -274,7 +303,7 @@ export class Catalog {
    * destination.
    */
   async logTail(): Promise<readonly Message[]> {
-    const [row] = await this.#within((sql) =>
+    const [row] = await this.#withPool((sql) =>
       sql.unsafe<{ tail: Buffer | null; format: LogFormat }[]>(LOG_TAIL_QUERY),
     );
     return messagesIn(row?.tail?.toString() ?? "", row?.format ?? "stderr");
@@ -284,28 +313,28 @@ export class Catalog {
    * Pauses all subscriptions once after a restore, and returns the subscriptions that are still paused (see
    * `keep-paused.ts`).
    */
-  keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]> {
+  keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionRef[]> {
     const { database } = this.#options.home();
-    return this.#in(database, SESSION, (sql) => keepPaused(sql, pause));
+    return this.#inDatabase(database, SESSION_SETTINGS, (sql) => keepPaused(sql, pause));
   }
 
   /**
    * Reads the contents of one database. Returns null if PostgreSQL answers with an error, for example because
    * the database accepts no connections.
    */
-  async #look(
+  async #readContents(
     database: string,
-    { extensions, schemas, creators, columnsIn, logical }: InsideQuestion,
-  ): Promise<ObservedInside | null> {
-    const asked = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
+    { extensions, schemas, creators, columnsIn, logical }: ContentsRequest,
+  ): Promise<ObservedDatabaseContents | null> {
+    const parameters = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
     try {
-      return await this.#in(database, SESSION, async (sql) => {
-        const [row] = await sql.unsafe<InsideRow[]>(INSIDE_QUERY, asked);
+      return await this.#inDatabase(database, SESSION_SETTINGS, async (sql) => {
+        const [row] = await sql.unsafe<DatabaseContentsRow[]>(DATABASE_CONTENTS_QUERY, parameters);
         if (row === undefined) return null;
-        const inside = parseInsideRow(row);
+        const inside = parseDatabaseContentsRow(row);
         if (logical === undefined) return inside;
         const { home, clock } = this.#options;
-        const judge = this.#filters.judgeIn(database, sql);
+        const judge = this.#rowFilterTests.judgeIn(database, sql);
         return { ...inside, logical: await readLogical(sql, logical, home().major, clock, judge) };
       });
     } catch (error) {
@@ -318,18 +347,18 @@ export class Catalog {
    * Runs `work` in a new session, and closes the session afterwards: an open connection would prevent
    * dropping the database.
    */
-  async #in<T>(
+  async #inDatabase<T>(
     database: string,
     session: Readonly<Record<string, string>>,
     work: (sql: postgres.Sql) => Promise<T>,
   ): Promise<T> {
     const sql = this.#connect(database, session, 1);
-    this.#inside.add(sql);
+    this.#databaseSessions.add(sql);
     try {
-      await sql.unsafe(eventsSeen(this.#options.home().major));
+      await sql.unsafe(enableEventTriggersStatement(this.#options.home().major));
       return await work(sql);
     } finally {
-      this.#inside.delete(sql);
+      this.#databaseSessions.delete(sql);
       await sql.end({ timeout: 0 }).catch(() => undefined);
     }
   }
@@ -343,21 +372,24 @@ export class Catalog {
    */
   async run(
     statements: readonly CatalogStatement[],
-    noteLeft?: NoteLeftSlot,
+    recordLeftoverSlot?: RecordLeftoverSlot,
   ): Promise<readonly (CatalogFailure | null)[]> {
-    const closes = this.#closes;
+    const closeCount = this.#closeCount;
     const results: (CatalogFailure | null)[] = [];
     for (let first = statements[0]; first !== undefined; first = statements[results.length]) {
-      const early = this.#slow.whyEarly(first);
-      const way = wayOf(first);
-      if (early !== null || way === "alone") results.push(early ?? (await this.#runAlone(first, noteLeft)));
+      const databaseBusy = this.#slowStatements.whyDatabaseBusy(first);
+      const mode = executionModeOf(first);
+      if (databaseBusy !== null || mode === "alone")
+        results.push(databaseBusy ?? (await this.#runAlone(first, recordLeftoverSlot)));
       else {
         const rest = statements.slice(results.length);
-        const end = rest.findIndex((each) => wayOf(each) !== way || this.#slow.whyEarly(each) !== null);
+        const end = rest.findIndex(
+          (each) => executionModeOf(each) !== mode || this.#slowStatements.whyDatabaseBusy(each) !== null,
+        );
         const group = end === -1 ? rest : rest.slice(0, end);
-        results.push(...(await this.#runGroup(group, way === "apart" ? LANES : 1)));
+        results.push(...(await this.#runGroup(group, mode === "apart" ? ROLE_BATCH_CONCURRENCY : 1)));
       }
-      if (closes !== this.#closes) throw new Error("the sessions were closed");
+      if (closeCount !== this.#closeCount) throw new Error("the sessions were closed");
     }
     return results;
   }
@@ -366,51 +398,64 @@ export class Catalog {
    * Runs a statement in a separate session. `CREATE DATABASE` and `DROP DATABASE` cannot be part of a
    * transaction, a change inside a database needs a connection to it, and an extension runs a whole script.
    */
-  #runAlone(statement: CatalogStatement, noteLeft: NoteLeftSlot | undefined): Promise<CatalogFailure | null> {
+  #runAlone(
+    statement: CatalogStatement,
+    recordLeftoverSlot: RecordLeftoverSlot | undefined,
+  ): Promise<CatalogFailure | null> {
     const database = "inside" in statement ? statement.inside : this.#options.home().database;
     if (isLogicalStatement(statement))
-      return this.#slow.run(statement, () => failureOf(() => this.#replicate(database, statement, noteLeft)));
+      return this.#slowStatements.run(statement, () =>
+        failureOf(() => this.#runLogical(database, statement, recordLeftoverSlot)),
+      );
     if ("extension" in statement) {
       // The driver omits an empty setting, so with an empty `path` the session gets the database's
       // `search_path`.
       const change = () =>
         changeExtension(statement, (path, work) =>
-          this.#in(database, { ...SESSION, search_path: path }, work),
+          this.#inDatabase(database, { ...SESSION_SETTINGS, search_path: path }, work),
         );
-      return this.#slow.run(statement, () => failureOf(change));
+      return this.#slowStatements.run(statement, () => failureOf(change));
     }
     const work = async (sql: postgres.Sql) => {
-      const emptied = databaseToEmpty(statement);
-      if (emptied !== null) await sql.unsafe(END_POOLED_QUERY, [emptied]);
+      const exclusiveDatabase = exclusiveDatabaseOf(statement);
+      if (exclusiveDatabase !== null) await sql.unsafe(TERMINATE_IDLE_POOLED_QUERY, [exclusiveDatabase]);
       const failure = await failureOf(() => sql.unsafe(renderCatalogStatement(statement)).simple());
-      if (emptied === null || failure?.isPassing !== true) return failure;
-      const [worker] = await sql.unsafe<{ name: string }[]>(WORKERS_QUERY, [emptied]);
+      if (exclusiveDatabase === null || failure?.isPassing !== true) return failure;
+      const [worker] = await sql.unsafe<{ name: string }[]>(WORKERS_QUERY, [exclusiveDatabase]);
       if (worker === undefined) return failure;
-      const message = `The background worker '${worker.name}' is connected to ${emptied}, and may never disconnect: give its extension another database, or take it out of shared_preload_libraries. ${failure.message}`;
+      const message = `The background worker '${worker.name}' is connected to ${exclusiveDatabase}, and may never disconnect: give its extension another database, or take it out of shared_preload_libraries. ${failure.message}`;
       return { ...failure, message };
     };
-    return this.#slow.run(statement, () => this.#in(database, SESSION, work));
+    return this.#slowStatements.run(statement, () => this.#inDatabase(database, SESSION_SETTINGS, work));
   }
 
-  #replicate(
+  #runLogical(
     database: string,
     statement: LogicalStatement,
-    noteLeft: NoteLeftSlot | undefined,
+    recordLeftoverSlot: RecordLeftoverSlot | undefined,
   ): Promise<void> {
     const major = this.#options.home().major ?? OLDEST_MAJOR;
     const carryOut = () =>
-      this.#in(database, SESSION, (own) => carryOutLogical(own, statement, major, noteLeft));
+      this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
+        executeLogicalStatement(sql, statement, major, recordLeftoverSlot),
+      );
     const { ownSource = null, slot = "" } = statement.kind === "create-subscription" ? statement : {};
     return ownSource === null
       ? carryOut()
-      : this.#in(ownSource, SESSION, (source) => withOwnSlot(source, slot, major, carryOut));
+      : this.#inDatabase(ownSource, SESSION_SETTINGS, (source) =>
+          withLocalSlot(source, slot, major, carryOut),
+        );
   }
 
   async #runGroup(
     group: readonly CatalogStatement[],
-    lanes: number,
+    concurrency: number,
   ): Promise<readonly (CatalogFailure | null)[]> {
-    return (await inLanes(inBatches(group, BATCH), lanes, (batch) => this.#runBatch(batch))).flat();
+    return (
+      await mapConcurrently(inBatches(group, BATCH_STATEMENTS_MAX), concurrency, (batch) =>
+        this.#runBatch(batch),
+      )
+    ).flat();
   }
 
   /**
@@ -418,9 +463,9 @@ export class Catalog {
    * statements back.
    */
   async close(): Promise<void> {
-    const open = [this.#sql, ...this.#inside];
+    const open = [this.#sql, ...this.#databaseSessions];
     this.#sql = null;
-    this.#closes += 1;
+    this.#closeCount += 1;
     await Promise.all(open.map((sql) => sql?.end({ timeout: 0 })));
   }
 
@@ -437,15 +482,15 @@ export class Catalog {
   }
 
   #attempt(text: string): Promise<CatalogFailure | null> {
-    return failureOf(() => this.#within((sql) => sql.unsafe(text).simple()));
+    return failureOf(() => this.#withPool((sql) => sql.unsafe(text).simple()));
   }
 
   /**
    * Runs `work` on the shared connection pool, which is opened at the first use and discarded after a
    * connection error.
    */
-  async #within<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
-    this.#sql ??= this.#connect(this.#options.home().database, SESSION, LANES);
+  async #withPool<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
+    this.#sql ??= this.#connect(this.#options.home().database, SESSION_SETTINGS, ROLE_BATCH_CONCURRENCY);
     const sql = this.#sql;
     try {
       return await work(sql);
@@ -461,37 +506,37 @@ export class Catalog {
       // the masked message is passed on.
       throw error instanceof postgres.PostgresError
         ? error
-        : new Error(messageOf(error).replace(VERIFIER, "***"));
+        : new Error(messageOf(error).replace(VERIFIER_PATTERN, "***"));
     }
   }
 
   #connect(database: string, session: Readonly<Record<string, string>>, connections: number): postgres.Sql {
-    const options = { connections, idleTimeout: mayStand(database) ? 30 : 1, settings: session };
+    const options = { connections, idleTimeout: mayStayConnected(database) ? 30 : 1, settings: session };
     return openAsSuperuser(this.#options, { ...this.#options.home(), database }, options);
   }
 }
 
 /**
- * Runs `work` for each item, with at most `lanes` calls at a time. The results are in the order of the items.
+ * Runs `work` for each item, with at most `concurrency` calls at a time. The results are in the order of the items.
  */
-async function inLanes<Item, Done>(
+async function mapConcurrently<Item, Done>(
   items: readonly Item[],
-  lanes: number,
+  concurrency: number,
   work: (item: Item) => Promise<Done>,
 ): Promise<Done[]> {
   const results: Done[] = [];
   const waiting = items.entries();
-  const lane = async () => {
+  const worker = async () => {
     for (const [at, item] of waiting) results[at] = await work(item);
   };
-  await Promise.all(Array.from({ length: lanes }, lane));
+  await Promise.all(Array.from({ length: concurrency }, worker));
   return results;
 }
 
 /**
  * Returns the database to which nobody may be connected while the statement runs, or null if there is none.
  */
-function databaseToEmpty(statement: CatalogStatement): string | null {
+function exclusiveDatabaseOf(statement: CatalogStatement): string | null {
   if (statement.kind === "create-database") return statement.template ?? "template1";
   return statement.kind === "drop-database" ? statement.database : null;
 }
@@ -500,7 +545,7 @@ function databaseToEmpty(statement: CatalogStatement): string | null {
  * Returns how a statement is run: `alone` in a separate session, `apart` in batches that run concurrently, or
  * `together` in batches that run in order.
  */
-function wayOf(statement: CatalogStatement): "alone" | "apart" | "together" {
+function executionModeOf(statement: CatalogStatement): "alone" | "apart" | "together" {
   if ("inside" in statement) return "alone";
   switch (statement.kind) {
     case "create-role":
@@ -525,10 +570,12 @@ async function failureOf(work: () => Promise<unknown>): Promise<CatalogFailure |
   } catch (error) {
     if (!(error instanceof postgres.PostgresError)) throw error;
     const { code, message, detail, hint } = error;
-    const said = [message, detail, hint].filter((each) => each !== undefined && each !== "").join(". ");
+    const fullMessage = [message, detail, hint]
+      .filter((each) => each !== undefined && each !== "")
+      .join(". ");
     // If a subscription cannot connect, PostgreSQL may quote its connection string, which can contain a
     // password.
-    const told = maskedText(said.replace(VERIFIER, "***"));
-    return { isPassing: PASSING.test(code), message: told.slice(0, 1_000) };
+    const maskedMessage = maskedText(fullMessage.replace(VERIFIER_PATTERN, "***"));
+    return { isPassing: TRANSIENT_SQLSTATE.test(code), message: maskedMessage.slice(0, 1_000) };
   }
 }

@@ -20,16 +20,16 @@ import { renderCatalogStatement } from "./catalog-sql.ts";
  */
 type InSession = <T>(path: string, work: (sql: postgres.Sql) => Promise<T>) => Promise<T>;
 
-const OWN_PATH = "SET LOCAL search_path = pg_catalog";
+const SET_SAFE_PATH = "SET LOCAL search_path = pg_catalog";
 
-const USUAL_QUERY =
+const DEFAULT_PATH_QUERY =
   "SELECT pg_catalog.current_schema() AS first, pg_catalog.current_setting('search_path') AS usual";
 
-const REQUIRED_QUERY = `
+const REQUIRED_SCHEMAS_QUERY = `
   SELECT DISTINCT nspname AS schema FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace
   WHERE nspname <> 'pg_catalog' AND extname IN (SELECT unnest(requires) FROM pg_available_extension_versions WHERE name = $1) ORDER BY 1`;
 
-const STORED_QUERY = `
+const STORED_PATH_QUERY = `
   SELECT substr(setting, length('search_path=') + 1) AS path FROM pg_db_role_setting JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting
   WHERE setrole = 0 AND datname = current_database() AND starts_with(setting, 'search_path=')`;
 
@@ -39,39 +39,44 @@ export async function changeExtension(
   inSession: InSession,
 ): Promise<void> {
   const { first, usual, required } = await inSession("", async (sql) => {
-    const [row] = await sql.unsafe<{ first: string | null; usual: string }[]>(USUAL_QUERY);
+    const [row] = await sql.unsafe<{ first: string | null; usual: string }[]>(DEFAULT_PATH_QUERY);
     await sql.unsafe("SET search_path = pg_catalog");
-    const rows = await sql.unsafe<{ schema: string }[]>(REQUIRED_QUERY, [statement.extension]);
+    const rows = await sql.unsafe<{ schema: string }[]>(REQUIRED_SCHEMAS_QUERY, [statement.extension]);
     return { first: row?.first ?? "", usual: row?.usual ?? "", required: rows.map(({ schema }) => schema) };
   });
-  const narrow = required.length === 0 ? "pg_catalog" : required.map(identifier).join(", ");
+  const restrictedPath = required.length === 0 ? "pg_catalog" : required.map(identifier).join(", ");
   // A new extension without a declared schema goes where a manual `CREATE EXTENSION` would put it. That
   // schema is set as the path instead of a `SCHEMA` clause, so that an extension with a fixed schema still
   // goes to its fixed one.
-  const place = statement.kind === "create-extension" && statement.schema === null ? first : "pg_catalog";
+  const targetSchema =
+    statement.kind === "create-extension" && statement.schema === null ? first : "pg_catalog";
   const alter = `ALTER DATABASE ${identifier(statement.inside)}`;
-  const storing = (path: string | undefined) =>
+  const storePathSql = (path: string | undefined) =>
     path === undefined
       ? `${alter} RESET search_path`
       : `SELECT set_config('search_path', ${literal(path)}, true); ${alter} SET search_path FROM CURRENT`;
-  await inSession(narrow, (session) =>
+  await inSession(restrictedPath, (session) =>
     session.begin(async (sql) => {
-      const run = (text: string) => sql.unsafe(`${OWN_PATH}; ${text}; ${OWN_PATH}`).simple();
-      const stored = async () => (await sql.unsafe<{ path: string }[]>(STORED_QUERY))[0]?.path;
-      await sql.unsafe(OWN_PATH);
-      const before = await stored();
-      await run(storing(narrow));
+      const run = (text: string) => sql.unsafe(`${SET_SAFE_PATH}; ${text}; ${SET_SAFE_PATH}`).simple();
+      const readStoredPath = async () => (await sql.unsafe<{ path: string }[]>(STORED_PATH_QUERY))[0]?.path;
+      await sql.unsafe(SET_SAFE_PATH);
+      const storedBefore = await readStoredPath();
+      await run(storePathSql(restrictedPath));
       // `SET` takes each string literal as one schema name, whatever characters it contains.
-      await run(`SET LOCAL search_path = ${literal(place)}; ${renderCatalogStatement(statement)}`);
-      const base = before ?? usual;
-      const known = [...namesIn(narrow), ...namesIn(base)];
-      const added = namesIn((await stored()) ?? "").filter((name) => !known.includes(name));
-      const names = [...namesIn(base), ...added].map(literal).join(", ");
-      await run(added.length === 0 ? storing(before) : `${alter} SET search_path = ${names}`);
+      await run(`SET LOCAL search_path = ${literal(targetSchema)}; ${renderCatalogStatement(statement)}`);
+      const basePath = storedBefore ?? usual;
+      const knownSchemas = [...schemasIn(restrictedPath), ...schemasIn(basePath)];
+      const addedSchemas = schemasIn((await readStoredPath()) ?? "").filter(
+        (name) => !knownSchemas.includes(name),
+      );
+      const names = [...schemasIn(basePath), ...addedSchemas].map(literal).join(", ");
+      await run(
+        addedSchemas.length === 0 ? storePathSql(storedBefore) : `${alter} SET search_path = ${names}`,
+      );
     }),
   );
 }
 
-function namesIn(path: string): readonly string[] {
+function schemasIn(path: string): readonly string[] {
   return namesInSetting("search_path", path) ?? [];
 }

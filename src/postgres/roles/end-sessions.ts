@@ -1,8 +1,8 @@
 /** Terminates the sessions of given roles on the local server. */
 
-import { ENDING_MS_MAX } from "../../cluster/pooler/renewal.ts";
+import { DISCONNECT_WAIT_MS_MAX } from "../../cluster/pooler/renewal.ts";
 import type { EndedSessions } from "../../cluster/roles/calls.ts";
-import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
 import { literal } from "../quote-sql.ts";
 
 const POLL_MS = 100;
@@ -13,7 +13,7 @@ const POLL_MS = 100;
  */
 export async function endSessionsOf(
   server: SuperuserServer,
-  home: SuperuserHome,
+  home: SuperuserLoginInfo,
   roles: readonly string[],
   deadlineMs: number,
 ): Promise<EndedSessions> {
@@ -24,13 +24,13 @@ export async function endSessionsOf(
   // again.
   const sessions = `pg_stat_activity WHERE usename IN (${names}) AND backend_type IN ('client backend', 'walsender')`;
   const ask = <Row extends object>(sql: string) => query<Row>(home.database, sql);
-  const known = await ask(`SELECT FROM pg_roles WHERE rolname IN (${names})`);
-  const told = await ask<{ pid: number }>(`SELECT pid, pg_terminate_backend(pid) FROM ${sessions}`);
-  const pids = told.map(({ pid }) => pid);
-  let left = pids.length;
-  for (const untilMs = clock.nowMs() + ENDING_MS_MAX; left > 0 && clock.nowMs() < untilMs; ) {
+  const existingRoles = await ask(`SELECT FROM pg_roles WHERE rolname IN (${names})`);
+  const signalled = await ask<{ pid: number }>(`SELECT pid, pg_terminate_backend(pid) FROM ${sessions}`);
+  const pids = signalled.map(({ pid }) => pid);
+  let remaining = pids.length;
+  for (const untilMs = clock.nowMs() + DISCONNECT_WAIT_MS_MAX; remaining > 0 && clock.nowMs() < untilMs; ) {
     await clock.sleep(POLL_MS);
-    left = (await ask(`SELECT pid FROM ${sessions} AND pid IN (${pids.join(", ")})`)).length;
+    remaining = (await ask(`SELECT pid FROM ${sessions} AND pid IN (${pids.join(", ")})`)).length;
   }
-  return { isKnown: known.length > 0, ended: pids.length - left, left };
+  return { isKnown: existingRoles.length > 0, ended: pids.length - remaining, left: remaining };
 }

@@ -6,10 +6,10 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { CatalogFailure, CatalogStatement } from "../../cluster/roles/catalog.ts";
 
-interface Begun {
+interface StartedStatement {
   readonly text: string;
   /** The sentence that is reported for as long as the statement runs. */
-  readonly wait: string;
+  readonly waitReason: string;
   /** Undefined while the statement runs, and null if it has succeeded. */
   failure?: CatalogFailure | null;
 }
@@ -18,8 +18,8 @@ interface Begun {
  * How long the caller waits before the statement continues in the background: `waits` for a statement about a
  * subscription or slot, which waits for others, and `works` for any other.
  */
-const AWAITED_MS = { waits: 1_000, works: 10_000 };
-const WAITS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {
+const FOREGROUND_MS = { waits: 1_000, works: 10_000 };
+const WAIT_REASONS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {
   "create-subscription":
     "Its slot is being created, which waits for the publisher's open transactions to end.",
   "create-logical-slot":
@@ -31,7 +31,7 @@ const WAITS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {
 /** Runs at most one statement at a time for each subscription, slot and database. */
 export class SlowStatements {
   readonly #clock: Clock;
-  readonly #begun = new Map<string, Begun>();
+  readonly #started = new Map<string, StartedStatement>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -41,12 +41,12 @@ export class SlowStatements {
    * Returns a transient failure if the statement concerns a database that is still being created or dropped.
    * Otherwise returns null.
    */
-  whyEarly(statement: CatalogStatement): CatalogFailure | null {
+  whyDatabaseBusy(statement: CatalogStatement): CatalogFailure | null {
     const database = "inside" in statement ? statement.inside : "database" in statement && statement.database;
-    const begun = this.#begun.get(JSON.stringify({ database }));
-    return begun === undefined || begun.failure !== undefined
+    const started = this.#started.get(JSON.stringify({ database }));
+    return started === undefined || started.failure !== undefined
       ? null
-      : { isPassing: true, message: begun.wait };
+      : { isPassing: true, message: started.waitReason };
   }
 
   /**
@@ -58,42 +58,46 @@ export class SlowStatements {
     statement: CatalogStatement,
     work: () => Promise<CatalogFailure | null>,
   ): Promise<CatalogFailure | null> {
-    const subject = subjectOf(statement);
-    const key = JSON.stringify(subject);
+    const target = targetOf(statement);
+    const key = JSON.stringify(target);
     // The slot name is left out of the comparison, because the next plan sees the slot that this subscription
     // has just created, and chooses another name.
     const text = JSON.stringify({ ...statement, slot: null });
-    let begun = this.#begun.get(key);
-    if (begun?.failure === null && begun.text === text) {
-      this.#begun.delete(key);
+    let started = this.#started.get(key);
+    if (started?.failure === null && started.text === text) {
+      this.#started.delete(key);
       // The statement has succeeded in the background, and the caller's plan may be from before that. So the
       // statement is not run again.
       return { isPassing: true, message: "The statement has finished. Its result is being checked." };
     }
-    if (begun === undefined || (begun.failure !== undefined && begun.text !== text)) {
-      const waits = "subscription" in subject || "slot" in subject;
-      const wait = waits
-        ? (WAITS[statement.kind] ?? "It waits for its publisher.")
+    if (started === undefined || (started.failure !== undefined && started.text !== text)) {
+      const isWaitingForOthers = "subscription" in target || "slot" in target;
+      const waitReason = isWaitingForOthers
+        ? (WAIT_REASONS[statement.kind] ?? "It waits for its publisher.")
         : `PostgreSQL is still running a statement for this database (${statement.kind}). pg_stat_activity shows what its session waits for.`;
-      begun = { text, wait };
-      this.#begun.set(key, begun);
-      await this.#begin(begun, work, waits ? AWAITED_MS.waits : AWAITED_MS.works);
+      started = { text, waitReason };
+      this.#started.set(key, started);
+      await this.#start(started, work, isWaitingForOthers ? FOREGROUND_MS.waits : FOREGROUND_MS.works);
     }
-    if (begun.failure === undefined) return { isPassing: true, message: begun.wait };
-    this.#begun.delete(key);
-    return begun.failure;
+    if (started.failure === undefined) return { isPassing: true, message: started.waitReason };
+    this.#started.delete(key);
+    return started.failure;
   }
 
-  async #begin(begun: Begun, work: () => Promise<CatalogFailure | null>, awaitedMs: number): Promise<void> {
+  async #start(
+    started: StartedStatement,
+    work: () => Promise<CatalogFailure | null>,
+    foregroundMs: number,
+  ): Promise<void> {
     const timer = new AbortController();
-    const ended = work()
+    const finished = work()
       .catch((error: unknown) => ({ isPassing: true, message: messageOf(error) }))
       .then((failure) => {
-        begun.failure = failure;
+        started.failure = failure;
         timer.abort();
       });
     // The sleep is aborted when the statement finishes.
-    await this.#clock.sleep(awaitedMs, timer.signal).catch(() => ended);
+    await this.#clock.sleep(foregroundMs, timer.signal).catch(() => finished);
   }
 }
 
@@ -101,7 +105,7 @@ export class SlowStatements {
  * Returns the object of the statement, for which only one statement may run at a time. A database and its
  * contents are separate objects, so that the database can be dropped while a statement in it hangs.
  */
-function subjectOf(statement: CatalogStatement): Readonly<Record<string, unknown>> {
+function targetOf(statement: CatalogStatement): Readonly<Record<string, unknown>> {
   if ("subscription" in statement) return { inside: statement.inside, subscription: statement.subscription };
   if ("slot" in statement) return { slot: statement.slot };
   if ("inside" in statement) return { inside: statement.inside };

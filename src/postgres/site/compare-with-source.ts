@@ -9,9 +9,9 @@ import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { Likeness, SourceHistory } from "../../cluster/site/following.ts";
-import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
-import { askInDatabase, type Guest, isKeptOut } from "./guest-psql.ts";
+import type { SourceHistory, WalComparisonResult } from "../../cluster/site/following.ts";
+import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
+import { askInDatabase, isDeniedDatabase, type RemoteAccess } from "./guest-psql.ts";
 
 /** The size of one sample. It covers many records, with their checksums and timestamps. */
 const SAMPLE_BYTES = 32_768;
@@ -22,7 +22,7 @@ type History = Pick<SourceHistory, "timeline" | "ancestors">;
  * The SHA-256 digest of some bytes of WAL, with the name of the source's segment file that should have them,
  * and their offset in that file.
  */
-export interface Sample {
+export interface WalSample {
   readonly name: string;
   readonly at: number;
   readonly length: number;
@@ -38,28 +38,28 @@ export function samplesOf(
   walDirectory: string,
   history: History,
   lsn: Lsn,
-  form: WalForm,
-): readonly Sample[] {
+  form: WalSizes,
+): readonly WalSample[] {
   const { segmentBytes } = form;
   const lastStart = Math.floor((lsn - 1) / segmentBytes) * segmentBytes;
-  return [lastStart, lastStart - segmentBytes].flatMap((start) => {
-    if (start < 0) return [];
-    const nameUpTo = (end: number) => {
+  return [lastStart, lastStart - segmentBytes].flatMap((segmentStart) => {
+    if (segmentStart < 0) return [];
+    const segmentNameUpTo = (end: number) => {
       const { timeline } = history.ancestors.find(({ endLsn }) => endLsn >= end) ?? history;
-      return segmentName(timeline, start as Lsn, segmentBytes);
+      return segmentName(timeline, segmentStart as Lsn, segmentBytes);
     };
-    const end = Math.min(lsn, start + segmentBytes);
-    const file = openIfThere(join(walDirectory, nameUpTo(end)));
+    const end = Math.min(lsn, segmentStart + segmentBytes);
+    const file = openIfExists(join(walDirectory, segmentNameUpTo(end)));
     if (file === null) return [];
     try {
-      const written = writtenBytes(file, start, end - start, form);
-      const at = Math.max(0, written - SAMPLE_BYTES);
-      const bytes = Buffer.alloc(written - at);
-      if (written === 0 || readSync(file, bytes, 0, bytes.length, at) !== bytes.length) return [];
+      const writtenLength = writtenBytes(file, segmentStart, end - segmentStart, form);
+      const at = Math.max(0, writtenLength - SAMPLE_BYTES);
+      const bytes = Buffer.alloc(writtenLength - at);
+      if (writtenLength === 0 || readSync(file, bytes, 0, bytes.length, at) !== bytes.length) return [];
       const digest = createHash("sha256").update(bytes).digest("hex");
       // The source is asked for the file of the newest timeline that has this segment. A timeline's first
       // file starts with its parent's records, and only that file is sure to be retained.
-      return [{ name: nameUpTo(start + segmentBytes), at, length: bytes.length, digest }];
+      return [{ name: segmentNameUpTo(segmentStart + segmentBytes), at, length: bytes.length, digest }];
     } finally {
       closeSync(file);
     }
@@ -70,24 +70,24 @@ export function samplesOf(
  * Returns how many bytes of the segment are written WAL pages, by binary search. The zeros after a WAL switch
  * are left out, because they are the same in every history.
  */
-function writtenBytes(file: number, startLsn: number, bytesMax: number, { pageBytes }: WalForm): number {
-  let written = 0;
-  let unwritten = Math.ceil(bytesMax / pageBytes);
-  while (written < unwritten) {
-    const middle = Math.floor((written + unwritten) / 2);
-    if (hasPageAt(file, middle * pageBytes, startLsn)) written = middle + 1;
-    else unwritten = middle;
+function writtenBytes(file: number, startLsn: number, bytesMax: number, { pageBytes }: WalSizes): number {
+  let firstUnknownPage = 0;
+  let firstUnwrittenPage = Math.ceil(bytesMax / pageBytes);
+  while (firstUnknownPage < firstUnwrittenPage) {
+    const middle = Math.floor((firstUnknownPage + firstUnwrittenPage) / 2);
+    if (hasPageAt(file, middle * pageBytes, startLsn)) firstUnknownPage = middle + 1;
+    else firstUnwrittenPage = middle;
   }
-  return Math.min(bytesMax, written * pageBytes);
+  return Math.min(bytesMax, firstUnknownPage * pageBytes);
 }
 
 /**
  * Compares the samples with the source's WAL files. The error says why the source did not answer this time.
  */
 export async function compareWithSource(
-  guest: Guest,
-  samples: readonly Sample[],
-): Promise<Result<Likeness, string>> {
+  remote: RemoteAccess,
+  samples: readonly WalSample[],
+): Promise<Result<WalComparisonResult, string>> {
   const reads = samples.map(
     ({ name, at, length }) =>
       `SELECT coalesce(encode(sha256(pg_read_binary_file('pg_wal/${name}', ${at}, ${length}, true)), 'hex'), 'gone');`,
@@ -98,10 +98,10 @@ export async function compareWithSource(
     \\endif`;
   let problem: string | null = null;
   for (const database of MEMBER_DATABASES) {
-    const asked = await askInDatabase(guest, database, script);
-    if (!asked.ok && !(await isKeptOut(guest, database))) problem ??= asked.error.why;
-    if (!asked.ok || asked.value.lines.length === 0) continue;
-    const digests = asked.value.lines;
+    const answer = await askInDatabase(remote, database, script);
+    if (!answer.ok && !(await isDeniedDatabase(remote, database))) problem ??= answer.error.why;
+    if (!answer.ok || answer.value.lines.length === 0) continue;
+    const digests = answer.value.lines;
     if (samples.some(({ digest }, at) => digests[at] !== digest && digests[at] !== "gone"))
       return ok("other");
     return ok(digests[0] === "gone" ? "unknown" : "same");

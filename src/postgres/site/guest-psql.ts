@@ -4,7 +4,7 @@ import type { ReplicationConnection } from "../conninfo.ts";
 import { type PsqlResult, psql } from "../psql.ts";
 
 /** What is needed to run `psql` against a server outside the cluster. */
-export interface Guest {
+export interface RemoteAccess {
   readonly binDirectory: string;
   readonly server: ReplicationConnection;
   readonly signal: AbortSignal;
@@ -14,7 +14,10 @@ export interface Guest {
  * Sends commands of the replication protocol, which need only the attribute REPLICATION. The first line of
  * the answer is the server's version number.
  */
-export function askAsStandby({ server, ...run }: Guest, commands: readonly string[]): Promise<PsqlResult> {
+export function askByReplicationProtocol(
+  { server, ...run }: RemoteAccess,
+  commands: readonly string[],
+): Promise<PsqlResult> {
   const script = ["\\echo :SERVER_VERSION_NUM", ...commands.map((command) => `${command};`)].join("\n");
   return psql({ ...run, session: { kind: "replication", server }, script });
 }
@@ -29,13 +32,13 @@ export async function inMemberDatabase<Answer extends { readonly ok: boolean }>(
 }
 
 /** Runs a `psql` script in the first of `MEMBER_DATABASES` in which it succeeds. */
-export function askBySql(guest: Guest, script: string): Promise<PsqlResult> {
-  return inMemberDatabase((database) => askInDatabase(guest, database, script));
+export function askBySql(remote: RemoteAccess, script: string): Promise<PsqlResult> {
+  return inMemberDatabase((database) => askInDatabase(remote, database, script));
 }
 
 /** Runs a `psql` script in the given database. */
 export function askInDatabase(
-  { server, ...run }: Guest,
+  { server, ...run }: RemoteAccess,
   database: string,
   script: string,
 ): Promise<PsqlResult> {
@@ -48,9 +51,16 @@ export function askInDatabase(
  * all. A replication connection to the database is then subject to the same rules as a session, but not to
  * its connection limits.
  */
-export async function isKeptOut(guest: Guest, database: string): Promise<boolean> {
-  if (!(await askAsStandby(guest, [])).ok) return false;
-  const session = { kind: "replication", server: { ...guest.server, database }, mode: "database" } as const;
-  const tried = await psql({ binDirectory: guest.binDirectory, signal: guest.signal, session, script: "" });
-  return !tried.ok && tried.error.exitCode !== undefined && !tried.error.why.includes("max_wal_senders");
+export async function isDeniedDatabase(remote: RemoteAccess, database: string): Promise<boolean> {
+  if (!(await askByReplicationProtocol(remote, [])).ok) return false;
+  const session = { kind: "replication", server: { ...remote.server, database }, mode: "database" } as const;
+  const attempt = await psql({
+    binDirectory: remote.binDirectory,
+    signal: remote.signal,
+    session,
+    script: "",
+  });
+  return (
+    !attempt.ok && attempt.error.exitCode !== undefined && !attempt.error.why.includes("max_wal_senders")
+  );
 }

@@ -6,25 +6,25 @@
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
-import { CARRIED_SETTINGS } from "../../cluster/site/source-facts.ts";
-import { BRIEF_MS_MAX, runProgram } from "../../system/program.ts";
-import { replaceKeeping } from "../adopt/base-file.ts";
-import { controlOf } from "../control-data.ts";
+import { SETTINGS_COPIED_FROM_SOURCE } from "../../cluster/site/source-facts.ts";
+import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
+import { replaceKeepingOriginal } from "../adopt/base-file.ts";
+import { requireControlData } from "../control-data.ts";
 import { writeDataFile } from "../data-files.ts";
 import { SEGMENT_MB_MAX } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
-import { askAsStandby } from "./guest-psql.ts";
+import { askByReplicationProtocol } from "./guest-psql.ts";
 
 const BASE_FILE = "postgresql.conf";
 const AUTO_FILE = "postgresql.auto.conf";
 const ASK_MS_MAX = 30_000;
-const HEAD = `# Settings of the server that this data was copied from.
+const HEADER_COMMENT = `# Settings of the server that this data was copied from.
 # Those of the cluster count more: 'guacamole config show'.
 `;
 
 /**
- * Gives a clone a new `postgresql.conf` with the source's values of `CARRIED_SETTINGS`. A value that this
+ * Gives a clone a new `postgresql.conf` with the source's values of `SETTINGS_COPIED_FROM_SOURCE`. A value that this
  * host's PostgreSQL refuses, such as an unknown locale or time zone, is left out. The source's files are kept
  * beside the new ones.
  */
@@ -33,38 +33,38 @@ export async function replaceSourceFiles(
   log: Log,
 ): Promise<void> {
   const baseFile = join(workDirectory, BASE_FILE);
-  removeManagersFiles(workDirectory);
-  replaceKeeping(join(workDirectory, AUTO_FILE), "");
-  const { walSegmentBytes } = await controlOf({ binDirectory }, workDirectory);
-  const head = `${HEAD}${walSizesFor(walSegmentBytes / 2 ** 20)}`;
-  replaceKeeping(baseFile, head);
-  const guest = {
+  removePatroniFile(workDirectory);
+  replaceKeepingOriginal(join(workDirectory, AUTO_FILE), "");
+  const { walSegmentBytes } = await requireControlData({ binDirectory }, workDirectory);
+  const header = `${HEADER_COMMENT}${walSizesFor(walSegmentBytes / 2 ** 20)}`;
+  replaceKeepingOriginal(baseFile, header);
+  const remote = {
     binDirectory,
     server: source,
     signal: AbortSignal.any([signal, AbortSignal.timeout(ASK_MS_MAX)]),
   };
   // Each value is prefixed with `=`, so that an empty value still has its line in the output.
-  const asked = await askAsStandby(
-    guest,
-    CARRIED_SETTINGS.map((name) => `\\echo -n =\nSHOW ${name}`),
+  const answer = await askByReplicationProtocol(
+    remote,
+    SETTINGS_COPIED_FROM_SOURCE.map((name) => `\\echo -n =\nSHOW ${name}`),
   );
   // A failure here does not discard hours of cloning, because each start raises the standby limits to what
   // the data needs.
-  if (!asked.ok)
+  if (!answer.ok)
     return log.warn("supervisor.clone.settings-not-copied", {
-      names: CARRIED_SETTINGS.join(", "),
-      why: asked.error.why,
+      names: SETTINGS_COPIED_FROM_SOURCE.join(", "),
+      why: answer.error.why,
     });
   const lines: string[] = [];
-  for (const [at, name] of CARRIED_SETTINGS.entries()) {
-    const value = asked.value.lines[at + 1]?.slice(1) ?? "";
-    const asking = ["-C", name, "-D", workDirectory, "-c", `${name}=${value}`];
-    const command = [join(binDirectory, "postgres"), ...asking];
-    const tried = await runProgram({ command, signal, deadlineMs: BRIEF_MS_MAX });
-    if (tried.ok) lines.push(`${name} = ${quoteSetting(value)}\n`);
-    else log.warn("supervisor.clone.settings-not-copied", { names: name, why: tried.error.message });
+  for (const [at, name] of SETTINGS_COPIED_FROM_SOURCE.entries()) {
+    const value = answer.value.lines[at + 1]?.slice(1) ?? "";
+    const checkArguments = ["-C", name, "-D", workDirectory, "-c", `${name}=${value}`];
+    const command = [join(binDirectory, "postgres"), ...checkArguments];
+    const check = await runProgram({ command, signal, deadlineMs: SHORT_PROGRAM_MS_MAX });
+    if (check.ok) lines.push(`${name} = ${quoteSetting(value)}\n`);
+    else log.warn("supervisor.clone.settings-not-copied", { names: name, why: check.error.message });
   }
-  writeDataFile(baseFile, `${head}${lines.join("")}`);
+  writeDataFile(baseFile, `${header}${lines.join("")}`);
 }
 
 /**
@@ -81,18 +81,18 @@ function walSizesFor(segmentMb: number): string {
  * Reads this member's configuration files, and must be called before a rewind.
  * @returns a function that restores them after the rewind.
  */
-export function keepOwnFiles(dataDirectory: string): () => void {
-  const own = [BASE_FILE, AUTO_FILE].map((name) => {
+export function saveLocalConfigFiles(dataDirectory: string): () => void {
+  const savedFiles = [BASE_FILE, AUTO_FILE].map((name) => {
     const file = join(dataDirectory, name);
     return { file, contents: existsSync(file) ? readFileSync(file) : Buffer.alloc(0) };
   });
   return () => {
-    removeManagersFiles(dataDirectory);
-    for (const { file, contents } of own) writeDataFile(file, (put) => put(contents), file);
+    removePatroniFile(dataDirectory);
+    for (const { file, contents } of savedFiles) writeDataFile(file, (put) => put(contents), file);
   };
 }
 
 /** Removes Patroni's file, with which the data would look as if Patroni managed it. */
-function removeManagersFiles(dataDirectory: string): void {
+function removePatroniFile(dataDirectory: string): void {
   rmSync(join(dataDirectory, "patroni.dynamic.json"), { force: true });
 }

@@ -5,7 +5,7 @@ import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
 import { REWIND_FUNCTIONS, type SourceFacts } from "../../cluster/site/source-facts.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
-import { askAsStandby, askBySql } from "./guest-psql.ts";
+import { askByReplicationProtocol, askBySql } from "./guest-psql.ts";
 
 const SURVEY_MS_MAX = 4_000;
 const SETTINGS_MAX = 100;
@@ -26,23 +26,32 @@ export async function surveyPrimary(
   binDirectory: string,
   server: ReplicationConnection,
 ): Promise<Result<Omit<SourceFacts, "hasPrograms" | "unwritable">, string>> {
-  const guest = { binDirectory, server, signal: AbortSignal.timeout(SURVEY_MS_MAX) };
+  const remote = { binDirectory, server, signal: AbortSignal.timeout(SURVEY_MS_MAX) };
   const slot = server.outside?.slot;
-  const shown = ["data_checksums", "wal_log_hints", "wal_segment_size", ...STANDBY_LIMITS].map(
+  const showCommands = ["data_checksums", "wal_log_hints", "wal_segment_size", ...STANDBY_LIMITS].map(
     (name) => `SHOW ${name}`,
   );
-  const [asked, bySql] = await Promise.all([
-    askAsStandby(guest, [...shown, ...(slot === undefined ? [] : [`READ_REPLICATION_SLOT "${slot}"`])]),
-    askBySql(guest, CATALOG_SCRIPT),
+  const [replicationAnswer, sqlAnswer] = await Promise.all([
+    askByReplicationProtocol(remote, [
+      ...showCommands,
+      ...(slot === undefined ? [] : [`READ_REPLICATION_SLOT "${slot}"`]),
+    ]),
+    askBySql(remote, CATALOG_SCRIPT),
   ]);
-  const failed = !asked.ok ? asked.error : !bySql.ok && bySql.error.wasCancelled ? bySql.error : null;
-  if (failed !== null || !asked.ok)
+  const failure = !replicationAnswer.ok
+    ? replicationAnswer.error
+    : !sqlAnswer.ok && sqlAnswer.error.wasCancelled
+      ? sqlAnswer.error
+      : null;
+  if (failure !== null || !replicationAnswer.ok)
     return err(
-      `${server.host}:${server.port} cannot be queried: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
+      `${server.host}:${server.port} cannot be queried: ${failure?.wasCancelled === true ? "no answer in time" : failure?.why}`,
     );
-  const [version, checksums, hints, segment = "", ...rest] = asked.value.lines;
+  const [version, checksums, hints, segment = "", ...rest] = replicationAnswer.value.lines;
   const segmentMb = megabytesOf(segment);
-  const [replicator, superuser, rewind, tablespaces = "[]", ...settings] = bySql.ok ? bySql.value.lines : [];
+  const [replicator, superuser, rewind, tablespaces = "[]", ...settings] = sqlAnswer.ok
+    ? sqlAnswer.value.lines
+    : [];
   return ok({
     major: Math.floor(Number(version) / 10_000),
     limits: Object.fromEntries(
@@ -51,7 +60,7 @@ export async function surveyPrimary(
     ...(segmentMb === null ? {} : { segmentMb }),
     logsHints: checksums === "on" || hints === "on",
     hasSlot: slot === undefined ? null : rest.at(-1)?.startsWith("physical|") === true,
-    catalog: bySql.ok
+    catalog: sqlAnswer.ok
       ? {
           hasReplicator: replicator === "t",
           hasSuperuser: superuser === "t",

@@ -3,9 +3,9 @@
  * many transactions were rolled back.
  */
 import type postgres from "postgres";
-import type { ClientTrouble } from "../../cluster/probed-server.ts";
+import type { ClientSymptoms } from "../../cluster/probed-server.ts";
 import { childIdsOf, processStat, readProcess } from "../../system/own-processes.ts";
-import { OWN_NAME } from "../own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "../own-session.ts";
 
 /**
  * Lists the server's processes, and whether each waits. Besides I/O itself, the query includes waits for
@@ -18,7 +18,7 @@ const CLIENTS_QUERY = `
     json_agg(json_build_object(
       'pid', pid,
       'name', concat_ws(' ', pid, backend_xid, query_start, wait_event),
-      'isOfClient', backend_type ~ '^(client backend|(parallel|logical replication.*) worker)$' AND application_name <> '${OWN_NAME}',
+      'isOfClient', backend_type ~ '^(client backend|(parallel|logical replication.*) worker)$' AND application_name <> '${GUACAMOLE_APPLICATION_NAME}',
       'isWaiting', wait_event_type IN ('IO', 'LWLock') OR lower(wait_event) IN ('bufferio', 'extend', 'relation', 'syncrep')
     )) AS processes
   FROM pg_stat_activity`;
@@ -35,7 +35,7 @@ interface ClientsRow {
   }[];
 }
 
-export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTrouble> {
+export async function readClientSymptoms(sql: postgres.Sql): Promise<ClientSymptoms> {
   const [row] = await sql.unsafe<ClientsRow[]>(CLIENTS_QUERY);
   if (row === undefined) throw new Error("a query for one row answers with none");
   // PostgreSQL's processes are invisible from another container, so a client may hang unnoticed. A waiting
@@ -44,10 +44,10 @@ export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTroubl
     return { waiting: ["unseen"], rollbacks: row.rollbacks };
   // PostgreSQL shows no wait event while it creates a file or writes its log. So for a process without a wait
   // event, the kernel's process state shows whether it runs.
-  const statements = row.processes.filter(
+  const waitingStatements = row.processes.filter(
     ({ pid, isOfClient, isWaiting }) => isOfClient && (isWaiting ?? processStat(pid)?.[0] !== "R"),
   );
-  const waiting = [...statements.map(({ name }) => name), ...loginsBeside(row).map(String)];
+  const waiting = [...waitingStatements.map(({ name }) => name), ...pendingLoginPids(row).map(String)];
   return { waiting, rollbacks: row.rollbacks };
 }
 
@@ -55,10 +55,10 @@ export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTroubl
 const CLIENT_TITLE = /\S\(\d+\)|\[local\]/;
 
 /** Returns the processes of the logins that are under way, which `pg_stat_activity` does not show yet. */
-function loginsBeside({ pid, processes }: ClientsRow): readonly number[] {
-  const known = new Set(processes.map((each) => each.pid));
+function pendingLoginPids({ pid, processes }: ClientsRow): readonly number[] {
+  const listedPids = new Set(processes.map((each) => each.pid));
   const children = childIdsOf(Number(processStat(pid)?.[1] ?? 0)) ?? [];
   return children.filter(
-    (child) => !known.has(child) && CLIENT_TITLE.test(readProcess(child, "cmdline") ?? ""),
+    (child) => !listedPids.has(child) && CLIENT_TITLE.test(readProcess(child, "cmdline") ?? ""),
   );
 }

@@ -5,10 +5,10 @@
 import postgres from "postgres";
 import type { ChecksumFailure } from "../../cluster/member.ts";
 import { POOLER_DATABASE } from "../../cluster/pooler/pooler-access.ts";
-import type { DatabaseList, DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
+import type { DatabaseList, DatabaseProblem } from "../../cluster/status/database-troubles.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { openSession } from "../own-session.ts";
-import { byDeadline, ignoreClosed, type Place } from "../probe-session.ts";
+import { byDeadline, ignoreClosed, type ProbeTarget } from "../probe-session.ts";
 import { identifier } from "../quote-sql.ts";
 import { refusalOf } from "./refusals.ts";
 
@@ -40,10 +40,14 @@ export interface DatabasesRow {
 }
 
 export function parseDatabases(row: DatabasesRow | undefined): DatabaseList {
-  const templateTroubles = (row?.templates ?? []).flatMap(({ database, recorded, actual }) =>
-    otherVersion("", recorded, actual).map((found) => ({ database, ...found })),
+  const templateProblems = (row?.templates ?? []).flatMap(({ database, recorded, actual }) =>
+    versionMismatch("", recorded, actual).map((finding) => ({ database, ...finding })),
   );
-  return { names: row?.names ?? [], templateTroubles, checksumFailure: row?.failure ?? null };
+  return {
+    names: row?.names ?? [],
+    templateTroubles: templateProblems,
+    checksumFailure: row?.failure ?? null,
+  };
 }
 
 /** Objects with a lower OID are built into PostgreSQL, and need no library. */
@@ -99,21 +103,24 @@ interface CollationRow {
   readonly recorded: string | null;
 }
 
-type Found = Omit<DatabaseTrouble, "database">;
+type Finding = Omit<DatabaseProblem, "database">;
 
-const DATABASES_TRIED = 3;
+const DATABASES_TESTED_MAX = 3;
 
 /** Checks whether each of the first few application databases refuses a login with the cause `fault`. */
 export async function areAllFaulty(
-  place: Place,
+  address: ProbeTarget,
   databases: readonly string[],
   untilMs: number,
 ): Promise<boolean> {
-  for (const database of databases.filter((name) => name !== "postgres").slice(0, DATABASES_TRIED)) {
-    const sql = openSession({ ...place, user: SUPERUSER, database }, { idleTimeout: 5 });
-    const answer = await byDeadline(place.clock, untilMs, sql.unsafe("SELECT")).then(() => null, refusalOf);
+  for (const database of databases.filter((name) => name !== "postgres").slice(0, DATABASES_TESTED_MAX)) {
+    const sql = openSession({ ...address, user: SUPERUSER, database }, { idleTimeout: 5 });
+    const refusal = await byDeadline(address.clock, untilMs, sql.unsafe("SELECT")).then(
+      () => null,
+      refusalOf,
+    );
     sql.end({ timeout: 0 }).catch(ignoreClosed);
-    if (answer?.cause !== "fault") return false;
+    if (refusal?.cause !== "fault") return false;
   }
   return true;
 }
@@ -121,31 +128,31 @@ export async function areAllFaulty(
 /**
  * Returns the problems of the session's database. Rejects if the session cannot be opened, or is terminated.
  */
-export async function troublesIn(sql: postgres.Sql): Promise<readonly Found[]> {
-  const missing = await sql.unsafe<{ name: string }[]>(MISSING_LIBRARIES_QUERY);
-  const found = missing.map(({ name }): Found => {
+export async function findDatabaseProblems(sql: postgres.Sql): Promise<readonly Finding[]> {
+  const missingLibraries = await sql.unsafe<{ name: string }[]>(MISSING_LIBRARIES_QUERY);
+  const findings = missingLibraries.map(({ name }): Finding => {
     return { kind: "library", name, why: `the library ${name} is not installed` };
   });
-  const [own] =
+  const [defaultCollation] =
     await sql.unsafe<{ recorded: string | null; actual: string | null }[]>(DEFAULT_COLLATION_QUERY);
-  found.push(...otherVersion("", own?.recorded ?? null, own?.actual ?? null));
+  findings.push(...versionMismatch("", defaultCollation?.recorded ?? null, defaultCollation?.actual ?? null));
   for (const collation of await sql.unsafe<CollationRow[]>(COLLATIONS_QUERY))
-    found.push(...(await tryCollation(sql, collation)));
-  return found;
+    findings.push(...(await testCollation(sql, collation)));
+  return findings;
 }
 
 /**
  * Tests one collation by comparing two strings with it. Asking for its version is not enough, because the C
  * library reports a version even for a locale that it lacks.
  */
-async function tryCollation(
+async function testCollation(
   sql: postgres.Sql,
   { id, schema, name, recorded }: CollationRow,
-): Promise<readonly Found[]> {
-  const text = `SELECT 'a' < 'b' COLLATE ${identifier(schema)}.${identifier(name)}, pg_collation_actual_version($1::oid) AS actual`;
+): Promise<readonly Finding[]> {
+  const query = `SELECT 'a' < 'b' COLLATE ${identifier(schema)}.${identifier(name)}, pg_collation_actual_version($1::oid) AS actual`;
   try {
-    const [row] = await sql.unsafe<{ actual: string | null }[]>(text, [id]);
-    return otherVersion(name, recorded, row?.actual ?? null);
+    const [row] = await sql.unsafe<{ actual: string | null }[]>(query, [id]);
+    return versionMismatch(name, recorded, row?.actual ?? null);
   } catch (error) {
     if (!(error instanceof postgres.PostgresError)) throw error;
     // The collation was dropped meanwhile, or is for another encoding.
@@ -155,14 +162,14 @@ async function tryCollation(
   }
 }
 
-function otherVersion(name: string, recorded: string | null, actual: string | null): readonly Found[] {
+function versionMismatch(name: string, recorded: string | null, actual: string | null): readonly Finding[] {
   if (recorded === null || actual === recorded) return [];
-  const what = name === "" ? "its collation" : `the collation ${name}`;
+  const subject = name === "" ? "its collation" : `the collation ${name}`;
   return [
     {
       kind: "version",
       name,
-      why: `${what} has version ${actual ?? "none"} on this host, but the database recorded version ${recorded}`,
+      why: `${subject} has version ${actual ?? "none"} on this host, but the database recorded version ${recorded}`,
     },
   ];
 }

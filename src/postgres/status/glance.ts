@@ -5,15 +5,15 @@
  */
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
-import type { ProbedServer, Signs } from "../../cluster/probed-server.ts";
-import { STALE } from "../login-fallbacks.ts";
+import type { ChangeIndicators, ProbedServer } from "../../cluster/probed-server.ts";
+import { CONNECTION_LOST_CODES } from "../login-fallbacks.ts";
 import { IS_DROPPING_DATABASE, type ProbeRow } from "../probe-query.ts";
 import { parseProbeRow } from "../probe-row.ts";
-import { byDeadline, type LookingSession, lookBy, PREPARED } from "../probe-session.ts";
+import { AS_PREPARED_STATEMENT, byDeadline, type ProbeSession, probeOverSession } from "../probe-session.ts";
 import { PostmasterSleep } from "./postmaster-sleep.ts";
 
 /** A full probe runs at least this often, to find the changes that a quick probe does not show. */
-const WHOLE_MS = 30_000;
+const FULL_PROBE_INTERVAL_MS = 30_000;
 
 /**
  * The query of the quick probe. It includes the change times of `/dev/shm` and `global`, which change when a
@@ -21,7 +21,7 @@ const WHOLE_MS = 30_000;
  * have mapped or read them long ago. A writer that waits for a lightweight lock may not have written its WAL
  * yet, so that wait also sets `is_unflushed`. `reserved_connections` exists since PostgreSQL 16.
  */
-const GLANCE_QUERY = `
+const QUICK_PROBE_QUERY = `
   SELECT
     CASE WHEN pg_is_in_recovery()
       THEN concat_ws(' ', pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn(), pg_is_wal_replay_paused())
@@ -44,7 +44,7 @@ const GLANCE_QUERY = `
       FROM pg_stat_get_wal_senders()) AS sending,
     (SELECT string_agg(concat_ws(' ', slot_name, active_pid, wal_status), ' ') AS slots FROM pg_get_replication_slots()) AS kept`;
 
-interface GlanceRow {
+interface QuickProbeRow {
   readonly wal: string;
   readonly is_unflushed: boolean | null;
   readonly processes: string;
@@ -61,12 +61,12 @@ interface GlanceRow {
  * Probes an idle server, and runs a full probe only when needed. It needs a superuser session. `signs` holds
  * the change indicators of the last probe, and is null if that was no quick probe, or if a lock blocked it.
  */
-export class Glances {
-  signs: Signs | null = null;
+export class QuickProber {
+  signs: ChangeIndicators | null = null;
   readonly #clock: Clock;
   readonly #postmaster: PostmasterSleep;
   /** The result of the last full probe, with the fingerprint of the quick probe just before it. */
-  #whole: { readonly row: ProbeRow; readonly mark: string; readonly atMs: number } | null = null;
+  #lastFullProbe: { readonly row: ProbeRow; readonly mark: string; readonly atMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -74,59 +74,68 @@ export class Glances {
   }
 
   /** Records that a test login has succeeded, and that its session is now closing. */
-  noteLogin(): void {
-    if (this.signs !== null) void this.#postmaster.noteLogin();
+  recordLogin(): void {
+    if (this.signs !== null) void this.#postmaster.recordLogin();
   }
 
   /**
    * Probes the server, and reuses the last full probe's result if nothing has changed. Rejects in the same
-   * cases as `lookBy`.
+   * cases as `probeOverSession`.
    */
-  async look(session: LookingSession, untilMs: number): Promise<ProbedServer> {
+  async probe(session: ProbeSession, untilMs: number): Promise<ProbedServer> {
     const { last } = session;
-    const glance = await this.#glance(session, untilMs);
-    if (glance === undefined) return lookBy(this.#clock, session, untilMs);
-    const [mark, nowMs] = [`${glance.wal} ${glance.processes} ${glance.settings}`, this.#clock.nowMs()];
-    const [whole, isLoginTried] = [this.#whole, this.#postmaster.hasWoken(glance.pid)];
+    const quickRow = await this.#queryQuickly(session, untilMs);
+    if (quickRow === undefined) return probeOverSession(this.#clock, session, untilMs);
+    const [fingerprint, nowMs] = [
+      `${quickRow.wal} ${quickRow.processes} ${quickRow.settings}`,
+      this.#clock.nowMs(),
+    ];
+    const [fullProbe, isLoginTried] = [this.#lastFullProbe, this.#postmaster.hasWoken(quickRow.pid)];
     // A delayed standby always gets a full probe, because its status contains times.
-    const holds = whole?.mark === mark && whole.row === last && last.late === null;
-    if (holds && nowMs - whole.atMs < WHOLE_MS) {
-      this.signs = { ...signsOf(glance, last, true), isLoginTried };
-      return parseProbeRow(refreshed(last, glance));
+    const isUnchanged = fullProbe?.mark === fingerprint && fullProbe.row === last && last.late === null;
+    if (isUnchanged && nowMs - fullProbe.atMs < FULL_PROBE_INTERVAL_MS) {
+      this.signs = { ...indicatorsOf(quickRow, last, true), isLoginTried };
+      return parseProbeRow(withFreshTimes(last, quickRow));
     }
-    const seen = await lookBy(this.#clock, session, untilMs);
+    const probed = await probeOverSession(this.#clock, session, untilMs);
     const row = session.last;
-    if (row === undefined || row === last) return seen;
-    this.#whole = { row, mark, atMs: nowMs };
-    this.signs = { ...signsOf(glance, row, row.written_lsn === last?.written_lsn), isLoginTried };
-    return seen;
+    if (row === undefined || row === last) return probed;
+    this.#lastFullProbe = { row, mark: fingerprint, atMs: nowMs };
+    this.signs = { ...indicatorsOf(quickRow, row, row.written_lsn === last?.written_lsn), isLoginTried };
+    return probed;
   }
 
   /**
    * Runs the quick probe. Returns undefined if the server refuses a part of the query. A full probe then
    * shows whether that matters.
    */
-  async #glance({ sql }: LookingSession, untilMs: number): Promise<GlanceRow | undefined> {
+  async #queryQuickly({ sql }: ProbeSession, untilMs: number): Promise<QuickProbeRow | undefined> {
     try {
-      return (await byDeadline(this.#clock, untilMs, sql.unsafe<GlanceRow[]>(GLANCE_QUERY, [], PREPARED)))[0];
+      return (
+        await byDeadline(
+          this.#clock,
+          untilMs,
+          sql.unsafe<QuickProbeRow[]>(QUICK_PROBE_QUERY, [], AS_PREPARED_STATEMENT),
+        )
+      )[0];
     } catch (error) {
-      if (error instanceof postgres.PostgresError && !STALE.has(error.code)) return undefined;
+      if (error instanceof postgres.PostgresError && !CONNECTION_LOST_CODES.has(error.code)) return undefined;
       throw error;
     }
   }
 }
 
-function signsOf(
-  { wal, files, settings, archives, is_unflushed }: GlanceRow,
+function indicatorsOf(
+  { wal, files, settings, archives, is_unflushed }: QuickProbeRow,
   row: ProbeRow,
-  isStill: boolean,
-): Omit<Signs, "isLoginTried"> {
+  isWalUnchanged: boolean,
+): Omit<ChangeIndicators, "isLoginTried"> {
   return {
     wal,
     files,
     settings: `${settings} ${row.role_settings}`,
     archives,
-    isFlushOwed: isStill && is_unflushed === true,
+    isFlushOwed: isWalUnchanged && is_unflushed === true,
   };
 }
 
@@ -134,7 +143,7 @@ function signsOf(
  * Updates a full probe's result with the values that change on an idle server too: the times of the last
  * replication messages.
  */
-function refreshed(row: ProbeRow, { replies, quiet_ms }: GlanceRow): ProbeRow {
+function withFreshTimes(row: ProbeRow, { replies, quiet_ms }: QuickProbeRow): ProbeRow {
   const standbys = row.standbys?.map((each) => ({ ...each, replied: replies?.[each.pid] ?? null })) ?? null;
   return { ...row, standbys, receiver_quiet_ms: quiet_ms };
 }

@@ -1,5 +1,10 @@
 import type { IdAges } from "../../cluster/status/obstacles.ts";
-import { OWN_NAME, queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import {
+  GUACAMOLE_APPLICATION_NAME,
+  queriesWithin,
+  type SuperuserLoginInfo,
+  type SuperuserServer,
+} from "../own-session.ts";
 
 /**
  * Reads the ages of the oldest transaction and multixact IDs, and what holds back the xmin horizon. The query
@@ -18,7 +23,7 @@ const AGES_QUERY = `
     SELECT pid::text, datname, usename, backend_xid, backend_xmin FROM pg_stat_activity
     WHERE backend_type NOT IN ('autovacuum worker', 'parallel worker', 'walsender') AND pid <> pg_backend_pid()
       AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
-      AND NOT (application_name = '${OWN_NAME}' AND pg_is_in_recovery())
+      AND NOT (application_name = '${GUACAMOLE_APPLICATION_NAME}' AND pg_is_in_recovery())
   )
   SELECT
     (SELECT json_build_object('database', datname, 'age', age(datfrozenxid))
@@ -52,8 +57,15 @@ const DEADLINE_MS = 3_000;
  * Reads how old the local server's oldest transaction and multixact IDs are, and who holds them. Rejects if
  * the server does not answer.
  */
-export async function readIdAges(server: SuperuserServer, home: SuperuserHome): Promise<IdAges> {
-  const [row] = await queriesWithin(server, home, DEADLINE_MS)<IdAges>(home.database, AGES_QUERY);
+export async function readIdAges(
+  server: SuperuserServer,
+  superuserAccess: SuperuserLoginInfo,
+): Promise<IdAges> {
+  const [row] = await queriesWithin(
+    server,
+    superuserAccess,
+    DEADLINE_MS,
+  )<IdAges>(superuserAccess.database, AGES_QUERY);
   if (row === undefined) throw new Error("the query for the age of transaction IDs answers with no row");
   return row;
 }

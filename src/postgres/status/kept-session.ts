@@ -8,11 +8,11 @@ import type { Login } from "../login-fallbacks.ts";
 import { ignoreClosed, type Session } from "../probe-session.ts";
 
 /** A session is not reused once this time has passed since it was opened. */
-export const KEPT_MS = 15_000;
+export const SESSION_REUSE_MS_MAX = 15_000;
 
-export class KeptSession<S extends Session> {
+export class ReusableSession<S extends Session> {
   readonly #clock: Clock;
-  readonly #sinceMs = new WeakMap<S, number>();
+  readonly #openedAtMs = new WeakMap<S, number>();
   #session: S | null = null;
 
   constructor(clock: Clock) {
@@ -23,15 +23,19 @@ export class KeptSession<S extends Session> {
    * Returns the retained session if it has the same login, is young enough, and passes the caller's test.
    * Otherwise it opens a new session. The caller must pass the session to `keep`, or close it.
    */
-  async take(login: Login, open: () => Promise<S>, isWanted = (_: S) => true): Promise<S> {
-    const [kept, nowMs] = [this.#session, this.#clock.nowMs()];
-    if (kept?.login === login && isWanted(kept) && nowMs - (this.#sinceMs.get(kept) ?? nowMs) < KEPT_MS) {
+  async take(login: Login, open: () => Promise<S>, isAcceptable = (_: S) => true): Promise<S> {
+    const [retained, nowMs] = [this.#session, this.#clock.nowMs()];
+    if (
+      retained?.login === login &&
+      isAcceptable(retained) &&
+      nowMs - (this.#openedAtMs.get(retained) ?? nowMs) < SESSION_REUSE_MS_MAX
+    ) {
       this.#session = null;
-      return kept;
+      return retained;
     }
     void this.drop();
     const session = await open();
-    this.#sinceMs.set(session, nowMs);
+    this.#openedAtMs.set(session, nowMs);
     return session;
   }
 
@@ -42,8 +46,8 @@ export class KeptSession<S extends Session> {
 
   /** Closes the retained session. Never rejects. */
   async drop(): Promise<void> {
-    const kept = this.#session;
+    const retained = this.#session;
     this.#session = null;
-    await kept?.sql.end({ timeout: 0 }).catch(ignoreClosed);
+    await retained?.sql.end({ timeout: 0 }).catch(ignoreClosed);
   }
 }

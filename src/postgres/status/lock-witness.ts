@@ -10,14 +10,14 @@
 import postgres from "postgres";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
-import { OWN_NAME } from "../own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "../own-session.ts";
 import type { ProbeRow, StandbyRow } from "../probe-query.ts";
 
 /**
  * The settings of the probe session. The session stops waiting for a lock quickly, so that it stays free to
  * report the lock. Its test write waits for no standby.
  */
-export const WITNESS_SETTINGS =
+export const PROBE_SESSION_SETTINGS =
   "SET lock_timeout = '100ms'; SET plan_cache_mode = force_generic_plan; SET synchronous_commit = local";
 
 /**
@@ -37,7 +37,7 @@ export const CATALOG_NAMES_QUERY = `
 export const CACHE_SUPERUSERS_QUERY = "SELECT count(pg_get_userbyid(oid)) FROM pg_roles WHERE rolsuper";
 
 /** The OID of `pg_database`. A login also locks its database, as an object of this catalog. */
-const PG_DATABASE = 1262;
+const PG_DATABASE_OID = 1262;
 
 /**
  * Finds a catalog lock that a login or one of guacamole's sessions waits for, and a process that holds it. A
@@ -55,11 +55,11 @@ export const LOCK_QUERY = `
     SELECT pid, database, coalesce(relation, classid) AS relation, coalesce(objid, 0::oid) AS objid, granted,
       mode = 'AccessExclusiveLock' OR locktype = 'object' AND mode = 'ShareLock' AS is_exclusive
     FROM pg_lock_status()
-    WHERE locktype = 'relation' AND relation < 16384::oid OR locktype = 'object' AND classid = ${PG_DATABASE}::oid
+    WHERE locktype = 'relation' AND relation < 16384::oid OR locktype = 'object' AND classid = ${PG_DATABASE_OID}::oid
   ), awaited AS MATERIALIZED (
     SELECT database, relation, objid FROM locks
     WHERE NOT granted AND NOT EXISTS (
-      SELECT FROM pg_stat_get_activity(locks.pid) WHERE datid IS NOT NULL AND application_name <> '${OWN_NAME}'
+      SELECT FROM pg_stat_get_activity(locks.pid) WHERE datid IS NOT NULL AND application_name <> '${GUACAMOLE_APPLICATION_NAME}'
     )
     LIMIT 1
   ), holder AS MATERIALIZED (
@@ -70,7 +70,7 @@ export const LOCK_QUERY = `
     (SELECT pid FROM holder) AS holder,
     (SELECT pg_terminate_backend(pid) FROM holder
       WHERE $2::boolean AND database = 0::oid AND EXISTS (SELECT FROM pg_stat_get_activity(holder.pid) WHERE wait_event = 'SyncRep')) AS is_ended,
-    CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${OWN_NAME}', '')::text END AS written`;
+    CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${GUACAMOLE_APPLICATION_NAME}', '')::text END AS written`;
 
 export interface LockRow {
   /** The OID of the awaited catalog. Null if no login and no session of guacamole waits for a catalog. */
@@ -92,10 +92,10 @@ export function lockWaitOf(
 }
 
 /**
- * The part of `LOOK_QUERY` that can change on a primary while the catalogs do not change. It takes no lock,
+ * The part of `PROBE_QUERY` that can change on a primary while the catalogs do not change. It takes no lock,
  * and returns no row on a standby.
  */
-export const LOCKED_LOOK_QUERY = `
+export const LOCK_FREE_PROBE_QUERY = `
   SELECT
     (SELECT timeline_id FROM pg_control_checkpoint()) AS checkpoint_timeline,
     pg_current_wal_flush_lsn()::text AS written_lsn,
@@ -106,33 +106,33 @@ export const LOCKED_LOOK_QUERY = `
         'slotted', EXISTS (SELECT FROM pg_get_replication_slots() WHERE active_pid = pid AND slot_type = 'physical'))
         ORDER BY application_name, pid)
       FROM pg_stat_get_wal_senders() AS sender JOIN pg_stat_get_activity(NULL) AS activity USING (pid)
-      WHERE application_name <> '${OWN_NAME}') AS standbys,
+      WHERE application_name <> '${GUACAMOLE_APPLICATION_NAME}') AS standbys,
     (SELECT json_agg(concat_ws('.', pid, backend_xid, extract(epoch FROM query_start)))
       FROM pg_stat_get_activity(NULL) WHERE wait_event_type = 'IPC' AND wait_event = 'SyncRep') AS waiting_commits
   WHERE NOT pg_is_in_recovery()`;
 
-export type LockedLookRow = Pick<
+export type LockFreeProbeRow = Pick<
   ProbeRow,
   "checkpoint_timeline" | "written_lsn" | "synchronous_standby_names" | "waiting_commits"
 > & { readonly standbys: readonly (Omit<StandbyRow, "role"> & { readonly roleId: string })[] | null };
 
 /**
- * Completes a row of `LOCKED_LOOK_QUERY` with the catalog data of the last full probe. A standby that has
+ * Completes a row of `LOCK_FREE_PROBE_QUERY` with the catalog data of the last full probe. A standby that has
  * connected since that probe needs its role filled in. Otherwise it would be taken for another client that
  * uses the standby's name, and no commit would be acknowledged, not even the commit that releases the lock.
  */
-export function completeLook(
-  row: LockedLookRow,
-  last: ProbeRow,
+export function completeProbeRow(
+  row: LockFreeProbeRow,
+  lastFullRow: ProbeRow,
   names: Readonly<Record<string, string>> = {},
 ): ProbeRow {
   const isRoleKnown = Object.values(names).includes(REPLICATION_ROLE);
   const standbys =
     row.standbys?.map(({ roleId, ...each }) => {
-      const before = last.standbys?.find(({ pid }) => pid === each.pid)?.role;
-      return { ...each, role: before ?? (isRoleKnown ? (names[roleId] ?? null) : REPLICATION_ROLE) };
+      const previousRole = lastFullRow.standbys?.find(({ pid }) => pid === each.pid)?.role;
+      return { ...each, role: previousRole ?? (isRoleKnown ? (names[roleId] ?? null) : REPLICATION_ROLE) };
     }) ?? null;
-  return { ...last, ...row, standbys };
+  return { ...lastFullRow, ...row, standbys };
 }
 
 /** Checks for a `lock_timeout` error, which also shows that the server works. */

@@ -8,21 +8,21 @@ import type { Clock } from "../../base/clock.ts";
 import { readProcess } from "../../system/own-processes.ts";
 
 /** After this time, the session of the member's test login has exited, and the postmaster has reaped it. */
-const REAPED_MS = 100;
+const REAP_WAIT_MS = 100;
 /**
  * Matches the kernel function (`wchan`) in which a postmaster waits for clients. The value is empty or `0` if
  * the kernel does not show the function.
  */
-const AWAITS_CLIENTS = /^0?$|select|poll/;
+const IDLE_WCHAN_PATTERN = /^0?$|select|poll/;
 
 export class PostmasterSleep {
   readonly #clock: Clock;
-  #child: { readonly pid: number; readonly parent: number } | null = null;
+  #backend: { readonly pid: number; readonly parent: number } | null = null;
   /**
-   * The result of `sleepOf` just after the last test login. Null if the postmaster was not waiting for
+   * The result of `sleepIdOf` just after the last test login. Null if the postmaster was not waiting for
    * clients then.
    */
-  #known: string | null = null;
+  #sleepAfterLogin: string | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -34,36 +34,38 @@ export class PostmasterSleep {
    * @param backendPid the process of any session, whose parent is the postmaster.
    */
   hasWoken(backendPid: number): boolean {
-    if (this.#child?.pid !== backendPid || this.#child.parent === 0)
-      this.#child = {
+    if (this.#backend?.pid !== backendPid || this.#backend.parent === 0)
+      this.#backend = {
         pid: backendPid,
-        parent: Number(/^PPid:\s+(\d+)/m.exec(read(backendPid, "status"))?.[1] ?? 0),
+        parent: Number(/^PPid:\s+(\d+)/m.exec(readProcFile(backendPid, "status"))?.[1] ?? 0),
       };
-    return this.#known === null || this.#known !== sleepOf(this.#child.parent);
+    return this.#sleepAfterLogin === null || this.#sleepAfterLogin !== sleepIdOf(this.#backend.parent);
   }
 
   /** Records the postmaster's sleep count after a test login that has just succeeded. */
-  async noteLogin(): Promise<void> {
-    await this.#clock.sleep(REAPED_MS);
-    const pid = this.#child?.parent ?? 0;
+  async recordLogin(): Promise<void> {
+    await this.#clock.sleep(REAP_WAIT_MS);
+    const pid = this.#backend?.parent ?? 0;
     // The count is read before `wchan`, so that a postmaster that has started to hang in between is not taken
     // for asleep.
-    const sleep = sleepOf(pid);
-    this.#known = AWAITS_CLIENTS.test(read(pid, "wchan")) ? sleep : null;
+    const sleepId = sleepIdOf(pid);
+    this.#sleepAfterLogin = IDLE_WCHAN_PATTERN.test(readProcFile(pid, "wchan")) ? sleepId : null;
   }
 }
 
 /** Returns a text that identifies the present sleep of a process, or null if the process is not sleeping. */
-function sleepOf(pid: number): string | null {
-  const count = /^State:\s+S.*^voluntary_ctxt_switches:\s+(\d+)/ms.exec(read(pid, "status"))?.[1];
-  return count === undefined ? null : `${pid} ${count}`;
+function sleepIdOf(pid: number): string | null {
+  const switchCount = /^State:\s+S.*^voluntary_ctxt_switches:\s+(\d+)/ms.exec(
+    readProcFile(pid, "status"),
+  )?.[1];
+  return switchCount === undefined ? null : `${pid} ${switchCount}`;
 }
 
 /**
  * Reads a file under `/proc`. Returns an empty text if that fails, as when this process has no free file
  * descriptor. Such a failure is no evidence about the server, and the next test login will show its state.
  */
-function read(pid: number, file: "status" | "wchan"): string {
+function readProcFile(pid: number, file: "status" | "wchan"): string {
   try {
     return readProcess(pid, file) ?? "";
   } catch {

@@ -4,13 +4,13 @@ import { READ_ONLY } from "../../cluster/status/read-only.ts";
 const OVERRIDES_MAX = 50;
 
 /** Matches the beginning of a true value. PostgreSQL also accepts every prefix of "true" and "yes". */
-const ON = "(on|t|y|1)";
+const TRUE_PATTERN = "(on|t|y|1)";
 
 /**
  * Removes `default_transaction_read_only` from a session's login settings, because a value that is given at
  * login would hide the server's value.
  */
-export function withServersReadOnly(
+export function withoutReadOnlySetting(
   settings: Readonly<Record<string, string>>,
 ): Readonly<Record<string, string>> {
   return Object.fromEntries(Object.entries(settings).filter(([name]) => name !== READ_ONLY));
@@ -23,14 +23,14 @@ export function withServersReadOnly(
  */
 export const READ_ONLY_DEFAULTS = `(
   WITH lines AS MATERIALIZED (
-    SELECT setrole, setdatabase, line ~* '=${ON}' AS is_on
+    SELECT setrole, setdatabase, line ~* '=${TRUE_PATTERN}' AS is_on
     FROM pg_db_role_setting CROSS JOIN unnest(setconfig) AS line WHERE line ~* '^${READ_ONLY}='
   ), found AS MATERIALIZED (
     SELECT
       CASE WHEN current_setting('${READ_ONLY}')::boolean OR EXISTS (SELECT FROM lines) THEN (
         SELECT CASE
           WHEN source IN ('database', 'user', 'database user') THEN (
-            SELECT CASE WHEN file.setting ~* '^${ON}' THEN file.sourcefile END FROM pg_file_settings AS file
+            SELECT CASE WHEN file.setting ~* '^${TRUE_PATTERN}' THEN file.sourcefile END FROM pg_file_settings AS file
             WHERE lower(file.name) = '${READ_ONLY}' ORDER BY seqno DESC LIMIT 1)
           WHEN source <> 'global' AND setting = 'on' THEN coalesce(sourcefile, '')
         END FROM pg_settings WHERE name = '${READ_ONLY}'

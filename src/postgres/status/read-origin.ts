@@ -1,12 +1,12 @@
 /** Reads the `initdb` options with which a server's data was created, no matter who ran `initdb`. */
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
-import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
 
 /**
  * The query reads `template0`, because users sometimes drop and recreate the other databases that `initdb`
  * creates.
  */
-const QUERY = `
+const INITDB_OPTIONS_QUERY = `
   SELECT pg_encoding_to_char(encoding) AS encoding, datcollate AS locale, datlocprovider = 'c' AND datctype = datcollate AS "isWhole",
     (pg_size_bytes(current_setting('wal_segment_size')) / 1048576)::int AS "walSegmentMb"
   FROM pg_database WHERE datname = 'template0'`;
@@ -16,10 +16,14 @@ const QUERY = `
  */
 export async function readOrigin(
   server: SuperuserServer,
-  home: SuperuserHome,
+  superuserAccess: SuperuserLoginInfo,
   deadlineMs: number,
 ): Promise<DataOrigin> {
-  const [origin] = await queriesWithin(server, home, deadlineMs)<DataOrigin>(home.database, QUERY);
+  const [origin] = await queriesWithin(
+    server,
+    superuserAccess,
+    deadlineMs,
+  )<DataOrigin>(superuserAccess.database, INITDB_OPTIONS_QUERY);
   if (origin === undefined) throw new Error("the server has no database template0");
   return origin;
 }

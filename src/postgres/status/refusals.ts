@@ -6,13 +6,13 @@
  */
 import postgres from "postgres";
 import type { Refusal, RefusalCause } from "../../cluster/status/refusal.ts";
-import { OWN_NAME } from "../own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "../own-session.ts";
 
 /**
  * PostgreSQL's source files that deal only with files, not with roles. A file that may not be opened gives
  * the same SQLSTATE as a role without a privilege, so the error's source file has to distinguish them.
  */
-const OF_FILES = /^(relmapper|relcache|md|fd|slru|dsm_impl)\.c$/;
+const FILE_ACCESS_SOURCES = /^(relmapper|relcache|md|fd|slru|dsm_impl)\.c$/;
 
 /**
  * Converts a login error to a refusal that concerns every session. Returns null if the error does not come
@@ -29,7 +29,8 @@ function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
   const errorClass = String(code).slice(0, 2);
   if (errorClass === "53") return "full";
   if (code === "57P03") return "stopping";
-  const isFault = ["58", "XX", "F0"].includes(errorClass) || (code === "42501" && OF_FILES.test(file));
+  const isFault =
+    ["58", "XX", "F0"].includes(errorClass) || (code === "42501" && FILE_ACCESS_SOURCES.test(file));
   if (!isFault) return null;
   return file === "dsm_impl.c" ? "memory" : "fault";
 }
@@ -39,9 +40,9 @@ function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
  * the connection before it has read from it. The member notices only the closing. A server that crashes also
  * closes connections, but the supervisor reports that exit.
  */
-export const HUNG_UP: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
+export const CONNECTION_CLOSED_CODES: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
 
-export const NO_PROCESS: Refusal = {
+export const FORK_FAILED_REFUSAL: Refusal = {
   cause: "full",
   why: "it closes each new connection at once, as when it cannot fork for lack of memory or under a limit of processes",
 };
@@ -72,9 +73,9 @@ export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
  * Terminates guacamole's sessions once no other sessions remain, because a smart shutdown waits for all
  * sessions. Until then they stay open to observe the server.
  */
-export const LEAVE_LAST_QUERY = `
+export const CLOSE_LAST_SESSIONS_QUERY = `
   WITH sessions AS MATERIALIZED (
-    SELECT pid, application_name = '${OWN_NAME}' AND client_addr IS NULL AS is_own
+    SELECT pid, application_name = '${GUACAMOLE_APPLICATION_NAME}' AND client_addr IS NULL AS is_own
     FROM pg_stat_activity WHERE backend_type = 'client backend'
   )
   SELECT pg_terminate_backend(pid) FROM (SELECT pid FROM sessions ORDER BY pid = pg_backend_pid()) AS own_last

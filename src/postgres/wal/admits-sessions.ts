@@ -5,11 +5,11 @@
  * @see ProcArrayApplyRecoveryInfo in procarray.c, and recoveryPausesHere in xlogrecovery.c
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { precedes } from "./open-effects.ts";
+import { xidPrecedes } from "./open-effects.ts";
 import type { WalSource } from "./read-ahead.ts";
-import { meaningOf } from "./record-meaning.ts";
-import { readChain } from "./replay-end.ts";
-import { INFO_AT, MANAGER_AT } from "./wal-records.ts";
+import { decodeRecord } from "./record-meaning.ts";
+import { readRecordChain } from "./replay-end.ts";
+import { RECORD_INFO_OFFSET, RESOURCE_MANAGER_OFFSET } from "./wal-records.ts";
 
 /**
  * Checks whether a standby that starts at `redoLsn` accepts sessions by `endLsn`. It accepts none while every
@@ -19,19 +19,20 @@ import { INFO_AT, MANAGER_AT } from "./wal-records.ts";
  * @param endLsn the LSN of the first record that is not replayed.
  */
 export async function admitsSessions({ pages, major, redoLsn }: WalSource, endLsn: Lsn): Promise<boolean> {
-  let awaitedXid: number | null = null;
-  let admits = true;
-  await readChain(pages, redoLsn, (record) => {
+  let firstNextXid: number | null = null;
+  let isAccepting = true;
+  await readRecordChain(pages, redoLsn, (record) => {
     if (record.start >= endLsn) return false;
-    const meaning = meaningOf(record, major);
-    const isShutdown = record.header[MANAGER_AT] === 0 && (record.header[INFO_AT] ?? 0) >> 4 === 0;
-    if (isShutdown) admits = true;
+    const meaning = decodeRecord(record, major);
+    const isShutdownCheckpoint =
+      record.header[RESOURCE_MANAGER_OFFSET] === 0 && (record.header[RECORD_INFO_OFFSET] ?? 0) >> 4 === 0;
+    if (isShutdownCheckpoint) isAccepting = true;
     else if (meaning?.kind !== "running") return true;
     else {
-      awaitedXid ??= meaning.nextXid;
-      admits = !meaning.isOverflowed || !precedes(meaning.oldestXid, awaitedXid);
+      firstNextXid ??= meaning.nextXid;
+      isAccepting = !meaning.isOverflowed || !xidPrecedes(meaning.oldestXid, firstNextXid);
     }
-    return !admits;
+    return !isAccepting;
   });
-  return admits;
+  return isAccepting;
 }

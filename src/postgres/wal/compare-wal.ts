@@ -1,6 +1,6 @@
 /** Compares two copies of a WAL file, such as the one in `pg_wal` and the one in the archive. */
 import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs";
-import { hasPageAt, parseWalSegment, type WalForm } from "./wal-segments.ts";
+import { hasPageAt, parseWalSegment, type WalSizes } from "./wal-segments.ts";
 
 /**
  * Checks whether two files hold the same WAL. Pages that were never written are ignored, because they may
@@ -8,15 +8,18 @@ import { hasPageAt, parseWalSegment, type WalForm } from "./wal-segments.ts";
  *
  * @param name the file name of a segment, or of a timeline history file.
  */
-export function compareWalFiles(one: string, other: string, name: string, form: WalForm): boolean {
-  const segment = parseWalSegment(name, form.segmentBytes);
-  if (segment === null) return readFileSync(one).equals(readFileSync(other));
-  const files = [openSync(one, "r"), openSync(other, "r")] as const;
+export function compareWalFiles(onePath: string, otherPath: string, name: string, sizes: WalSizes): boolean {
+  const segment = parseWalSegment(name, sizes.segmentBytes);
+  if (segment === null) return readFileSync(onePath).equals(readFileSync(otherPath));
+  const files = [openSync(onePath, "r"), openSync(otherPath, "r")] as const;
   try {
-    for (let at = 0; at < form.segmentBytes; at += form.pageBytes) {
-      const [isHere, isThere] = files.map((file) => hasPageAt(file, at, segment.startLsn));
-      if (isHere !== isThere) return false;
-      if (isHere && !readPage(files[0], at, form).equals(readPage(files[1], at, form))) return false;
+    for (let offset = 0; offset < sizes.segmentBytes; offset += sizes.pageBytes) {
+      const [isWrittenInOne, isWrittenInOther] = files.map((file) =>
+        hasPageAt(file, offset, segment.startLsn),
+      );
+      if (isWrittenInOne !== isWrittenInOther) return false;
+      if (isWrittenInOne && !readPage(files[0], offset, sizes).equals(readPage(files[1], offset, sizes)))
+        return false;
     }
     return true;
   } finally {
@@ -28,18 +31,23 @@ export function compareWalFiles(one: string, other: string, name: string, form: 
  * Checks whether the first file is a truncated copy of the second: it may end early, or end in zeros where a
  * power cut has lost its last blocks. An identical copy passes too.
  */
-export function isBeginningOf(part: string, whole: string): boolean {
-  const files = [openSync(part, "r"), openSync(whole, "r")] as const;
+export function isTruncatedCopyOf(copyPath: string, originalPath: string): boolean {
+  const files = [openSync(copyPath, "r"), openSync(originalPath, "r")] as const;
   try {
     const { size } = fstatSync(files[0]);
     if (size > fstatSync(files[1]).size) return false;
-    let hasEnded = false;
-    for (let at = 0; at < size; at += CHUNK.pageBytes) {
-      const [bytes, right] = [readPage(files[0], at, CHUNK), readPage(files[1], at, CHUNK)];
-      if (!hasEnded && bytes.equals(right.subarray(0, bytes.length))) continue;
-      const rest = bytes.subarray(hasEnded ? 0 : bytes.findIndex((byte, index) => byte !== right[index]));
+    let isInZeroTail = false;
+    for (let offset = 0; offset < size; offset += COMPARED_CHUNK.pageBytes) {
+      const [copyBytes, originalBytes] = [
+        readPage(files[0], offset, COMPARED_CHUNK),
+        readPage(files[1], offset, COMPARED_CHUNK),
+      ];
+      if (!isInZeroTail && copyBytes.equals(originalBytes.subarray(0, copyBytes.length))) continue;
+      const rest = copyBytes.subarray(
+        isInZeroTail ? 0 : copyBytes.findIndex((byte, index) => byte !== originalBytes[index]),
+      );
       if (!rest.equals(Buffer.alloc(rest.length))) return false;
-      hasEnded = true;
+      isInZeroTail = true;
     }
     return true;
   } finally {
@@ -47,9 +55,9 @@ export function isBeginningOf(part: string, whole: string): boolean {
   }
 }
 
-const CHUNK = { pageBytes: 2 ** 16 };
+const COMPARED_CHUNK = { pageBytes: 2 ** 16 };
 
-function readPage(file: number, at: number, { pageBytes }: Pick<WalForm, "pageBytes">): Buffer {
+function readPage(file: number, offset: number, { pageBytes }: Pick<WalSizes, "pageBytes">): Buffer {
   const page = Buffer.alloc(pageBytes);
-  return page.subarray(0, readSync(file, page, 0, pageBytes, at));
+  return page.subarray(0, readSync(file, page, 0, pageBytes, offset));
 }

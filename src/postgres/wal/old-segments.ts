@@ -9,19 +9,19 @@ import { readdirSync, readFileSync } from "node:fs";
 import { endianness } from "node:os";
 import { join } from "node:path";
 import { unlessMissingSync } from "../../disk/missing.ts";
-import { type ControlData, formOf } from "../control-data.ts";
+import { type ControlData, walSizesOf } from "../control-data.ts";
 import { requireKnownFormat } from "./wal-format.ts";
 import { backupStart } from "./wal-held.ts";
 import { segmentsIn } from "./wal-pages.ts";
 import type { WalSegment } from "./wal-segments.ts";
 
 /** The offset of `restart_lsn` in `ReplicationSlotOnDisk`. */
-const RESTART_LSN_AT = 96;
+const RESTART_LSN_OFFSET = 96;
 /**
  * The file name of a WAL summary consists of its timeline, its start LSN and its end LSN. The group captures
  * the end LSN.
  */
-const SUMMARY = /^[0-9A-F]{24}([0-9A-F]{16})\.summary$/;
+const SUMMARY_FILE_NAME = /^[0-9A-F]{24}([0-9A-F]{16})\.summary$/;
 
 /**
  * Returns the segments that end before `beforeLsn`, and that no recovery, replication slot or WAL summarizer
@@ -42,13 +42,13 @@ export function oldSegments(
     control.redoLsn,
     backupStart(dataDirectory) ?? Infinity,
     isSummarizing ? summarizedUntil(walDirectory) : Infinity,
-    ...slotPositions(dataDirectory),
+    ...slotRestartLsns(dataDirectory),
   );
-  const old = segmentsIn(walDirectory, formOf(control))
+  const removable = segmentsIn(walDirectory, walSizesOf(control))
     .filter(({ startLsn }) => startLsn + control.walSegmentBytes <= neededLsn)
     .sort((one, other) => one.startLsn - other.startLsn);
-  for (const { name } of old.slice(-1)) requireKnownFormat(join(walDirectory, name));
-  return old;
+  for (const { name } of removable.slice(-1)) requireKnownFormat(join(walDirectory, name));
+  return removable;
 }
 
 /**
@@ -56,13 +56,15 @@ export function oldSegments(
  * saves every slot before it updates the control file, and a slot that was created later begins at or after
  * the redo LSN.
  */
-function slotPositions(dataDirectory: string): readonly number[] {
+function slotRestartLsns(dataDirectory: string): readonly number[] {
   const directory = join(dataDirectory, "pg_replslot");
   return readdirSync(directory).flatMap((name) => {
     const state = unlessMissingSync(() => readFileSync(join(directory, name, "state")));
     if (state === null || name.endsWith(".tmp")) return [];
     const lsn =
-      endianness() === "LE" ? state.readBigUInt64LE(RESTART_LSN_AT) : state.readBigUInt64BE(RESTART_LSN_AT);
+      endianness() === "LE"
+        ? state.readBigUInt64LE(RESTART_LSN_OFFSET)
+        : state.readBigUInt64BE(RESTART_LSN_OFFSET);
     // A slot that is invalidated, or was never used, has no `restart_lsn`.
     return lsn === 0n ? [] : [Number(lsn)];
   });
@@ -74,9 +76,9 @@ function slotPositions(dataDirectory: string): readonly number[] {
  */
 function summarizedUntil(walDirectory: string): number {
   const names = unlessMissingSync(() => readdirSync(join(walDirectory, "summaries"))) ?? [];
-  const last = names
-    .flatMap((name) => SUMMARY.exec(name)?.[1] ?? [])
+  const lastEndHex = names
+    .flatMap((name) => SUMMARY_FILE_NAME.exec(name)?.[1] ?? [])
     .sort()
     .at(-1);
-  return last === undefined ? Infinity : Number.parseInt(last, 16);
+  return lastEndHex === undefined ? Infinity : Number.parseInt(lastEndHex, 16);
 }

@@ -7,7 +7,7 @@
  * This file does no I/O.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import type { Meaning } from "./record-meaning.ts";
+import type { DecodedRecord } from "./record-meaning.ts";
 
 /** Something that a transaction has done, and that is visible although the transaction has not committed. */
 export interface Effect {
@@ -34,50 +34,50 @@ export interface Effect {
   readonly avoidedAtMs: number | null;
 }
 
-type Noted = Pick<Effect, "kind" | "xid" | "lsn"> & { readonly next: NextEnd };
+type TrackedEffect = Pick<Effect, "kind" | "xid" | "lsn"> & { readonly next: NextTransactionEnd };
 
 /**
  * The time of the next record that commits, aborts or prepares a transaction, or null until that record is
  * read. All effects between two such records share one object.
  */
-interface NextEnd {
+interface NextTransactionEnd {
   atUs: number | null;
 }
 
 /** Checks whether one transaction ID is older than another, allowing for wraparound. */
-export function precedes(one: number, other: number): boolean {
+export function xidPrecedes(one: number, other: number): boolean {
   return ((one - other) | 0) < 0;
 }
 
 /** Collects the effects of the transactions that are still open, from WAL records in their order. */
 export class OpenEffects {
   readonly #targetUs: number;
-  readonly #reachBytes: number;
-  readonly #byXid = new Map<number, Noted[]>();
+  readonly #lookaheadBytes: number;
+  readonly #effectsByXid = new Map<number, TrackedEffect[]>();
   /**
    * The transaction that holds the exclusive lock on each table. PostgreSQL logs every held lock again every
    * few seconds, and only the first record becomes an effect.
    */
-  readonly #holders = new Map<string, number>();
+  readonly #lockHolders = new Map<string, number>();
   /**
    * The transactions with effects that have committed or aborted. A repeated lock record may follow the
    * commit, and must be ignored.
    */
-  readonly #released = new Set<number>();
+  readonly #finishedXids = new Set<number>();
   /** The rows of `pg_database` that were recently overwritten in place, and have not been deleted. */
-  readonly #overwritten = new Map<string, Noted>();
-  #next: NextEnd = { atUs: null };
+  readonly #overwrittenRows = new Map<string, TrackedEffect>();
+  #nextEnd: NextTransactionEnd = { atUs: null };
   #lastCommitLsn = 0;
   #firstNewXid: number | null = null;
   #isComplete = false;
 
   /**
-   * @param reachBytes the most WAL that lies between the record with which `DROP DATABASE` invalidates a
+   * @param lookaheadBytes the most WAL that lies between the record with which `DROP DATABASE` invalidates a
    * `pg_database` row and the record that deletes the row.
    */
-  constructor(targetUs: number, reachBytes: number) {
+  constructor(targetUs: number, lookaheadBytes: number) {
     this.#targetUs = targetUs;
-    this.#reachBytes = reachBytes;
+    this.#lookaheadBytes = lookaheadBytes;
   }
 
   /**
@@ -90,7 +90,7 @@ export class OpenEffects {
 
   /** The effects of the open transactions, oldest first. */
   get all(): readonly Effect[] {
-    return [...[...this.#byXid.values()].flat(), ...this.#overwritten.values()]
+    return [...[...this.#effectsByXid.values()].flat(), ...this.#overwrittenRows.values()]
       .sort((one, other) => one.lsn - other.lsn)
       .map(({ next: { atUs }, ...effect }) => ({
         ...effect,
@@ -100,27 +100,28 @@ export class OpenEffects {
   }
 
   /** Adds a record that the recovery replays. */
-  note(meaning: Meaning, lsn: Lsn): void {
-    const next = this.#next;
-    this.noteLater(meaning, lsn);
+  addReplayed(meaning: DecodedRecord, lsn: Lsn): void {
+    const next = this.#nextEnd;
+    this.completeEarlier(meaning, lsn);
     switch (meaning.kind) {
       case "commit":
       case "abort":
         if (meaning.kind === "commit") this.#lastCommitLsn = lsn;
-        for (const xid of meaning.xids) if (this.#byXid.delete(xid)) this.#released.add(xid);
+        for (const xid of meaning.xids) if (this.#effectsByXid.delete(xid)) this.#finishedXids.add(xid);
         break;
       case "running":
-        this.#noteRunning(meaning.oldestXid, meaning.nextXid);
+        this.#addRunningXacts(meaning.oldestXid, meaning.nextXid);
         break;
       case "locks":
         for (const { xid, table } of meaning.locks) {
-          if (this.#released.has(xid) || this.#byXid.has(this.#holders.get(table) ?? 0)) continue;
-          this.#holders.set(table, xid);
+          if (this.#finishedXids.has(xid) || this.#effectsByXid.has(this.#lockHolders.get(table) ?? 0))
+            continue;
+          this.#lockHolders.set(table, xid);
           this.#add({ kind: "lock", xid, lsn, next });
         }
         break;
       case "overwrite":
-        this.#overwritten.set(meaning.row, { kind: "other", xid: 0, lsn, next });
+        this.#overwrittenRows.set(meaning.row, { kind: "other", xid: 0, lsn, next });
         break;
       case "prepare":
         if (meaning.atUs > this.#targetUs) this.#add({ kind: "other", xid: meaning.xid, lsn, next });
@@ -142,34 +143,35 @@ export class OpenEffects {
    * commit gives their time, and the deletion of a row shows that `DROP DATABASE` had overwritten the row.
    * @returns whether a further record may still complete an effect.
    */
-  noteLater(meaning: Meaning, lsn: Lsn): boolean {
+  completeEarlier(meaning: DecodedRecord, lsn: Lsn): boolean {
     if ("atUs" in meaning) {
-      this.#next.atUs = meaning.atUs;
-      this.#next = { atUs: null };
+      this.#nextEnd.atUs = meaning.atUs;
+      this.#nextEnd = { atUs: null };
     }
-    for (const [row, noted] of this.#overwritten) {
-      const isMark = meaning.kind === "delete" && meaning.row === row;
-      if (isMark) this.#add({ ...noted, kind: "mark", xid: meaning.xid });
-      if (isMark || lsn - noted.lsn > this.#reachBytes) this.#overwritten.delete(row);
+    for (const [row, overwrite] of this.#overwrittenRows) {
+      const isDropped = meaning.kind === "delete" && meaning.row === row;
+      if (isDropped) this.#add({ ...overwrite, kind: "mark", xid: meaning.xid });
+      if (isDropped || lsn - overwrite.lsn > this.#lookaheadBytes) this.#overwrittenRows.delete(row);
     }
-    return this.#overwritten.size > 0 || !("xids" in meaning);
+    return this.#overwrittenRows.size > 0 || !("xids" in meaning);
   }
 
-  #add(effect: Noted): void {
-    const others = this.#byXid.get(effect.xid);
-    if (others === undefined) this.#byXid.set(effect.xid, [effect]);
-    else others.push(effect);
+  #add(effect: TrackedEffect): void {
+    const earlierEffects = this.#effectsByXid.get(effect.xid);
+    if (earlierEffects === undefined) this.#effectsByXid.set(effect.xid, [effect]);
+    else earlierEffects.push(effect);
   }
 
   /**
    * Handles a running-transactions record, and forgets the transactions before `oldestXid`. A transaction
    * that was aborted by a crash has no abort record.
    */
-  #noteRunning(oldestXid: number, nextXid: number): void {
-    for (const xids of [this.#byXid, this.#released])
-      for (const xid of xids.keys()) if (precedes(xid, oldestXid)) xids.delete(xid);
-    for (const [table, xid] of this.#holders) if (!this.#byXid.has(xid)) this.#holders.delete(table);
+  #addRunningXacts(oldestXid: number, nextXid: number): void {
+    for (const xids of [this.#effectsByXid, this.#finishedXids])
+      for (const xid of xids.keys()) if (xidPrecedes(xid, oldestXid)) xids.delete(xid);
+    for (const [table, xid] of this.#lockHolders)
+      if (!this.#effectsByXid.has(xid)) this.#lockHolders.delete(table);
     this.#firstNewXid ??= nextXid;
-    this.#isComplete ||= !precedes(oldestXid, this.#firstNewXid);
+    this.#isComplete ||= !xidPrecedes(oldestXid, this.#firstNewXid);
   }
 }

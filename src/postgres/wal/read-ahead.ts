@@ -8,9 +8,9 @@
  */
 import type { Lsn } from "../../base/lsn.ts";
 import { type Effect, OpenEffects } from "./open-effects.ts";
-import { meaningOf } from "./record-meaning.ts";
+import { decodeRecord } from "./record-meaning.ts";
 import type { RecoveryPages } from "./recovery-pages.ts";
-import { firstRecordFrom, readChain } from "./replay-end.ts";
+import { firstRecordFrom, readRecordChain } from "./replay-end.ts";
 
 /** The WAL that a recovery replays. */
 export interface WalSource {
@@ -21,7 +21,7 @@ export interface WalSource {
 }
 
 /** Where a recovery will stop, and what open transactions have done by then. */
-export interface WalAhead {
+export interface RecoveryForecast {
   /** The effects of the transactions that are open when the recovery stops, oldest first. */
   readonly effects: readonly Effect[];
   /** The LSN at which the recovery stops. */
@@ -44,9 +44,9 @@ export type RecoveryEnd = { readonly atUs: number } | { readonly lsn: Lsn };
  * How many segments are read beyond a record to find a related one. A WAL switch may come between two records
  * of one statement.
  */
-const REACH_SEGMENTS = 2;
+const LOOKAHEAD_SEGMENTS = 2;
 /** Each attempt reads this factor more segments than the attempt before. */
-const WIDENING = 4;
+const WIDENING_FACTOR = 4;
 
 /**
  * Finds where a recovery stops, and the effects of the transactions that are open there. It reads only the
@@ -59,45 +59,48 @@ export async function readAhead(
   source: WalSource,
   end: RecoveryEnd,
   reach: "last-commit" | "all",
-): Promise<WalAhead> {
+): Promise<RecoveryForecast> {
   const { pages, redoLsn } = source;
   const { segmentBytes } = pages.form;
-  const last =
+  const lastSegment =
     "lsn" in end ? Math.floor((end.lsn - 1) / segmentBytes) : await segmentBefore(source, end.atUs);
-  for (let count = 1; ; count *= WIDENING) {
-    const segmentLsn = (last + 1 - count) * segmentBytes;
-    const isAll = segmentLsn <= redoLsn;
-    const from = isAll ? redoLsn : await firstRecordFrom(pages, segmentLsn);
-    if (from === null) continue;
-    const { isComplete, ...ahead } = await readFrom(source, from, end);
-    if (isAll || isComplete || reach === "last-commit") return ahead;
+  for (let segmentCount = 1; ; segmentCount *= WIDENING_FACTOR) {
+    const segmentLsn = (lastSegment + 1 - segmentCount) * segmentBytes;
+    const isFromRedo = segmentLsn <= redoLsn;
+    const fromLsn = isFromRedo ? redoLsn : await firstRecordFrom(pages, segmentLsn);
+    if (fromLsn === null) continue;
+    const { isComplete, ...forecast } = await readFrom(source, fromLsn, end);
+    if (isFromRedo || isComplete || reach === "last-commit") return forecast;
   }
 }
 
 async function readFrom(
   { pages, major }: WalSource,
-  from: Lsn,
+  fromLsn: Lsn,
   end: RecoveryEnd,
-): Promise<WalAhead & { readonly isComplete: boolean }> {
+): Promise<RecoveryForecast & { readonly isComplete: boolean }> {
   const [atUs, endLsn] = "lsn" in end ? [Infinity, end.lsn] : [end.atUs, Infinity];
-  const reachBytes = REACH_SEGMENTS * pages.form.segmentBytes;
-  const open = new OpenEffects(atUs, reachBytes);
-  let reached: Pick<WalAhead, "endLsn" | "nextCommitMs"> | undefined;
-  const walEnd = await readChain(pages, from, (record) => {
-    const [meaning, lsn] = [meaningOf(record, major), record.start];
+  const lookaheadBytes = LOOKAHEAD_SEGMENTS * pages.form.segmentBytes;
+  const openEffects = new OpenEffects(atUs, lookaheadBytes);
+  let stopPoint: Pick<RecoveryForecast, "endLsn" | "nextCommitMs"> | undefined;
+  const walEnd = await readRecordChain(pages, fromLsn, (record) => {
+    const [meaning, lsn] = [decodeRecord(record, major), record.start];
     const commitUs = meaning !== null && "xids" in meaning ? meaning.atUs : null;
     if (lsn >= endLsn || (commitUs ?? 0) > atUs)
-      reached ??= { endLsn: lsn, nextCommitMs: commitUs === null ? null : Math.floor(commitUs / 1_000) };
-    if (reached !== undefined)
-      return (meaning === null || open.noteLater(meaning, lsn)) && lsn - reached.endLsn < reachBytes;
-    if (meaning !== null) open.note(meaning, lsn);
+      stopPoint ??= { endLsn: lsn, nextCommitMs: commitUs === null ? null : Math.floor(commitUs / 1_000) };
+    if (stopPoint !== undefined)
+      return (
+        (meaning === null || openEffects.completeEarlier(meaning, lsn)) &&
+        lsn - stopPoint.endLsn < lookaheadBytes
+      );
+    if (meaning !== null) openEffects.addReplayed(meaning, lsn);
     return true;
   });
   return {
-    ...(reached ?? { endLsn: walEnd ?? from, nextCommitMs: null }),
-    isReached: reached !== undefined,
-    effects: open.all,
-    isComplete: open.isComplete,
+    ...(stopPoint ?? { endLsn: walEnd ?? fromLsn, nextCommitMs: null }),
+    isReached: stopPoint !== undefined,
+    effects: openEffects.all,
+    isComplete: openEffects.isComplete,
   };
 }
 
@@ -107,20 +110,25 @@ async function readFrom(
  * passes that time, and then bisects.
  */
 export async function segmentBefore(source: WalSource, atUs: number): Promise<number> {
-  let early = Math.floor(source.redoLsn / source.pages.form.segmentBytes);
-  let late = Infinity;
-  for (let step = 1; early + 1 < late; step *= 2) {
-    const tried = late === Infinity ? early + step : Math.floor((early + late) / 2);
-    let [segment, firstUs] = [tried, await firstCommitUs(source, tried)];
+  let lowSegment = Math.floor(source.redoLsn / source.pages.form.segmentBytes);
+  let highSegment = Infinity;
+  for (let step = 1; lowSegment + 1 < highSegment; step *= 2) {
+    const candidate =
+      highSegment === Infinity ? lowSegment + step : Math.floor((lowSegment + highSegment) / 2);
+    let [segment, firstUs] = [candidate, await firstCommitUs(source, candidate)];
     // A bulk load fills many segments without a commit, so later segments are checked too.
-    for (let further = 1; firstUs === null && tried + further < late; further *= 2) {
-      segment = tried + further;
+    for (
+      let extraSegments = 1;
+      firstUs === null && candidate + extraSegments < highSegment;
+      extraSegments *= 2
+    ) {
+      segment = candidate + extraSegments;
       firstUs = await firstCommitUs(source, segment);
     }
-    if (firstUs !== null && firstUs <= atUs) early = segment;
-    else late = tried;
+    if (firstUs !== null && firstUs <= atUs) lowSegment = segment;
+    else highSegment = candidate;
   }
-  return early;
+  return lowSegment;
 }
 
 /**
@@ -129,14 +137,14 @@ export async function segmentBefore(source: WalSource, atUs: number): Promise<nu
  */
 async function firstCommitUs({ pages, major }: WalSource, segment: number): Promise<number | null> {
   const { segmentBytes } = pages.form;
-  const from = await firstRecordFrom(pages, segment * segmentBytes);
-  let found: number | null = Infinity;
-  if (from === null) return found;
-  await readChain(pages, from, (record) => {
-    const meaning = meaningOf(record, major);
-    if (meaning !== null && "xids" in meaning) found = meaning.atUs;
-    else if (record.end >= (segment + 1) * segmentBytes) found = null;
-    return found === Infinity;
+  const fromLsn = await firstRecordFrom(pages, segment * segmentBytes);
+  let commitUs: number | null = Infinity;
+  if (fromLsn === null) return commitUs;
+  await readRecordChain(pages, fromLsn, (record) => {
+    const meaning = decodeRecord(record, major);
+    if (meaning !== null && "xids" in meaning) commitUs = meaning.atUs;
+    else if (record.end >= (segment + 1) * segmentBytes) commitUs = null;
+    return commitUs === Infinity;
   });
-  return found;
+  return commitUs;
 }

@@ -8,16 +8,16 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { segmentName, type WalForm } from "./wal-segments.ts";
+import { segmentName, type WalSizes } from "./wal-segments.ts";
 
 /** The WAL has the byte order of the machine. */
-export const IS_LITTLE = endianness() === "LE";
+export const IS_LITTLE_ENDIAN = endianness() === "LE";
 
 /**
  * The offset of `xlp_pageaddr`, the page's LSN, in `XLogPageHeaderData`. A recycled segment keeps its old
  * pages, with their old LSNs, until they are overwritten.
  */
-const ADDRESS_AT = 8;
+const PAGE_ADDRESS_OFFSET = 8;
 const PAGES_PER_READ = 32;
 
 /** A timeline and its ancestor timelines. */
@@ -34,16 +34,16 @@ type WalFiles = string | ((name: string) => Promise<string | null>);
 
 /** Reads WAL pages by their LSN. It keeps one segment open, and caches the pages of the last read. */
 export class RecoveryPages {
-  readonly form: WalForm;
+  readonly form: WalSizes;
   readonly #files: WalFiles;
   readonly #history: History;
   #segment: { readonly lsn: number; readonly file: FileHandle | null } | null = null;
   #window: { readonly lsn: number; readonly bytes: ArrayBuffer; readonly length: number } | null = null;
 
-  constructor(files: WalFiles, history: History, form: WalForm) {
+  constructor(files: WalFiles, history: History, sizes: WalSizes) {
     this.#files = files;
     this.#history = history;
-    this.form = form;
+    this.form = sizes;
   }
 
   /**
@@ -56,18 +56,18 @@ export class RecoveryPages {
     const offset = lsn % windowBytes;
     if (this.#window?.lsn !== lsn - offset) {
       const bytes = new ArrayBuffer(windowBytes);
-      const file = await this.#fileWith(lsn);
+      const file = await this.#fileContaining(lsn);
       const read = await file?.read(new Uint8Array(bytes), 0, windowBytes, (lsn - offset) % segmentBytes);
       this.#window = { lsn: lsn - offset, bytes, length: read?.bytesRead ?? 0 };
     }
     if (offset + pageBytes > this.#window.length) return null;
     const page = new DataView(this.#window.bytes, offset, pageBytes);
-    return page.getBigUint64(ADDRESS_AT, IS_LITTLE) === BigInt(lsn) ? page : null;
+    return page.getBigUint64(PAGE_ADDRESS_OFFSET, IS_LITTLE_ENDIAN) === BigInt(lsn) ? page : null;
   }
 
   /** Flushes the segment that contains `lsn` to disk. */
   async sync(lsn: number): Promise<void> {
-    await (await this.#fileWith(lsn))?.datasync();
+    await (await this.#fileContaining(lsn))?.datasync();
   }
 
   async close(): Promise<void> {
@@ -79,7 +79,7 @@ export class RecoveryPages {
     return this.close();
   }
 
-  async #fileWith(lsn: number): Promise<FileHandle | null> {
+  async #fileContaining(lsn: number): Promise<FileHandle | null> {
     const startLsn = lsn - (lsn % this.form.segmentBytes);
     if (this.#segment?.lsn !== startLsn) {
       await this.close();
@@ -95,13 +95,15 @@ export class RecoveryPages {
   async #open(startLsn: Lsn): Promise<FileHandle | null> {
     const { segmentBytes } = this.form;
     const { timeline, ancestors } = this.#history;
-    const begun = [...ancestors.map((each) => each.timeline), timeline].filter(
+    const candidateTimelines = [...ancestors.map((each) => each.timeline), timeline].filter(
       (_, index) => (ancestors[index - 1]?.endLsn ?? 0) < startLsn + segmentBytes,
     );
     const files = this.#files;
     // In an archive, only the newest timeline is accepted. Its file may arrive later, and the parent
     // timeline's file continues beyond the switch point with other WAL.
-    for (const each of typeof files === "string" ? begun.toReversed() : begun.slice(-1)) {
+    for (const each of typeof files === "string"
+      ? candidateTimelines.toReversed()
+      : candidateTimelines.slice(-1)) {
       const name = segmentName(each, startLsn, segmentBytes);
       const path = typeof files === "string" ? join(files, name) : await files(name);
       const file = path === null ? null : await unlessMissing(open(path));

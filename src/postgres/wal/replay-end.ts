@@ -10,15 +10,15 @@
  */
 import { crc32c } from "../../base/crc32c.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { IS_LITTLE, type RecoveryPages } from "./recovery-pages.ts";
+import { IS_LITTLE_ENDIAN, type RecoveryPages } from "./recovery-pages.ts";
 import {
   afterPageHeader,
   aligned,
-  CONTINUED_BYTES_AT,
-  kindOf,
-  previousOf,
+  CONTINUED_BYTES_OFFSET,
+  previousLsnOf,
   RECORD_HEADER_BYTES,
   XLOG_SWITCH,
+  xlogKindOf,
 } from "./wal-records.ts";
 
 /**
@@ -26,14 +26,14 @@ import {
  * continues a record. The second says that the page was written in place of the rest of a record that a crash
  * has cut off.
  */
-const FLAGS_AT = 2;
-const CONTINUES = 0x0001;
-const OVERWRITES = 0x0008;
+const PAGE_FLAGS_OFFSET = 2;
+const XLP_FIRST_IS_CONTRECORD = 0x0001;
+const XLP_FIRST_IS_OVERWRITE_CONTRECORD = 0x0008;
 /**
  * The offset of the checksum in `XLogRecord`. The checksum covers the record's data, and then the header up
  * to this offset.
  */
-const CHECKSUM_AT = 20;
+const CHECKSUM_OFFSET = 20;
 
 /**
  * Returns the LSN at which a recovery of this WAL would end.
@@ -48,11 +48,11 @@ export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: 
   for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > redoLsn; pageLsn -= pageBytes) {
     const page = await pages.at(pageLsn);
     if (page === null) continue;
-    const start = afterContinued(page, pageLsn, pages);
-    const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await readChain(pages, start) : null;
+    const start = afterContinuation(page, pageLsn, pages);
+    const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await readRecordChain(pages, start) : null;
     if (end !== null) return end;
   }
-  return readChain(pages, redoLsn);
+  return readRecordChain(pages, redoLsn);
 }
 
 /**
@@ -63,7 +63,7 @@ export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Pr
   for (let pageLsn = fromLsn; ; pageLsn += pages.form.pageBytes) {
     const page = await pages.at(pageLsn);
     if (page === null) return null;
-    const start = afterContinued(page, pageLsn, pages);
+    const start = afterContinuation(page, pageLsn, pages);
     if (start < pageLsn + pages.form.pageBytes) return start as Lsn;
   }
 }
@@ -77,7 +77,7 @@ export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promi
   for (let earlierLsn = pageLsn - pageBytes; earlierLsn >= 0; earlierLsn -= pageBytes) {
     const page = await pages.at(earlierLsn);
     if (page === null) return null;
-    const start = afterContinued(page, earlierLsn, pages);
+    const start = afterContinuation(page, earlierLsn, pages);
     if (start < earlierLsn + pageBytes) return start as Lsn;
   }
   return null;
@@ -87,30 +87,31 @@ export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promi
  * Returns the LSN after a page's header and after the rest of a record from an earlier page. The LSN lies
  * beyond the page if that record fills the page.
  */
-function afterContinued(page: DataView, pageLsn: number, { form }: RecoveryPages): number {
-  const continued = flagsOf(page) & CONTINUES ? page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) : 0;
-  const offset = pageLsn % form.segmentBytes;
-  return pageLsn - offset + afterPageHeader(offset, form) + aligned(continued);
+function afterContinuation(page: DataView, pageLsn: number, { form: sizes }: RecoveryPages): number {
+  const continuedBytes =
+    flagsOf(page) & XLP_FIRST_IS_CONTRECORD ? page.getUint32(CONTINUED_BYTES_OFFSET, IS_LITTLE_ENDIAN) : 0;
+  const offset = pageLsn % sizes.segmentBytes;
+  return pageLsn - offset + afterPageHeader(offset, sizes) + aligned(continuedBytes);
 }
 
 /**
  * Reads consecutive records until one is invalid, or until the callback returns false.
- * @param goesOn is called with each complete record.
+ * @param shouldContinue is called with each complete record.
  * @returns the end LSN of the last record that was read, or null if there is none.
  */
-export async function readChain(
+export async function readRecordChain(
   pages: RecoveryPages,
-  from: number,
-  goesOn: (record: WalRecord) => boolean = () => true,
+  fromLsn: number,
+  shouldContinue: (record: WalRecord) => boolean = () => true,
 ): Promise<Lsn | null> {
-  let last: WalRecord | null = null;
-  let next = from;
+  let lastRecord: WalRecord | null = null;
+  let nextLsn = fromLsn;
   for (;;) {
-    const record = await readRecord(pages, next, last);
-    if (record === null) return (last?.end ?? null) as Lsn | null;
-    if (typeof record !== "number" && !goesOn(record)) return record.end as Lsn;
-    if (typeof record !== "number") last = record;
-    next = typeof record === "number" ? record : record.end;
+    const record = await readRecord(pages, nextLsn, lastRecord);
+    if (record === null) return (lastRecord?.end ?? null) as Lsn | null;
+    if (typeof record !== "number" && !shouldContinue(record)) return record.end as Lsn;
+    if (typeof record !== "number") lastRecord = record;
+    nextLsn = typeof record === "number" ? record : record.end;
   }
 }
 
@@ -131,35 +132,35 @@ export interface WalRecord {
 async function readRecord(
   pages: RecoveryPages,
   lsn: number,
-  before: WalRecord | null,
+  previous: WalRecord | null,
 ): Promise<WalRecord | number | null> {
   const { pageBytes, segmentBytes } = pages.form;
-  const pastHeader = (at: number) =>
+  const skipPageHeader = (at: number) =>
     at - (at % segmentBytes) + afterPageHeader(at % segmentBytes, pages.form);
-  const start = pastHeader(lsn);
+  const start = skipPageHeader(lsn);
   let page = await pages.at(start - (start % pageBytes));
-  if (page === null || (start !== lsn && flagsOf(page) & CONTINUES)) return null;
-  const length = page.getUint32(start % pageBytes, IS_LITTLE);
+  if (page === null || (start !== lsn && flagsOf(page) & XLP_FIRST_IS_CONTRECORD)) return null;
+  const length = page.getUint32(start % pageBytes, IS_LITTLE_ENDIAN);
   if (length < RECORD_HEADER_BYTES) return null;
   const header = Buffer.alloc(RECORD_HEADER_BYTES);
   const parts: Uint8Array[] = [];
-  let [at, done, checksum] = [start, 0, 0];
+  let [at, readBytes, checksum] = [start, 0, 0];
   for (;;) {
-    const [offset, count] = [at % pageBytes, Math.min(length - done, pageBytes - (at % pageBytes))];
-    const ofHeader = Math.max(0, Math.min(count, RECORD_HEADER_BYTES - done));
-    const part = new Uint8Array(page.buffer, page.byteOffset + offset, count);
+    const [offset, partBytes] = [at % pageBytes, Math.min(length - readBytes, pageBytes - (at % pageBytes))];
+    const headerBytes = Math.max(0, Math.min(partBytes, RECORD_HEADER_BYTES - readBytes));
+    const part = new Uint8Array(page.buffer, page.byteOffset + offset, partBytes);
     parts.push(part);
-    if (ofHeader > 0) header.set(part.subarray(0, ofHeader), done);
-    checksum = crc32c(page, offset + ofHeader, offset + count, checksum);
-    [at, done] = [at + count, done + count];
-    if (done === length) break;
+    if (headerBytes > 0) header.set(part.subarray(0, headerBytes), readBytes);
+    checksum = crc32c(page, offset + headerBytes, offset + partBytes, checksum);
+    [at, readBytes] = [at + partBytes, readBytes + partBytes];
+    if (readBytes === length) break;
     page = await pages.at(at);
-    if (page !== null && flagsOf(page) & OVERWRITES) return at;
-    if (page === null || !continues(page, length - done)) return null;
-    at = pastHeader(at);
+    if (page !== null && flagsOf(page) & XLP_FIRST_IS_OVERWRITE_CONTRECORD) return at;
+    if (page === null || !continuesRecord(page, length - readBytes)) return null;
+    at = skipPageHeader(at);
   }
-  if (!isSound(header, checksum, before)) return null;
-  const isSwitch = kindOf(header) === XLOG_SWITCH;
+  if (!isValidRecord(header, checksum, previous)) return null;
+  const isSwitch = xlogKindOf(header) === XLOG_SWITCH;
   return {
     header,
     parts,
@@ -168,17 +169,23 @@ async function readRecord(
   };
 }
 
-function isSound(header: Buffer, ofData: number, before: WalRecord | null): boolean {
+function isValidRecord(header: Buffer, dataChecksum: number, previous: WalRecord | null): boolean {
   const view = new DataView(header.buffer, header.byteOffset, header.length);
-  const isLinked = before === null || previousOf(header) === before.start;
-  return isLinked && crc32c(view, 0, CHECKSUM_AT, ofData) === view.getUint32(CHECKSUM_AT, IS_LITTLE);
+  const isLinked = previous === null || previousLsnOf(header) === previous.start;
+  return (
+    isLinked &&
+    crc32c(view, 0, CHECKSUM_OFFSET, dataChecksum) === view.getUint32(CHECKSUM_OFFSET, IS_LITTLE_ENDIAN)
+  );
 }
 
-/** Checks whether a page continues a record of which exactly `leftBytes` remain. */
-export function continues(page: DataView, leftBytes: number): boolean {
-  return (flagsOf(page) & CONTINUES) !== 0 && page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) === leftBytes;
+/** Checks whether a page continues a record of which exactly `remainingBytes` remain. */
+export function continuesRecord(page: DataView, remainingBytes: number): boolean {
+  return (
+    (flagsOf(page) & XLP_FIRST_IS_CONTRECORD) !== 0 &&
+    page.getUint32(CONTINUED_BYTES_OFFSET, IS_LITTLE_ENDIAN) === remainingBytes
+  );
 }
 
 function flagsOf(page: DataView): number {
-  return page.getUint16(FLAGS_AT, IS_LITTLE);
+  return page.getUint16(PAGE_FLAGS_OFFSET, IS_LITTLE_ENDIAN);
 }

@@ -13,26 +13,29 @@ import { join } from "node:path";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { unlessMissing, unlessMissingSync } from "../../disk/missing.ts";
 import { isUnwritten } from "./wal-pages.ts";
-import { parseWalSegment, type WalForm, type WalSegment } from "./wal-segments.ts";
+import { parseWalSegment, type WalSegment, type WalSizes } from "./wal-segments.ts";
 
 /**
  * The prefix of a segment that was moved aside. `pg_rewind` skips files with this prefix. The file stays in
  * its directory, because renames between directories block each other.
  */
-export const ASIDE = "pgsql_tmp_spare.";
+export const ASIDE_PREFIX = "pgsql_tmp_spare.";
 
 /**
  * Renames the spare segments. No process may write WAL meanwhile.
- * @param spare the segments that `sortWal` classifies as spare.
+ * @param spare the segments that `classifySegments` classifies as spare.
  */
 export function moveAside(walDirectory: string, spare: readonly WalSegment[]): void {
-  for (const { name } of spare) renameSync(`${walDirectory}/${name}`, `${walDirectory}/${ASIDE}${name}`);
+  for (const { name } of spare)
+    renameSync(`${walDirectory}/${name}`, `${walDirectory}/${ASIDE_PREFIX}${name}`);
 }
 
 /** Returns the original names of the files that `moveAside` has renamed, sorted. */
 export function namesAside(walDirectory: string): readonly string[] {
   const names = unlessMissingSync(() => readdirSync(walDirectory)) ?? [];
-  return names.flatMap((name) => (name.startsWith(ASIDE) ? name.slice(ASIDE.length) : [])).sort();
+  return names
+    .flatMap((name) => (name.startsWith(ASIDE_PREFIX) ? name.slice(ASIDE_PREFIX.length) : []))
+    .sort();
 }
 
 /**
@@ -42,15 +45,15 @@ export function namesAside(walDirectory: string): readonly string[] {
 export async function removeAside(
   walDirectory: string,
   name: string,
-  form: WalForm,
+  sizes: WalSizes,
 ): Promise<"removed" | "kept"> {
-  const path = join(walDirectory, `${ASIDE}${name}`);
-  const segment = parseWalSegment(name, form.segmentBytes);
+  const path = join(walDirectory, `${ASIDE_PREFIX}${name}`);
+  const segment = parseWalSegment(name, sizes.segmentBytes);
   if (segment === null) return "kept";
-  if (!isUnwritten(walDirectory, { ...segment, name: `${ASIDE}${name}` }, form) && existsSync(path)) {
-    const place = join(walDirectory, name);
-    if (existsSync(place)) return "kept";
-    linkSync(path, place);
+  if (!isUnwritten(walDirectory, { ...segment, name: `${ASIDE_PREFIX}${name}` }, sizes) && existsSync(path)) {
+    const originalPath = join(walDirectory, name);
+    if (existsSync(originalPath)) return "kept";
+    linkSync(path, originalPath);
     syncDirectory(walDirectory);
     // The second hard link would keep the disk space in use after PostgreSQL has removed the first.
     await unlink(path);

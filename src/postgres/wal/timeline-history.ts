@@ -40,12 +40,14 @@ export function ancestorsIn(walDirectory: string, timeline: TimelineId): readonl
  * The text of the history file that is archived for a skipped timeline number. PostgreSQL reads it as a
  * history without ancestors.
  */
-export const PLACEHOLDER = "# This timeline number was skipped.\n";
+export const PLACEHOLDER_HISTORY = "# This timeline number was skipped.\n";
 
 /** Checks whether a history file only reserves a timeline number (`taken-timelines.ts`). */
 export function isPlaceholder(file: string): boolean {
   const size = statSync(file, { throwIfNoEntry: false })?.size;
-  return size === 0 || (size === PLACEHOLDER.length && readFileSync(file, "utf8") === PLACEHOLDER);
+  return (
+    size === 0 || (size === PLACEHOLDER_HISTORY.length && readFileSync(file, "utf8") === PLACEHOLDER_HISTORY)
+  );
 }
 
 /**

@@ -7,18 +7,24 @@ import { closeSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { kindOf, lengthOf, RECORD_HEADER_BYTES, readRecordBytes, type SegmentPart } from "./wal-records.ts";
-import { openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
+import {
+  RECORD_HEADER_BYTES,
+  readRecordBytes,
+  recordLengthOf,
+  type SegmentPart,
+  xlogKindOf,
+} from "./wal-records.ts";
+import { openIfExists, segmentName, type WalSizes } from "./wal-segments.ts";
 
 const RECORD_BYTES_MAX = 1_024;
 /**
  * The kinds of record with which a timeline can begin: `XLOG_CHECKPOINT_SHUTDOWN`, `XLOG_CHECKPOINT_ONLINE`,
  * `XLOG_END_OF_RECOVERY` and `XLOG_OVERWRITE_CONTRECORD`.
  */
-const FIRST_RECORDS: ReadonlySet<number> = new Set([0x00, 0x10, 0x90, 0xd0]);
+const FIRST_RECORD_KINDS: ReadonlySet<number> = new Set([0x00, 0x10, 0x90, 0xd0]);
 
 /**
- * Returns the fingerprint of a timeline: the hash of its first record, at `beganAt`, where it branched off
+ * Returns the fingerprint of a timeline: the hash of its first record, at `switchLsn`, where it branched off
  * its parent.
  *
  * Two servers that are promoted without knowing of each other give their timelines the same number, and may
@@ -27,16 +33,16 @@ const FIRST_RECORDS: ReadonlySet<number> = new Set([0x00, 0x10, 0x90, 0xd0]);
  *
  * @returns null if that WAL has not arrived yet, or has been removed.
  */
-export function readTimelineMark(
+export function readTimelineFingerprint(
   walDirectory: string,
   timeline: TimelineId,
-  beganAt: Lsn,
-  form: WalForm,
+  switchLsn: Lsn,
+  sizes: WalSizes,
 ): string | null {
-  const file = openIfThere(join(walDirectory, segmentName(timeline, beganAt, form.segmentBytes)));
+  const file = openIfExists(join(walDirectory, segmentName(timeline, switchLsn, sizes.segmentBytes)));
   if (file === null) return null;
   try {
-    return markIn(file, beganAt, form);
+    return timelineFingerprintIn(file, switchLsn, sizes);
   } finally {
     closeSync(file);
   }
@@ -46,14 +52,18 @@ export function readTimelineMark(
  * How many bytes from the start of a timeline are sure to contain its first record, with the headers of the
  * pages that the record lies on.
  */
-export const MARK_BYTES = 2 * RECORD_BYTES_MAX;
+export const FINGERPRINT_SPAN_BYTES = 2 * RECORD_BYTES_MAX;
 
-/** Like `readTimelineMark`, but reads from an open file or a part of the segment that contains `beganAt`. */
-export function markIn(file: number | SegmentPart, beganAt: Lsn, form: WalForm): string | null {
-  const at = beganAt % form.segmentBytes;
-  const header = readRecordBytes(file, at, RECORD_HEADER_BYTES, form);
-  if (header === null || !mayBeFirst(header)) return null;
-  const record = readRecordBytes(file, at, lengthOf(header), form);
+/** Like `readTimelineFingerprint`, but reads from an open file or a part of the segment that contains `switchLsn`. */
+export function timelineFingerprintIn(
+  file: number | SegmentPart,
+  switchLsn: Lsn,
+  sizes: WalSizes,
+): string | null {
+  const offset = switchLsn % sizes.segmentBytes;
+  const header = readRecordBytes(file, offset, RECORD_HEADER_BYTES, sizes);
+  if (header === null || !mayBeFirstRecord(header)) return null;
+  const record = readRecordBytes(file, offset, recordLengthOf(header), sizes);
   return record === null ? null : createHash("sha256").update(record).digest("hex").slice(0, 32);
 }
 
@@ -61,9 +71,9 @@ export function markIn(file: number | SegmentPart, beganAt: Lsn, form: WalForm):
  * Checks whether a header can be that of a timeline's first record. A recycled segment keeps its old content
  * until that is overwritten.
  */
-function mayBeFirst(header: Buffer): boolean {
-  const length = lengthOf(header);
+function mayBeFirstRecord(header: Buffer): boolean {
+  const length = recordLengthOf(header);
   const isRecord = length > RECORD_HEADER_BYTES && length <= RECORD_BYTES_MAX;
-  const kind = kindOf(header);
-  return isRecord && kind !== null && FIRST_RECORDS.has(kind);
+  const kind = xlogKindOf(header);
+  return isRecord && kind !== null && FIRST_RECORD_KINDS.has(kind);
 }

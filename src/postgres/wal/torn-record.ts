@@ -21,11 +21,11 @@ import { closeSync, ftruncateSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { touchDataFile } from "../data-files.ts";
-import { IS_LITTLE, RecoveryPages } from "./recovery-pages.ts";
-import { continues } from "./replay-end.ts";
+import { IS_LITTLE_ENDIAN, RecoveryPages } from "./recovery-pages.ts";
+import { continuesRecord } from "./replay-end.ts";
 import { requireKnownFormat } from "./wal-format.ts";
-import { afterPageHeader, CONTINUED_BYTES_AT, RECORD_HEADER_BYTES } from "./wal-records.ts";
-import { hasPageAt, segmentName, type WalForm } from "./wal-segments.ts";
+import { afterPageHeader, CONTINUED_BYTES_OFFSET, RECORD_HEADER_BYTES } from "./wal-records.ts";
+import { hasPageAt, segmentName, type WalSizes } from "./wal-segments.ts";
 
 /**
  * Returns the LSN of the first page that should continue the record at `lsn`, and does not. Returns null if
@@ -33,18 +33,18 @@ import { hasPageAt, segmentName, type WalForm } from "./wal-segments.ts";
  */
 export async function missingPageOf(pages: RecoveryPages, lsn: Lsn): Promise<Lsn | null> {
   const { pageBytes, segmentBytes } = pages.form;
-  const pastHeader = (at: number) =>
+  const skipPageHeader = (at: number) =>
     at - (at % segmentBytes) + afterPageHeader(at % segmentBytes, pages.form);
-  const start = pastHeader(lsn);
+  const start = skipPageHeader(lsn);
   let pageLsn = start - (start % pageBytes);
-  const length = (await pages.at(pageLsn))?.getUint32(start % pageBytes, IS_LITTLE) ?? 0;
+  const length = (await pages.at(pageLsn))?.getUint32(start % pageBytes, IS_LITTLE_ENDIAN) ?? 0;
   if (length < RECORD_HEADER_BYTES) return null;
-  let leftBytes = length - (pageLsn + pageBytes - start);
-  while (leftBytes > 0) {
+  let remainingBytes = length - (pageLsn + pageBytes - start);
+  while (remainingBytes > 0) {
     pageLsn += pageBytes;
     const page = await pages.at(pageLsn);
-    if (page === null || !continues(page, leftBytes)) return pageLsn as Lsn;
-    leftBytes -= pageLsn + pageBytes - pastHeader(pageLsn);
+    if (page === null || !continuesRecord(page, remainingBytes)) return pageLsn as Lsn;
+    remainingBytes -= pageLsn + pageBytes - skipPageHeader(pageLsn);
   }
   return null;
 }
@@ -53,53 +53,59 @@ export async function missingPageOf(pages: RecoveryPages, lsn: Lsn): Promise<Lsn
  * Writes the empty page for a torn record. The page is not synced, because this function runs again before
  * each start of PostgreSQL.
  *
- * @param fork the abandoned timeline, and the LSN at which a later timeline branched off.
+ * @param switchPoint the abandoned timeline, and the LSN at which a later timeline branched off.
  * @param mayWrite is called just before the write, and must return false if a WAL receiver runs, which might
  * write the same page.
  * @returns the LSN of the empty page, or null if nothing was written, as when there is no torn record.
  * @throws {UnknownWalFormat}
  */
-export async function endTornRecord(
+export async function terminateTornRecord(
   walDirectory: string,
-  fork: Position,
-  form: WalForm,
+  switchPoint: Position,
+  sizes: WalSizes,
   mayWrite: () => boolean,
 ): Promise<Lsn | null> {
-  await using pages = new RecoveryPages(walDirectory, { timeline: fork.timeline, ancestors: [] }, form);
-  const pageLsn = await missingPageOf(pages, fork.lsn);
+  await using pages = new RecoveryPages(
+    walDirectory,
+    { timeline: switchPoint.timeline, ancestors: [] },
+    sizes,
+  );
+  const pageLsn = await missingPageOf(pages, switchPoint.lsn);
   if (pageLsn === null) return null;
-  const firstPage = await pages.at(fork.lsn - (fork.lsn % form.segmentBytes));
+  const firstPage = await pages.at(switchPoint.lsn - (switchPoint.lsn % sizes.segmentBytes));
   if (firstPage === null || !mayWrite()) return null;
-  requireKnownFormat(join(walDirectory, segmentName(fork.timeline, fork.lsn, form.segmentBytes)));
-  const page = emptyPage(firstPage, { timeline: fork.timeline, lsn: pageLsn }, form);
-  const path = join(walDirectory, segmentName(fork.timeline, pageLsn, form.segmentBytes));
-  return writeIfUnwritten(path, pageLsn, page, form) ? pageLsn : null;
+  requireKnownFormat(
+    join(walDirectory, segmentName(switchPoint.timeline, switchPoint.lsn, sizes.segmentBytes)),
+  );
+  const page = emptyPage(firstPage, { timeline: switchPoint.timeline, lsn: pageLsn }, sizes);
+  const path = join(walDirectory, segmentName(switchPoint.timeline, pageLsn, sizes.segmentBytes));
+  return writeIfUnwritten(path, pageLsn, page, sizes) ? pageLsn : null;
 }
 
 /** The offsets of fields in `XLogPageHeaderData`. */
-const FLAGS_AT = 2;
-const TIMELINE_AT = 4;
-const ADDRESS_AT = 8;
+const PAGE_FLAGS_OFFSET = 2;
+const PAGE_TIMELINE_OFFSET = 4;
+const PAGE_ADDRESS_OFFSET = 8;
 /**
  * The flag of a segment's first page, whose header also has the system identifier and the sizes of segments
  * and pages.
  */
-const LONG_HEADER = 0x0002;
+const XLP_LONG_HEADER = 0x0002;
 
 /**
  * Builds a valid page without records.
  * @param firstPage the first page of any segment of this system, from which the remaining header fields are
  * copied.
  */
-function emptyPage(firstPage: DataView, { timeline, lsn }: Position, form: WalForm): Uint8Array {
-  const offset = lsn % form.segmentBytes;
-  const bytes = new Uint8Array(form.pageBytes);
-  bytes.set(new Uint8Array(firstPage.buffer, firstPage.byteOffset, afterPageHeader(offset, form) - offset));
+function emptyPage(firstPage: DataView, { timeline, lsn }: Position, sizes: WalSizes): Uint8Array {
+  const offset = lsn % sizes.segmentBytes;
+  const bytes = new Uint8Array(sizes.pageBytes);
+  bytes.set(new Uint8Array(firstPage.buffer, firstPage.byteOffset, afterPageHeader(offset, sizes) - offset));
   const page = new DataView(bytes.buffer);
-  page.setUint16(FLAGS_AT, offset === 0 ? LONG_HEADER : 0, IS_LITTLE);
-  page.setUint32(TIMELINE_AT, timeline, IS_LITTLE);
-  page.setBigUint64(ADDRESS_AT, BigInt(lsn), IS_LITTLE);
-  page.setUint32(CONTINUED_BYTES_AT, 0, IS_LITTLE);
+  page.setUint16(PAGE_FLAGS_OFFSET, offset === 0 ? XLP_LONG_HEADER : 0, IS_LITTLE_ENDIAN);
+  page.setUint32(PAGE_TIMELINE_OFFSET, timeline, IS_LITTLE_ENDIAN);
+  page.setBigUint64(PAGE_ADDRESS_OFFSET, BigInt(lsn), IS_LITTLE_ENDIAN);
+  page.setUint32(CONTINUED_BYTES_OFFSET, 0, IS_LITTLE_ENDIAN);
   return bytes;
 }
 
@@ -107,13 +113,13 @@ function emptyPage(firstPage: DataView, { timeline, lsn }: Position, form: WalFo
  * Writes the page unless the file already has a valid page at that LSN, and returns whether it wrote. A new
  * file is sparse, so the write succeeds on a disk without space for a full segment.
  */
-function writeIfUnwritten(path: string, pageLsn: Lsn, page: Uint8Array, form: WalForm): boolean {
-  const offset = pageLsn % form.segmentBytes;
+function writeIfUnwritten(path: string, pageLsn: Lsn, page: Uint8Array, sizes: WalSizes): boolean {
+  const offset = pageLsn % sizes.segmentBytes;
   touchDataFile(path);
   const file = openSync(path, "r+");
   try {
     if (hasPageAt(file, offset, pageLsn - offset)) return false;
-    ftruncateSync(file, form.segmentBytes);
+    ftruncateSync(file, sizes.segmentBytes);
     writeSync(file, page, 0, page.length, offset);
     return true;
   } finally {

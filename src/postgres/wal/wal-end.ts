@@ -4,12 +4,12 @@
 import { closeSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import { countWritten } from "./wal-pages.ts";
-import { wholeOfPage } from "./wal-records.ts";
-import { openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
+import { countWrittenPages } from "./wal-pages.ts";
+import { validPartOfPage } from "./wal-records.ts";
+import { openIfExists, parseWalSegment, type WalSizes } from "./wal-segments.ts";
 
 /** The offset of the segment size in `XLogLongPageHeaderData`. The page size follows it. */
-const FORM_AT = 32;
+const SEGMENT_SIZE_OFFSET = 32;
 
 /**
  * Returns the end of the WAL that was written or received on the newest timeline, or null if no file has WAL.
@@ -23,10 +23,10 @@ export function endOfWal(walDirectory: string): Position | null {
     .sort()
     .reverse();
   for (const name of newestFirst) {
-    const file = openIfThere(join(walDirectory, name));
+    const file = openIfExists(join(walDirectory, name));
     if (file === null) continue;
     try {
-      const end = endIn(walDirectory, file, name);
+      const end = endOfWalInSegment(walDirectory, file, name);
       if (end !== null) return end;
     } finally {
       closeSync(file);
@@ -39,16 +39,19 @@ export function endOfWal(walDirectory: string): Position | null {
  * Returns the end of the WAL in one segment, or null if the file is preallocated or recycled and still
  * unwritten.
  */
-function endIn(walDirectory: string, file: number, name: string): Position | null {
+function endOfWalInSegment(walDirectory: string, file: number, name: string): Position | null {
   const sizes = new Uint32Array(2);
-  readSync(file, new Uint8Array(sizes.buffer), 0, sizes.byteLength, FORM_AT);
+  readSync(file, new Uint8Array(sizes.buffer), 0, sizes.byteLength, SEGMENT_SIZE_OFFSET);
   const [segmentBytes = 0, pageBytes = 0] = sizes;
   const segment = pageBytes === 0 ? null : parseWalSegment(name, segmentBytes);
   if (segment === null) return null;
   const { timeline, startLsn } = segment;
-  const form: WalForm = { segmentBytes, pageBytes };
-  const written = countWritten(walDirectory, file, segment, form);
-  if (written === 0) return null;
-  const pageAt = (written - 1) * pageBytes;
-  return { timeline, lsn: (startLsn + pageAt + wholeOfPage(file, pageAt, startLsn, form).bytes) as Lsn };
+  const walSizes: WalSizes = { segmentBytes, pageBytes };
+  const writtenPages = countWrittenPages(walDirectory, file, segment, walSizes);
+  if (writtenPages === 0) return null;
+  const lastPageOffset = (writtenPages - 1) * pageBytes;
+  return {
+    timeline,
+    lsn: (startLsn + lastPageOffset + validPartOfPage(file, lastPageOffset, startLsn, walSizes).bytes) as Lsn,
+  };
 }

@@ -7,10 +7,10 @@
  * `requireKnownFormat` first.
  */
 import { closeSync, readSync } from "node:fs";
-import { openIfThere } from "./wal-segments.ts";
+import { openIfExists } from "./wal-segments.ts";
 
 /** The `XLOG_PAGE_MAGIC` (`xlog_internal.h`) of each tested major version. */
-const MAGICS = [0xd110, 0xd113, 0xd116, 0xd118, 0xd122];
+const KNOWN_PAGE_MAGICS = [0xd110, 0xd113, 0xd116, 0xd118, 0xd122];
 
 export class UnknownWalFormat extends Error {}
 
@@ -20,17 +20,17 @@ export class UnknownWalFormat extends Error {}
  * @throws {UnknownWalFormat}
  */
 export function requireKnownFormat(segmentPath: string): void {
-  const file = openIfThere(segmentPath);
+  const file = openIfExists(segmentPath);
   if (file === null) return;
   // A typed array has the byte order of the machine, as the WAL has.
-  const start = new Uint16Array(1);
+  const magicField = new Uint16Array(1);
   try {
-    readSync(file, start, 0, start.byteLength, 0);
+    readSync(file, magicField, 0, magicField.byteLength, 0);
   } finally {
     closeSync(file);
   }
-  const [magic = 0] = start;
-  if (magic >> 12 !== 0xd || MAGICS.includes(magic)) return;
+  const [magic = 0] = magicField;
+  if (magic >> 12 !== 0xd || KNOWN_PAGE_MAGICS.includes(magic)) return;
   throw new UnknownWalFormat(
     `${segmentPath} has the WAL format ${magic.toString(16).toUpperCase()}, which this release of guacamole does not know`,
   );

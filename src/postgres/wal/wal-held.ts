@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
 import { endsWithSwitch } from "./wal-records.ts";
-import { hasPageAt, openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
+import { hasPageAt, openIfExists, parseWalSegment, type WalSizes } from "./wal-segments.ts";
 
 /**
  * Returns the start LSN of the oldest segment in a directory, or null if there is no segment. Earlier WAL is
@@ -24,17 +24,17 @@ export function oldestWal(walDirectory: string, segmentBytes: number): Lsn | nul
  * first segment that is missing or incomplete. A server that has replayed everything in the directory asks
  * its upstream for that segment.
  */
-export function completeWalUntil(walDirectory: string, fromLsn: Lsn, form: WalForm): Lsn {
-  const paths = new Map<number, string[]>();
+export function completeWalUntil(walDirectory: string, fromLsn: Lsn, sizes: WalSizes): Lsn {
+  const pathsByStartLsn = new Map<number, string[]>();
   for (const name of namesIn(walDirectory)) {
-    const segment = parseWalSegment(name, form.segmentBytes);
+    const segment = parseWalSegment(name, sizes.segmentBytes);
     if (segment === null) continue;
     const path = join(walDirectory, name);
-    paths.set(segment.startLsn, [...(paths.get(segment.startLsn) ?? []), path]);
+    pathsByStartLsn.set(segment.startLsn, [...(pathsByStartLsn.get(segment.startLsn) ?? []), path]);
   }
-  let startLsn = fromLsn - (fromLsn % form.segmentBytes);
-  const isComplete = (path: string) => isWhole(path, startLsn, form);
-  while (paths.get(startLsn)?.some(isComplete) === true) startLsn += form.segmentBytes;
+  let startLsn = fromLsn - (fromLsn % sizes.segmentBytes);
+  const isComplete = (path: string) => isCompleteSegment(path, startLsn, sizes);
+  while (pathsByStartLsn.get(startLsn)?.some(isComplete) === true) startLsn += sizes.segmentBytes;
   return startLsn as Lsn;
 }
 
@@ -44,12 +44,12 @@ function namesIn(directory: string): readonly string[] {
 }
 
 /** Checks whether a segment is written up to its last page, or up to a WAL switch record. */
-function isWhole(path: string, startLsn: number, form: WalForm): boolean {
-  const file = openIfThere(path);
+function isCompleteSegment(path: string, startLsn: number, sizes: WalSizes): boolean {
+  const file = openIfExists(path);
   if (file === null) return false;
   try {
-    const lastPageAt = form.segmentBytes - form.pageBytes;
-    return hasPageAt(file, lastPageAt, startLsn) || endsWithSwitch(file, startLsn, form);
+    const lastPageOffset = sizes.segmentBytes - sizes.pageBytes;
+    return hasPageAt(file, lastPageOffset, startLsn) || endsWithSwitch(file, startLsn, sizes);
   } finally {
     closeSync(file);
   }
@@ -62,7 +62,7 @@ function isWhole(path: string, startLsn: number, form: WalForm): boolean {
 export function backupStart(dataDirectory: string): Lsn | null {
   const path = join(dataDirectory, "backup_label");
   if (!existsSync(path)) return null;
-  const found = /^START WAL LOCATION: (?<lsn>[0-9A-F]+\/[0-9A-F]+) /m.exec(readFileSync(path, "utf8"));
-  const lsn = parseLsn(found?.groups?.["lsn"] ?? "");
+  const match = /^START WAL LOCATION: (?<lsn>[0-9A-F]+\/[0-9A-F]+) /m.exec(readFileSync(path, "utf8"));
+  const lsn = parseLsn(match?.groups?.["lsn"] ?? "");
   return lsn.ok ? lsn.value : null;
 }

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import type { WalPage } from "../../cluster/failover/noted-data.ts";
 import { ancestorsIn } from "./timeline-history.ts";
-import { hasPageAt, openIfThere, parseWalSegment, type WalForm, type WalSegment } from "./wal-segments.ts";
+import { hasPageAt, openIfExists, parseWalSegment, type WalSegment, type WalSizes } from "./wal-segments.ts";
 
 /**
  * Returns the newest WAL page that will not change any more, with the path of its file. Returns null if there
@@ -19,13 +19,16 @@ import { hasPageAt, openIfThere, parseWalSegment, type WalForm, type WalSegment 
  */
 export function newestWalPage(
   walDirectory: string,
-  form: WalForm,
+  sizes: WalSizes,
   checkpointLsn: Lsn,
 ): { readonly page: WalPage; readonly file: string } | null {
   // PostgreSQL may still append to the last written page, so the page before it is taken.
-  return inNewestSegment(walDirectory, form, checkpointLsn, 2, ({ path, file, startLsn, written }) => {
-    const at = (written - 2) * form.pageBytes;
-    return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form.pageBytes) }, file: path };
+  return inNewestSegment(walDirectory, sizes, checkpointLsn, 2, ({ path, file, startLsn, written }) => {
+    const offset = (written - 2) * sizes.pageBytes;
+    return {
+      page: { lsn: (startLsn + offset) as Lsn, hash: hashOf(file, offset, sizes.pageBytes) },
+      file: path,
+    };
   });
 }
 
@@ -33,28 +36,30 @@ export function newestWalPage(
  * Returns the files that PostgreSQL may write next, unless it creates a new one: the last written segment,
  * and the first few unwritten ones.
  */
-export function nextWalFiles(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly string[] {
-  const { begun } = sortWal(walDirectory, form, checkpointLsn);
-  const timeline = Math.max(...begun.map((segment) => segment.timeline));
+export function nextWalFiles(walDirectory: string, sizes: WalSizes, checkpointLsn: Lsn): readonly string[] {
+  const { begun: reached } = classifySegments(walDirectory, sizes, checkpointLsn);
+  const timeline = Math.max(...reached.map((segment) => segment.timeline));
   // A standby may still be on an earlier timeline than its newest file.
-  const last = [begun, begun.filter((segment) => segment.timeline === timeline)].flatMap((segments) => {
-    const written = segments.findIndex((segment) => !isUnwritten(walDirectory, segment, form));
-    return written === -1 ? segments : segments.slice(0, written + 1);
-  });
-  return [...new Set(last.map(({ name }) => join(walDirectory, name)))];
+  const candidates = [reached, reached.filter((segment) => segment.timeline === timeline)].flatMap(
+    (segments) => {
+      const writtenIndex = segments.findIndex((segment) => !isUnwritten(walDirectory, segment, sizes));
+      return writtenIndex === -1 ? segments : segments.slice(0, writtenIndex + 1);
+    },
+  );
+  return [...new Set(candidates.map(({ name }) => join(walDirectory, name)))];
 }
 
 /**
  * Returns the end LSN of the last page that is at least partly written, on any timeline. Returns null if no
  * page is written.
  */
-export function endOfWalPages(walDirectory: string, form: WalForm, checkpointLsn: Lsn): Lsn | null {
+export function endOfWalPages(walDirectory: string, sizes: WalSizes, checkpointLsn: Lsn): Lsn | null {
   return inNewestSegment(
     walDirectory,
-    form,
+    sizes,
     checkpointLsn,
     1,
-    ({ startLsn, written }) => (startLsn + written * form.pageBytes) as Lsn,
+    ({ startLsn, written }) => (startLsn + written * sizes.pageBytes) as Lsn,
   );
 }
 
@@ -64,19 +69,19 @@ export function endOfWalPages(walDirectory: string, form: WalForm, checkpointLsn
  */
 function inNewestSegment<T>(
   walDirectory: string,
-  form: WalForm,
+  sizes: WalSizes,
   checkpointLsn: Lsn,
-  writtenMin: number,
+  writtenPagesMin: number,
   read: (segment: { path: string; file: number; startLsn: Lsn; written: number }) => T,
 ): T | null {
-  for (const segment of sortWal(walDirectory, form, checkpointLsn).begun) {
+  for (const segment of classifySegments(walDirectory, sizes, checkpointLsn).begun) {
     const { name, startLsn } = segment;
     const path = join(walDirectory, name);
-    const file = openIfThere(path);
+    const file = openIfExists(path);
     if (file === null) continue;
     try {
-      const written = countWritten(walDirectory, file, segment, form);
-      if (written >= writtenMin) return read({ path, file, startLsn, written });
+      const written = countWrittenPages(walDirectory, file, segment, sizes);
+      if (written >= writtenPagesMin) return read({ path, file, startLsn, written });
     } finally {
       closeSync(file);
     }
@@ -85,7 +90,7 @@ function inNewestSegment<T>(
 }
 
 /** The segments of a directory, divided by whether PostgreSQL has reached them. */
-export interface SortedWal {
+export interface ClassifiedSegments {
   /**
    * The segments that PostgreSQL has reached, newest first. The newest few of each timeline may be unwritten.
    */
@@ -98,7 +103,7 @@ export interface SortedWal {
  * The number of consecutive unwritten files that show the end of a timeline. Fewer may be damaged files, with
  * WAL after them.
  */
-const UNWRITTEN_AT_END = 3;
+const UNWRITTEN_FILES_AT_END = 3;
 
 /**
  * Divides the segments into reached and spare ones. It bisects, because PostgreSQL writes a timeline's
@@ -108,26 +113,32 @@ const UNWRITTEN_AT_END = 3;
  * WAL, because PostgreSQL keeps running if somebody has emptied them, or if they are left over from an
  * earlier copy of the data.
  */
-export function sortWal(walDirectory: string, form: WalForm, checkpointLsn: Lsn): SortedWal {
-  const all = segmentsIn(walDirectory, form).sort((one, other) => one.startLsn - other.startLsn);
+export function classifySegments(
+  walDirectory: string,
+  sizes: WalSizes,
+  checkpointLsn: Lsn,
+): ClassifiedSegments {
+  const all = segmentsIn(walDirectory, sizes).sort((one, other) => one.startLsn - other.startLsn);
   const timelines = [...Map.groupBy(all, ({ timeline }) => timeline).values()].map((segments) => {
-    const isEnd = (at: number) =>
-      segments.slice(at, at + UNWRITTEN_AT_END).every((each) => isUnwritten(walDirectory, each, form));
+    const isTimelineEnd = (index: number) =>
+      segments
+        .slice(index, index + UNWRITTEN_FILES_AT_END)
+        .every((each) => isUnwritten(walDirectory, each, sizes));
     let from = segments.findLastIndex(({ startLsn }) => startLsn <= checkpointLsn) + 1;
     let end = segments.length;
     while (from < end) {
       const middle = Math.floor((from + end) / 2);
-      if (isEnd(middle)) end = middle;
+      if (isTimelineEnd(middle)) end = middle;
       else from = middle + 1;
     }
     return {
-      begun: segments.slice(0, end + UNWRITTEN_AT_END),
-      spare: segments.slice(end + UNWRITTEN_AT_END),
+      begun: segments.slice(0, end + UNWRITTEN_FILES_AT_END),
+      spare: segments.slice(end + UNWRITTEN_FILES_AT_END),
     };
   });
   return {
     begun: timelines
-      .flatMap(({ begun }) => begun)
+      .flatMap(({ begun: reached }) => reached)
       .sort((one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline),
     spare: timelines.flatMap(({ spare }) => spare),
   };
@@ -140,20 +151,24 @@ export function sortWal(walDirectory: string, form: WalForm, checkpointLsn: Lsn)
 export function isUnwritten(
   walDirectory: string,
   segment: WalSegment,
-  { segmentBytes, pageBytes }: WalForm,
+  { segmentBytes, pageBytes }: WalSizes,
 ): boolean {
-  const file = openIfThere(join(walDirectory, segment.name));
+  const file = openIfExists(join(walDirectory, segment.name));
   if (file === null) return false;
   try {
     // The second and the last page are checked too, in case the first page is damaged.
-    return ![0, pageBytes, segmentBytes - pageBytes].some((at) => isWritten(walDirectory, file, at, segment));
+    return ![0, pageBytes, segmentBytes - pageBytes].some((offset) =>
+      isPageWritten(walDirectory, file, offset, segment),
+    );
   } finally {
     closeSync(file);
   }
 }
 
-function isWritten(walDirectory: string, file: number, at: number, segment: WalSegment): boolean {
-  return hasPageAt(file, at, segment.startLsn) && !isAbandoned(walDirectory, file, at, segment);
+function isPageWritten(walDirectory: string, file: number, offset: number, segment: WalSegment): boolean {
+  return (
+    hasPageAt(file, offset, segment.startLsn) && !isFromParentTimeline(walDirectory, file, offset, segment)
+  );
 }
 
 /**
@@ -163,16 +178,16 @@ function isWritten(walDirectory: string, file: number, at: number, segment: WalS
 export function walPagesAt(
   walDirectory: string,
   lsn: Lsn,
-  form: WalForm,
-  bytes = form.pageBytes,
+  sizes: WalSizes,
+  bytes = sizes.pageBytes,
 ): readonly WalPage[] {
-  const at = lsn % form.segmentBytes;
-  const segments = segmentsIn(walDirectory, form).filter(({ startLsn }) => startLsn === lsn - at);
+  const offset = lsn % sizes.segmentBytes;
+  const segments = segmentsIn(walDirectory, sizes).filter(({ startLsn }) => startLsn === lsn - offset);
   return segments.flatMap(({ name, startLsn }) => {
-    const file = openIfThere(join(walDirectory, name));
+    const file = openIfExists(join(walDirectory, name));
     if (file === null) return [];
     try {
-      return hasPageAt(file, at, startLsn) ? [{ lsn, hash: hashOf(file, at, bytes) }] : [];
+      return hasPageAt(file, offset, startLsn) ? [{ lsn, hash: hashOf(file, offset, bytes) }] : [];
     } finally {
       closeSync(file);
     }
@@ -180,7 +195,7 @@ export function walPagesAt(
 }
 
 /** Lists the segments in a directory, in no particular order. */
-export function segmentsIn(walDirectory: string, { segmentBytes }: WalForm) {
+export function segmentsIn(walDirectory: string, { segmentBytes }: WalSizes) {
   const names = existsSync(walDirectory) ? readdirSync(walDirectory) : [];
   return names.flatMap((name) => parseWalSegment(name, segmentBytes) ?? []);
 }
@@ -189,21 +204,21 @@ export function segmentsIn(walDirectory: string, { segmentBytes }: WalForm) {
  * Counts the pages of a segment that are at least partly written. It bisects, because pages are written in
  * order.
  */
-export function countWritten(
+export function countWrittenPages(
   walDirectory: string,
   file: number,
   segment: WalSegment,
-  { segmentBytes, pageBytes }: WalForm,
+  { segmentBytes, pageBytes }: WalSizes,
 ): number {
-  if (!isWritten(walDirectory, file, 0, segment)) return 0;
-  let written = 1;
-  let unwritten = segmentBytes / pageBytes + 1;
-  while (written + 1 < unwritten) {
-    const middle = Math.floor((written + unwritten) / 2);
-    if (isWritten(walDirectory, file, (middle - 1) * pageBytes, segment)) written = middle;
-    else unwritten = middle;
+  if (!isPageWritten(walDirectory, file, 0, segment)) return 0;
+  let writtenPages = 1;
+  let tooManyPages = segmentBytes / pageBytes + 1;
+  while (writtenPages + 1 < tooManyPages) {
+    const middle = Math.floor((writtenPages + tooManyPages) / 2);
+    if (isPageWritten(walDirectory, file, (middle - 1) * pageBytes, segment)) writtenPages = middle;
+    else tooManyPages = middle;
   }
-  return written;
+  return writtenPages;
 }
 
 /**
@@ -211,23 +226,23 @@ export function countWritten(
  * parent's later segments (`RemoveNonParentXlogFiles`). One of them can get the new timeline's name for the
  * same LSN, and then only the timeline in its page headers shows that the pages are old.
  */
-function isAbandoned(
+function isFromParentTimeline(
   walDirectory: string,
   file: number,
-  at: number,
+  offset: number,
   { timeline, startLsn }: WalSegment,
 ): boolean {
   // `XLogPageHeaderData` begins with the magic number and the flags, followed by the timeline.
   const header = new Uint32Array(2);
-  readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, at);
+  readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, offset);
   if ((header[1] ?? 0) >= timeline) return false;
   const parent = ancestorsIn(walDirectory, timeline).at(-1);
-  return parent !== undefined && startLsn + at >= parent.endLsn;
+  return parent !== undefined && startLsn + offset >= parent.endLsn;
 }
 
-function hashOf(file: number, at: number, bytes: number): string {
+function hashOf(file: number, offset: number, bytes: number): string {
   const page = Buffer.alloc(bytes);
-  readSync(file, page, 0, bytes, at);
+  readSync(file, page, 0, bytes, offset);
   return hashOfWal(page);
 }
 

@@ -20,16 +20,16 @@ export function segmentsFrom(
   fromLsn: Lsn,
   segmentBytes: number,
 ): readonly WalSegment[] {
-  const firstStart = fromLsn === LSN_ZERO ? 0 : fromLsn - (fromLsn % segmentBytes);
+  const firstSegmentLsn = fromLsn === LSN_ZERO ? 0 : fromLsn - (fromLsn % segmentBytes);
   return names
     .map((name) => parseWalSegment(name, segmentBytes))
     .filter((segment) => segment !== null)
-    .filter((segment) => segment.timeline >= timeline && segment.startLsn >= firstStart)
+    .filter((segment) => segment.timeline >= timeline && segment.startLsn >= firstSegmentLsn)
     .sort((a, b) => a.startLsn - b.startLsn);
 }
 
 /** The sizes of WAL segments and WAL pages, which are fixed when `initdb` creates the data. */
-export interface WalForm {
+export interface WalSizes {
   readonly segmentBytes: number;
   readonly pageBytes: number;
 }
@@ -38,7 +38,7 @@ export interface WalForm {
  * Opens a file, or returns null if it is missing. PostgreSQL removes or renames a segment as soon as a
  * checkpoint has made it unnecessary.
  */
-export function openIfThere(path: string, flags: "r" | "r+" = "r"): number | null {
+export function openIfExists(path: string, flags: "r" | "r+" = "r"): number | null {
   return unlessMissingSync(() => openSync(path, flags));
 }
 
@@ -46,10 +46,10 @@ export function openIfThere(path: string, flags: "r" | "r+" = "r"): number | nul
  * Checks whether the page at an offset in a segment's file has been written. PostgreSQL recycles segments
  * under new names, and their page headers keep the old LSNs until they are overwritten.
  */
-export function hasPageAt(file: number, at: number, startLsn: number): boolean {
+export function hasPageAt(file: number, offset: number, startLsn: number): boolean {
   // `XLogPageHeaderData` has the magic number, the flags and the timeline in its first eight bytes, and then
   // the page's LSN, in the byte order of the machine.
   const header = new BigUint64Array(2);
-  const length = readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, at);
-  return length === header.byteLength && header[1] === BigInt(startLsn + at);
+  const length = readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, offset);
+  return length === header.byteLength && header[1] === BigInt(startLsn + offset);
 }

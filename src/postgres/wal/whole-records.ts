@@ -9,9 +9,9 @@ import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { aligned } from "./wal-records.ts";
-import { hasPageAt, openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
+import { hasPageAt, openIfExists, segmentName, type WalSizes } from "./wal-segments.ts";
 
-const FIRST_IS_CONTINUED = 0x0001;
+const XLP_FIRST_IS_CONTRECORD = 0x0001;
 const SHORT_HEADER_BYTES = 24;
 const LONG_HEADER_BYTES = 40;
 
@@ -21,21 +21,21 @@ const LONG_HEADER_BYTES = 40;
  *
  * @returns null if the files do not show that LSN, as after a WAL switch.
  */
-export function endOfWholeRecords(walDirectory: string, upTo: Position, form: WalForm): Lsn | null {
-  if (upTo.lsn % form.pageBytes !== 0) return null;
-  const page = new ArrayBuffer(form.pageBytes);
-  let pageLsn = upTo.lsn - form.pageBytes;
+export function endOfCompleteRecords(walDirectory: string, upTo: Position, sizes: WalSizes): Lsn | null {
+  if (upTo.lsn % sizes.pageBytes !== 0) return null;
+  const page = new ArrayBuffer(sizes.pageBytes);
+  let pageLsn = upTo.lsn - sizes.pageBytes;
   while (pageLsn >= 0) {
-    const startLsn = pageLsn - (pageLsn % form.segmentBytes);
-    const file = openIfThere(
-      join(walDirectory, segmentName(upTo.timeline, pageLsn as Lsn, form.segmentBytes)),
+    const startLsn = pageLsn - (pageLsn % sizes.segmentBytes);
+    const file = openIfExists(
+      join(walDirectory, segmentName(upTo.timeline, pageLsn as Lsn, sizes.segmentBytes)),
     );
     if (file === null) return null;
     try {
-      for (; pageLsn >= startLsn; pageLsn -= form.pageBytes) {
+      for (; pageLsn >= startLsn; pageLsn -= sizes.pageBytes) {
         if (!hasPageAt(file, pageLsn - startLsn, startLsn)) return null;
-        readSync(file, new Uint8Array(page), 0, form.pageBytes, pageLsn - startLsn);
-        const end = lastEndIn(page, pageLsn === startLsn ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES);
+        readSync(file, new Uint8Array(page), 0, sizes.pageBytes, pageLsn - startLsn);
+        const end = lastRecordEndIn(page, pageLsn === startLsn ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES);
         if (end !== "none") return end === null ? null : ((pageLsn + end) as Lsn);
       }
     } finally {
@@ -49,17 +49,17 @@ export function endOfWholeRecords(walDirectory: string, upTo: Position, form: Wa
  * Returns the offset at which the last complete record of a page ends, or 0 if that record ends just before
  * the page. Returns "none" if one record spans the entire page, and null if the page is not filled.
  */
-function lastEndIn(page: ArrayBuffer, headerBytes: number): number | "none" | null {
+function lastRecordEndIn(page: ArrayBuffer, headerBytes: number): number | "none" | null {
   // Typed arrays have the byte order of the machine, as the WAL has.
   const words = new Uint32Array(page);
-  const isContinued = ((new Uint16Array(page)[1] ?? 0) & FIRST_IS_CONTINUED) !== 0;
-  let at = headerBytes + (isContinued ? aligned(words[4] ?? 0) : 0);
-  if (at > page.byteLength) return "none";
-  while (at < page.byteLength) {
-    const length = words[at / 4] ?? 0;
+  const isContinued = ((new Uint16Array(page)[1] ?? 0) & XLP_FIRST_IS_CONTRECORD) !== 0;
+  let offset = headerBytes + (isContinued ? aligned(words[4] ?? 0) : 0);
+  if (offset > page.byteLength) return "none";
+  while (offset < page.byteLength) {
+    const length = words[offset / 4] ?? 0;
     if (length === 0) return null;
-    if (at + aligned(length) > page.byteLength) break;
-    at += aligned(length);
+    if (offset + aligned(length) > page.byteLength) break;
+    offset += aligned(length);
   }
-  return at === headerBytes ? 0 : at;
+  return offset === headerBytes ? 0 : offset;
 }

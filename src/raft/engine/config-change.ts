@@ -1,5 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
-import { isCaughtUp, isHeard } from "./followers.ts";
+import { hasRespondedRecently, isCaughtUp } from "./followers.ts";
 import { encodeConfig } from "./membership.ts";
 import type { ClusterConfig, EntryId } from "./message.ts";
 import { hasQuorum, isJoint } from "./quorum.ts";
@@ -69,19 +69,19 @@ export function changeConfig(state: EngineState, target: ConfigTarget): ConfigAn
   const refuse = (reason: ConfigRefusal): ConfigAnswer => ({ ok: false, reason, leaderId });
   if (role.kind !== "leader") return refuse("not-leader");
   const { config } = membership.latest;
-  const changed = planConfig(config, target);
-  if (changed === null) return { ok: true, id: null };
+  const nextConfig = planConfig(config, target);
+  if (nextConfig === null) return { ok: true, id: null };
   if (role.transfer !== null) return refuse("transferring");
   if (!hasCommittedOwnTerm(state)) return refuse("not-ready");
   if (state.isConfigPending || isJoint(config)) return refuse("config-pending");
-  if (changed.voters.length === 0) return refuse("no-voters");
-  if (changed.voters.length > VOTERS_MAX) return refuse("too-many-voters");
-  const isNewcomer = (id: MemberId): boolean => id !== state.id && !config.voters.includes(id);
-  if (changed.voters.some((id) => isNewcomer(id) && !isCaughtUp(state, role, id)))
+  if (nextConfig.voters.length === 0) return refuse("no-voters");
+  if (nextConfig.voters.length > VOTERS_MAX) return refuse("too-many-voters");
+  const isNewVoter = (id: MemberId): boolean => id !== state.id && !config.voters.includes(id);
+  if (nextConfig.voters.some((id) => isNewVoter(id) && !isCaughtUp(state, role, id)))
     return refuse("not-caught-up");
-  if (!hasQuorum(changed, (id) => id === state.id || isHeard(state, role, id)))
+  if (!hasQuorum(nextConfig, (id) => id === state.id || hasRespondedRecently(state, role, id)))
     return refuse("quorum-unreachable");
-  return { ok: true, id: appendConfig(state, changed) };
+  return { ok: true, id: appendConfig(state, nextConfig) };
 }
 
 /**
@@ -107,8 +107,8 @@ export function leaveJoint(state: EngineState, leader: LeaderRole): void {
 export function planConfig(current: ClusterConfig, target: ConfigTarget): ClusterConfig | null {
   const voters = unique(target.voters);
   const learners = unique(target.learners).filter((id) => !voters.includes(id));
-  const learnersSoon = [...current.learners, ...current.learnersNext];
-  if (isSameSet(voters, current.voters) && isSameSet(learners, learnersSoon)) return null;
+  const learnersAfterJoint = [...current.learners, ...current.learnersNext];
+  if (isSameSet(voters, current.voters) && isSameSet(learners, learnersAfterJoint)) return null;
   const added = voters.filter((id) => !current.voters.includes(id));
   const removed = current.voters.filter((id) => !voters.includes(id));
   if (added.length + removed.length <= 1) return { voters, outgoing: [], learners, learnersNext: [] };
@@ -123,7 +123,7 @@ export function planConfig(current: ClusterConfig, target: ConfigTarget): Cluste
 }
 
 function appendConfig(state: EngineState, config: ClusterConfig): EntryId | null {
-  const [id] = state.appendOwn([{ kind: "config", data: encodeConfig(config) }]);
+  const [id] = state.appendAsLeader([{ kind: "config", data: encodeConfig(config) }]);
   syncProgress(state);
   return id ?? null;
 }

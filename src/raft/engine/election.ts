@@ -24,14 +24,14 @@ type VoteResponse = Extract<Message, { type: "pre-vote-response" | "vote-respons
 export function tickElection(state: EngineState, ticks: number): void {
   state.quietTicks += ticks;
   state.electionElapsed += ticks;
-  if (state.electionElapsed >= state.patienceTicks && state.isPromotable) startPreVote(state);
+  if (state.electionElapsed >= state.electionTimeoutTicks && state.mayCampaign) startPreVote(state);
 }
 
 /**
  * Cancels the extra time (`Timing.slackTicks`) that a follower grants an idle leader. It is called when the
  * connection to the leader breaks, because missing heartbeats then cannot be explained by an idle group.
  */
-export function endSlack(state: EngineState): void {
+export function cancelIdleSlack(state: EngineState): void {
   state.quietTicks = Math.max(0, state.quietTicks);
   state.electionElapsed = Math.max(0, state.electionElapsed);
 }
@@ -44,13 +44,13 @@ export function endSlack(state: EngineState): void {
  * heartbeat interval apart. The first voter waits a third of an interval, so that the others have their proof
  * by then and will vote.
  */
-export function giveUpLeader(state: EngineState): void {
+export function handleLeaderExit(state: EngineState): void {
   const { heartbeatTicks, electionTicksMin } = state.timing;
   const voters = votersOf(state.membership.latest.config);
-  const turn = voters.filter((id) => id !== state.leaderId && id < state.id).length;
+  const campaignRank = voters.filter((id) => id !== state.leaderId && id < state.id).length;
   state.leaderId = null;
   state.quietTicks = Math.max(state.quietTicks, electionTicksMin);
-  state.electionElapsed = state.patienceTicks - Math.ceil((turn + 1 / 3) * heartbeatTicks);
+  state.electionElapsed = state.electionTimeoutTicks - Math.ceil((campaignRank + 1 / 3) * heartbeatTicks);
 }
 
 /**
@@ -77,7 +77,7 @@ export function startVote(state: EngineState, isTransfer: boolean): void {
  * has had contact with a leader within the minimum election timeout, votes for no other member. PreVote alone
  * does not stop a removed member whose log is up to date from disrupting the group.
  */
-export function isLoyal(state: EngineState): boolean {
+export function isLeaderSticky(state: EngineState): boolean {
   return state.role.kind === "leader" || state.quietTicks < state.timing.electionTicksMin;
 }
 
@@ -102,7 +102,7 @@ export function handleVoteRequest(state: EngineState, message: VoteRequest): voi
   state.send(message.from, { type: "vote-response", isGranted });
   if (!isGranted) return;
   state.vote = message.from;
-  state.resetPatience();
+  state.resetElectionTimeout();
 }
 
 /**
@@ -111,11 +111,11 @@ export function handleVoteRequest(state: EngineState, message: VoteRequest): voi
  */
 export function handleVoteResponse(state: EngineState, message: VoteResponse): void {
   const { role } = state;
-  const isAwaited =
+  const isForCurrentElection =
     message.type === "vote-response"
       ? role.kind === "candidate"
       : role.kind === "pre-candidate" && (!message.isGranted || message.term === state.term + 1);
-  if (isAwaited) recordVote(state, message.from, message.isGranted);
+  if (isForCurrentElection) recordVote(state, message.from, message.isGranted);
 }
 
 /**

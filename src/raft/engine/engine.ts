@@ -4,17 +4,17 @@ import type { Random } from "../../base/random.ts";
 import type { StagedSnapshot, StoredRaft } from "../ports.ts";
 import { type ConfigAnswer, type ConfigTarget, changeConfig, leaveJoint } from "./config-change.ts";
 import {
-  endSlack,
-  giveUpLeader,
+  cancelIdleSlack,
+  handleLeaderExit,
   handleVoteRequest,
   handleVoteResponse,
-  isLoyal,
+  isLeaderSticky,
   recordVote,
   startPreVote,
   startVote,
   tickElection,
 } from "./election.ts";
-import { beatTicks, isActive, isCaughtUp } from "./followers.ts";
+import { heartbeatIntervalTicks, isActive, isCaughtUp } from "./followers.ts";
 import { DEFAULT_LIMITS, type EngineLimits } from "./limits.ts";
 import { type LogReader, RaftLog } from "./log.ts";
 import { EMPTY_CONFIG, Membership } from "./membership.ts";
@@ -36,7 +36,7 @@ import {
 import { handleSnapshot } from "./restore.ts";
 import { becomeFollower } from "./roles.ts";
 import { EngineState, type Timing } from "./state.ts";
-import { retire, startTransfer, type TransferAnswer } from "./transfer.ts";
+import { startTransfer, stepDownIfRemoved, type TransferAnswer } from "./transfer.ts";
 
 export interface EngineOptions {
   readonly id: MemberId;
@@ -155,12 +155,12 @@ export interface EngineStatus {
  */
 export class Engine {
   readonly #state: EngineState;
-  #savedHard: HardState;
+  #savedHardState: HardState;
   /**
    * The batch that `ready` has returned and `persisted` has not confirmed yet, represented by the applied
    * index after that batch. Null if no batch is outstanding.
    */
-  #handedOut: { readonly applied: LogIndex } | null = null;
+  #outstandingBatch: { readonly applied: LogIndex } | null = null;
 
   constructor({ id, stored, reader, timing, random, limits }: EngineOptions) {
     const allLimits = { ...DEFAULT_LIMITS, ...limits };
@@ -188,7 +188,7 @@ export class Engine {
       random,
       hard: stored.hard,
     });
-    this.#savedHard = stored.hard;
+    this.#savedHardState = stored.hard;
   }
 
   // --- Events in --------------------------------------------------------------------------------------------------
@@ -202,7 +202,7 @@ export class Engine {
    * after a pause, because messages that are waiting in the sockets must be read before a timeout expires.
    */
   tick(trueTicks = 1, ticks = 1): void {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     assert(trueTicks >= 1, "time passes between two ticks");
     const { role } = this.#state;
     if (role.kind === "leader") tickLeader(this.#state, role, trueTicks, ticks);
@@ -227,15 +227,15 @@ export class Engine {
   }
 
   #step(message: Message, content: unknown): void {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     const state = this.#state;
     if (message.to !== state.id || message.from === state.id) return;
     if (message.type === "pre-vote" || message.type === "vote") {
       // Under leader stickiness the request is ignored, and its term is not adopted either (thesis §4.2.3).
-      if (message.term >= state.term && !message.isTransfer && isLoyal(state)) return;
+      if (message.term >= state.term && !message.isTransfer && isLeaderSticky(state)) return;
     }
     if (message.term > state.term) this.#learnTerm(message);
-    if (message.term < state.term) this.#answerOld(message);
+    if (message.term < state.term) this.#answerStaleTerm(message);
     else this.#dispatch(message, content);
   }
 
@@ -245,7 +245,7 @@ export class Engine {
    * it.
    */
   propose(data: readonly Uint8Array[]): ProposeAnswer {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     const { role, leaderId, limits } = this.#state;
     if (role.kind !== "leader") return { ok: false, reason: "not-leader", leaderId };
     if (role.transfer !== null) return { ok: false, reason: "transferring", leaderId };
@@ -254,7 +254,7 @@ export class Engine {
     // could never be written.
     const isFull = role.uncommittedBytes > 0 && role.uncommittedBytes + bytes > limits.uncommittedBytesMax;
     if (isFull) return { ok: false, reason: "overloaded", leaderId };
-    const ids = this.#state.appendOwn(data.map((item) => ({ kind: "command", data: item })));
+    const ids = this.#state.appendAsLeader(data.map((item) => ({ kind: "command", data: item })));
     role.uncommitted.push({ last: this.#state.log.last.index, bytes });
     role.uncommittedBytes += bytes;
     return { ok: true, ids };
@@ -262,13 +262,13 @@ export class Engine {
 
   /** Changes the voters and learners of the group. Only the leader can do so (see `config-change.ts`). */
   changeConfig(target: ConfigTarget): ConfigAnswer {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     return changeConfig(this.#state, target);
   }
 
   /** Starts a linearizable read. Only the leader can do so (see `reads.ts`). */
   readIndex(id: ReadId): ReadAnswer {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     return startRead(this.#state, id);
   }
 
@@ -277,17 +277,17 @@ export class Engine {
    * response shows whether the snapshot was installed.
    */
   reportSnapshot(id: MemberId): void {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     const { role } = this.#state;
     if (role.kind === "leader") endSnapshot(this.#state, role, id);
   }
 
   /** Reports that the connection to the member `id` broke, so that messages in flight may be lost. */
   reportUnreachable(id: MemberId): void {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     const { role } = this.#state;
     if (role.kind === "leader") role.progress.get(id)?.unreachable();
-    else if (id === this.#state.leaderId) endSlack(this.#state);
+    else if (id === this.#state.leaderId) cancelIdleSlack(this.#state);
   }
 
   /**
@@ -295,18 +295,18 @@ export class Engine {
    * and only if a quorum of the voters gets a wrong report.
    */
   reportGone(id: MemberId): void {
-    this.#assertIdle();
-    if (this.#state.role.kind === "follower" && id === this.#state.leaderId) giveUpLeader(this.#state);
+    this.#assertNoOutstandingBatch();
+    if (this.#state.role.kind === "follower" && id === this.#state.leaderId) handleLeaderExit(this.#state);
   }
 
   /** Reports that the entries up to `floor` were removed from disk. */
   compactedTo(floor: EntryId): void {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     this.#state.log.compactedTo(floor);
   }
 
   transferLeadership(to: MemberId | null): TransferAnswer {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     return startTransfer(this.#state, to);
   }
 
@@ -315,9 +315,9 @@ export class Engine {
    * because a member that has just started does not know whether it had contact with a leader a moment ago.
    */
   campaign(): void {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     const state = this.#state;
-    if (state.role.kind !== "leader" && state.isOnlyVoter && state.isPromotable) startPreVote(state);
+    if (state.role.kind !== "leader" && state.isOnlyVoter && state.mayCampaign) startPreVote(state);
   }
 
   // --- Work out ---------------------------------------------------------------------------------------------------
@@ -327,26 +327,26 @@ export class Engine {
    * call nothing else before `persisted()`.
    */
   ready(): Ready | null {
-    this.#assertIdle();
+    this.#assertNoOutstandingBatch();
     const state = this.#state;
-    this.#lead();
-    const ready = this.#collect();
+    this.#doLeaderWork();
+    const ready = this.#collectReady();
     if (isEmpty(ready)) return null;
     state.urgentOutbox = [];
     state.outbox = [];
     state.readStates = [];
     state.snapshotsWanted = [];
     state.staged = null;
-    this.#handedOut = { applied: ready.committed.at(-1)?.index ?? state.log.appliedIndex };
-    if (ready.hard !== null) this.#savedHard = ready.hard;
+    this.#outstandingBatch = { applied: ready.committed.at(-1)?.index ?? state.log.appliedIndex };
+    if (ready.hard !== null) this.#savedHardState = ready.hard;
     return ready;
   }
 
   /** Reports that the last batch from `ready` is on disk, and that its committed entries are applied. */
   persisted(): void {
-    assert(this.#handedOut !== null, "only what was handed out comes back");
-    const { applied } = this.#handedOut;
-    this.#handedOut = null;
+    assert(this.#outstandingBatch !== null, "only what was handed out comes back");
+    const { applied } = this.#outstandingBatch;
+    this.#outstandingBatch = null;
     const state = this.#state;
     state.log.markStable();
     state.log.markApplied(applied);
@@ -357,9 +357,11 @@ export class Engine {
   }
 
   /** The ticks until the leader's next heartbeat is due. Null if this member is not the leader. */
-  get ticksUntilBeat(): number | null {
+  get ticksUntilHeartbeat(): number | null {
     const { role } = this.#state;
-    return role.kind === "leader" ? Math.max(1, beatTicks(this.#state, role) - role.heartbeatElapsed) : null;
+    return role.kind === "leader"
+      ? Math.max(1, heartbeatIntervalTicks(this.#state, role) - role.heartbeatElapsed)
+      : null;
   }
 
   get appliedIndex(): LogIndex {
@@ -400,29 +402,29 @@ export class Engine {
   // --- Inside -----------------------------------------------------------------------------------------------------
 
   /** Does the leader's pending work, once per call of `ready`. */
-  #lead(): void {
+  #doLeaderWork(): void {
     const state = this.#state;
     const { role } = state;
     if (role.kind !== "leader") return;
     leaveJoint(state, role);
-    retire(state, role);
+    stepDownIfRemoved(state, role);
     if (state.role !== role) return;
     replicate(state, role);
     beatForReads(state, role);
   }
 
-  #collect(): Ready {
+  #collectReady(): Ready {
     const state = this.#state;
-    const saved = this.#savedHard;
+    const saved = this.#savedHardState;
     const entries = state.log.unstable();
-    const isNewPromise = saved.term !== state.term || saved.vote !== state.vote;
+    const hasNewTermOrVote = saved.term !== state.term || saved.vote !== state.vote;
     return {
       urgent: state.urgentOutbox,
       snapshot: state.staged,
       entries,
-      hard: this.#changedHard(),
+      hard: this.#changedHardState(),
       committed: state.log.unapplied(state.limits.applyBytesMax),
-      mustSync: entries.length > 0 || state.staged !== null || isNewPromise,
+      mustSync: entries.length > 0 || state.staged !== null || hasNewTermOrVote,
       messages: state.outbox,
       reads: state.readStates,
       snapshotsWanted: state.snapshotsWanted,
@@ -443,7 +445,7 @@ export class Engine {
    * Answers a message from an older term, so that its sender learns the current term. Without an answer, a
    * former leader or a stuck candidate would remain in its old term.
    */
-  #answerOld(message: Message): void {
+  #answerStaleTerm(message: Message): void {
     const state = this.#state;
     switch (message.type) {
       case "append":
@@ -504,7 +506,7 @@ export class Engine {
       case "timeout-now":
         // The member campaigns even with an outdated log, because the voters check the log. A member that is
         // not a voter, or has been removed, does not campaign.
-        if (message.from === state.leaderId && state.isPromotable) startVote(state, true);
+        if (message.from === state.leaderId && state.mayCampaign) startVote(state, true);
         return;
       default:
         unreachable(message);
@@ -520,15 +522,15 @@ export class Engine {
     state.electionElapsed = -state.slackTicks;
   }
 
-  #changedHard(): HardState | null {
+  #changedHardState(): HardState | null {
     const { term, vote, log } = this.#state;
-    const saved = this.#savedHard;
+    const saved = this.#savedHardState;
     const isSame = saved.term === term && saved.vote === vote && saved.commit === log.commitIndex;
     return isSame ? null : { term, vote, commit: log.commitIndex };
   }
 
-  #assertIdle(): void {
-    assert(this.#handedOut === null, "what was handed out is durable before anything else happens");
+  #assertNoOutstandingBatch(): void {
+    assert(this.#outstandingBatch === null, "what was handed out is durable before anything else happens");
   }
 }
 

@@ -16,7 +16,7 @@ export function isActive(state: EngineState, leader: LeaderRole, id: MemberId): 
  * Checks whether the follower is active and has really responded in this term. Unlike `isActive`, the check
  * is false for a new follower that has not responded yet.
  */
-export function isHeard(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
+export function hasRespondedRecently(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
   return leader.progress.get(id)?.isKnown === true && isActive(state, leader, id);
 }
 
@@ -26,15 +26,15 @@ export function isHeard(state: EngineState, leader: LeaderRole, id: MemberId): b
  * transfer is waiting. In all other cases progress depends on heartbeats, so they are sent at the normal
  * rate.
  */
-export function beatTicks(state: EngineState, leader: LeaderRole): number {
+export function heartbeatIntervalTicks(state: EngineState, leader: LeaderRole): number {
   const { heartbeatTicks } = state.timing;
-  const restTicks = heartbeatTicks + state.slackTicks;
+  const idleIntervalTicks = heartbeatTicks + state.slackTicks;
   if (leader.transfer !== null || leader.reads.length > 0) return heartbeatTicks;
   for (const { state: mode, matchIndex, quietTicks } of leader.progress.values()) {
-    const isAnswering = quietTicks <= restTicks + heartbeatTicks;
+    const isAnswering = quietTicks <= idleIntervalTicks + heartbeatTicks;
     if (mode !== "replicate" || matchIndex < state.log.last.index || !isAnswering) return heartbeatTicks;
   }
-  return restTicks;
+  return idleIntervalTicks;
 }
 
 /**
@@ -43,6 +43,7 @@ export function beatTicks(state: EngineState, leader: LeaderRole): number {
  */
 export function isCaughtUp(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
   const progress = leader.progress.get(id);
-  if (progress === undefined || !isHeard(state, leader, id) || progress.state !== "replicate") return false;
+  if (progress === undefined || !hasRespondedRecently(state, leader, id) || progress.state !== "replicate")
+    return false;
   return state.log.last.index - progress.matchIndex <= state.limits.appendEntriesMax;
 }

@@ -118,9 +118,9 @@ export class RaftLog {
   findAgreement(from: LogIndex, term: Term): EntryId {
     let index = Math.min(from, this.#last.index) as LogIndex;
     while (index > this.#floor.index) {
-      const own = this.termAt(index);
-      if (own === null) break;
-      if (own <= term) return { index, term: own };
+      const entryTerm = this.termAt(index);
+      if (entryTerm === null) break;
+      if (entryTerm <= term) return { index, term: entryTerm };
       index = previous(index);
     }
     return this.#floor;

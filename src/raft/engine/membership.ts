@@ -1,7 +1,7 @@
 import { assert, defined } from "../../base/assert.ts";
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { parseJson } from "../../base/nesting.ts";
-import type { ClusterConfig, Entry, PlacedConfig } from "./message.ts";
+import type { ClusterConfig, Entry, IndexedConfig } from "./message.ts";
 import { votersOf } from "./quorum.ts";
 
 /**
@@ -26,22 +26,22 @@ export class Membership {
    * The configurations in ascending order of their log index. The first one is the latest committed
    * configuration.
    */
-  #placed: PlacedConfig[];
+  #configs: IndexedConfig[];
 
   /**
    * @param floor the configuration at the floor of the log, which is the last entry that was compacted away.
    * @param above the configurations in the log above its floor, in ascending order.
    */
-  constructor(floor: PlacedConfig, above: readonly PlacedConfig[] = []) {
-    this.#placed = [floor, ...above];
+  constructor(floor: IndexedConfig, above: readonly IndexedConfig[] = []) {
+    this.#configs = [floor, ...above];
   }
 
-  get latest(): PlacedConfig {
-    return defined(this.#placed.at(-1), "there is always a configuration");
+  get latest(): IndexedConfig {
+    return defined(this.#configs.at(-1), "there is always a configuration");
   }
 
-  get committed(): PlacedConfig {
-    return defined(this.#placed[0], "there is always a configuration");
+  get committed(): IndexedConfig {
+    return defined(this.#configs[0], "there is always a configuration");
   }
 
   /**
@@ -50,7 +50,7 @@ export class Membership {
    * the only member whose log is up to date enough to be elected (thesis §4.2.2, figure 4.6).
    */
   countsAsVoter(id: MemberId): boolean {
-    return this.#placed.some(({ config }) => votersOf(config).includes(id));
+    return this.#configs.some(({ config }) => votersOf(config).includes(id));
   }
 
   /**
@@ -61,22 +61,22 @@ export class Membership {
     const first = entries[0];
     if (first === undefined) return;
     assert(first.index > this.committed.index, "a committed configuration is never overwritten");
-    this.#placed = this.#placed.filter(({ index }) => index < first.index);
+    this.#configs = this.#configs.filter(({ index }) => index < first.index);
     for (const entry of entries) {
       if (entry.kind === "config")
-        this.#placed.push({ index: entry.index, config: decodeConfig(entry.data) });
+        this.#configs.push({ index: entry.index, config: decodeConfig(entry.data) });
     }
   }
 
   /** Replaces all configurations with a snapshot's configuration, because the snapshot replaces the log. */
-  restore(placed: PlacedConfig): void {
-    this.#placed = [placed];
+  restore(indexedConfig: IndexedConfig): void {
+    this.#configs = [indexedConfig];
   }
 
   /** Drops the configurations that a newer committed configuration has superseded. */
   commitTo(index: LogIndex): void {
-    const newest = this.#placed.findLastIndex((placed) => placed.index <= index);
-    if (newest > 0) this.#placed.splice(0, newest);
+    const newest = this.#configs.findLastIndex((indexedConfig) => indexedConfig.index <= index);
+    if (newest > 0) this.#configs.splice(0, newest);
   }
 }
 

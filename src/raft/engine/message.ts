@@ -54,7 +54,7 @@ export interface ClusterConfig {
  * A configuration with the index of its log entry. If that entry was compacted away, the index is at or below
  * the floor of the log.
  */
-export interface PlacedConfig {
+export interface IndexedConfig {
   readonly index: LogIndex;
   readonly config: ClusterConfig;
 }
@@ -65,7 +65,7 @@ export interface PlacedConfig {
  */
 export interface SnapshotMeta extends EntryId {
   /** The configuration that was in effect at the snapshot's last entry. */
-  readonly config: PlacedConfig;
+  readonly config: IndexedConfig;
 }
 
 interface Envelope {

@@ -32,12 +32,12 @@ export class Progress {
    * The highest commit index that the leader has sent to this follower in an append. Heartbeats repeat the
    * commit index in case that append was lost.
    */
-  toldCommit = 0 as LogIndex;
+  sentCommitIndex = 0 as LogIndex;
   /**
    * True if the next append must be sent even if it has no entries, to find out where the follower's log
    * ends.
    */
-  mustAsk = false;
+  mustSendAppend = false;
   /** True while the one append of the `probe` state is in flight. */
   #isProbing = false;
   #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
@@ -64,7 +64,7 @@ export class Progress {
 
   /** Records that an append with these entries was sent. */
   sent(entries: readonly Entry[]): void {
-    this.mustAsk = false;
+    this.mustSendAppend = false;
     if (this.state === "probe") this.#isProbing = true;
     const last = entries.at(-1);
     if (this.state !== "replicate" || last === undefined) return;
@@ -83,14 +83,14 @@ export class Progress {
    */
   accepted(index: LogIndex, floor: LogIndex): boolean {
     if (index < this.matchIndex) return false;
-    const isNews = index > this.matchIndex;
+    const hasAdvanced = index > this.matchIndex;
     this.matchIndex = index;
     this.nextIndex = Math.max(this.nextIndex, next(index)) as LogIndex;
-    if (this.state === "replicate") this.#release(index);
+    if (this.state === "replicate") this.#freeInflightUpTo(index);
     // The follower leaves `probe` even if `matchIndex` did not grow. Otherwise a follower that has every
     // entry would be probed for ever (etcd PR 10308).
     else if (this.state === "probe" || index >= floor) this.#enter("replicate", next(index));
-    return isNews;
+    return hasAdvanced;
   }
 
   /**
@@ -105,7 +105,7 @@ export class Progress {
       this.#enter("probe", next(this.matchIndex));
       // The follower has ignored the commit index in the appends that it rejected, so the commit index must
       // be sent again.
-      this.toldCommit = 0 as LogIndex;
+      this.sentCommitIndex = 0 as LogIndex;
       return true;
     }
     if (this.state === "snapshot" || rejected !== this.nextIndex - 1) return false;
@@ -120,10 +120,10 @@ export class Progress {
    */
   resume(): void {
     this.#isProbing = false;
-    this.mustAsk = true;
+    this.mustSendAppend = true;
   }
 
-  heard(): void {
+  recordResponse(): void {
     this.quietTicks = 0;
     this.isKnown = true;
   }
@@ -157,7 +157,7 @@ export class Progress {
     this.#inflightBytes = 0;
   }
 
-  #release(index: LogIndex): void {
+  #freeInflightUpTo(index: LogIndex): void {
     let count = 0;
     for (const { last, bytes } of this.#inflight) {
       if (last > index) break;

@@ -9,12 +9,12 @@ import type { ClusterConfig } from "./message.ts";
  */
 
 /**
- * Checks whether the members for which `has` returns true are a majority of each set of voters. A
+ * Checks whether the members for which `isCounted` returns true are a majority of each set of voters. A
  * configuration without voters has no quorum.
  */
-export function hasQuorum(config: ClusterConfig, has: (id: MemberId) => boolean): boolean {
+export function hasQuorum(config: ClusterConfig, isCounted: (id: MemberId) => boolean): boolean {
   if (config.voters.length === 0) return false;
-  return halves(config).every((voters) => voters.filter(has).length >= majorityOf(voters.length));
+  return halves(config).every((voters) => voters.filter(isCounted).length >= majorityOf(voters.length));
 }
 
 /**

@@ -33,7 +33,7 @@ export function startRead(state: EngineState, id: ReadId): ReadAnswer {
  * Assigns the waiting reads to the next heartbeat round, and returns true if the caller must start that round
  * now. Reads use one round at a time, so the reads that arrive during a round share the next one.
  */
-export function takesRound(state: EngineState, leader: LeaderRole): boolean {
+export function assignReadsToNextRound(state: EngineState, leader: LeaderRole): boolean {
   const { reads } = leader;
   // A leader does not know which entries are committed until an entry of its own term is committed (Raft §8).
   if (reads.length === 0 || state.log.commitIndex < leader.termStart) return false;
@@ -49,14 +49,14 @@ export function confirmReads(state: EngineState, leader: LeaderRole): void {
   const { config } = state.membership.latest;
   for (;;) {
     const read = leader.reads[0];
-    const begun = read?.confirmedBy ?? null;
-    if (read === undefined || begun === null) return;
+    const readRound = read?.confirmedBy ?? null;
+    if (read === undefined || readRound === null) return;
     const isConfirmed = hasQuorum(config, (id) => {
-      return id === state.id || (leader.progress.get(id)?.answeredRound ?? 0) >= begun.round;
+      return id === state.id || (leader.progress.get(id)?.answeredRound ?? 0) >= readRound.round;
     });
     if (!isConfirmed) return;
     leader.reads.shift();
-    state.readStates.push({ id: read.id, index: begun.index });
+    state.readStates.push({ id: read.id, index: readRound.index });
   }
 }
 

@@ -1,11 +1,11 @@
 import { assert, defined } from "../../base/assert.ts";
 import type { LogIndex, MemberId } from "../../base/ids.ts";
-import { beatTicks } from "./followers.ts";
+import { heartbeatIntervalTicks } from "./followers.ts";
 import { next, previous } from "./log.ts";
 import type { Entry, Message } from "./message.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum, quorumIndex, votersOf } from "./quorum.ts";
-import { confirmReads, takesRound } from "./reads.ts";
+import { assignReadsToNextRound, confirmReads } from "./reads.ts";
 import { becomeFollower } from "./roles.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
 import { continueTransfer, tickTransfer } from "./transfer.ts";
@@ -35,34 +35,34 @@ type HeartbeatResponse = Extract<Message, { type: "heartbeat-response" }>;
  */
 export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: number, ticks: number): void {
   for (const progress of leader.progress.values()) progress.quietTicks += trueTicks;
-  if (!hearsQuorum(state, leader)) {
+  if (!isQuorumResponding(state, leader)) {
     becomeFollower(state, state.term, null);
     return;
   }
   tickTransfer(state, leader, trueTicks);
   leader.heartbeatElapsed += ticks;
-  if (leader.heartbeatElapsed >= beatTicks(state, leader)) beat(state, leader);
+  if (leader.heartbeatElapsed >= heartbeatIntervalTicks(state, leader)) sendHeartbeats(state, leader);
 }
 
 /**
  * Checks whether a quorum has responded within `Timing.quorumTicks`. Otherwise the leader must step down
  * (CheckQuorum, thesis §6.2).
  */
-function hearsQuorum(state: EngineState, leader: LeaderRole): boolean {
+function isQuorumResponding(state: EngineState, leader: LeaderRole): boolean {
   const { quorumTicks = state.activeTicks } = state.timing;
-  const isHeard = (id: MemberId) => (leader.progress.get(id)?.quietTicks ?? quorumTicks) < quorumTicks;
-  return hasQuorum(state.membership.latest.config, (id) => id === state.id || isHeard(id));
+  const isResponding = (id: MemberId) => (leader.progress.get(id)?.quietTicks ?? quorumTicks) < quorumTicks;
+  return hasQuorum(state.membership.latest.config, (id) => id === state.id || isResponding(id));
 }
 
 /** Sends a round of heartbeats if waiting reads need one, and completes the reads that are confirmed. */
 export function beatForReads(state: EngineState, leader: LeaderRole): void {
-  if (takesRound(state, leader)) beat(state, leader);
+  if (assignReadsToNextRound(state, leader)) sendHeartbeats(state, leader);
   // Reads are checked even if no response has arrived, because the only voter of a group confirms its own
   // reads, and the group may shrink while a read waits.
   confirmReads(state, leader);
 }
 
-function beat(state: EngineState, leader: LeaderRole): void {
+function sendHeartbeats(state: EngineState, leader: LeaderRole): void {
   leader.heartbeatElapsed = 0;
   leader.round += 1;
   for (const [id, progress] of leader.progress) {
@@ -94,21 +94,29 @@ function sendAppend(state: EngineState, id: MemberId, progress: Progress): boole
   const isPaused = progress.isPaused(limits);
   // If all messages of a full window were lost, the leader would wait for ever. So an answered heartbeat
   // allows one empty append even though the window is full.
-  if (progress.state === "snapshot" || (isPaused && !(progress.mustAsk && progress.state === "replicate"))) {
+  if (
+    progress.state === "snapshot" ||
+    (isPaused && !(progress.mustSendAppend && progress.state === "replicate"))
+  ) {
     return false;
   }
   const previousIndex = previous(progress.nextIndex);
   const previousTerm = log.termAt(previousIndex);
   if (previousTerm === null) {
-    wantSnapshot(state, id, progress);
+    requestSnapshot(state, id, progress);
     return false;
   }
-  const countMax = Math.min(limits.appendEntriesMax, sendableTo(state, id) - previousIndex);
+  const countMax = Math.min(limits.appendEntriesMax, lastSendableIndex(state, id) - previousIndex);
   const entries =
     countMax > 0 && !isPaused ? log.slice(progress.nextIndex, countMax, limits.appendBytesMax) : [];
-  const toldCommit = Math.min(log.commitIndex, previousIndex + entries.length) as LogIndex;
-  const isCommitNews = progress.state === "replicate" && toldCommit > progress.toldCommit;
-  if (entries.length === 0 && !isCommitNews && !progress.mustAsk && progress.state === "replicate")
+  const sentCommitIndex = Math.min(log.commitIndex, previousIndex + entries.length) as LogIndex;
+  const hasNewCommitIndex = progress.state === "replicate" && sentCommitIndex > progress.sentCommitIndex;
+  if (
+    entries.length === 0 &&
+    !hasNewCommitIndex &&
+    !progress.mustSendAppend &&
+    progress.state === "replicate"
+  )
     return false;
   state.sendAtOnce(id, {
     type: "append",
@@ -116,7 +124,7 @@ function sendAppend(state: EngineState, id: MemberId, progress: Progress): boole
     entries,
     commit: log.commitIndex,
   });
-  progress.toldCommit = toldCommit;
+  progress.sentCommitIndex = sentCommitIndex;
   progress.sent(entries);
   return entries.length > 0;
 }
@@ -126,7 +134,7 @@ function sendAppend(state: EngineState, id: MemberId, progress: Progress): boole
  * with a longer log than all voters would refuse its vote to every one of them, and the leader that sent the
  * extra entries may be gone for good.
  */
-function sendableTo({ log, membership }: EngineState, id: MemberId): LogIndex {
+function lastSendableIndex({ log, membership }: EngineState, id: MemberId): LogIndex {
   return votersOf(membership.latest.config).includes(id) ? log.last.index : log.commitIndex;
 }
 
@@ -134,7 +142,7 @@ function sendableTo({ log, membership }: EngineState, id: MemberId): LogIndex {
  * Requests a snapshot for the follower, unless the follower is unresponsive. A transfer to an unresponsive
  * follower would fail again and again.
  */
-function wantSnapshot(state: EngineState, id: MemberId, progress: Progress): void {
+function requestSnapshot(state: EngineState, id: MemberId, progress: Progress): void {
   if (progress.quietTicks >= state.timing.electionTicksMin) return;
   progress.needSnapshot();
   state.snapshotsWanted.push(id);
@@ -152,7 +160,7 @@ export function endSnapshot(state: EngineState, leader: LeaderRole, id: MemberId
 export function handleAppendResponse(state: EngineState, leader: LeaderRole, message: AppendResponse): void {
   const progress = leader.progress.get(message.from);
   if (progress === undefined) return;
-  progress.heard();
+  progress.recordResponse();
   if (message.rejection !== null) {
     const { index, term } = message.rejection;
     progress.rejected(message.index, state.log.findAgreement(index, term).index);
@@ -177,7 +185,7 @@ export function handleHeartbeatResponse(
 ): void {
   const progress = leader.progress.get(message.from);
   if (progress === undefined) return;
-  progress.heard();
+  progress.recordResponse();
   progress.answeredRound = Math.max(progress.answeredRound, message.round);
   confirmReads(state, leader);
   if (progress.state === "probe" || progress.matchIndex < state.log.last.index) progress.resume();
@@ -220,8 +228,8 @@ export function handleAppend(state: EngineState, message: Append): void {
     state.send(message.from, { type: "append-response", index: message.previous.index, rejection });
     return;
   }
-  const news = firstNews(state, message.entries);
-  if (news < message.entries.length) state.append(message.entries.slice(news));
+  const firstNewOffset = offsetOfFirstNewEntry(state, message.entries);
+  if (firstNewOffset < message.entries.length) state.append(message.entries.slice(firstNewOffset));
   const lastIndex = (message.previous.index + message.entries.length) as LogIndex;
   // The commit index advances only to the message's last entry, not to this log's last entry, because later
   // entries of this log may come from another leader.
@@ -243,7 +251,7 @@ export function handleHeartbeat(state: EngineState, message: Heartbeat): void {
  * if the log has them all. The log may be truncated only from the first entry that *conflicts*, because a
  * stale, shorter message must not remove entries that were acknowledged since.
  */
-function firstNews(state: EngineState, entries: readonly Entry[]): number {
+function offsetOfFirstNewEntry(state: EngineState, entries: readonly Entry[]): number {
   const at = entries.findIndex((entry) => !state.log.holds(entry));
   if (at < 0) return entries.length;
   const { index } = defined(entries[at], "an entry that was found exists");

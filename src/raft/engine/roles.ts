@@ -34,7 +34,7 @@ export function becomeFollower(state: EngineState, term: Term, leaderId: MemberI
   }
   state.role = { kind: "follower" };
   state.leaderId = leaderId;
-  state.resetPatience();
+  state.resetElectionTimeout();
 }
 
 /**
@@ -46,7 +46,7 @@ export function becomePreCandidate(state: EngineState): void {
   // The member's own pre-vote is counted at once. A pre-vote is not binding, so it need not be on disk.
   state.role = { kind: "pre-candidate", votes: new Map([[state.id, true]]) };
   state.leaderId = null;
-  state.resetPatience();
+  state.resetElectionTimeout();
 }
 
 /**
@@ -59,7 +59,7 @@ export function becomeCandidate(state: EngineState): void {
   state.vote = state.id;
   state.role = { kind: "candidate", votes: new Map() };
   state.leaderId = null;
-  state.resetPatience();
+  state.resetElectionTimeout();
 }
 
 /**
@@ -82,7 +82,7 @@ export function becomeLeader(state: EngineState): void {
   };
   state.leaderId = state.id;
   syncProgress(state);
-  state.appendOwn([{ kind: "noop", data: NO_DATA }]);
+  state.appendAsLeader([{ kind: "noop", data: NO_DATA }]);
 }
 
 /**

@@ -75,7 +75,7 @@ export type Role =
 
 type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never;
 /** A message without its sender, recipient and term. */
-export type Body = DistributiveOmit<Message, "from" | "to" | "term">;
+export type MessageBody = DistributiveOmit<Message, "from" | "to" | "term">;
 
 export interface EngineStart {
   readonly id: MemberId;
@@ -120,7 +120,7 @@ export class EngineState {
    */
   electionElapsed = 0;
   /** The current election timeout, which is chosen at random at each reset. */
-  patienceTicks = 0;
+  electionTimeoutTicks = 0;
   /** The messages that may be sent only after the next write to disk (see `Engine.ready`). */
   outbox: Message[] = [];
   /**
@@ -154,7 +154,7 @@ export class EngineState {
     this.#random = start.random;
     this.term = start.hard.term;
     this.vote = start.hard.vote;
-    this.resetPatience();
+    this.resetElectionTimeout();
   }
 
   get slackTicks(): number {
@@ -170,7 +170,7 @@ export class EngineState {
    * Whether this member may campaign. Every member votes when asked, but only a voter may campaign, and only
    * once the index `promotableFrom` is committed.
    */
-  get isPromotable(): boolean {
+  get mayCampaign(): boolean {
     return this.membership.countsAsVoter(this.id) && this.log.commitIndex >= this.#promotableFrom;
   }
 
@@ -184,14 +184,17 @@ export class EngineState {
     return voters.length === 1 && voters[0] === this.id;
   }
 
-  resetPatience(): void {
+  resetElectionTimeout(): void {
     this.electionElapsed = 0;
     // The timeout is above the minimum. At exactly the minimum, members whose last contact with the leader
     // was a moment later would still refuse to vote.
-    this.patienceTicks = this.#random.integer(this.timing.electionTicksMin + 1, this.timing.electionTicksMax);
+    this.electionTimeoutTicks = this.#random.integer(
+      this.timing.electionTicksMin + 1,
+      this.timing.electionTicksMax,
+    );
   }
 
-  send(to: MemberId, body: Body, term: Term = this.term): void {
+  send(to: MemberId, body: MessageBody, term: Term = this.term): void {
     assert(to !== this.id, "a member does not write to itself");
     this.outbox.push({ ...body, from: this.id, to, term });
   }
@@ -200,14 +203,16 @@ export class EngineState {
    * Queues a leader's message that need not wait for the next write, because the leader's term and vote were
    * on disk before it became leader.
    */
-  sendAtOnce(to: MemberId, body: Body): void {
+  sendAtOnce(to: MemberId, body: MessageBody): void {
     assert(to !== this.id, "a member does not write to itself");
     assert(this.role.kind === "leader", "only a leader speaks before its disk has");
     this.urgentOutbox.push({ ...body, from: this.id, to, term: this.term });
   }
 
   /** Appends new entries of this leader's term, and returns their ids. */
-  appendOwn(items: readonly { readonly kind: EntryKind; readonly data: Uint8Array }[]): readonly EntryId[] {
+  appendAsLeader(
+    items: readonly { readonly kind: EntryKind; readonly data: Uint8Array }[],
+  ): readonly EntryId[] {
     let index = this.log.last.index;
     const entries = items.map(({ kind, data }): Entry => {
       index = next(index);
@@ -224,8 +229,8 @@ export class EngineState {
   }
 
   commitTo(index: LogIndex): boolean {
-    const isNews = this.log.commitTo(index);
-    if (isNews) this.membership.commitTo(index);
-    return isNews;
+    const hasAdvanced = this.log.commitTo(index);
+    if (hasAdvanced) this.membership.commitTo(index);
+    return hasAdvanced;
   }
 }

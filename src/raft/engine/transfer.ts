@@ -1,5 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
-import { isHeard } from "./followers.ts";
+import { hasRespondedRecently } from "./followers.ts";
 import { isJoint, votersOf } from "./quorum.ts";
 import { becomeFollower } from "./roles.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
@@ -31,7 +31,7 @@ export function startTransfer(state: EngineState, to: MemberId | null): Transfer
   const { role, leaderId } = state;
   if (role.kind !== "leader") return { ok: false, reason: "not-leader", leaderId };
   if (to === state.id) return { ok: false, reason: "already-leader", leaderId };
-  const target = to ?? role.transfer?.to ?? mostAdvanced(state, role);
+  const target = to ?? role.transfer?.to ?? mostAdvancedVoter(state, role);
   if (target === null) return { ok: false, reason: "no-target", leaderId };
   if (!votersOf(state.membership.latest.config).includes(target)) {
     return { ok: false, reason: "not-a-voter", leaderId };
@@ -70,7 +70,7 @@ export function tickTransfer(state: EngineState, leader: LeaderRole, trueTicks: 
  * committed, without counting itself in quorums (thesis §4.2.2). Then it tries to transfer the leadership,
  * and steps down even if the transfer fails.
  */
-export function retire(state: EngineState, leader: LeaderRole): void {
+export function stepDownIfRemoved(state: EngineState, leader: LeaderRole): void {
   const { config } = state.membership.latest;
   if (config.voters.includes(state.id) || isJoint(config) || state.isConfigPending) return;
   if (leader.transfer !== null) return;
@@ -78,10 +78,10 @@ export function retire(state: EngineState, leader: LeaderRole): void {
   else becomeFollower(state, state.term, null);
 }
 
-function mostAdvanced(state: EngineState, leader: LeaderRole): MemberId | null {
+function mostAdvancedVoter(state: EngineState, leader: LeaderRole): MemberId | null {
   let best: MemberId | null = null;
   for (const id of state.membership.latest.config.voters) {
-    if (id === state.id || !isHeard(state, leader, id)) continue;
+    if (id === state.id || !hasRespondedRecently(state, leader, id)) continue;
     const match = leader.progress.get(id)?.matchIndex ?? 0;
     if (best === null || match > (leader.progress.get(best)?.matchIndex ?? 0)) best = id;
   }

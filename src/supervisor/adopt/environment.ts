@@ -7,7 +7,7 @@ import { readPidFile } from "../postmaster.ts";
  * The variables that shells, service managers and PostgreSQL's own startup set. They configure none of the
  * server's commands, so they are ignored.
  */
-const INCIDENTAL =
+const IGNORED_VARIABLES =
   /^(?:_|PWD|OLDPWD|SHLVL|SHELL|TERM|COLORTERM|LS_COLORS|MAIL|USER|LOGNAME|HOSTNAME|LANG|LANGUAGE|LC_\w+|SUDO_\w+|SSH_\w+|XDG_\w+|DBUS_\w+|SYSTEMD_\w+|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|MEMORY_PRESSURE_\w+|PATRONI\w*|GUACAMOLE_\w+|PG(?:DATA|PORT|SYSCONFDIR|LOCALEDIR)|PG_(?:GRANDPARENT_PID|OOM_ADJUST_\w+))$/;
 
 /**
@@ -16,8 +16,8 @@ const INCIDENTAL =
  */
 export function lostEnvironment(dataDirectory: string): readonly string[] {
   const pid = readPidFile(dataDirectory)?.pid;
-  const theirs = pid === undefined ? null : environmentOf(pid);
-  return differingNames(theirs ?? "", serverEnvironment(process.env, dataDirectory));
+  const runningEnviron = pid === undefined ? null : environmentOf(pid);
+  return differingNames(runningEnviron ?? "", serverEnvironment(process.env, dataDirectory));
 }
 
 /**
@@ -31,20 +31,25 @@ function environmentOf(pid: number): string | null {
 }
 
 /**
- * Returns the names of the variables in `environ` that `ours` lacks or has with another value. `PATH` differs
+ * Returns the names of the variables in `environ` that `plannedEnvironment` lacks or has with another value. `PATH` differs
  * only if one of its directories is missing.
  * @param environ the contents of /proc/PID/environ.
  */
-export function differingNames(environ: string, ours: Readonly<Record<string, string>>): readonly string[] {
+export function differingNames(
+  environ: string,
+  plannedEnvironment: Readonly<Record<string, string>>,
+): readonly string[] {
   const isLost = (name: string, value: string) =>
     name === "PATH"
-      ? value.split(":").some((place) => !(ours["PATH"] ?? "").split(":").includes(place))
-      : ours[name] !== value;
+      ? value
+          .split(":")
+          .some((directory) => !(plannedEnvironment["PATH"] ?? "").split(":").includes(directory))
+      : plannedEnvironment[name] !== value;
   return environ
     .split("\0")
     .flatMap((entry) => {
       const [, name, value = ""] = /^(\w+)=(.*)$/s.exec(entry) ?? [];
-      return name === undefined || INCIDENTAL.test(name) || !isLost(name, value) ? [] : [name];
+      return name === undefined || IGNORED_VARIABLES.test(name) || !isLost(name, value) ? [] : [name];
     })
     .sort();
 }

@@ -1,33 +1,33 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
-import type { FormerWays } from "../../cluster/adopt/former-starts.ts";
+import type { FormerStartMethods } from "../../cluster/adopt/former-starts.ts";
 import { obstaclesOf } from "../../cluster/adopt/servers.ts";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
 import { baseFilesOf, installBaseFiles, stageBaseFiles } from "../../postgres/adopt/base-file.ts";
 import { readExistingServer, writeCheckpoint } from "../../postgres/adopt/existing-server.ts";
-import { markDataDirectory, ownDirectory } from "../../postgres/data-directory.ts";
+import { managedDirectoryId, markDataDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../system/own-processes.ts";
 import {
-  closeFormerWays,
-  completeClosing,
-  findFormerWays,
-  prepareClosing,
+  completeDisabling,
+  disableFormerStartMethods,
+  findFormerStartMethods,
+  recordFormerStartMethods,
 } from "../former-service/closing.ts";
 import type { Parts } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
-import { takeOverStandby } from "./existing-standby.ts";
+import { adoptStandby } from "./existing-standby.ts";
 import { managerOf, serviceOf } from "./other-manager.ts";
 import { hasPatroniFile } from "./patroni-files.ts";
 
-const UNDER_PATRONI =
+const PATRONI_HBA_HINT =
   ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
 
 /** The fast shutdown terminates the sessions, and its checkpoint may take as long as it makes progress. */
 const STOP_LIMIT = { deadlineMs: 60_000, whileAdvancing: true } as const;
 
 /** Inspects and adopts a PostgreSQL that was running in the data directory before guacamole was installed. */
-export class ExistingData {
+export class ExistingDataAdopter {
   readonly #parts: Parts;
 
   constructor(parts: Parts) {
@@ -42,31 +42,34 @@ export class ExistingData {
   async describe(): Promise<ExistingServer> {
     const { paths, installation } = this.#parts;
     const directory = directoryId(paths.dataDirectory);
-    const file = readPidFile(paths.dataDirectory);
-    if (directory === null || file === null || postgresIn(directory, file.pid) === null)
+    const pidFile = readPidFile(paths.dataDirectory);
+    if (directory === null || pidFile === null || postgresIn(directory, pidFile.pid) === null)
       throw new RequestRefused(
         "not-running",
         `no PostgreSQL runs in ${paths.dataDirectory}. Start it as before: its settings and rules are read from the running server`,
       );
-    if (file.socket === null)
+    if (pidFile.socket === null)
       throw unavailable("the running PostgreSQL has no Unix socket (unix_socket_directories)");
-    const read = await readExistingServer(installation.binDirectory, file.socket);
-    if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error.why))
+    const result = await readExistingServer(installation.binDirectory, pidFile.socket);
+    if (
+      !result.ok &&
+      /database "postgres" (does not exist|is not currently accepting)/.test(result.error.why)
+    )
       throw unavailable(
         "members need the database postgres, which is missing or does not allow connections. Run in another database: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
       );
-    if (!read.ok && !/pg_hba\.conf|authentication failed|no password supplied/.test(read.error.why))
-      throw unavailable(`the running PostgreSQL cannot be read: ${read.error.why}`);
-    if (!read.ok)
+    if (!result.ok && !/pg_hba\.conf|authentication failed|no password supplied/.test(result.error.why))
+      throw unavailable(`the running PostgreSQL cannot be read: ${result.error.why}`);
+    if (!result.ok)
       throw unavailable(
-        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error.why}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
+        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${result.error.why}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? PATRONI_HBA_HINT : ""}`,
       );
-    const server = read.value;
+    const server = result.value;
     if (Number.parseInt(server.version, 10) !== installation.major)
       throw unavailable(
         `PostgreSQL ${server.version} runs there, but the programs are PostgreSQL ${installation.major}'s; set postgres.bin-dir`,
       );
-    return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
+    return { ...server, service: serviceOf(pidFile.pid), manager: managerOf(paths.dataDirectory) };
   }
 
   /**
@@ -84,17 +87,17 @@ export class ExistingData {
    * Finds the methods by which PostgreSQL could be started on this host without guacamole.
    * @param configFile the running server's `config_file`, if it is known.
    */
-  formerWays(configFile?: string): Promise<FormerWays> {
-    return findFormerWays(this.#parts.paths, configFile);
+  findFormerStarts(configFile?: string): Promise<FormerStartMethods> {
+    return findFormerStartMethods(this.#parts.paths, configFile);
   }
 
   /**
    * Disables the former start methods, on a host whose data belongs to the cluster.
    * @throws {RequestRefused} naming the methods that still work.
    */
-  async closeFormerWays(): Promise<void> {
+  async disableFormerStarts(): Promise<void> {
     try {
-      await closeFormerWays(this.#parts);
+      await disableFormerStartMethods(this.#parts);
     } finally {
       this.#parts.configuration.apply();
     }
@@ -106,8 +109,8 @@ export class ExistingData {
    */
   beforeStart(): Promise<void> {
     const { paths } = this.#parts;
-    if (ownDirectory(paths.dataDirectory) !== null) installBaseFiles(paths);
-    return completeClosing(this.#parts);
+    if (managedDirectoryId(paths.dataDirectory) !== null) installBaseFiles(paths);
+    return completeDisabling(this.#parts);
   }
 
   /**
@@ -122,7 +125,7 @@ export class ExistingData {
    * thrown after the data has become the cluster's, if a former start method still works or the server does
    * not shut down.
    */
-  async takeOver({
+  async adopt({
     clusterId,
     asStandby,
     inSpec = [],
@@ -135,19 +138,14 @@ export class ExistingData {
     if (asStandby !== undefined) {
       if (contents.kind !== "foreign") return;
       const server = await this.tryDescribe();
-      await takeOverStandby(
-        this.#parts,
-        clusterId,
-        asStandby,
-        server.ok ? server.value.configFile : undefined,
-      );
+      await adoptStandby(this.#parts, clusterId, asStandby, server.ok ? server.value.configFile : undefined);
       return;
     }
     if (contents.kind !== "ours") {
       const server = await this.describe();
       const obstacles = obstaclesOf(server);
       if (obstacles.length > 0) throw unavailable(obstacles.join(" "));
-      await prepareClosing(paths, server.configFile);
+      await recordFormerStartMethods(paths, server.configFile);
       // The shutdown checkpoint runs while no client can write, so checkpoints beforehand shorten the
       // downtime.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
@@ -157,7 +155,7 @@ export class ExistingData {
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }
     installBaseFiles(paths);
-    await closeFormerWays(this.#parts);
+    await disableFormerStartMethods(this.#parts);
     if (!(await postmaster.stop("fast", STOP_LIMIT)))
       throw unavailable("the PostgreSQL that was running there does not shut down");
   }

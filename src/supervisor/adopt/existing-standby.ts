@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import {
-  KEPT_AS_IT_IS,
-  type StandbyToBe,
-  TO_HAVE_IT_CLONED,
+  CLONE_INSTEAD_REMEDY,
+  DATA_UNCHANGED_PHRASE,
+  type EpochToFollow,
   whyNoStandby,
 } from "../../cluster/adopt/existing-data.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
@@ -14,8 +14,8 @@ import { renameDurably } from "../../disk/durable-file.ts";
 import { installBaseFiles, stageBaseFiles } from "../../postgres/adopt/base-file.ts";
 import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/adopt/existing-standby.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
-import { refusePledged, withWal } from "../failover/fencing-state.ts";
-import { closeFormerWays, prepareClosing } from "../former-service/closing.ts";
+import { refusePledged, withWalEpoch } from "../failover/fencing-state.ts";
+import { disableFormerStartMethods, recordFormerStartMethods } from "../former-service/closing.ts";
 import type { Parts } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import { managerOf } from "./other-manager.ts";
@@ -34,10 +34,10 @@ const STOP_MS_MAX = 60_000;
  * @param configFile the running server's `config_file`, if it is known.
  * @throws {RequestRefused} with the reason. Data that cannot be adopted stays as it is.
  */
-export async function takeOverStandby(
+export async function adoptStandby(
   parts: Parts,
   clusterId: ClusterId,
-  standby: StandbyToBe,
+  standby: EpochToFollow,
   configFile: string | undefined,
 ): Promise<void> {
   const { paths, data, postmaster, fencing, configuration, task, log } = parts;
@@ -52,47 +52,50 @@ export async function takeOverStandby(
     );
   await task.run(standby.epoch, async ({ signal }) => {
     const { files } = await requireSameHistory(parts, standby, signal);
-    await prepareClosing(paths, configFile);
+    await recordFormerStartMethods(paths, configFile);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
-    if (!(await postmaster.endStranger(STOP_MS_MAX)))
+    if (!(await postmaster.stopForeignServer(STOP_MS_MAX)))
       throw new RequestRefused("running", "the standby that runs there does not shut down");
     // The history is checked again, because the standby may have received more WAL or been promoted before it
     // stopped.
     await requireSameHistory(parts, standby, signal);
     // There is no `await` between this check and the marker file, so no pledge can come in between.
     refuseIf(refusePledged(fencing.current, standby.epoch));
-    assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
+    assert(postmaster.foreignServerPid === null, "only data on which no server works changes hands");
     stageBaseFiles(paths, files);
     dropSlots(dataDirectory, standby.staleSlots ?? []);
     // The epoch is recorded first, because data that has the marker file but no epoch would be cloned.
-    fencing.keep(withWal(fencing.current, standby));
+    fencing.save(withWalEpoch(fencing.current, standby));
     markDataDirectory(dataDirectory, clusterId);
     installBaseFiles(paths);
-    data.forgetControl();
-    data.forgetNoted();
+    data.invalidateControl();
+    data.removeDataRecord();
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
-    await closeFormerWays(parts);
+    await disableFormerStartMethods(parts);
   });
 }
 
 async function requireSameHistory(
   { paths, installation, configuration }: Parts,
-  standby: StandbyToBe,
+  standby: EpochToFollow,
   signal: AbortSignal,
 ): Promise<PrimaryAnswer> {
   const { binDirectory } = installation;
-  const kept = (why: string) =>
-    new RequestRefused("foreign", `${paths.dataDirectory} ${KEPT_AS_IT_IS}: ${why}. ${TO_HAVE_IT_CLONED}`);
-  const read = await readStandby(binDirectory, paths.dataDirectory);
-  if (read === null) throw kept("its control file or its WAL cannot be read");
-  const why = whyNoStandby(read.data, standby);
-  if (why !== null) throw kept(why);
+  const permanentRefusal = (why: string) =>
+    new RequestRefused(
+      "foreign",
+      `${paths.dataDirectory} ${DATA_UNCHANGED_PHRASE}: ${why}. ${CLONE_INSTEAD_REMEDY}`,
+    );
+  const standbyWal = await readStandby(binDirectory, paths.dataDirectory);
+  if (standbyWal === null) throw permanentRefusal("its control file or its WAL cannot be read");
+  const why = whyNoStandby(standbyWal.data, standby);
+  if (why !== null) throw permanentRefusal(why);
   const [database] = MEMBER_DATABASES;
   const connection = configuration.connection(standby.source, "guacamole_take_over", database);
-  const answer = await askPrimary(binDirectory, connection, read, signal);
+  const answer = await askPrimary(binDirectory, connection, standbyWal, signal);
   if (!answer.ok) throw unavailable(`the primary could not be queried: ${answer.error}`);
   if (!answer.value.hasWal)
-    throw kept("the cluster's primary does not have its newest WAL, or has it no longer");
+    throw permanentRefusal("the cluster's primary does not have its newest WAL, or has it no longer");
   return answer.value;
 }
 
@@ -101,7 +104,7 @@ async function requireSameHistory(
  * PostgreSQL has synchronized. At startup PostgreSQL removes the slots whose directories end in `.tmp`.
  */
 function dropSlots(dataDirectory: string, names: readonly string[]): void {
-  const slots = join(dataDirectory, "pg_replslot");
-  for (const name of readdirSync(slots).filter((each) => names.includes(each)))
-    renameDurably(join(slots, name), join(slots, `${name}.tmp`));
+  const slotsDirectory = join(dataDirectory, "pg_replslot");
+  for (const name of readdirSync(slotsDirectory).filter((each) => names.includes(each)))
+    renameDurably(join(slotsDirectory, name), join(slotsDirectory, `${name}.tmp`));
 }

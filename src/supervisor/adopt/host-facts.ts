@@ -6,20 +6,20 @@ import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { tlsSetting } from "../../cluster/adopt/certificates.ts";
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
-import type { Equipment, HostFacts, Needs } from "../../cluster/adopt/host.ts";
+import type { DataRequirements, HostFacts, HostPrerequisites } from "../../cluster/adopt/host.ts";
 import type { ReplicationFacts } from "../../cluster/adopt/replication-facts.ts";
 import type { FormerTls, TlsFacts } from "../../cluster/adopt/tls-facts.ts";
-import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
-import { ask } from "../../postgres/adopt/existing-server.ts";
+import type { CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
+import { queryExistingServer } from "../../postgres/adopt/existing-server.ts";
 import { isGuarded } from "../../postgres/adopt/start-guard.ts";
 import type { Installation } from "../../postgres/versions.ts";
-import { BRIEF_MS_MAX, runProgram } from "../../system/program.ts";
+import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import { type CertificateSummary, summariesOf } from "../identity/tls-files.ts";
 import type { Parts } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { lostEnvironment } from "./environment.ts";
-import type { ExistingData } from "./existing-data.ts";
+import type { ExistingDataAdopter } from "./existing-data.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";
 
@@ -29,7 +29,7 @@ import { readSlotsAndRules } from "./slots-and-rules.ts";
  * `synchronous_commit`, which hides the server's value in `pg_settings`, so that value is then taken from the
  * files.
  */
-const QUERY = `
+const REPLICATION_QUERY = `
   SELECT json_build_object(
     'synchronousStandbyNames', current_setting('synchronous_standby_names'),
     'synchronousCommit', (SELECT CASE WHEN source IN ('global', 'database', 'user', 'database user')
@@ -51,14 +51,14 @@ const QUERY = `
 
 /** Reads this host's facts for the plan of an adoption. The server and its data are not changed. */
 export async function readHostFacts(
-  existing: ExistingData,
+  adopter: ExistingDataAdopter,
   { paths, installation, configuration }: Parts,
-  { major, directories }: Needs,
+  { major, directories }: DataRequirements,
 ): Promise<HostFacts> {
-  const server = await existing.tryDescribe();
+  const server = await adopter.tryDescribe();
   return {
     server,
-    equipment: await readEquipment(
+    equipment: await readPrerequisites(
       major === null ? ok(installation) : installation.ofMajor(major),
       paths.dataDirectory,
       directories,
@@ -71,7 +71,7 @@ export async function readHostFacts(
     replication: server.ok
       ? await readReplicationFacts(installation.binDirectory, paths.dataDirectory)
       : null,
-    former: await existing.formerWays(server.ok ? server.value.configFile : undefined),
+    former: await adopter.findFormerStarts(server.ok ? server.value.configFile : undefined),
   };
 }
 
@@ -84,11 +84,12 @@ async function readReplicationFacts(
   dataDirectory: string,
 ): Promise<ReplicationFacts | null> {
   const socket = readPidFile(dataDirectory)?.socket ?? null;
-  const read = socket === null ? null : await ask(binDirectory, socket, [QUERY]);
-  if (read?.ok !== true) return null;
+  const result =
+    socket === null ? null : await queryExistingServer(binDirectory, socket, [REPLICATION_QUERY]);
+  if (result?.ok !== true) return null;
   const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map((each) => each.address));
   // The cast is safe, because this is the server's answer to guacamole's own query.
-  const facts = parseJson(read.value.lines[0] ?? "") as Omit<ReplicationFacts, "addresses">;
+  const facts = parseJson(result.value.lines[0] ?? "") as Omit<ReplicationFacts, "addresses">;
   return { ...facts, addresses: addresses.sort() };
 }
 
@@ -96,7 +97,7 @@ async function readReplicationFacts(
  * Reads the TLS files of the existing server, and adds the paths that guacamole will use.
  * @param server null if no running server was read on this host.
  */
-function readTlsFacts(server: ExistingServer | null, paths: StatePaths, offered: OwnTlsInUse): TlsFacts {
+function readTlsFacts(server: ExistingServer | null, paths: StatePaths, offered: CustomTlsInUse): TlsFacts {
   const { dataDirectory } = paths;
   return {
     former: server === null || tlsSetting(server, "ssl") === "off" ? null : formerTls(server, dataDirectory),
@@ -124,12 +125,13 @@ function formerTls(server: ExistingServer, dataDirectory: string): FormerTls {
     caFile,
     crlFile,
     crlDirectory,
-    issuer: readSummaries(certificateFile)?.[0]?.issuer ?? null,
-    authorities: caFile === null ? [] : (readSummaries(caFile)?.map(({ sha256 }) => sha256) ?? null),
+    issuer: readCertificateSummaries(certificateFile)?.[0]?.issuer ?? null,
+    authorities:
+      caFile === null ? [] : (readCertificateSummaries(caFile)?.map(({ sha256 }) => sha256) ?? null),
   };
 }
 
-function readSummaries(file: string): readonly CertificateSummary[] | null {
+function readCertificateSummaries(file: string): readonly CertificateSummary[] | null {
   try {
     return summariesOf(readFileSync(file, "utf8"));
   } catch {
@@ -140,19 +142,20 @@ function readSummaries(file: string): readonly CertificateSummary[] | null {
 }
 
 /** Checks which of the things that the primary's data needs are present on this host. */
-export async function readEquipment(
+export async function readPrerequisites(
   programs: Result<Pick<Installation, "binDirectory">, string>,
   dataDirectory: string,
   directories: readonly string[],
-): Promise<Equipment> {
-  const asked = programs.ok
+): Promise<HostPrerequisites> {
+  const pgConfigResult = programs.ok
     ? await runProgram({
         command: [join(programs.value.binDirectory, "pg_config"), "--sharedir"],
-        deadlineMs: BRIEF_MS_MAX,
+        deadlineMs: SHORT_PROGRAM_MS_MAX,
       })
     : programs;
-  const place = asked.ok ? join(asked.value.stdout.trim(), "extension") : null;
-  const files = place !== null && existsSync(place) ? readdirSync(place) : null;
+  const extensionDirectory = pgConfigResult.ok ? join(pgConfigResult.value.stdout.trim(), "extension") : null;
+  const files =
+    extensionDirectory !== null && existsSync(extensionDirectory) ? readdirSync(extensionDirectory) : null;
   return {
     extensions: files?.flatMap((file) => /^(.+)\.control$/.exec(file)?.[1] ?? []) ?? null,
     closedDirectories: directories.filter((directory) => !mayCreateIn(directory)),

@@ -7,21 +7,21 @@ import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
 import { managerCommandOf, mayManage, type ProcessContext } from "../former-service/manager-command.ts";
-import { ifSeen } from "../former-service/others-files.ts";
+import { ifAccessible } from "../former-service/others-files.ts";
 import { readPidFile } from "../postmaster.ts";
 
 /**
  * Describes data that has no cluster's marker file: whether a server runs on it, in which role, and which
  * other program manages it.
  */
-export function lookAtExisting(dataDirectory: string, systemIdentifier: string): ExistingData {
+export function inspectExistingData(dataDirectory: string, systemIdentifier: string): ExistingData {
   const directory = directoryId(dataDirectory);
-  const file = readPidFile(dataDirectory);
-  const isRunning = directory !== null && file !== null && postgresIn(directory, file.pid) !== null;
-  const serves = isStandby(dataDirectory) ? "standby" : "primary";
+  const pidFile = readPidFile(dataDirectory);
+  const isRunning = directory !== null && pidFile !== null && postgresIn(directory, pidFile.pid) !== null;
+  const role = isStandby(dataDirectory) ? "standby" : "primary";
   return {
     systemIdentifier,
-    serves: isRunning ? serves : null,
+    serves: isRunning ? role : null,
     manager: managerOf(dataDirectory),
   };
 }
@@ -44,11 +44,11 @@ export function managerOf(dataDirectory: string): string | null {
  * which only the command line is visible.
  */
 function contextOf(pid: string): ProcessContext {
-  const variables = ifSeen(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0");
+  const variables = ifAccessible(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0");
   const pairs = variables?.map(
     (each) => [each.split("=", 1)[0] ?? "", each.slice(each.indexOf("=") + 1)] as const,
   );
-  const directory = ifSeen(() => readlinkSync(`/proc/${pid}/cwd`));
+  const directory = ifAccessible(() => readlinkSync(`/proc/${pid}/cwd`));
   return {
     environment: pairs === undefined ? null : new Map(pairs),
     directory,
@@ -62,6 +62,6 @@ function contextOf(pid: string): ProcessContext {
  * or if the process has exited.
  */
 export function serviceOf(pid: number): string | null {
-  const groups = ifSeen(() => readFileSync(`/proc/${pid}/cgroup`, "utf8")) ?? "";
-  return /\/([^/\n]+\.service)(?:\/|$)/m.exec(groups)?.[1] ?? null;
+  const cgroups = ifAccessible(() => readFileSync(`/proc/${pid}/cgroup`, "utf8")) ?? "";
+  return /\/([^/\n]+\.service)(?:\/|$)/m.exec(cgroups)?.[1] ?? null;
 }

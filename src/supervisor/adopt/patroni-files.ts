@@ -21,7 +21,7 @@ import type { StatePaths } from "../state-directory.ts";
 type Paths = Pick<StatePaths, "dataDirectory" | "stateDirectory">;
 
 /** Where Patroni's configuration is searched on a host. */
-export interface PatroniPlaces {
+export interface PatroniSearchPaths {
   /** The directories of systemd's unit files. */
   readonly units: readonly string[];
   /**
@@ -31,12 +31,12 @@ export interface PatroniPlaces {
   readonly usual: readonly string[];
 }
 
-const PLACES: PatroniPlaces = {
+const DEFAULT_SEARCH_PATHS: PatroniSearchPaths = {
   units: ["/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"],
   usual: ["/etc/patroni", "/etc/patroni.yml", "/etc/patroni.yaml", "/home/postgres/postgres.yml"],
 };
 const DYNAMIC_FILE = "patroni.dynamic.json";
-const VARIABLE = "PATRONI_CONFIGURATION";
+const CONFIGURATION_VARIABLE = "PATRONI_CONFIGURATION";
 
 /** Checks for patroni.dynamic.json, which Patroni writes into each data directory that it manages. */
 export function hasPatroniFile(dataDirectory: string): boolean {
@@ -44,12 +44,12 @@ export function hasPatroniFile(dataDirectory: string): boolean {
 }
 
 /** Reads Patroni's cluster-wide configuration from patroni.dynamic.json. */
-export function dynamicOf(dataDirectory: string): Result<PatroniDynamic, string> {
+export function readPatroniDynamicFile(dataDirectory: string): Result<PatroniDynamic, string> {
   const file = join(dataDirectory, DYNAMIC_FILE);
-  const read = readJson(file);
+  const json = readJson(file);
   // The parser's error message is not passed on, because it may quote the file.
-  return read.ok && isRecord(read.value)
-    ? ok(readDynamic(read.value))
+  return json.ok && isRecord(json.value)
+    ? ok(readDynamic(json.value))
     : err(`${file} is missing, or cannot be read as JSON`);
 }
 
@@ -58,12 +58,15 @@ export function dynamicOf(dataDirectory: string): Result<PatroniDynamic, string>
  * has managed the data. The configuration of a running Patroni is cached in the state directory, for the time
  * after Patroni has stopped.
  */
-export function readPatroni(paths: Paths, places: PatroniPlaces = PLACES): PatroniFacts | null {
-  const running = ofProcess(paths.dataDirectory);
-  if (running === null && !hasPatroniFile(paths.dataDirectory)) return null;
-  if (running !== null) remember(paths, running);
-  const local = running === null ? ofFiles(paths, places) : ok(running);
-  const dynamic = dynamicOf(paths.dataDirectory);
+export function readPatroni(
+  paths: Paths,
+  searchPaths: PatroniSearchPaths = DEFAULT_SEARCH_PATHS,
+): PatroniFacts | null {
+  const runningConfig = configOfRunningPatroni(paths.dataDirectory);
+  if (runningConfig === null && !hasPatroniFile(paths.dataDirectory)) return null;
+  if (runningConfig !== null) cachePatroniConfig(paths, runningConfig);
+  const local = runningConfig === null ? configFromFiles(paths, searchPaths) : ok(runningConfig);
+  const dynamic = readPatroniDynamicFile(paths.dataDirectory);
   const name = local.ok ? local.value.name : null;
   return {
     name,
@@ -81,9 +84,11 @@ export function readPatroni(paths: Paths, places: PatroniPlaces = PLACES): Patro
  */
 export function withPatroni(existing: ExistingData, paths: Paths): ExistingData {
   const dynamic =
-    existing.manager === null && hasPatroniFile(paths.dataDirectory) ? dynamicOf(paths.dataDirectory) : null;
-  const isLeft = dynamic?.ok === true && !dynamic.value.isPaused;
-  return { ...existing, ...balancingOfPatroni(paths), ...(isLeft ? { mayBeReplaced: true } : {}) };
+    existing.manager === null && hasPatroniFile(paths.dataDirectory)
+      ? readPatroniDynamicFile(paths.dataDirectory)
+      : null;
+  const hasExitedUnpaused = dynamic?.ok === true && !dynamic.value.isPaused;
+  return { ...existing, ...balancingOfPatroni(paths), ...(hasExitedUnpaused ? { mayBeReplaced: true } : {}) };
 }
 
 /**
@@ -92,30 +97,30 @@ export function withPatroni(existing: ExistingData, paths: Paths): ExistingData 
  */
 function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
   if (!hasPatroniFile(paths.dataDirectory)) return {};
-  const known = remembered(paths);
-  const local = known === null ? readPatroni(paths)?.local : ok(known);
+  const cachedConfig = readCachedPatroniConfig(paths);
+  const local = cachedConfig === null ? readPatroni(paths)?.local : ok(cachedConfig);
   if (local?.ok !== true) return {};
   return { balancing: { isExcluded: local.value.tags.isNoLoadBalance, tags: local.value.tags.custom } };
 }
 
 const copyFileOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.yml");
-const memoryOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.json");
+const cacheFileOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.json");
 
 /**
  * Returns the configuration that was cached when a running Patroni was last seen. Returns null if none was
  * seen.
  */
-export function remembered(paths: Paths): PatroniLocal | null {
-  const read = readJson(memoryOf(paths));
-  // The cast is safe, because `remember` wrote the file.
-  return read.ok && isRecord(sectionOf(read.value)["tags"]) ? (read.value as PatroniLocal) : null;
+export function readCachedPatroniConfig(paths: Paths): PatroniLocal | null {
+  const json = readJson(cacheFileOf(paths));
+  // The cast is safe, because `cachePatroniConfig` wrote the file.
+  return json.ok && isRecord(sectionOf(json.value)["tags"]) ? (json.value as PatroniLocal) : null;
 }
 
-function remember(paths: Paths, local: PatroniLocal): void {
+function cachePatroniConfig(paths: Paths, local: PatroniLocal): void {
   const text = JSON.stringify(local);
-  if (text === JSON.stringify(remembered(paths))) return;
+  if (text === JSON.stringify(readCachedPatroniConfig(paths))) return;
   try {
-    writeDurably(memoryOf(paths), text);
+    writeDurably(cacheFileOf(paths), text);
   } catch {
     // A full disk must not stop the checks of PostgreSQL. The next call tries again, and a plan that finds no
     // configuration asks the operator for a copy.
@@ -126,22 +131,29 @@ function remember(paths: Paths, local: PatroniLocal): void {
  * Finds a running Patroni whose `data_dir` is this directory, and reads its configuration through the
  * arguments and the environment of the process.
  */
-function ofProcess(dataDirectory: string): PatroniLocal | null {
+function configOfRunningPatroni(dataDirectory: string): PatroniLocal | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const argv = readProcess(Number(pid), "cmdline")?.split("\0") ?? [];
-    const at = argv.findLastIndex((arg, index) => index < argv.length - 2 && isPatroni(arg));
-    if (at < 0 && !argv.some(isPatroni)) continue;
+    const programIndex = argv.findLastIndex((arg, index) => index < argv.length - 2 && isPatroni(arg));
+    if (programIndex < 0 && !argv.some(isPatroni)) continue;
     const environment = textIn(`/proc/${pid}/environ`)?.split("\0") ?? [];
     const variable = (name: string) =>
       environment.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1);
     const directory = workingDirectory(pid);
-    const named = at < 0 ? undefined : argv.slice(at + 1).find((arg) => arg !== "" && !arg.startsWith("-"));
-    const document = named === undefined ? parse(variable(VARIABLE) ?? "") : load(under(directory, named));
+    const configPath =
+      programIndex < 0
+        ? undefined
+        : argv.slice(programIndex + 1).find((arg) => arg !== "" && !arg.startsWith("-"));
+    const document =
+      configPath === undefined
+        ? parseYaml(variable(CONFIGURATION_VARIABLE) ?? "")
+        : loadYaml(joinPath(directory, configPath));
     if (document === null) continue;
-    const data = variable("PATRONI_POSTGRESQL_DATA_DIR") ?? dataDirOf(document);
-    if (data === null || !isSame(under(directory, data), dataDirectory)) continue;
+    const dataDir = variable("PATRONI_POSTGRESQL_DATA_DIR") ?? dataDirOf(document);
+    if (dataDir === null || !isSameDirectory(joinPath(directory, dataDir), dataDirectory)) continue;
     const name = variable("PATRONI_NAME");
-    const source = named === undefined ? `the environment of process ${pid}` : under(directory, named);
+    const source =
+      configPath === undefined ? `the environment of process ${pid}` : joinPath(directory, configPath);
     return readLocal(name === undefined ? document : { ...document, name }, source);
   }
   return null;
@@ -165,7 +177,7 @@ function isPatroni(arg: string): boolean {
  * Joins a relative path to a directory. `resolve` is not used, because it would remove a `..` that follows a
  * symbolic link.
  */
-function under(directory: string, path: string): string {
+function joinPath(directory: string, path: string): string {
   return path.startsWith("/") ? path : `${directory}/${path}`;
 }
 
@@ -173,48 +185,55 @@ function under(directory: string, path: string): string {
  * Finds the configuration while no Patroni runs. It tries the operator's copy, the cache, the files that
  * systemd's units name, and the usual locations, in that order.
  */
-function ofFiles(paths: Paths, places: PatroniPlaces): Result<PatroniLocal, string> {
-  const copy = copyFileOf(paths);
-  if (existsSync(copy)) {
-    const document = load(copy);
-    return document === null ? err(`${copy} cannot be read as YAML`) : ok(readLocal(document, copy));
+function configFromFiles(paths: Paths, searchPaths: PatroniSearchPaths): Result<PatroniLocal, string> {
+  const copyFile = copyFileOf(paths);
+  if (existsSync(copyFile)) {
+    const document = loadYaml(copyFile);
+    return document === null ? err(`${copyFile} cannot be read as YAML`) : ok(readLocal(document, copyFile));
   }
-  const known = remembered(paths);
-  if (known !== null) {
+  const cachedConfig = readCachedPatroniConfig(paths);
+  if (cachedConfig !== null) {
     // The file is read again, because it may have changed since it was cached. If it was removed, for example
     // with Patroni's package, the cached configuration is used.
-    const document = known.source.startsWith("/") ? load(known.source) : null;
-    return ok(document === null ? known : { ...readLocal(document, known.source), name: known.name });
+    const document = cachedConfig.source.startsWith("/") ? loadYaml(cachedConfig.source) : null;
+    return ok(
+      document === null
+        ? cachedConfig
+        : { ...readLocal(document, cachedConfig.source), name: cachedConfig.name },
+    );
   }
-  const unread: string[] = [];
-  const usual = places.usual.flatMap((place) => yamlFilesIn(place) ?? [place]);
-  for (const files of [namedByUnits(places.units), usual]) {
-    const found = [...new Set(files)].filter(existsSync).flatMap((file) => {
-      const document = load(file);
-      if (document === null) unread.push(file);
-      const data = document === null ? null : dataDirOf(document);
-      const isOurs = document !== null && data !== null && isSame(under("", data), paths.dataDirectory);
-      return isOurs ? [readLocal(document, file)] : [];
+  const unreadableFiles: string[] = [];
+  const usualFiles = searchPaths.usual.flatMap((location) => yamlFilesIn(location) ?? [location]);
+  for (const files of [configPathsInUnits(searchPaths.units), usualFiles]) {
+    const configs = [...new Set(files)].filter(existsSync).flatMap((file) => {
+      const document = loadYaml(file);
+      if (document === null) unreadableFiles.push(file);
+      const dataDir = document === null ? null : dataDirOf(document);
+      const isForThisData =
+        document !== null && dataDir !== null && isSameDirectory(joinPath("", dataDir), paths.dataDirectory);
+      return isForThisData ? [readLocal(document, file)] : [];
     });
-    const [first, ...others] = found;
+    const [first, ...others] = configs;
     if (first === undefined) continue;
-    const said = (local: PatroniLocal) => JSON.stringify({ ...local, source: "" });
-    return others.every((other) => said(other) === said(first))
+    const comparableText = (local: PatroniLocal) => JSON.stringify({ ...local, source: "" });
+    return others.every((other) => comparableText(other) === comparableText(first))
       ? ok(first)
-      : err(`${found.map(({ source }) => source).join(" and ")} name this data directory, and differ`);
+      : err(`${configs.map(({ source }) => source).join(" and ")} name this data directory, and differ`);
   }
   return err(
-    unread.length > 0
-      ? `PostgreSQL's system user cannot read ${[...new Set(unread)].join(", ")} as YAML`
+    unreadableFiles.length > 0
+      ? `PostgreSQL's system user cannot read ${[...new Set(unreadableFiles)].join(", ")} as YAML`
       : "no process, unit or file in the usual places names this data directory",
   );
 }
 
 /** Returns the configuration paths in the `ExecStart` of Patroni's systemd units and their drop-ins. */
-function namedByUnits(directories: readonly string[]): readonly string[] {
+function configPathsInUnits(directories: readonly string[]): readonly string[] {
   return directories
-    .flatMap((directory) => namesIn(directory)?.filter((path) => basename(path).includes("patroni")) ?? [])
-    .flatMap((path) => namesIn(path) ?? [path])
+    .flatMap(
+      (directory) => entryPathsIn(directory)?.filter((path) => basename(path).includes("patroni")) ?? [],
+    )
+    .flatMap((path) => entryPathsIn(path) ?? [path])
     .flatMap((file) => [
       ...(textIn(file) ?? "").matchAll(/^\s*ExecStart\s*=.*?patroni(?:\.py)?\s+"?(\/[^\s"]+)/gm),
     ])
@@ -225,20 +244,20 @@ function namedByUnits(directories: readonly string[]): readonly string[] {
  * Loads a YAML file, or a directory whose files are merged in the order of their names, as in Patroni.
  * Returns null if a file cannot be read.
  */
-function load(path: string): Section | null {
-  const documents = (yamlFilesIn(path) ?? [path]).map((file) => parse(textIn(file)));
+function loadYaml(path: string): Section | null {
+  const documents = (yamlFilesIn(path) ?? [path]).map((file) => parseYaml(textIn(file)));
   return documents.every((document) => document !== null) ? documents.reduce(merge, {}) : null;
 }
 
-function merge(base: Section, over: Section): Section {
-  const merged = Object.entries(over).map(([key, value]) => {
+function merge(base: Section, overrides: Section): Section {
+  const merged = Object.entries(overrides).map(([key, value]) => {
     const former = base[key];
     return [key, isRecord(former) && isRecord(value) ? merge(former, value) : value];
   });
   return { ...base, ...Object.fromEntries(merged) };
 }
 
-function parse(text: string | null): Section | null {
+function parseYaml(text: string | null): Section | null {
   try {
     const document: unknown = text === null ? false : (Bun.YAML.parse(text) ?? {});
     return isRecord(document) ? document : null;
@@ -257,27 +276,27 @@ function dataDirOf(document: Section): string | null {
  * Returns Patroni's `data_dir` from a file, a directory of files, or a YAML text. Returns null if it is not
  * set, or the source cannot be read.
  */
-export function patronisDataDir(
+export function patroniDataDirOf(
   source: { readonly path: string } | { readonly text: string },
 ): string | null {
-  const document = "path" in source ? load(source.path) : parse(source.text);
+  const document = "path" in source ? loadYaml(source.path) : parseYaml(source.text);
   return document === null ? null : dataDirOf(document);
 }
 
-function isSame(one: string, other: string): boolean {
+function isSameDirectory(one: string, other: string): boolean {
   const id = directoryId(one);
   return id !== null && id === directoryId(other);
 }
 
 function yamlFilesIn(path: string): readonly string[] | null {
-  return namesIn(path)?.filter((name) => /\.ya?ml$/.test(name)) ?? null;
+  return entryPathsIn(path)?.filter((name) => /\.ya?ml$/.test(name)) ?? null;
 }
 
 /**
  * Returns the sorted paths of a directory's entries. Returns null if the path is not a directory, or this
  * user may not list it.
  */
-function namesIn(directory: string): readonly string[] | null {
+function entryPathsIn(directory: string): readonly string[] | null {
   try {
     return readdirSync(directory)
       .sort()

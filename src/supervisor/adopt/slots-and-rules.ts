@@ -10,7 +10,7 @@ import type { RuleFile } from "../../cluster/adopt/access-facts.ts";
 import type { HostFacts } from "../../cluster/adopt/host.ts";
 import { type RuleSource, resolveRules } from "../../cluster/adopt/resolve-rules.ts";
 import { readHistory } from "../../postgres/adopt/existing-standby.ts";
-import { readSlotsAndAccess, type SeenRuleFile } from "../../postgres/adopt/slots-and-access.ts";
+import { type RuleFileStatus, readSlotsAndAccess } from "../../postgres/adopt/slots-and-access.ts";
 import { ownUser } from "../../system/system-user.ts";
 import { readPidFile } from "../postmaster.ts";
 import { unavailable } from "../socket/refused.ts";
@@ -30,9 +30,9 @@ export async function readSlotsAndRules(
   const history = hasData ? await readHistory(binDirectory, dataDirectory) : null;
   const socket = isRunning ? (readPidFile(dataDirectory)?.socket ?? null) : null;
   if (socket === null) return { slots: null, access: null, history };
-  const read = await readSlotsAndAccess(binDirectory, socket);
-  if (!read.ok) throw unavailable(`its slots and pg_hba.conf rules could not be read: ${read.error}`);
-  const { slots, access, hba, ident, loadedAtMs } = read.value;
+  const result = await readSlotsAndAccess(binDirectory, socket);
+  if (!result.ok) throw unavailable(`its slots and pg_hba.conf rules could not be read: ${result.error}`);
+  const { slots, access, hba, ident, loadedAtMs } = result.value;
   return {
     slots,
     access: {
@@ -45,33 +45,33 @@ export async function readSlotsAndRules(
   };
 }
 
-function readRuleFile({ path, errors }: SeenRuleFile, loadedAtMs: number): RuleFile {
-  const { lines, faults, included } = resolveRules(path, FILES);
-  const refused = errors.map(({ file, line, text }) => ({
+function readRuleFile({ path, errors }: RuleFileStatus, loadedAtMs: number): RuleFile {
+  const { lines, faults, included } = resolveRules(path, HOST_FILES);
+  const serverFaults = errors.map(({ file, line, text }) => ({
     place: `${file ?? path}:${line}`,
     text: `PostgreSQL would not load this, and still uses the rules that it loaded earlier: ${text}`,
   }));
   const isEdited = (file: string) => (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0) > loadedAtMs;
   return {
     lines,
-    faults: refused.length > 0 ? refused : faults,
+    faults: serverFaults.length > 0 ? serverFaults : faults,
     included,
     edited: [path, ...included].filter(isEdited),
   };
 }
 
-const FILES: RuleSource = {
+const HOST_FILES: RuleSource = {
   pathOf: (name, from) => resolve(dirname(from), name),
-  read: (path) => tried(() => (existsSync(path) ? readFileSync(path, "utf8") : null)),
+  read: (path) => tryRead(() => (existsSync(path) ? readFileSync(path, "utf8") : null)),
   list: (path) =>
-    tried(() =>
+    tryRead(() =>
       readdirSync(path)
         .map((name) => join(path, name))
         .filter((file) => statSync(file, { throwIfNoEntry: false })?.isDirectory() !== true),
     ),
 };
 
-function tried<T>(read: () => T): Result<T, string> {
+function tryRead<T>(read: () => T): Result<T, string> {
   try {
     return ok(read());
   } catch (error) {

@@ -12,15 +12,15 @@ import { messageOf } from "../../base/message-of.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { Lineage } from "../../cluster/state.ts";
-import type { Miss } from "../../postgres/backup/fetch-from-archive.ts";
-import { NUMBERS_SKIPPED_MAX } from "../../postgres/backup/taken-timelines.ts";
-import { PLACEHOLDER, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import type { FetchFailure } from "../../postgres/backup/fetch-from-archive.ts";
+import { TIMELINES_SKIPPED_MAX } from "../../postgres/backup/taken-timelines.ts";
+import { PLACEHOLDER_HISTORY, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 
 export interface Archive {
   readonly segmentBytes: number;
   /** Returns the first part of a file as text, or how `restore_command` failed. */
-  fetch(name: string): Promise<string | Miss>;
+  fetch(name: string): Promise<string | FetchFailure>;
   /**
    * Lists the segments and history files as far as the backup tool can show them. Null if the tool cannot
    * list the archive.
@@ -29,30 +29,34 @@ export interface Archive {
   readonly list: (() => Promise<readonly string[]>) | null;
 }
 
-const NEXT_FILES = 32;
-const STEPS_AHEAD_MAX = 2 ** 16;
+const CONSECUTIVE_PROBES = 32;
+const PROBE_DISTANCE_MAX = 2 ** 16;
 /**
  * How far before the end of the last segment replay may stop without suggesting damage. The last record of a
  * full segment usually continues in the next one.
  */
-const CUT_RECORD_BYTES_MAX = 2 ** 20;
+const SPLIT_RECORD_BYTES_MAX = 2 ** 20;
 /**
  * A timeline number that no archive has. Requests for its files show how `restore_command` reports "not
  * found".
  */
-export const NO_TIMELINE = 0x7fff_fff0 as TimelineId;
+export const NONEXISTENT_TIMELINE = 0x7fff_fff0 as TimelineId;
 /** Higher exit codes come from the shell, or from `ssh` when it cannot connect. */
 const EXIT_CODE_MAX = 125;
 
 /**
  * Returns the distances, in segments after the last replayed one, at which the archive is probed: each of the
- * first `NEXT_FILES`, and then at growing intervals. Without a listing the probes are dense enough to detect
+ * first `CONSECUTIVE_PROBES`, and then at growing intervals. Without a listing the probes are dense enough to detect
  * a gap if the archive continues after it for an eighth of the gap's length.
  */
-function stepsAhead({ list }: Archive): readonly number[] {
+function probeDistances({ list }: Archive): readonly number[] {
   const steps: number[] = [];
   const growth = list === null ? 1 + 1 / 8 : 2;
-  for (let step = 1; step <= STEPS_AHEAD_MAX; step = step < NEXT_FILES ? step + 1 : Math.floor(step * growth))
+  for (
+    let step = 1;
+    step <= PROBE_DISTANCE_MAX;
+    step = step < CONSECUTIVE_PROBES ? step + 1 : Math.floor(step * growth)
+  )
     steps.push(step);
   return steps;
 }
@@ -69,10 +73,10 @@ export async function timelinesIn(
   const found: Lineage[] = [];
   let highest = Math.max(known, first);
   for (let timeline = first; ; timeline = (timeline + 1) as TimelineId) {
-    if (timeline > highest + NUMBERS_SKIPPED_MAX) return found;
+    if (timeline > highest + TIMELINES_SKIPPED_MAX) return found;
     const text = timeline === 1 ? null : await archive.fetch(historyFileName(timeline));
     if (typeof text === "string") highest = Math.max(highest, timeline);
-    if (typeof text === "string" && text !== PLACEHOLDER && text !== "")
+    if (typeof text === "string" && text !== PLACEHOLDER_HISTORY && text !== "")
       found.push({ timeline, ancestors: parseTimelineHistory(text) });
     else if (timeline === first) found.push({ timeline, ancestors: [] });
   }
@@ -82,7 +86,7 @@ export async function timelinesIn(
  * Returns the ancestor timelines that continue in the archive beyond the point where this history branched
  * off, as happens after a restore. After a failover the old timeline ends at that point.
  */
-export async function timelinesThatWentOn(
+export async function divergedAncestors(
   archive: Archive,
   { ancestors }: Lineage,
   from: TimelineId,
@@ -96,13 +100,13 @@ export async function timelinesThatWentOn(
 }
 
 /** The highest WAL file that a recovery has restored, and the LSN at which replay ended. */
-export interface Replayed {
+export interface ReplayEnd {
   readonly highestWal: string | null;
   readonly endLsn: Lsn;
 }
 
 /** A reason to doubt that recovery has reached the end of the archive. */
-export interface Doubt {
+export interface ArchiveEndDoubt {
   readonly why: string;
   /** The output of `restore_command`, which may contain a secret key. */
   readonly said?: string;
@@ -114,7 +118,7 @@ export interface Doubt {
  * `highest` is the highest timeline with a history file in the archive. `taken` is the highest number that
  * the cluster is known to have used.
  */
-interface Timelines {
+interface KnownTimelines {
   readonly highest: TimelineId;
   readonly taken: TimelineId;
 }
@@ -129,60 +133,63 @@ type Probe = readonly [name: string, why: string];
  *
  * @returns null if replay ended at the end of the archive.
  */
-export async function whyNotTheEnd(
+export async function whyNotArchiveEnd(
   archive: Archive,
   history: Lineage,
-  timelines: Timelines,
-  { highestWal, endLsn }: Replayed,
-): Promise<Doubt | null> {
+  timelines: KnownTimelines,
+  { highestWal, endLsn }: ReplayEnd,
+): Promise<ArchiveEndDoubt | null> {
   const { segmentBytes } = archive;
   const { highest } = timelines;
-  const last = parseWalSegment(highestWal ?? "", segmentBytes);
-  if (last === null) return { why: "restore_command returned no WAL" };
-  const ended = `replay ended at ${formatLsn(endLsn)}`;
-  const stepped = (steps: number) => (last.startLsn + steps * segmentBytes) as Lsn;
+  const lastSegment = parseWalSegment(highestWal ?? "", segmentBytes);
+  if (lastSegment === null) return { why: "restore_command returned no WAL" };
+  const replayEndClause = `replay ended at ${formatLsn(endLsn)}`;
+  const lsnAhead = (steps: number) => (lastSegment.startLsn + steps * segmentBytes) as Lsn;
   // The segment in which a timeline starts has the new timeline's name.
   const nameAt = (lsn: Lsn) => {
     const { timeline } = history.ancestors.find((each) => lsn + segmentBytes <= each.endLsn) ?? history;
     return segmentName(timeline, lsn, segmentBytes);
   };
-  if (stepped(1) - endLsn > Math.min(CUT_RECORD_BYTES_MAX, segmentBytes / 2))
-    return { why: `${ended}, before the end of ${highestWal}: that file may be damaged` };
-  const [next, nextTimeline] = [nameAt(stepped(1)), (highest + 1) as TimelineId];
-  const late = (name: string): Probe => [
+  if (lsnAhead(1) - endLsn > Math.min(SPLIT_RECORD_BYTES_MAX, segmentBytes / 2))
+    return { why: `${replayEndClause}, before the end of ${highestWal}: that file may be damaged` };
+  const [nextWal, nextTimeline] = [nameAt(lsnAhead(1)), (highest + 1) as TimelineId];
+  const lateFileProbe = (name: string): Probe => [
     name,
-    `${ended}, but restore_command now returns ${name}: the command failed earlier, or a server is still archiving`,
+    `${replayEndClause}, but restore_command now returns ${name}: the command failed earlier, or a server is still archiving`,
   ];
-  const gap = (lacking: string, name: string): Probe => [
+  const gapProbe = (lacking: string, name: string): Probe => [
     name,
     `the archive has a gap: it lacks ${lacking}, but has ${name}`,
   ];
   const probes = [
-    ...stepsAhead(archive).map((steps) => (steps === 1 ? late(next) : gap(next, nameAt(stepped(steps))))),
-    ...laterHistories(timelines).map(late),
+    ...probeDistances(archive).map((steps) =>
+      steps === 1 ? lateFileProbe(nextWal) : gapProbe(nextWal, nameAt(lsnAhead(steps))),
+    ),
+    ...laterHistories(timelines).map(lateFileProbe),
     ...[0, 1, 2].map((steps) =>
-      gap(historyFileName(nextTimeline), segmentName(nextTimeline, stepped(steps), segmentBytes)),
+      gapProbe(historyFileName(nextTimeline), segmentName(nextTimeline, lsnAhead(steps), segmentBytes)),
     ),
   ];
   const isUnread = (name: string) => {
     const lsn = parseWalSegment(name, segmentBytes)?.startLsn;
     return (
-      timelineOfWal(name) > highest || (lsn !== undefined && lsn > last.startLsn && name === nameAt(lsn))
+      timelineOfWal(name) > highest ||
+      (lsn !== undefined && lsn > lastSegment.startLsn && name === nameAt(lsn))
     );
   };
   const doubt =
-    (await whyAway(archive, last.name)) ??
+    (await whyUnavailable(archive, lastSegment.name)) ??
     (await whyNotAbsent(archive, probes)) ??
-    (await whyListed(archive, isUnread, ended)) ??
-    (await whyAway(archive, last.name));
+    (await whyListingHasMore(archive, isUnread, replayEndClause)) ??
+    (await whyUnavailable(archive, lastSegment.name));
   // If a server is still archiving, any of the checks may have found a new file. So the next segment is
   // requested once more.
-  if (doubt !== null && typeof (await archive.fetch(next)) === "string")
-    return { why: late(next)[1], lateWal: next };
-  const beginLsn = (history.ancestors.at(-1)?.endLsn ?? 0) as Lsn;
-  if (doubt !== null || endLsn >= beginLsn) return doubt;
+  if (doubt !== null && typeof (await archive.fetch(nextWal)) === "string")
+    return { why: lateFileProbe(nextWal)[1], lateWal: nextWal };
+  const timelineStartLsn = (history.ancestors.at(-1)?.endLsn ?? 0) as Lsn;
+  if (doubt !== null || endLsn >= timelineStartLsn) return doubt;
   return {
-    why: `${ended}, but timeline ${history.timeline} began at ${formatLsn(beginLsn)}: the archive lacks ${next}`,
+    why: `${replayEndClause}, but timeline ${history.timeline} began at ${formatLsn(timelineStartLsn)}: the archive lacks ${nextWal}`,
   };
 }
 
@@ -190,14 +197,17 @@ export async function whyNotTheEnd(
  * Checks that the archive has no timeline above the highest known one, after a recovery that has reached its
  * target. A timeline that was overlooked may also contain the target, and its number is already taken.
  */
-export async function whyMoreTimelines(archive: Archive, timelines: Timelines): Promise<Doubt | null> {
-  const seen = `timeline ${timelines.highest} was assumed to be the newest`;
+export async function whyMoreTimelines(
+  archive: Archive,
+  timelines: KnownTimelines,
+): Promise<ArchiveEndDoubt | null> {
+  const assumption = `timeline ${timelines.highest} was assumed to be the newest`;
   const probes = laterHistories(timelines).map(
-    (name): Probe => [name, `${seen}, but restore_command now returns ${name}`],
+    (name): Probe => [name, `${assumption}, but restore_command now returns ${name}`],
   );
   return (
     (await whyNotAbsent(archive, probes)) ??
-    (await whyListed(archive, (name) => timelineOfWal(name) > timelines.highest, seen))
+    (await whyListingHasMore(archive, (name) => timelineOfWal(name) > timelines.highest, assumption))
   );
 }
 
@@ -206,8 +216,8 @@ export async function whyMoreTimelines(archive: Archive, timelines: Timelines): 
  * archive may have been unavailable or the files unreadable during the search for timelines before the
  * replay.
  */
-function laterHistories({ highest, taken }: Timelines): readonly string[] {
-  return Array.from({ length: taken - highest + NUMBERS_SKIPPED_MAX }, (_, index) =>
+function laterHistories({ highest, taken }: KnownTimelines): readonly string[] {
+  return Array.from({ length: taken - highest + TIMELINES_SKIPPED_MAX }, (_, index) =>
     historyFileName((highest + 1 + index) as TimelineId),
   );
 }
@@ -216,22 +226,24 @@ function laterHistories({ highest, taken }: Timelines): readonly string[] {
  * Checks that the archive still returns a file that it has returned before. Storage that is not mounted
  * reports "not found" for every name.
  */
-async function whyAway(archive: Archive, known: string): Promise<Doubt | null> {
-  const answer = await archive.fetch(known);
+async function whyUnavailable(archive: Archive, knownFile: string): Promise<ArchiveEndDoubt | null> {
+  const answer = await archive.fetch(knownFile);
   if (typeof answer === "string") return null;
-  const why = `the archive cannot be read any more: restore_command has returned ${known}, and now ${endOf(answer)} for it`;
+  const why = `the archive cannot be read any more: restore_command has returned ${knownFile}, and now ${describeExit(answer)} for it`;
   return { why, said: answer.said };
 }
 
-async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise<Doubt | null> {
-  const noSegment = await archive.fetch(segmentName(NO_TIMELINE, 0 as Lsn, archive.segmentBytes));
-  const noHistory = await archive.fetch(historyFileName(NO_TIMELINE));
+async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise<ArchiveEndDoubt | null> {
+  const absentSegmentResult = await archive.fetch(
+    segmentName(NONEXISTENT_TIMELINE, 0 as Lsn, archive.segmentBytes),
+  );
+  const absentHistoryResult = await archive.fetch(historyFileName(NONEXISTENT_TIMELINE));
   for (const [name, why] of probes) {
     const answer = await archive.fetch(name);
     if (typeof answer === "string") return { why };
-    if (!isNotFound(answer, name.endsWith(".history") ? noHistory : noSegment))
+    if (!isNotFound(answer, name.endsWith(".history") ? absentHistoryResult : absentSegmentResult))
       return {
-        why: `the archive may have ${name}, damaged or unreadable: restore_command ${endOf(answer)} for it, which differs from its result for a missing file`,
+        why: `the archive may have ${name}, damaged or unreadable: restore_command ${describeExit(answer)} for it, which differs from its result for a missing file`,
         said: answer.said,
       };
   }
@@ -243,31 +255,31 @@ async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise
  * does not exist. Both the exit code and the output must match: `cp` has one exit code for all failures,
  * whereas pgBackRest exits with 1 only for "not found".
  */
-export function isNotFound({ exitCode, said }: Miss, absent: string | Miss): boolean {
+export function isNotFound({ exitCode, said }: FetchFailure, absent: string | FetchFailure): boolean {
   if (typeof absent === "string" || exitCode === null || exitCode > EXIT_CODE_MAX) return false;
-  return exitCode === absent.exitCode && shapeOf(said) === shapeOf(absent.said);
+  return exitCode === absent.exitCode && normalizeOutput(said) === normalizeOutput(absent.said);
 }
 
 /**
  * Removes the words with digits, such as file names, times and ids, from a command's output. HTTP error
  * statuses are retained.
  */
-function shapeOf(said: string): string {
-  return said
+function normalizeOutput(output: string): string {
+  return output
     .split(/\s+/)
     .filter((word) => !/\d/.test(word) || /^\W*[45]\d\d\W*$/.test(word))
     .join(" ");
 }
 
-function endOf({ exitCode }: Miss): string {
+function describeExit({ exitCode }: FetchFailure): string {
   return exitCode === null ? "hangs or is killed" : `ends with exit code ${exitCode}`;
 }
 
 /**
  * Returns the newest segment in the archive's listing. Returns null if there is no segment or no listing, or
- * if the listing fails, which `whyListed` reports.
+ * if the listing fails, which `whyListingHasMore` reports.
  */
-export async function newestListed({ list, segmentBytes }: Archive): Promise<string | null> {
+export async function newestListedSegment({ list, segmentBytes }: Archive): Promise<string | null> {
   const [listed] = await Promise.allSettled([list?.()]);
   const names = listed.status === "fulfilled" ? (listed.value ?? []) : [];
   return (
@@ -278,14 +290,14 @@ export async function newestListed({ list, segmentBytes }: Archive): Promise<str
   );
 }
 
-async function whyListed(
+async function whyListingHasMore(
   archive: Archive,
   isUnread: (name: string) => boolean,
-  ended: string,
-): Promise<Doubt | null> {
+  assumption: string,
+): Promise<ArchiveEndDoubt | null> {
   try {
     const unread = (await archive.list?.())?.filter(isUnread).sort().at(-1);
-    return unread === undefined ? null : { why: `${ended}, but the archive's listing has ${unread}` };
+    return unread === undefined ? null : { why: `${assumption}, but the archive's listing has ${unread}` };
   } catch (error) {
     return {
       why: `the archive cannot be listed at the location under [backup] in guacamole.toml, so its end is not known: ${messageOf(error)}`,

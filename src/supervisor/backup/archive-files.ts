@@ -15,9 +15,9 @@ import { unlessMissing } from "../../disk/missing.ts";
 import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
-import { compareWalFiles, isBeginningOf } from "../../postgres/wal/compare-wal.ts";
+import { compareWalFiles, isTruncatedCopyOf } from "../../postgres/wal/compare-wal.ts";
 import { isPlaceholder, newestHistory, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
-import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.ts";
+import { parseWalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
@@ -29,10 +29,10 @@ export interface ArchiveFilesOptions {
   readonly log: Log;
 }
 
-type Fetch = Omit<SupervisorRequest<"ask-archive">, "kind">;
-type Offer = Omit<SupervisorRequest<"archive-wal">, "kind">;
+type FetchRequest = Omit<SupervisorRequest<"ask-archive">, "kind">;
+type OfferRequest = Omit<SupervisorRequest<"archive-wal">, "kind">;
 
-interface System extends WalForm {
+interface WalIdentity extends WalSizes {
   readonly systemIdentifier: string;
 }
 
@@ -40,7 +40,7 @@ interface System extends WalForm {
  * The directory for the copy of a WAL file that is archived again. PostgreSQL ignores subdirectories of
  * `pg_wal`. The copy needs its original name, because backup tools take a file's name from its path.
  */
-const OFFERED = "pg_wal/guacamole-offered";
+const OFFER_DIRECTORY = "pg_wal/guacamole-offered";
 
 export class ArchiveFiles {
   readonly #options: ArchiveFilesOptions;
@@ -57,15 +57,15 @@ export class ArchiveFiles {
    *
    * @param path the path of the local file, relative to the data directory.
    */
-  ask(request: Fetch, path = `pg_wal/${request.wal}`): Promise<ArchiveAnswer | "cut-short"> {
+  compare(request: FetchRequest, path = `pg_wal/${request.wal}`): Promise<ArchiveAnswer | "cut-short"> {
     const { wal } = request;
     const { dataDirectory } = this.#options.paths;
-    return this.#withFetched(request, (fetched, system) => {
+    return this.#withFetched(request, (fetched, walIdentity) => {
       if (fetched === null) return "absent";
-      const own = join(dataDirectory, path);
+      const localFile = join(dataDirectory, path);
       // PostgreSQL never removes history files, so this file belongs to a timeline that this server was never
       // on.
-      if (wal.endsWith(".history") && !existsSync(own)) return "other";
+      if (wal.endsWith(".history") && !existsSync(localFile)) return "other";
       // The archive has a placeholder, because this server's timeline was skipped while the server was lost
       // as a primary. That does no harm, since recoveries learn of that timeline from the history file of the
       // next one.
@@ -77,9 +77,12 @@ export class ArchiveFiles {
         return "same";
       // The sizes must match, because a recovery refuses a short file even if only the zeros after a WAL
       // switch are missing.
-      if (statSync(own).size === statSync(fetched).size && compareWalFiles(own, fetched, wal, system))
+      if (
+        statSync(localFile).size === statSync(fetched).size &&
+        compareWalFiles(localFile, fetched, wal, walIdentity)
+      )
         return "same";
-      return isBeginningOf(fetched, own) ? "cut-short" : "other";
+      return isTruncatedCopyOf(fetched, localFile) ? "cut-short" : "other";
     });
   }
 
@@ -88,10 +91,10 @@ export class ArchiveFiles {
    * returned that file of this cluster.
    */
   check({ ancestors, ...request }: Omit<SupervisorRequest<"check-wal">, "kind">): Promise<string | null> {
-    return this.#withFetched(request, (fetched, system) =>
+    return this.#withFetched(request, (fetched, walIdentity) =>
       fetched === null
         ? "the command fails, or returns no file"
-        : whyNotWal(fetched, request.wal, ancestors, system),
+        : whyNotWal(fetched, request.wal, ancestors, walIdentity),
     );
   }
 
@@ -103,10 +106,10 @@ export class ArchiveFiles {
    * the call.
    * @param prepare is called before `archive_command`, if that command is run.
    */
-  async offer(request: Offer, path: string, prepare = () => {}): Promise<OfferResult> {
+  async offer(request: OfferRequest, path: string, prepare = () => {}): Promise<OfferResult> {
     const { wal } = request;
     const { paths, log } = this.#options;
-    const before = await this.ask(request, path);
+    const before = await this.compare(request, path);
     if (before === "same" || before === "other") return before;
     // An `archive_command` that is a plain `cp` refuses to overwrite the torn file that it left itself. Its
     // text names the archive directory, so `guacamole wal archive` can be used to replace the torn file.
@@ -118,7 +121,7 @@ export class ArchiveFiles {
     const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, path, logFile });
     // The archive is checked even if the command failed, because another member may have archived the file
     // first.
-    const after = await this.ask(request, path);
+    const after = await this.compare(request, path);
     if (after === "same") log.info("supervisor.wal.archived", { wal, before });
     else log.warn("supervisor.wal.not-archived", { wal, after, failure });
     return after === "absent" ? "refused" : after;
@@ -131,24 +134,24 @@ export class ArchiveFiles {
   async offerAgain(request: SupervisorRequest<"offer-wal">): Promise<OfferResult> {
     const { wal, ancestors } = request;
     const { dataDirectory } = this.#options.paths;
-    const path = `${OFFERED}/${wal}`;
-    const [own, copy] = [join(dataDirectory, "pg_wal", wal), join(dataDirectory, path)];
-    if (!existsSync(own)) return "not-here";
+    const path = `${OFFER_DIRECTORY}/${wal}`;
+    const [localFile, copy] = [join(dataDirectory, "pg_wal", wal), join(dataDirectory, path)];
+    if (!existsSync(localFile)) return "not-here";
     if (this.#isOffering) throw unavailable("another file is being archived");
     this.#isOffering = true;
     try {
-      if (!(await this.#isReached(request))) return "away";
-      await rm(join(dataDirectory, OFFERED), { recursive: true, force: true });
-      await mkdir(join(dataDirectory, OFFERED), { mode: 0o700 });
+      if (!(await this.#isArchiveReachable(request))) return "away";
+      await rm(join(dataDirectory, OFFER_DIRECTORY), { recursive: true, force: true });
+      await mkdir(join(dataDirectory, OFFER_DIRECTORY), { mode: 0o700 });
       // A checkpoint may recycle the file at any moment, by renaming and later overwriting it. So the copy is
       // valid only if the file still has its name after the copying.
-      await unlessMissing(copyFile(own, copy));
-      if (!existsSync(own) || !existsSync(copy) || isPlaceholder(copy)) return "not-here";
-      const isWhole =
-        wal.endsWith(".partial") || whyNotWal(copy, wal, ancestors, await this.#system()) === null;
-      return isWhole ? await this.offer(request, path) : "not-here";
+      await unlessMissing(copyFile(localFile, copy));
+      if (!existsSync(localFile) || !existsSync(copy) || isPlaceholder(copy)) return "not-here";
+      const isComplete =
+        wal.endsWith(".partial") || whyNotWal(copy, wal, ancestors, await this.#readWalIdentity()) === null;
+      return isComplete ? await this.offer(request, path) : "not-here";
     } finally {
-      await rm(join(dataDirectory, OFFERED), { recursive: true, force: true }).finally(() => {
+      await rm(join(dataDirectory, OFFER_DIRECTORY), { recursive: true, force: true }).finally(() => {
         this.#isOffering = false;
       });
     }
@@ -158,35 +161,35 @@ export class ArchiveFiles {
    * Checks that the archive returns at least one of the files in `probes`. An archive that is not mounted on
    * this host seems to lack every file, and `archive_command` would write into the bare mount point.
    */
-  async #isReached({ probes, ...request }: SupervisorRequest<"offer-wal">): Promise<boolean> {
+  async #isArchiveReachable({ probes, ...request }: SupervisorRequest<"offer-wal">): Promise<boolean> {
     if (probes === undefined) return true;
     for (const wal of probes) if ((await this.check({ ...request, wal })) === null) return true;
     return false;
   }
 
   /**
-   * Fetches a file to a temporary path, and passes that path to `look`, or null if the archive does not
+   * Fetches a file to a temporary path, and passes that path to `inspect`, or null if the archive does not
    * return the file. The file is removed afterwards.
    */
   async #withFetched<T>(
-    { wal, restoreCommand }: Fetch,
-    look: (fetched: string | null, system: System) => T,
+    { wal, restoreCommand }: FetchRequest,
+    inspect: (fetched: string | null, walIdentity: WalIdentity) => T,
   ): Promise<T> {
     const { dataDirectory } = this.#options.paths;
-    const system = await this.#system();
+    const system = await this.#readWalIdentity();
     // PostgreSQL removes `xlogtemp` files when it starts. The counter keeps concurrent requests apart.
     this.#fetchCount += 1;
     const path = `pg_wal/xlogtemp.${process.pid}${String(this.#fetchCount).padStart(8, "0")}`;
     const fetched = join(dataDirectory, path);
     try {
-      const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
-      return look(isThere && existsSync(fetched) ? fetched : null, system);
+      const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
+      return inspect(isFetched && existsSync(fetched) ? fetched : null, system);
     } finally {
       rmSync(fetched, { force: true });
     }
   }
 
-  async #system(): Promise<System> {
+  async #readWalIdentity(): Promise<WalIdentity> {
     const control = await this.#options.data.readControl();
     if (control === null) throw unavailable("the control file cannot be read");
     const { walSegmentBytes: segmentBytes, walPageBytes: pageBytes, systemIdentifier } = control;
@@ -198,9 +201,14 @@ export class ArchiveFiles {
  * Returns why the file is not the complete WAL file of that name on the history with these ancestors, or null
  * if it is.
  */
-function whyNotWal(file: string, wal: string, ancestors: readonly Ancestor[], system: System): string | null {
-  const segment = parseWalSegment(wal, system.segmentBytes);
-  if (segment !== null) return whyNotSegment(file, segment, system.systemIdentifier, null, system);
+function whyNotWal(
+  file: string,
+  wal: string,
+  ancestors: readonly Ancestor[],
+  walIdentity: WalIdentity,
+): string | null {
+  const segment = parseWalSegment(wal, walIdentity.segmentBytes);
+  if (segment !== null) return whyNotSegment(file, segment, walIdentity.systemIdentifier, null, walIdentity);
   if (isPlaceholder(file) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal))) return null;
   const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
   const isSame = isSameJson(parseTimelineHistory(readFileSync(file, "utf8")), parents);

@@ -29,7 +29,7 @@ export interface BackupDriver {
    * @returns the name of the complete backup.
    * @throws {Error} with the reason, after removing what was written.
    */
-  make(job: BackupJob): Promise<string>;
+  create(job: BackupJob): Promise<string>;
 }
 
 export interface BackupJob {
@@ -52,13 +52,13 @@ export interface BackupJob {
   readonly installation: Programs;
   readonly signal: AbortSignal;
   /** Called with the backup's name when the preliminary checks have passed and copying starts. */
-  readonly onBegun: (name: string) => void;
+  readonly onStarted: (name: string) => void;
   /** Called even if the numbers have not changed, because each call shows that the tool is alive. */
   readonly onProgress: (progress: BackupProgress) => void;
   /** Called with a sentence to add to the backup's result. */
   readonly onRemark: (remark: string) => void;
   /** After this call, the backup is aborted before it fills the disk of `directory`. */
-  readonly keepRoomIn: (directory: string) => void;
+  readonly guardFreeSpaceIn: (directory: string) => void;
   readonly clock: Clock;
   readonly log: Log;
 }

@@ -4,13 +4,13 @@
  */
 import { realpath } from "node:fs/promises";
 import { isSameJson } from "../../base/json-hash.ts";
-import type { BackupPlace } from "../../cluster/backup/expiry.ts";
+import type { BackupLocation } from "../../cluster/backup/expiry.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { mountPointOf } from "../../disk/mount-point.ts";
 import { readJson } from "../json-file.ts";
 
 /** Returns the directory's real path and its mount point. @throws {Error} if the directory is missing. */
-export async function placeOf(path: string): Promise<BackupPlace> {
+export async function backupLocationOf(path: string): Promise<BackupLocation> {
   const directory = await realpath(path);
   return { directory, mountPoint: mountPointOf(directory) };
 }
@@ -20,13 +20,13 @@ export async function placeOf(path: string): Promise<BackupPlace> {
  * @throws {Error} if the directory was on a disk that is not mounted now, or if the record cannot be read.
  */
 export async function requireMounted(file: string, directory: string): Promise<void> {
-  const now = await placeOf(directory);
+  const current = await backupLocationOf(directory);
   const read = readJson(file);
   if (!read.ok) throw new Error(`${read.error}. Remove it if ${directory} is on the right disk`);
-  const before = read.value as BackupPlace | null;
-  if (before?.directory === now.directory && now.mountPoint.length < before.mountPoint.length)
+  const recorded = read.value as BackupLocation | null;
+  if (recorded?.directory === current.directory && current.mountPoint.length < recorded.mountPoint.length)
     throw new Error(
-      `${before.mountPoint} is not mounted, and the backups were there. Mount it, or remove ${file} to store backups on the underlying disk`,
+      `${recorded.mountPoint} is not mounted, and the backups were there. Mount it, or remove ${file} to store backups on the underlying disk`,
     );
-  if (!isSameJson(before, now)) writeDurably(file, `${JSON.stringify(now)}\n`);
+  if (!isSameJson(recorded, current)) writeDurably(file, `${JSON.stringify(current)}\n`);
 }

@@ -11,19 +11,19 @@ import { bytesIn } from "../../disk/room.ts";
 import { tablespacesOf } from "../../postgres/tablespaces.ts";
 
 const MEGABYTE = 2 ** 20;
-const [RESERVE_SHARE, RESERVE_MIN, RESERVE_MAX] = [0.05, 64 * MEGABYTE, 4_096 * MEGABYTE];
+const [RESERVE_FRACTION, RESERVE_BYTES_MIN, RESERVE_BYTES_MAX] = [0.05, 64 * MEGABYTE, 4_096 * MEGABYTE];
 
 /**
  * Returns why the disk of `directory` cannot take `bytes` more and still keep its reserve, or null if it can.
  */
-export async function whyNoRoom(directory: string, bytes: number): Promise<string | null> {
+export async function whyNoFreeSpace(directory: string, bytes: number): Promise<string | null> {
   const { bavail, blocks, bsize } = await statfs(directory);
   // Some network storage does not report its size.
   if (blocks === 0) return null;
-  const reserve = Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, RESERVE_SHARE * blocks * bsize));
+  const reserve = Math.min(RESERVE_BYTES_MAX, Math.max(RESERVE_BYTES_MIN, RESERVE_FRACTION * blocks * bsize));
   if (bavail * bsize >= bytes + reserve) return null;
-  const needed = bytes === 0 ? "" : `the backup takes ${renderBytes(bytes)}, `;
-  return `there is not enough free space in ${directory}: ${needed}${renderBytes(bavail * bsize)} are free, and ${renderBytes(reserve)} must stay free for the cluster. Remove old backups, or make that disk larger`;
+  const neededClause = bytes === 0 ? "" : `the backup takes ${renderBytes(bytes)}, `;
+  return `there is not enough free space in ${directory}: ${neededClause}${renderBytes(bavail * bsize)} are free, and ${renderBytes(reserve)} must stay free for the cluster. Remove old backups, or make that disk larger`;
 }
 
 /**
@@ -37,14 +37,15 @@ export async function mayShareDisk(
 ): Promise<boolean> {
   if (walDirectory === null) return true;
   const { dev } = await stat(directory);
-  const places = [
+  const clusterDirectories = [
     dataDirectory,
     join(dataDirectory, "pg_wal"),
     ...tablespacesOf(dataDirectory),
     walDirectory,
   ];
   // A directory that cannot be examined now may be on any disk, so it is assumed to share this one.
-  for (const place of places) if ((await stat(place).catch(() => ({ dev }))).dev === dev) return true;
+  for (const path of clusterDirectories)
+    if ((await stat(path).catch(() => ({ dev }))).dev === dev) return true;
   return false;
 }
 
@@ -52,7 +53,7 @@ export async function mayShareDisk(
 export async function bytesToCopy(dataDirectory: string): Promise<number> {
   const wal = join(dataDirectory, "pg_wal");
   let bytes = (await lstat(wal)).isSymbolicLink() ? 0 : -(await bytesIn(wal));
-  for (const place of [dataDirectory, ...tablespacesOf(dataDirectory)]) bytes += await bytesIn(place);
+  for (const path of [dataDirectory, ...tablespacesOf(dataDirectory)]) bytes += await bytesIn(path);
   return Math.max(0, bytes);
 }
 

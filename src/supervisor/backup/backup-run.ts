@@ -6,48 +6,51 @@ import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BackupProgress } from "../../cluster/backup/backup.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
-import { whyNoRoom } from "./backup-room.ts";
+import { whyNoFreeSpace } from "./backup-room.ts";
 import { withStateFile } from "./state-file.ts";
 
-export type BackupOrder = Omit<BackupJob, "signal" | "onBegun" | "onProgress" | "onRemark" | "keepRoomIn">;
+export type BackupRunOptions = Omit<
+  BackupJob,
+  "signal" | "onStarted" | "onProgress" | "onRemark" | "guardFreeSpaceIn"
+>;
 
-const LOOK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 /**
  * How long a backup may make no progress. The limit is longer than a checkpoint or the copy of one file
  * takes, and shorter than the leader waits for an update.
  */
-const STILL_MS_MAX = 20 * 60_000;
+const NO_PROGRESS_MS_MAX = 20 * 60_000;
 /**
  * Syncing and verifying a copy report no progress, and take time in proportion to its size. They may take
  * this multiple of the time that copying took.
  */
-const CHECK_PER_COPY = 4;
+const VERIFY_TO_COPY_TIME_RATIO = 4;
 /** How long an aborted backup waits for its files to be removed, before its failure is reported. */
 const REMOVAL_MS_MAX = 45_000;
 
 export class BackupRun {
-  readonly #order: BackupOrder;
+  readonly #options: BackupRunOptions;
   readonly #stop: AbortController;
-  readonly #begun = Promise.withResolvers<void>();
-  readonly #beganAtMs: number;
-  #heardAtMs: number;
-  #guarded: string | null = null;
+  readonly #started = Promise.withResolvers<void>();
+  readonly #startedAtMs: number;
+  #lastProgressAtMs: number;
+  #guardedDirectory: string | null = null;
   #name: string;
   #progress: BackupProgress = { doneBytes: null, totalBytes: null };
-  #end: { readonly problem: string | null } | null = null;
+  #result: { readonly problem: string | null } | null = null;
   /** Resolves when the backup has a result, and its tool is no longer blocked by hanging storage. */
   readonly idle: Promise<unknown>;
   readonly remarks: string[] = [];
 
   /** Starts the backup. @param ready the tool is started only after this promise has resolved. */
-  constructor(driver: BackupDriver, order: BackupOrder, ready: Promise<void>, stop: AbortController) {
-    this.#order = order;
+  constructor(driver: BackupDriver, options: BackupRunOptions, ready: Promise<void>, stop: AbortController) {
+    this.#options = options;
     this.#stop = stop;
-    this.#name = order.name;
-    this.#beganAtMs = order.clock.nowMs();
-    this.#heardAtMs = this.#beganAtMs;
-    const made = this.#make(driver, ready);
-    this.idle = Promise.allSettled([made, this.#run(driver, made)]);
+    this.#name = options.name;
+    this.#startedAtMs = options.clock.nowMs();
+    this.#lastProgressAtMs = this.#startedAtMs;
+    const toolResult = this.#runTool(driver, ready);
+    this.idle = Promise.allSettled([toolResult, this.#awaitResult(driver, toolResult)]);
     void this.#watch();
   }
 
@@ -56,7 +59,7 @@ export class BackupRun {
   }
 
   get operationId(): string | undefined {
-    return this.#order.operationId;
+    return this.#options.operationId;
   }
 
   get progress(): BackupProgress {
@@ -65,16 +68,16 @@ export class BackupRun {
 
   /** The result of the backup, or null while it is running. */
   get end(): { readonly problem: string | null } | null {
-    return this.#end;
+    return this.#result;
   }
 
   /** Resolves when copying starts, or when the backup ends without having started. */
   get begun(): Promise<void> {
-    return this.#begun.promise;
+    return this.#started.promise;
   }
 
   /** Aborts the backup. If it is called more than once, the first reason is reported. */
-  #giveUp(why: string): void {
+  #abort(why: string): void {
     this.#stop.abort(new Error(why));
   }
 
@@ -82,8 +85,8 @@ export class BackupRun {
    * Aborts the backup after a stop or promotion of the server, unless copying is complete. PostgreSQL would
    * refuse the backup only at its end, which may be hours away.
    */
-  noteServerChange(what: string): void {
-    if (!this.#isCopied) this.#giveUp(`${what} during the backup`);
+  onServerChange(change: string): void {
+    if (!this.#isCopied) this.#abort(`${change} during the backup`);
   }
 
   get #isCopied(): boolean {
@@ -91,72 +94,77 @@ export class BackupRun {
     return percent === 100 || (totalBytes !== null && doneBytes === totalBytes);
   }
 
-  async #run(driver: BackupDriver, made: Promise<string>): Promise<void> {
-    const { clock, log } = this.#order;
+  async #awaitResult(driver: BackupDriver, toolResult: Promise<string>): Promise<void> {
+    const { clock, log } = this.#options;
     const { signal } = this.#stop;
-    const givenUp = new Promise((resolve) => signal.addEventListener("abort", resolve));
+    const aborted = new Promise((resolve) => signal.addEventListener("abort", resolve));
     try {
-      await Promise.race([made, givenUp]);
-      this.#name = await within(made, REMOVAL_MS_MAX, { clock, what: driver.place });
-      this.#end = { problem: null };
+      await Promise.race([toolResult, aborted]);
+      this.#name = await within(toolResult, REMOVAL_MS_MAX, { clock, what: driver.place });
+      this.#result = { problem: null };
       log.info("supervisor.backup.made", { name: this.#name });
     } catch (error) {
-      const rest = error instanceof DeadlineExceeded ? `; what it has written is not removed yet` : "";
-      this.#end = { problem: `${messageOf(signal.aborted ? signal.reason : error)}${rest}` };
-      log.warn("supervisor.backup.failed", { name: this.#name, ...this.#end });
+      const leftoverClause =
+        error instanceof DeadlineExceeded ? `; what it has written is not removed yet` : "";
+      this.#result = { problem: `${messageOf(signal.aborted ? signal.reason : error)}${leftoverClause}` };
+      log.warn("supervisor.backup.failed", { name: this.#name, ...this.#result });
     }
-    this.#begun.resolve();
+    this.#started.resolve();
   }
 
-  async #make(driver: BackupDriver, ready: Promise<void>): Promise<string> {
-    const { paths, state, clock, log } = this.#order;
+  async #runTool(driver: BackupDriver, ready: Promise<void>): Promise<string> {
+    const { paths, state, clock, log } = this.#options;
     await ready;
     const job: BackupJob = {
-      ...this.#order,
+      ...this.#options,
       signal: this.#stop.signal,
-      onBegun: (name) => {
+      onStarted: (name) => {
         this.#name = name;
         log.info("supervisor.backup.started", { name });
-        this.#begun.resolve();
+        this.#started.resolve();
       },
       onProgress: (progress) => {
         this.#progress = progress;
-        this.#heardAtMs = clock.nowMs();
+        this.#lastProgressAtMs = clock.nowMs();
       },
       onRemark: (remark) => {
         this.remarks.push(remark);
         log.warn("supervisor.backup.remark", { remark });
       },
-      keepRoomIn: (directory) => {
-        this.#guarded = directory;
+      guardFreeSpaceIn: (directory) => {
+        this.#guardedDirectory = directory;
       },
     };
-    return withStateFile(paths.dataDirectory, state, () => driver.make(job));
+    return withStateFile(paths.dataDirectory, state, () => driver.create(job));
   }
 
   async #watch(): Promise<void> {
-    const { clock, log, isSameServer } = this.#order;
+    const { clock, log, isSameServer } = this.#options;
     // The disk may hang, so at most one free space check is pending at a time. After a check has failed with
     // an error, no further check is made.
-    let isLooking = false;
-    const checkRoom = async (directory: string) => {
-      isLooking = true;
+    let isCheckPending = false;
+    const checkFreeSpace = async (directory: string) => {
+      isCheckPending = true;
       try {
-        const why = await whyNoRoom(directory, 0);
-        if (why !== null) this.#giveUp(why);
-        isLooking = false;
+        const why = await whyNoFreeSpace(directory, 0);
+        if (why !== null) this.#abort(why);
+        isCheckPending = false;
       } catch (error) {
         log.warn("supervisor.backup.room-unknown", { problem: messageOf(error) });
       }
     };
-    while (this.#end === null && !this.#stop.signal.aborted) {
-      if (this.#guarded !== null && !isLooking) void checkRoom(this.#guarded);
-      if (!isSameServer()) this.noteServerChange("PostgreSQL was stopped");
-      const checkMs = this.#isCopied ? CHECK_PER_COPY * (this.#heardAtMs - this.#beganAtMs) : 0;
-      const stillMs = clock.nowMs() - this.#heardAtMs;
-      if (stillMs > Math.max(STILL_MS_MAX, checkMs))
-        this.#giveUp(`it made no progress for ${Math.floor(stillMs / 60_000)} minutes: its storage may hang`);
-      await clock.sleep(LOOK_MS);
+    while (this.#result === null && !this.#stop.signal.aborted) {
+      if (this.#guardedDirectory !== null && !isCheckPending) void checkFreeSpace(this.#guardedDirectory);
+      if (!isSameServer()) this.onServerChange("PostgreSQL was stopped");
+      const verifyMsMax = this.#isCopied
+        ? VERIFY_TO_COPY_TIME_RATIO * (this.#lastProgressAtMs - this.#startedAtMs)
+        : 0;
+      const noProgressMs = clock.nowMs() - this.#lastProgressAtMs;
+      if (noProgressMs > Math.max(NO_PROGRESS_MS_MAX, verifyMsMax))
+        this.#abort(
+          `it made no progress for ${Math.floor(noProgressMs / 60_000)} minutes: its storage may hang`,
+        );
+      await clock.sleep(CHECK_INTERVAL_MS);
     }
   }
 }

@@ -17,7 +17,7 @@ import { removeStateFiles } from "./state-file.ts";
 /**
  * How long a request waits to learn that its backup cannot start. A later failure appears only in the report.
  */
-const REFUSAL_MS_MAX = 4_000;
+const REFUSAL_WAIT_MS_MAX = 4_000;
 
 function driverOf(tool: BackupTool): BackupDriver {
   return tool.kind === "pg_basebackup" ? basebackupDriver(tool) : pgbackrestDriver(tool);
@@ -36,9 +36,9 @@ export class Backups {
    * the leader has asked for the result.
    */
   readonly #job: HostJob<NonNullable<BackupReport["begun"]>>;
-  #last: BackupRun | null = null;
+  #lastRun: BackupRun | null = null;
   #listing: Promise<Pick<BackupReport, "backups" | "running" | "damaged">> | null = null;
-  #recovered: Promise<void> = Promise.resolve();
+  #leftoverRemoval: Promise<void> = Promise.resolve();
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -51,7 +51,7 @@ export class Backups {
    */
   #recover(): void {
     const { paths, log } = this.#parts;
-    this.#recovered = removeLastIfUnfinished(paths, log);
+    this.#leftoverRemoval = removeLastIfUnfinished(paths, log);
     try {
       removeStateFiles(paths.dataDirectory);
     } catch (error) {
@@ -70,25 +70,25 @@ export class Backups {
 
   /** Returns a report with an empty list of backups, without accessing the storage. */
   progress(tool: BackupTool): BackupReport {
-    const begun = this.#begun;
+    const begun = this.#lastStarted;
     return {
       directory: driverOf(tool).place,
       backups: [],
       running: this.#running,
-      problem: this.#last?.end?.problem ?? null,
+      problem: this.#lastRun?.end?.problem ?? null,
       ...(begun === null ? {} : { begun }),
     };
   }
 
-  get #begun(): NonNullable<BackupReport["begun"]> | null {
-    if (this.#last === null) return this.#job.stored;
-    const { name, operationId, end, remarks } = this.#last;
-    const complete = end?.problem === null ? ({ isComplete: true, remarks } as const) : {};
-    return operationId === undefined ? null : { name, operationId, ...complete };
+  get #lastStarted(): NonNullable<BackupReport["begun"]> | null {
+    if (this.#lastRun === null) return this.#job.stored;
+    const { name, operationId, end, remarks } = this.#lastRun;
+    const completion = end?.problem === null ? ({ isComplete: true, remarks } as const) : {};
+    return operationId === undefined ? null : { name, operationId, ...completion };
   }
 
   get #running(): BackupReport["running"] {
-    const last = this.#last;
+    const last = this.#lastRun;
     return last?.end === null ? { name: last.name, ...last.progress } : null;
   }
 
@@ -103,45 +103,47 @@ export class Backups {
     return { running, backups, ...(damaged.length === 0 ? {} : { damaged }) };
   }
 
-  notePromotion(): void {
-    this.#last?.noteServerChange("this member became primary");
+  onPromotion(): void {
+    this.#lastRun?.onServerChange("this member became primary");
   }
 
   /**
    * Starts a backup, unless the request repeats an earlier one.
    * @throws {RequestRefused} if the backup cannot start.
    */
-  async begin({ member, operationId, ...question }: SupervisorRequest<"make-backup">): Promise<void> {
-    const tool = toolIn(question);
+  async begin({ member, operationId, ...request }: SupervisorRequest<"make-backup">): Promise<void> {
+    const tool = toolIn(request);
     const driver = driverOf(tool);
     const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
-    const isRepeated = operationId !== undefined && this.#begun?.operationId === operationId;
+    const isRepeated = operationId !== undefined && this.#lastStarted?.operationId === operationId;
     if (!isRepeated && this.#job.isRunning && this.#running === null)
       throw unavailable(`the last backup is still being removed from ${driver.place}, which may hang`);
     if (!this.#job.admit(operationId, isRepeated)) return;
     const [server, pid] = [postmaster.place ?? configuration.effective, postmaster.running?.pid];
     if (server === null || pid === undefined) throw notRunning();
     const startedAtMs = clock.wallMs();
-    const order = {
+    const runOptions = {
       name: `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`,
       member,
       startedAtMs,
-      type: question.type ?? "full",
+      type: request.type ?? "full",
       operationId,
-      unsound: question.unsound,
-      state: question.state,
+      unsound: request.unsound,
+      state: request.state,
       server,
       isSameServer: () => postmaster.running?.pid === pid,
     };
     // pgBackRest refuses to take a backup while its `expire` is running.
-    const ready = this.#recovered.then(() => (tool.kind === "pgbackrest" ? jobs.ended("expiry") : undefined));
+    const ready = this.#leftoverRemoval.then(() =>
+      tool.kind === "pgbackrest" ? jobs.ended("expiry") : undefined,
+    );
     this.#job.start(operationId, async (stop) => {
-      this.#last = new BackupRun(driver, { ...order, paths, installation, clock, log }, ready, stop);
-      await this.#last.idle;
-      if (this.#begun?.isComplete === true) this.#job.saveResult(this.#begun);
+      this.#lastRun = new BackupRun(driver, { ...runOptions, paths, installation, clock, log }, ready, stop);
+      await this.#lastRun.idle;
+      if (this.#lastStarted?.isComplete === true) this.#job.saveResult(this.#lastStarted);
     });
-    const run = this.#last;
-    await Promise.race([run?.begun, clock.sleep(REFUSAL_MS_MAX)]);
+    const run = this.#lastRun;
+    await Promise.race([run?.begun, clock.sleep(REFUSAL_WAIT_MS_MAX)]);
     if (run?.end?.problem != null) throw unavailable(run.end.problem);
   }
 }

@@ -29,22 +29,22 @@ import { readHead } from "../../disk/read-part.ts";
 import { bytesIn } from "../../disk/room.ts";
 import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
 import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
-import { makeBackup } from "../../postgres/backup/make-backup.ts";
+import { takeBasebackup } from "../../postgres/backup/make-backup.ts";
 import { readJson } from "../json-file.ts";
 import { jobProgram } from "../process/left-program.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireMounted } from "./backup-mount.ts";
-import { bytesToCopy, mayShareDisk, requireWritable, whyNoRoom } from "./backup-room.ts";
+import { bytesToCopy, mayShareDisk, requireWritable, whyNoFreeSpace } from "./backup-room.ts";
 
-const INCOMPLETE = ".incomplete";
+const INCOMPLETE_SUFFIX = ".incomplete";
 
 export function basebackupDriver(tool: PgBasebackup): BackupDriver {
   const { directory } = tool;
   return {
     place: directory,
     list: (paths, onDamaged) => listBackups(directory, paths, onDamaged),
-    make: (job) => make(tool, job),
+    create: (job) => createBackup(tool, job),
   };
 }
 
@@ -54,15 +54,15 @@ export function basebackupDriver(tool: PgBasebackup): BackupDriver {
  */
 export async function removeLastIfUnfinished(paths: StatePaths, log: Log, path?: string): Promise<void> {
   try {
-    const begun = path === undefined ? readJson(paths.begunBackupFile) : ok(path);
-    if (!begun.ok) throw new Error(begun.error);
-    if (typeof begun.value === "string") await removeUnfinished(begun.value);
+    const startedPath = path === undefined ? readJson(paths.begunBackupFile) : ok(path);
+    if (!startedPath.ok) throw new Error(startedPath.error);
+    if (typeof startedPath.value === "string") await removeUnfinished(startedPath.value);
   } catch (error) {
     log.warn("supervisor.backup.not-removed", { problem: messageOf(error) });
   }
 }
 
-async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): Promise<string> {
+async function createBackup({ directory, walDirectory }: PgBasebackup, job: BackupJob): Promise<string> {
   const { member, startedAtMs, paths, installation, clock, log } = job;
   const tablespaces = locationsOf(paths.dataDirectory);
   const obstacle = whyNotMappable(tablespaces);
@@ -74,17 +74,17 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
   // Free space is not checked on a disk that only holds backups. That disk may compress data, and reports by
   // itself when it is full.
   if (await mayShareDisk(directory, paths.dataDirectory, walDirectory)) {
-    const lack = await whyNoRoom(directory, await bytesToCopy(paths.dataDirectory));
-    if (lack !== null) throw new Error(lack);
-    job.keepRoomIn(directory);
+    const spaceProblem = await whyNoFreeSpace(directory, await bytesToCopy(paths.dataDirectory));
+    if (spaceProblem !== null) throw new Error(spaceProblem);
+    job.guardFreeSpaceIn(directory);
   }
   const name = await reserveName(directory, job.name, paths.dataDirectory);
   const path = join(directory, name);
-  const target = `${path}${INCOMPLETE}`;
+  const target = `${path}${INCOMPLETE_SUFFIX}`;
   try {
     writeDurably(paths.begunBackupFile, `${JSON.stringify(path)}\n`);
-    job.onBegun(name);
-    const made = await makeBackup({
+    job.onStarted(name);
+    const result = await takeBasebackup({
       binDirectory: installation.binDirectory,
       socketDirectory: job.server.socketDirectory,
       port: job.server.port,
@@ -93,23 +93,23 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
       program: jobProgram(paths.backupProgramFile, job.signal, log),
       onProgress: job.onProgress,
     });
-    if (!made.ok) throw new Error(made.error);
+    if (!result.ok) throw new Error(result.error);
     const bytes = await bytesIn(target);
-    const systemIdentifier = await systemOf(target);
+    const systemIdentifier = await systemIdentifierOf(target);
     const system = systemIdentifier === null ? {} : { systemIdentifier };
     const backup: Backup = {
       name,
       member,
       startedAtMs,
-      ...made.value,
+      ...result.value,
       ...system,
       bytes,
       endedAtMs: clock.wallMs(),
     };
     // The description is written before the rename, because a backup without a description would never be
     // listed.
-    await writeFile(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`, { mode: 0o600 });
-    for (const each of [`${path}${DESCRIPTION}`, directory]) await syncPath(each);
+    await writeFile(`${path}${DESCRIPTION_SUFFIX}`, `${JSON.stringify(backup)}\n`, { mode: 0o600 });
+    for (const each of [`${path}${DESCRIPTION_SUFFIX}`, directory]) await syncPath(each);
     job.signal.throwIfAborted();
     await rename(target, path);
     await syncPath(directory);
@@ -124,19 +124,19 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
  * Creates the `.incomplete` directory of a new backup.
  * @returns the backup's name, which has a number appended if another backup already has the requested name.
  */
-async function reserveName(directory: string, wanted: string, dataDirectory: string): Promise<string> {
-  const isForGroup = ((await stat(dataDirectory)).mode & constants.S_IRGRP) !== 0;
+async function reserveName(directory: string, requestedName: string, dataDirectory: string): Promise<string> {
+  const isGroupReadable = ((await stat(dataDirectory)).mode & constants.S_IRGRP) !== 0;
   for (let number = 1; ; number += 1) {
-    const name = number === 1 ? wanted : `${wanted}-${number}`;
+    const name = number === 1 ? requestedName : `${requestedName}-${number}`;
     const path = join(directory, name);
-    const target = `${path}${INCOMPLETE}`;
+    const target = `${path}${INCOMPLETE_SUFFIX}`;
     try {
       await mkdir(target, { mode: 0o700 });
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "EEXIST") continue;
       throw error;
     }
-    if (isForGroup) await chmod(target, ((await stat(target)).mode & 0o7000) | 0o750);
+    if (isGroupReadable) await chmod(target, ((await stat(target)).mode & 0o7000) | 0o750);
     // This check must follow the `mkdir`, because until then another backup could still get this name.
     if (!(await exists(path))) return name;
     await rmdir(target);
@@ -148,9 +148,9 @@ async function reserveName(directory: string, wanted: string, dataDirectory: str
  * not touched.
  */
 async function removeUnfinished(path: string): Promise<void> {
-  if (!(await exists(`${path}${INCOMPLETE}`))) return;
-  if (!(await exists(path))) await rm(`${path}${DESCRIPTION}`, { force: true });
-  await rm(`${path}${INCOMPLETE}`, { recursive: true, force: true });
+  if (!(await exists(`${path}${INCOMPLETE_SUFFIX}`))) return;
+  if (!(await exists(path))) await rm(`${path}${DESCRIPTION_SUFFIX}`, { force: true });
+  await rm(`${path}${INCOMPLETE_SUFFIX}`, { recursive: true, force: true });
 }
 
 /**
@@ -161,28 +161,30 @@ async function listBackups(
   paths: StatePaths,
   onDamaged?: (entry: DamagedEntry) => void,
 ): Promise<readonly Backup[]> {
-  const names = new Set(await readdir(directory).catch((error: unknown) => unreadable(directory, error)));
+  const names = new Set(
+    await readdir(directory).catch((error: unknown) => throwUnreadable(directory, error)),
+  );
   await requireMounted(paths.backupMountFile, directory);
-  const described = [...names].filter(
-    (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
+  const descriptionFiles = [...names].filter(
+    (name) => name.endsWith(DESCRIPTION_SUFFIX) && names.has(name.slice(0, -DESCRIPTION_SUFFIX.length)),
   );
   const backups: Backup[] = [];
   // The backups are read one at a time, because hanging storage blocks a thread for each pending read, and
   // this process has few threads.
-  for (const name of described.map((each) => each.slice(0, -DESCRIPTION.length))) {
+  for (const name of descriptionFiles.map((each) => each.slice(0, -DESCRIPTION_SUFFIX.length))) {
     const read = await readBackup(join(directory, name), paths.dataDirectory);
     if (read.ok) backups.push(read.value);
     // The directory may also contain unrelated files, so only entries named like guacamole's backups are
     // reported as damaged.
-    else if (OWN_NAME.test(name)) onDamaged?.({ name, why: read.error });
+    else if (GUACAMOLE_BACKUP_NAME.test(name)) onDamaged?.({ name, why: read.error });
   }
   return backups.sort((one, other) => one.endedAtMs - other.endedAtMs);
 }
 
-export const DESCRIPTION = ".json";
-const OWN_NAME = /^\d{4}-\d\d-\d\dT\d{6}Z-/;
+export const DESCRIPTION_SUFFIX = ".json";
+const GUACAMOLE_BACKUP_NAME = /^\d{4}-\d\d-\d\dT\d{6}Z-/;
 
-function unreadable(directory: string, error: unknown): never {
+function throwUnreadable(directory: string, error: unknown): never {
   throw new Error(`${directory} cannot be read, and may not be mounted: ${messageOf(error)}`);
 }
 
@@ -195,30 +197,30 @@ async function namesIn(directory: string): Promise<readonly string[]> {
  * Reads a backup's description, and adds facts from the backup's files. The error gives the reason why the
  * directory is not a valid backup.
  */
-async function readBackup(directory: string, ownData: string): Promise<Result<Backup, string>> {
-  const file = `${directory}${DESCRIPTION}`;
-  const unreadable = err(`${file} does not describe a backup`);
+async function readBackup(directory: string, memberDataDirectory: string): Promise<Result<Backup, string>> {
+  const file = `${directory}${DESCRIPTION_SUFFIX}`;
+  const invalidDescription = err(`${file} does not describe a backup`);
   try {
     const value = parseJson(await readFile(file, "utf8"));
-    if (!isBackup(value)) return unreadable;
-    const [end, systemIdentifier] = [await readBackupEnd(directory), await systemOf(directory)];
+    if (!isBackup(value)) return invalidDescription;
+    const [end, systemIdentifier] = [await readBackupEnd(directory), await systemIdentifierOf(directory)];
     // Without this check, a backup with a damaged control file would be mistaken for another cluster's
     // backup.
     if (systemIdentifier !== null && (value.systemIdentifier ?? systemIdentifier) !== systemIdentifier)
       return err(`its global/pg_control and ${file} name different system identifiers`);
-    const [theirs, ours] = [
+    const [backupTablespaces, memberTablespaces] = [
       await namesIn(join(directory, "pg_tblspc")),
-      await namesIn(join(ownData, "pg_tblspc")),
+      await namesIn(join(memberDataDirectory, "pg_tblspc")),
     ];
     return ok({
       ...value,
       ...stateKeysAmong(await namesIn(directory)),
       ...(end === null ? {} : { end }),
       ...(systemIdentifier === null ? {} : { systemIdentifier }),
-      ...(ours.every((oid) => theirs.includes(oid)) ? {} : { lacksTablespace: true }),
+      ...(memberTablespaces.every((oid) => backupTablespaces.includes(oid)) ? {} : { lacksTablespace: true }),
     });
   } catch (error) {
-    if (error instanceof SyntaxError) return unreadable;
+    if (error instanceof SyntaxError) return invalidDescription;
     throw error;
   }
 }
@@ -227,8 +229,8 @@ async function readBackup(directory: string, ownData: string): Promise<Result<Ba
  * Returns the size that the backup's description records, or null if there is no valid description. Measuring
  * a backup with many files on a network share would take minutes.
  */
-export async function describedBytes(directory: string): Promise<number | null> {
-  const text = await unlessMissing(readFile(`${resolve(directory)}${DESCRIPTION}`, "utf8"));
+export async function recordedBackupBytes(directory: string): Promise<number | null> {
+  const text = await unlessMissing(readFile(`${resolve(directory)}${DESCRIPTION_SUFFIX}`, "utf8"));
   try {
     const value = text === null ? null : parseJson(text);
     return isBackup(value) && typeof value.bytes === "number" ? value.bytes : null;
@@ -239,7 +241,7 @@ export async function describedBytes(directory: string): Promise<number | null> 
 }
 
 /** Reads the system identifier, which is the first field of the control file. */
-async function systemOf(dataDirectory: string): Promise<string | null> {
+async function systemIdentifierOf(dataDirectory: string): Promise<string | null> {
   const first = await readHead(join(dataDirectory, "global", "pg_control"), 8);
   return first?.length === 8 ? String(first.readBigUInt64LE()) : null;
 }

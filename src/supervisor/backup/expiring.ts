@@ -27,13 +27,13 @@ import { pgbackrestExpirer } from "./pgbackrest-expirer.ts";
  * How long a request waits for its step. A step that takes longer continues after the request has been
  * answered.
  */
-const ANSWER_MS = 10_000;
+const ANSWER_WAIT_MS_MAX = 10_000;
 
 export class Expiring {
   readonly #parts: Parts;
   readonly #job: HostJob<never>;
   #listing: Promise<BackupStore> | null = null;
-  #look: { readonly cut: WalCut; readonly hasOldWal: Promise<boolean> } | null = null;
+  #walCheck: { readonly cut: WalCut; readonly hasOldWal: Promise<boolean> } | null = null;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -54,13 +54,13 @@ export class Expiring {
       this.#listing ??= this.#list(tool, systemIdentifier).finally(() => {
         this.#listing = null;
       });
-    const store = tool === null ? null : await refusing(this.#listing);
+    const store = tool === null ? null : await refuseOnError(this.#listing);
     // The control file is read again each time, because a standby's restartpoints advance the redo LSN.
     const control = await readControlData(installation.binDirectory, paths.dataDirectory);
     const data = control.ok && control.value.systemIdentifier === systemIdentifier ? control.value : null;
     return {
       store,
-      work: this.#work(tool),
+      work: this.#conflictingWork(tool),
       isRemoving: wasRemoving || this.#job.isRunning,
       data: data === null ? null : { redoLsn: data.redoLsn, segmentBytes: data.walSegmentBytes },
     };
@@ -71,24 +71,26 @@ export class Expiring {
    * running.
    * @throws {RequestRefused} with the reason if the step fails.
    */
-  async take({ tool, systemIdentifier, step }: SupervisorRequest<"remove-old">): Promise<StepResult> {
+  async runStep({ tool, systemIdentifier, step }: SupervisorRequest<"remove-old">): Promise<StepResult> {
     if (step.kind === "look-at-wal")
-      return { hasOldWal: await refusing(this.#hasOldWal(tool, systemIdentifier, step.cut)) };
-    if (this.#job.isRunning || this.#work(tool) !== null) return { isPutOff: true };
+      return { hasOldWal: await refuseOnError(this.#hasOldWal(tool, systemIdentifier, step.cut)) };
+    if (this.#job.isRunning || this.#conflictingWork(tool) !== null) return { isPutOff: true };
     const removing = this.#job.run(undefined, async ({ signal }) => {
       try {
         return await this.#remove(tool, systemIdentifier, step, signal);
       } finally {
         // The step ends only after pending listings and checks, because they could still show files that it
         // has removed.
-        await Promise.allSettled([this.#listing, this.#look?.hasOldWal]);
+        await Promise.allSettled([this.#listing, this.#walCheck?.hasOldWal]);
       }
     });
     const { clock, log } = this.#parts;
     removing.catch((error: unknown) =>
       log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
     );
-    return (await refusing(Promise.race([removing, clock.sleep(ANSWER_MS)]))) ?? { isPutOff: true };
+    return (
+      (await refuseOnError(Promise.race([removing, clock.sleep(ANSWER_WAIT_MS_MAX)]))) ?? { isPutOff: true }
+    );
   }
 
   /**
@@ -96,13 +98,13 @@ export class Expiring {
    * repeated request for the same cut shares the pending check.
    */
   #hasOldWal(tool: BackupTool, systemIdentifier: string, cut: WalCut): Promise<boolean> {
-    if (this.#look !== null && isSameJson(this.#look.cut, cut)) return this.#look.hasOldWal;
-    const hasOldWal: Promise<boolean> = Promise.allSettled([this.#look?.hasOldWal])
+    if (this.#walCheck !== null && isSameJson(this.#walCheck.cut, cut)) return this.#walCheck.hasOldWal;
+    const hasOldWal: Promise<boolean> = Promise.allSettled([this.#walCheck?.hasOldWal])
       .then(() => this.#expirer(tool, systemIdentifier).hasOldWal(cut))
       .finally(() => {
-        if (this.#look?.hasOldWal === hasOldWal) this.#look = null;
+        if (this.#walCheck?.hasOldWal === hasOldWal) this.#walCheck = null;
       });
-    this.#look = { cut, hasOldWal };
+    this.#walCheck = { cut, hasOldWal };
     return hasOldWal;
   }
 
@@ -131,7 +133,7 @@ export class Expiring {
    * Returns the running job that a removal must not disturb, or null. A running `pg_basebackup` is not such a
    * job, because it has its own directory and WAL.
    */
-  #work(tool: BackupTool | null): StorageReport["work"] {
+  #conflictingWork(tool: BackupTool | null): StorageReport["work"] {
     const { jobs } = this.#parts;
     const holder =
       jobs.holderOf("backups") ?? (tool?.kind === "pgbackrest" ? jobs.holderOf("repository") : null);
@@ -157,7 +159,7 @@ export class Expiring {
  * Turns an error into a refusal of the request, because a problem with the storage is a normal answer and not
  * a failure of the supervisor.
  */
-async function refusing<Value>(work: Value): Promise<Awaited<Value>> {
+async function refuseOnError<Value>(work: Value): Promise<Awaited<Value>> {
   try {
     return await work;
   } catch (error) {

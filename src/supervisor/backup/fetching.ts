@@ -13,11 +13,11 @@ import { join } from "node:path";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
 import { syncDirectory, syncPath } from "../../disk/durable-file.ts";
 import { bytesIn, freeBytesIn } from "../../disk/room.ts";
-import { setArchiveMark } from "../../postgres/backup/archive-status.ts";
+import { setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
 import { hasAllRecordsOf, segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
-import { type ControlData, formOf } from "../../postgres/control-data.ts";
-import { parseWalSegment, type WalForm, type WalSegment } from "../../postgres/wal/wal-segments.ts";
+import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
+import { parseWalSegment, type WalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { JobProgram } from "../../system/program.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { Parts } from "../parts.ts";
@@ -25,22 +25,22 @@ import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
 
-const PHASE = "fetching WAL from the archive";
+const PROGRESS_PHASE = "fetching WAL from the archive";
 /**
  * The staging directory is inside `pg_wal`, so that the files only have to be renamed. PostgreSQL ignores
  * subdirectories of `pg_wal`.
  */
-const PLACE = "guacamole-fetched";
+const STAGING_DIRECTORY = "guacamole-fetched";
 
 export class Fetching {
   readonly #parts: Parts;
   readonly #walDirectory: string;
-  readonly #place: string;
+  readonly #stagingDirectory: string;
 
   constructor(parts: Parts) {
     this.#parts = parts;
     this.#walDirectory = join(parts.paths.dataDirectory, "pg_wal");
-    this.#place = join(this.#walDirectory, PLACE);
+    this.#stagingDirectory = join(this.#walDirectory, STAGING_DIRECTORY);
   }
 
   /**
@@ -56,33 +56,35 @@ export class Fetching {
     if (control === null) throw unavailable("the control file cannot be read");
     const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
     const fetch = async ({ signal }: JobProgram) => {
-      task.begin("start", PHASE);
+      task.begin("start", PROGRESS_PHASE);
       const totalBytes = segments.length * control.walSegmentBytes;
-      await this.#requireWorth(totalBytes);
-      mkdirSync(this.#place, { recursive: true, mode: 0o700 });
+      await this.#requireWorthFetching(totalBytes);
+      mkdirSync(this.#stagingDirectory, { recursive: true, mode: 0o700 });
       log.info("supervisor.wal.fetching", { files: segments.length, first: segments[0]?.name });
       for (const [index, segment] of segments.entries()) {
-        await this.#bring(segment, control, request.restoreCommand, signal);
+        await this.#fetchSegment(segment, control, request.restoreCommand, signal);
         const doneBytes = (index + 1) * control.walSegmentBytes;
-        task.progressed("start", PHASE, { doneBytes, totalBytes });
+        task.reportProgress("start", PROGRESS_PHASE, { doneBytes, totalBytes });
       }
-      syncDirectory(this.#place);
+      syncDirectory(this.#stagingDirectory);
       await endStandby();
-      for (const segment of segments) await this.#requireNothingLost(segment, formOf(control));
+      for (const segment of segments) await this.#requireNothingLost(segment, walSizesOf(control));
       // The rest is synchronous, so no pledge and no server start can come between these checks and the
       // renames.
       data.requireStopped();
       refuseIf(refusePledged(fencing.current, request.epoch));
       for (const { name } of segments) {
-        setArchiveMark(this.#walDirectory, name, "done");
-        renameSync(join(this.#place, name), join(this.#walDirectory, name));
+        setArchiveStatusFile(this.#walDirectory, name, "done");
+        renameSync(join(this.#stagingDirectory, name), join(this.#walDirectory, name));
       }
       syncDirectory(this.#walDirectory);
       log.info("supervisor.wal.fetched", { files: segments.length });
     };
     // The staging directory is removed after the task has ended, because a pledge that aborted the task must
     // not wait for the removal of thousands of files.
-    await task.run(request.epoch, fetch).finally(() => rm(this.#place, { recursive: true, force: true }));
+    await task
+      .run(request.epoch, fetch)
+      .finally(() => rm(this.#stagingDirectory, { recursive: true, force: true }));
   }
 
   /**
@@ -90,7 +92,7 @@ export class Fetching {
    * @throws {RequestRefused} if there is too little free space, or if the WAL is larger than the data
    * directory, so that a clone would copy less.
    */
-  async #requireWorth(bytes: number): Promise<void> {
+  async #requireWorthFetching(bytes: number): Promise<void> {
     const why =
       (await freeBytesIn(this.#walDirectory)) < 2 * bytes
         ? "there is not enough free space for the WAL"
@@ -100,7 +102,7 @@ export class Fetching {
     if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
   }
 
-  async #bring(
+  async #fetchSegment(
     segment: WalSegment,
     control: ControlData,
     restoreCommand: string,
@@ -108,7 +110,7 @@ export class Fetching {
   ): Promise<void> {
     const { dataDirectory } = this.#parts.paths;
     const { name: wal, startLsn } = segment;
-    const path = `pg_wal/${PLACE}/${wal}`;
+    const path = `pg_wal/${STAGING_DIRECTORY}/${wal}`;
     const file = join(dataDirectory, path);
     const isFetched = await fetchFromArchive({
       dataDirectory,
@@ -119,11 +121,11 @@ export class Fetching {
       isSequential: true,
     });
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
-    const form = formOf(control);
-    const own = this.#ownOf(startLsn, form.segmentBytes);
+    const form = walSizesOf(control);
+    const localFile = this.#localSegmentAt(startLsn, form.segmentBytes);
     const why =
       isFetched && existsSync(file)
-        ? whyNotSegment(file, segment, control.systemIdentifier, own, form)
+        ? whyNotSegment(file, segment, control.systemIdentifier, localFile, form)
         : "restore_command does not return it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
     await syncPath(file);
@@ -133,8 +135,8 @@ export class Fetching {
    * Call it after the standby has stopped, when its last WAL page is final.
    * @throws {RequestRefused} if the fetched file lacks records of the local file that it would replace.
    */
-  async #requireNothingLost(segment: WalSegment, form: WalForm): Promise<void> {
-    if (await hasAllRecordsOf(this.#place, this.#walDirectory, segment, form)) return;
+  async #requireNothingLost(segment: WalSegment, form: WalSizes): Promise<void> {
+    if (await hasAllRecordsOf(this.#stagingDirectory, this.#walDirectory, segment, form)) return;
     throw new RequestRefused("program-failed", `${segment.name}: it lacks records that this member has`);
   }
 
@@ -142,7 +144,7 @@ export class Fetching {
    * Returns the local file of the newest timeline for the segment that starts at `startLsn`, or null if there
    * is none.
    */
-  #ownOf(startLsn: number, segmentBytes: number): string | null {
+  #localSegmentAt(startLsn: number, segmentBytes: number): string | null {
     const names = readdirSync(this.#walDirectory).filter(
       (name) => parseWalSegment(name, segmentBytes)?.startLsn === startLsn,
     );

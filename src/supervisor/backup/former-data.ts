@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { lstat, readdir, readFile, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import { type PgBackRest, placeOfStanza } from "../../cluster/backup/backup-tool.ts";
+import { describeStanzaLocation, type PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { isMountPoint } from "../../disk/mount-point.ts";
@@ -17,7 +17,7 @@ import { describeStanza } from "./pgbackrest-driver.ts";
  * Matches the name of a guacamole backup, of a plain or compressed WAL segment, or of the archive directory
  * of a later major version.
  */
-const OF_A_CLUSTER = /^(?:\d{4}-\d\d-\d\dT\d{6}Z-|[0-9A-F]{24}|major-\d)/;
+const CLUSTER_FILE_NAME = /^(?:\d{4}-\d\d-\d\dT\d{6}Z-|[0-9A-F]{24}|major-\d)/;
 
 /** Returns one finding for each directory or stanza that is not known to be empty. */
 export async function findFormerData(
@@ -26,7 +26,7 @@ export async function findFormerData(
   fstabFile = "/etc/fstab",
 ): Promise<readonly StorageFinding[]> {
   const findings: StorageFinding[] = [];
-  const look = async (place: string, find: () => Promise<string | null>) => {
+  const check = async (place: string, find: () => Promise<string | null>) => {
     try {
       const has = await find();
       if (has !== null) findings.push({ place, has });
@@ -34,8 +34,10 @@ export async function findFormerData(
       findings.push({ place, problem: messageOf(error) });
     }
   };
-  for (const directory of directories) await look(directory, () => inDirectory(directory, fstabFile));
-  for (const tool of stanzas) await look(placeOfStanza(tool.stanza), () => inStanza(tool, dataDirectory));
+  for (const directory of directories)
+    await check(directory, () => formerDataInDirectory(directory, fstabFile));
+  for (const tool of stanzas)
+    await check(describeStanzaLocation(tool.stanza), () => formerDataInStanza(tool, dataDirectory));
   return findings;
 }
 
@@ -43,19 +45,19 @@ export async function findFormerData(
  * Returns the name of one backup or WAL file in the directory, or null if it has none.
  * @throws {Error} if the directory's disk may not be mounted.
  */
-async function inDirectory(directory: string, fstabFile: string): Promise<string | null> {
+async function formerDataInDirectory(directory: string, fstabFile: string): Promise<string | null> {
   const names = await unlessMissing(readdir(directory));
-  const found = names?.filter((name) => OF_A_CLUSTER.test(name)).toSorted()[0];
+  const found = names?.filter((name) => CLUSTER_FILE_NAME.test(name)).toSorted()[0];
   if (found !== undefined) return found;
-  const place = await placeOf(resolve(directory));
-  for (const point of mountPointsInFstab((await unlessMissing(readFile(fstabFile, "utf8"))) ?? "")) {
+  const realPath = await resolveLinks(resolve(directory));
+  for (const mountPoint of mountPointsInFstab((await unlessMissing(readFile(fstabFile, "utf8"))) ?? "")) {
     // Mount points that are unrelated to the directory are skipped, because they may hang or be inaccessible
     // to this user.
-    if (!liesIn(directory, point) && !liesIn(place, point)) continue;
-    if (!existsSync(point) || !isMountPoint(point))
-      throw new Error(`${point} is in ${fstabFile}, and is not mounted`);
+    if (!liesIn(directory, mountPoint) && !liesIn(realPath, mountPoint)) continue;
+    if (!existsSync(mountPoint) || !isMountPoint(mountPoint))
+      throw new Error(`${mountPoint} is in ${fstabFile}, and is not mounted`);
   }
-  if (names === null) await requireStorageAbove(directory);
+  if (names === null) await requireMountedParent(directory);
   return null;
 }
 
@@ -63,24 +65,24 @@ async function inDirectory(directory: string, fstabFile: string): Promise<string
  * Resolves the symbolic links in a path, even if its last components do not exist yet.
  * @throws {Error} if a link is broken.
  */
-async function placeOf(path: string): Promise<string> {
-  const place = await unlessMissing(realpath(path));
-  if (place !== null) return place;
+async function resolveLinks(path: string): Promise<string> {
+  const realPath = await unlessMissing(realpath(path));
+  if (realPath !== null) return realPath;
   if ((await unlessMissing(lstat(path))) !== null)
     throw new Error(`the link ${path} is broken: mount its disk, or make the directory`);
-  return join(await placeOf(dirname(path)), basename(path));
+  return join(await resolveLinks(dirname(path)), basename(path));
 }
 
 /**
  * Checks the nearest existing parent of a directory that does not exist yet. An empty parent that is not a
  * mount point may be where a disk should be mounted, so the directory cannot be assumed to be empty.
  */
-async function requireStorageAbove(directory: string): Promise<void> {
-  const above = dirname(directory);
-  const names = await unlessMissing(readdir(above));
-  if (names === null) return requireStorageAbove(above);
-  if (names.length === 0 && !isMountPoint(above))
-    throw new Error(`${above} is empty: mount its disk, or make ${directory}`);
+async function requireMountedParent(directory: string): Promise<void> {
+  const parent = dirname(directory);
+  const names = await unlessMissing(readdir(parent));
+  if (names === null) return requireMountedParent(parent);
+  if (names.length === 0 && !isMountPoint(parent))
+    throw new Error(`${parent} is empty: mount its disk, or make ${directory}`);
 }
 
 /** Returns the mount points in the second field of each line (`fstab(5)`), except for the root. */
@@ -89,7 +91,7 @@ function mountPointsInFstab(fstab: string): readonly string[] {
     .split("\n")
     .filter((line) => !line.trimStart().startsWith("#"))
     .map((line) => (line.trim().split(/\s+/)[1] ?? "").replaceAll("\\040", " ").replace(/\/+$/, ""))
-    .filter((point) => point.startsWith("/"));
+    .filter((mountPoint) => mountPoint.startsWith("/"));
 }
 
 const liesIn = (path: string, directory: string) => `${path}/`.startsWith(`${directory}/`);
@@ -99,10 +101,11 @@ const liesIn = (path: string, directory: string) => `${path}/`.startsWith(`${dir
  * it.
  * @throws {Error} if no repository has the stanza and one of them cannot be read.
  */
-async function inStanza(tool: PgBackRest, dataDirectory: string): Promise<string | null> {
+async function formerDataInStanza(tool: PgBackRest, dataDirectory: string): Promise<string | null> {
   const repositories = await describeStanza(tool, dataDirectory);
-  const used = repositories.find(({ system }) => system !== null);
-  if (used !== undefined) return `the system ${used.system} in repository ${used.key}`;
+  const usedRepository = repositories.find(({ system }) => system !== null);
+  if (usedRepository !== undefined)
+    return `the system ${usedRepository.system} in repository ${usedRepository.key}`;
   const problem = repositories.find((each) => each.problem !== undefined)?.problem;
   if (problem !== undefined) throw new Error(problem);
   return null;

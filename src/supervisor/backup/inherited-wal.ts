@@ -12,20 +12,20 @@ import type { Log } from "../../base/log.ts";
 import {
   type InheritedFile,
   laterWal,
-  type NotedArchive,
+  type RecordedArchive,
   timelineOfWal,
   WAL_FILE,
 } from "../../cluster/backup/archive.ts";
-import { writeDurably, writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically, writeDurably } from "../../disk/durable-file.ts";
 import {
   type ArchivedHistory,
   doubtedAmong,
   firstAfterGap,
-  readArchiveMarks,
-  setArchiveMark,
-  syncArchiveMarks,
+  lastWalOnHistory,
+  readArchiveStatusFiles,
+  setArchiveStatusFile,
+  syncArchiveStatusFiles,
   unarchivedAmong,
-  vouchedWal,
 } from "../../postgres/backup/archive-status.ts";
 import { fillPlaceholder } from "../../postgres/backup/taken-timelines.ts";
 import { readJson } from "../json-file.ts";
@@ -46,7 +46,7 @@ export class InheritedWal {
   readonly #options: InheritedWalOptions;
   readonly #walDirectory: string;
   /** The record of what the archive has. Null if the cluster has no archive. */
-  #noted: NotedArchive | null;
+  #archiveRecord: RecordedArchive | null;
   readonly archive: ArchiveFiles;
   readonly unarchived: UnarchivedWal;
 
@@ -56,35 +56,36 @@ export class InheritedWal {
     const read = readJson(options.paths.archiveFile);
     // The file is not synced. If it is outdated or unreadable, the only effect is that some files are offered
     // to the archive although it has them.
-    this.#noted = read.ok ? (read.value as NotedArchive | null) : { lastWal: null, fromWal: null };
+    this.#archiveRecord = read.ok ? (read.value as RecordedArchive | null) : { lastWal: null, fromWal: null };
     this.archive = new ArchiveFiles(options);
     this.unarchived = new UnarchivedWal({ ...options, fromWal: () => this.fromWal, archive: this.archive });
   }
 
   /** The WAL file from which on the archive has no gap, or null if that is unknown. */
   get fromWal(): string | null {
-    return this.#noted?.fromWal ?? null;
+    return this.#archiveRecord?.fromWal ?? null;
   }
 
   /** The WAL file up to which the archive has all files, or null if none is known to be archived. */
   get lastWal(): string | null {
-    return this.#noted?.lastWal ?? null;
+    return this.#archiveRecord?.lastWal ?? null;
   }
 
   /**
    * Records how far the archive has all WAL, as the member knows it.
    * @param archive null if the cluster has no archive.
    */
-  note(archive: NotedArchive | null): void {
-    const known = this.fromWal;
+  recordArchive(archive: RecordedArchive | null): void {
+    const recordedFromWal = this.fromWal;
     // A gap that this supervisor has recorded remains until it is reported as filled, even if the member
     // sends an earlier `fromWal`.
-    const isFilled = archive?.filledBefore !== undefined && archive.filledBefore === known;
-    const fromWal = isFilled ? archive.fromWal : laterWal(archive?.fromWal ?? null, known);
-    const noted = archive === null ? null : { lastWal: archive.lastWal, fromWal, ...this.#parents(archive) };
-    if (JSON.stringify(noted) === JSON.stringify(this.#noted)) return;
-    writeWhole(this.#options.paths.archiveFile, `${JSON.stringify(noted)}\n`, 0o600);
-    this.#noted = noted;
+    const isFilled = archive?.filledBefore !== undefined && archive.filledBefore === recordedFromWal;
+    const fromWal = isFilled ? archive.fromWal : laterWal(archive?.fromWal ?? null, recordedFromWal);
+    const newRecord =
+      archive === null ? null : { lastWal: archive.lastWal, fromWal, ...this.#ancestorsOfLastWal(archive) };
+    if (JSON.stringify(newRecord) === JSON.stringify(this.#archiveRecord)) return;
+    writeAtomically(this.#options.paths.archiveFile, `${JSON.stringify(newRecord)}\n`, 0o600);
+    this.#archiveRecord = newRecord;
   }
 
   /**
@@ -92,11 +93,13 @@ export class InheritedWal {
    * timeline is unchanged. The cluster state drops a primary's history when it appoints a successor, which is
    * exactly when the supervisor needs that history.
    */
-  #parents({ lastWal, lastAncestors }: NotedArchive): Pick<NotedArchive, "lastAncestors"> {
+  #ancestorsOfLastWal({ lastWal, lastAncestors }: RecordedArchive): Pick<RecordedArchive, "lastAncestors"> {
     if (lastAncestors !== undefined) return { lastAncestors };
-    const { lastWal: before = null, lastAncestors: kept } = this.#noted ?? {};
-    if (kept === undefined || lastWal === null || before === null) return {};
-    return timelineOfWal(lastWal) === timelineOfWal(before) ? { lastAncestors: kept } : {};
+    const { lastWal: previousLastWal = null, lastAncestors: recordedAncestors } = this.#archiveRecord ?? {};
+    if (recordedAncestors === undefined || lastWal === null || previousLastWal === null) return {};
+    return timelineOfWal(lastWal) === timelineOfWal(previousLastWal)
+      ? { lastAncestors: recordedAncestors }
+      : {};
   }
 
   /**
@@ -108,7 +111,7 @@ export class InheritedWal {
     // A start must not fall back to the parameters of the last successful start, because they name the former
     // archive.
     rmSync(this.#options.paths.startedFile, { force: true });
-    this.note(null);
+    this.recordArchive(null);
   }
 
   /**
@@ -116,23 +119,23 @@ export class InheritedWal {
    * has not archived it.
    */
   async beforeStart(): Promise<void> {
-    await this.followData();
-    this.unarchived.keep();
+    await this.forgetIfSystemChanged();
+    this.unarchived.retain();
   }
 
   /**
    * Calls `forget` if the data's system identifier has changed. Call it before a clone too, because a clone
    * may bring data of another major version, whose archive must not get any of the retained WAL.
    */
-  async followData(): Promise<void> {
+  async forgetIfSystemChanged(): Promise<void> {
     const { data, paths, log } = this.#options;
     try {
-      const present = (await data.readControl())?.systemIdentifier;
+      const currentSystem = (await data.readControl())?.systemIdentifier;
       const read = readJson(paths.archiveSystemFile);
-      const known = read.ok ? read.value : null;
-      if (present === undefined || present === known) return;
-      if (known !== null) this.forget();
-      writeDurably(paths.archiveSystemFile, `${JSON.stringify(present)}\n`);
+      const recordedSystem = read.ok ? read.value : null;
+      if (currentSystem === undefined || currentSystem === recordedSystem) return;
+      if (recordedSystem !== null) this.forget();
+      writeDurably(paths.archiveSystemFile, `${JSON.stringify(currentSystem)}\n`);
     } catch (error) {
       // A failure is only logged, because it must not prevent a start.
       log.warn("supervisor.wal.inherited-unseen", { message: String(error) });
@@ -147,21 +150,21 @@ export class InheritedWal {
    * @param isRecovered whether the data is a recovered backup. Its WAL came from the archive, which may
    * refuse every file that is offered again.
    */
-  async unmark(isRecovered: boolean): Promise<void> {
+  async clearDoneStatuses(isRecovered: boolean): Promise<void> {
     const { log } = this.#options;
     try {
       const history = await this.#history();
       if (history === null) return;
-      const marks = readArchiveMarks(this.#walDirectory);
-      const lastWal = isRecovered ? history.lastWal : vouchedWal(history);
-      const marked = [...marks.keys()].filter((name) => marks.get(name) === "done");
-      const files = unarchivedAmong(marked, { ...history, lastWal });
-      for (const name of files) setArchiveMark(this.#walDirectory, name, null);
+      const statuses = readArchiveStatusFiles(this.#walDirectory);
+      const lastWal = isRecovered ? history.lastWal : lastWalOnHistory(history);
+      const doneFiles = [...statuses.keys()].filter((name) => statuses.get(name) === "done");
+      const files = unarchivedAmong(doneFiles, { ...history, lastWal });
+      for (const name of files) setArchiveStatusFile(this.#walDirectory, name, null);
       if (files.length > 0) log.info("supervisor.wal.inherited", { files: files.length, first: files[0] });
       const after = lastWal ?? history.lastWal;
       const fromWal = firstAfterGap(readdirSync(this.#walDirectory), { ...history, lastWal: after });
       if (fromWal === null) return;
-      this.note({ lastWal: history.lastWal, fromWal });
+      this.recordArchive({ lastWal: history.lastWal, fromWal });
       log.error("supervisor.wal.lost-to-archive", { after, before: fromWal });
     } catch (error) {
       log.error("supervisor.wal.inherited-unseen", { message: String(error) });
@@ -175,28 +178,28 @@ export class InheritedWal {
   async list(): Promise<readonly InheritedFile[]> {
     const history = await this.#history();
     if (history === null) return [];
-    const marks = readArchiveMarks(this.#walDirectory);
-    const own = history.timeline.toString(16).toUpperCase().padStart(8, "0");
-    const waiting = [...marks].flatMap(([name, mark]) =>
-      mark === "ready" && WAL_FILE.test(name) ? name : [],
+    const statuses = readArchiveStatusFiles(this.#walDirectory);
+    const timelinePrefix = history.timeline.toString(16).toUpperCase().padStart(8, "0");
+    const readyFiles = [...statuses].flatMap(([name, status]) =>
+      status === "ready" && WAL_FILE.test(name) ? name : [],
     );
     const names = readdirSync(this.#walDirectory);
-    const lacking = unarchivedAmong(names, history);
+    const unarchivedFiles = unarchivedAmong(names, history);
     // Copied data has history files without archive status files. So if no file of this history is known to
     // be archived, only a `.ready` status is evidence that the archive lacks a history file.
-    const isVouched = vouchedWal(history) !== null;
-    const doubted = new Set(
+    const isAnyKnownArchived = lastWalOnHistory(history) !== null;
+    const doubtedFiles = new Set(
       doubtedAmong(names, history).filter(
-        (name) => isVouched || !name.endsWith(".history") || marks.get(name) === "ready",
+        (name) => isAnyKnownArchived || !name.endsWith(".history") || statuses.get(name) === "ready",
       ),
     );
-    return [...new Set([...waiting, ...lacking, ...doubted])]
-      .filter((name) => !name.startsWith(own) && marks.get(name) !== "done")
+    return [...new Set([...readyFiles, ...unarchivedFiles, ...doubtedFiles])]
+      .filter((name) => !name.startsWith(timelinePrefix) && statuses.get(name) !== "done")
       .sort()
       .map((wal) => ({
         wal,
-        isOffered: marks.get(wal) === "ready",
-        ...(doubted.has(wal) ? { isDoubted: true } : {}),
+        isOffered: statuses.get(wal) === "ready",
+        ...(doubtedFiles.has(wal) ? { isDoubted: true } : {}),
       }));
   }
 
@@ -205,18 +208,18 @@ export class InheritedWal {
    * neither archived nor removed for now. With `archived`, PostgreSQL may remove the file.
    */
   mark({ wal, as }: SupervisorRequest<"mark-wal">): void {
-    const marks = { offered: "ready", kept: null, archived: "done" } as const;
+    const statusByRequest = { offered: "ready", kept: null, archived: "done" } as const;
     if (as === "offered" && wal.endsWith(".history")) fillPlaceholder(join(this.#walDirectory, wal));
-    setArchiveMark(this.#walDirectory, wal, marks[as]);
-    syncArchiveMarks(this.#walDirectory);
+    setArchiveStatusFile(this.#walDirectory, wal, statusByRequest[as]);
+    syncArchiveStatusFiles(this.#walDirectory);
   }
 
   async #history(): Promise<ArchivedHistory | null> {
     const { data } = this.#options;
-    const control = this.#noted === null ? null : await data.readControl();
-    if (this.#noted === null || control === null) return null;
+    const control = this.#archiveRecord === null ? null : await data.readControl();
+    if (this.#archiveRecord === null || control === null) return null;
     const { ancestors, ancestorsOf } = data.history(control.timeline);
     const timeline = ancestorsOf ?? control.timeline;
-    return { ...this.#noted, timeline, ancestors, segmentBytes: control.walSegmentBytes };
+    return { ...this.#archiveRecord, timeline, ancestors, segmentBytes: control.walSegmentBytes };
   }
 }

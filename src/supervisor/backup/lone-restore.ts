@@ -2,7 +2,7 @@
  * A restore on a host that belongs to no cluster, as in `guacamole recover from-backup`.
  *
  * The backup is copied first, because it contains the encrypted cluster state. The member decrypts that
- * state, and then sends a `LonePlan` that specifies the recovery. The timeline history and the end of the
+ * state, and then sends a `StandaloneRecoveryPlan` that specifies the recovery. The timeline history and the end of the
  * WAL, which the members know in other restores, are read from the archive.
  */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,25 +10,29 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, LSN_ZERO } from "../../base/lsn.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
-import type { LoneFindings, LonePlan, RestoreRequest } from "../../cluster/backup/restore.ts";
+import type {
+  RestoreRequest,
+  StandaloneRecoveryPlan,
+  StandaloneRecoveryResult,
+} from "../../cluster/backup/restore.ts";
 import type { Lineage } from "../../cluster/state.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
-import { archiveInInfo, inOwnDirectory } from "../../postgres/backup/pgbackrest.ts";
+import { archiveInInfo, withWorkingPg1Path } from "../../postgres/backup/pgbackrest.ts";
 import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
-import { commandOutputIn, resultIn } from "../../postgres/backup/recovery-log.ts";
-import { archivedIn } from "../../postgres/backup/wal-directory.ts";
-import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { commandOutputIn, recoveryResultIn } from "../../postgres/backup/recovery-log.ts";
+import { archivedWalIn } from "../../postgres/backup/wal-directory.ts";
+import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { quoteSetting } from "../../postgres/parameters/render-config.ts";
 import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { unavailable } from "../socket/refused.ts";
 import {
   type Archive,
-  newestListed,
+  divergedAncestors,
+  newestListedSegment,
   timelinesIn,
-  timelinesThatWentOn,
   whyMoreTimelines,
-  whyNotTheEnd,
+  whyNotArchiveEnd,
 } from "./archive-end.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 import { CommandFailed } from "./restore-copy.ts";
@@ -38,12 +42,12 @@ import { readStateFile } from "./state-file.ts";
 type Options = Parameters<typeof recoverCopy>[0];
 
 const HISTORY_BYTES_MAX = 2 ** 20;
-const FETCHED = "guacamole-fetched";
+const FETCHED_FILE = "guacamole-fetched";
 
-export class LoneRestore {
+export class StandaloneRestore {
   readonly #options: Options;
   readonly #request: RestoreRequest;
-  readonly #plan = Promise.withResolvers<LonePlan>();
+  readonly #plan = Promise.withResolvers<StandaloneRecoveryPlan>();
   #isCopied = false;
 
   constructor(options: Options, request: RestoreRequest) {
@@ -55,7 +59,7 @@ export class LoneRestore {
    * Returns the encrypted cluster state from the backup, or null while a command is still copying the backup.
    * A backup in a directory is read directly, without waiting for the copy.
    */
-  async sealedState(): Promise<string | null> {
+  async readEncryptedState(): Promise<string | null> {
     const { kind, value } = this.#request.source;
     if (kind === "command" && !this.#isCopied) return null;
     return readStateFile(kind === "directory" ? value : this.#options.paths.restoreDirectory).catch(
@@ -64,7 +68,7 @@ export class LoneRestore {
   }
 
   /** Passes the member's plan to `recover`, which waits for it. */
-  goOn(plan: LonePlan): void {
+  continueWith(plan: StandaloneRecoveryPlan): void {
     this.#plan.resolve(plan);
   }
 
@@ -72,15 +76,18 @@ export class LoneRestore {
    * Waits for the member's plan, and recovers the copy. Call it after the backup has been copied.
    * @throws {Error} with the reason.
    */
-  async recover(signal: AbortSignal, onBegun: () => void): Promise<RecoveredCopy & LoneFindings> {
+  async recover(
+    signal: AbortSignal,
+    onRecoveryStarted: () => void,
+  ): Promise<RecoveredCopy & StandaloneRecoveryResult> {
     const { paths, installation } = this.#options;
     const programs = installation.ofBackup(paths.restoreDirectory);
     signal.throwIfAborted();
     signal.addEventListener("abort", () => this.#plan.reject(new Error("it was cancelled")));
     this.#isCopied = true;
     const plan = await this.#plan.promise;
-    onBegun();
-    const control = await controlOf(programs, paths.restoreDirectory);
+    onRecoveryStarted();
+    const control = await requireControlData(programs, paths.restoreDirectory);
     // Recovery needs the cluster's parameters. Without `track_commit_timestamp`, for example, replay would
     // drop data.
     const configFile = join(paths.stateDirectory, "restore-member.conf");
@@ -101,18 +108,23 @@ export class LoneRestore {
 async function recoverToEnd(
   options: Options,
   request: RestoreRequest,
-  plan: LonePlan,
+  plan: StandaloneRecoveryPlan,
   backup: ControlData,
   signal: AbortSignal,
-): Promise<RecoveredCopy & LoneFindings> {
+): Promise<RecoveredCopy & StandaloneRecoveryResult> {
   const { restoreDirectory, stateDirectory } = options.paths;
-  const restoreCommand = inOwnDirectory(plan.restoreCommand);
-  const archive = archiveBy({ ...plan, restoreCommand }, restoreDirectory, backup.walSegmentBytes, signal);
-  const listedBefore = await newestListed(archive);
+  const restoreCommand = withWorkingPg1Path(plan.restoreCommand);
+  const archive = archiveOfPlan(
+    { ...plan, restoreCommand },
+    restoreDirectory,
+    backup.walSegmentBytes,
+    signal,
+  );
+  const newestBeforeRecovery = await newestListedSegment(archive);
   const timelines = await timelinesIn(archive, backup.timeline, plan.takenTimeline);
   const highest = timelines.at(-1)?.timeline ?? backup.timeline;
   const history = chooseHistory(timelines, plan.timeline ?? highest, backup);
-  const forks = (await timelinesThatWentOn(archive, history, backup.timeline)).map(
+  const forks = (await divergedAncestors(archive, history, backup.timeline)).map(
     ({ timeline, endLsn }) =>
       `timeline ${timeline} continues in the archive after ${formatLsn(endLsn)}, where timeline ${history.timeline} or its ancestor branches off, as happens after a restore (--timeline ${timeline} follows it)`,
   );
@@ -120,43 +132,48 @@ async function recoverToEnd(
     throw new Error(`${forks.join("; ")}. Either timeline may contain the target: choose with --timeline`);
   const takenTimeline = Math.max(highest, plan.takenTimeline) as TimelineId;
   const { systemIdentifier } = plan;
-  const how = { ...request, restoreCommand, systemIdentifier, history, takenTimeline };
-  const otherWays = forks.map((fork) => `. Also, ${fork}`).join("");
-  const recovered = await recoverCopy(options, how, signal).catch((error: unknown) => {
+  const recoveryOptions = { ...request, restoreCommand, systemIdentifier, history, takenTimeline };
+  const otherTimelineHints = forks.map((clause) => `. Also, ${clause}`).join("");
+  const recovered = await recoverCopy(options, recoveryOptions, signal).catch((error: unknown) => {
     throw error instanceof CommandFailed
-      ? new CommandFailed(`${error.message}${otherWays}`, error.output)
+      ? new CommandFailed(`${error.message}${otherTimelineHints}`, error.output)
       : error;
   });
   const end = readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline).at(-1);
   const endLsn = end?.endLsn ?? LSN_ZERO;
-  const isReached = request.target.kind !== "latest" && recovered.missing === null;
+  const isTargetReached = request.target.kind !== "latest" && recovered.missing === null;
   const log = readFileSync(recoveryLogOf(stateDirectory), "utf8");
-  const replayed = { highestWal: resultIn(log).highestWal, endLsn };
-  const seen = { highest, taken: takenTimeline };
-  const doubt = await (isReached
-    ? whyMoreTimelines(archive, seen)
-    : whyNotTheEnd(archive, history, seen, replayed));
-  const newWal = [doubt?.lateWal, await newestListed(archive)].find(
-    (wal): wal is string => wal != null && (archive.list === null || wal > (listedBefore ?? wal)),
+  const replayed = { highestWal: recoveryResultIn(log).highestWal, endLsn };
+  const knownTimelines = { highest, taken: takenTimeline };
+  const doubt = await (isTargetReached
+    ? whyMoreTimelines(archive, knownTimelines)
+    : whyNotArchiveEnd(archive, history, knownTimelines, replayed));
+  const newWal = [doubt?.lateWal, await newestListedSegment(archive)].find(
+    (wal): wal is string => wal != null && (archive.list === null || wal > (newestBeforeRecovery ?? wal)),
   );
   signal.throwIfAborted();
-  const found = {
+  const findings = {
     ...recovered,
     stateAtMs: plan.stateAtMs,
     history,
     endLsn,
     forks,
     ...(newWal === undefined ? {} : { newWal }),
-    ...(archive.list === null && !isReached ? ({ isUnlisted: true } as const) : {}),
+    ...(archive.list === null && !isTargetReached ? ({ isUnlisted: true } as const) : {}),
   };
-  const isOvertaken = newWal !== undefined && newWal === doubt?.lateWal;
-  if (doubt === null || (isOvertaken && plan.isDrill === true)) return found;
-  const { why: short, said = commandOutputIn(log) ?? "" } = doubt;
+  const isStillArchiving = newWal !== undefined && newWal === doubt?.lateWal;
+  if (doubt === null || (isStillArchiving && plan.isDrill === true)) return findings;
+  const { why: shortfall, said = commandOutputIn(log) ?? "" } = doubt;
   if (request.acceptsShorter === true)
-    return { ...found, missing: recovered.missing === null ? short : `${recovered.missing}; ${short}` };
-  const ifAlive = isOvertaken ? ". If the cluster is still running and this is a drill, add --drill" : "";
+    return {
+      ...findings,
+      missing: recovered.missing === null ? shortfall : `${recovered.missing}; ${shortfall}`,
+    };
+  const drillHint = isStillArchiving
+    ? ". If the cluster is still running and this is a drill, add --drill"
+    : "";
   throw new CommandFailed(
-    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to continue without the missing WAL${ifAlive}${otherWays}`,
+    `${shortfall} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to continue without the missing WAL${drillHint}${otherTimelineHints}`,
     said,
   );
 }
@@ -165,27 +182,34 @@ async function recoverToEnd(
  * Returns the history of the requested timeline.
  * @throws {Error} if the archive lacks that timeline, or the backup is not on its history.
  */
-function chooseHistory(timelines: readonly Lineage[], wanted: TimelineId, backup: ControlData): Lineage {
+function chooseHistory(
+  timelines: readonly Lineage[],
+  requestedTimeline: TimelineId,
+  backup: ControlData,
+): Lineage {
   const position = { timeline: backup.checkpointTimeline, lsn: backup.checkpointLsn };
-  const fitting = timelines.filter((each) => isOnHistory(position, each));
-  const history = fitting.find(({ timeline }) => timeline === wanted);
+  const candidates = timelines.filter((each) => isOnHistory(position, each));
+  const history = candidates.find(({ timeline }) => timeline === requestedTimeline);
   if (history !== undefined) return history;
-  const numbers = fitting.map(({ timeline }) => timeline).join(", ");
+  const numbers = candidates.map(({ timeline }) => timeline).join(", ");
   throw new Error(
-    timelines.some(({ timeline }) => timeline === wanted)
-      ? `timeline ${wanted} of the archive does not continue this backup: a restore went back to an earlier time. Name an earlier backup with --backup, or one of the timelines that continue this one (${numbers}) with --timeline`
-      : `the archive has no timeline ${wanted} that continues this backup. It has ${numbers}`,
+    timelines.some(({ timeline }) => timeline === requestedTimeline)
+      ? `timeline ${requestedTimeline} of the archive does not continue this backup: a restore went back to an earlier time. Name an earlier backup with --backup, or one of the timelines that continue this one (${numbers}) with --timeline`
+      : `the archive has no timeline ${requestedTimeline} that continues this backup. It has ${numbers}`,
   );
 }
 
-function archiveBy(
-  { restoreCommand: command, tool, systemIdentifier }: LonePlan,
+function archiveOfPlan(
+  { restoreCommand: command, tool, systemIdentifier }: StandaloneRecoveryPlan,
   dataDirectory: string,
   segmentBytes: number,
   signal: AbortSignal,
 ): Archive {
-  const [restoreCommand, file] = [withAbsolutePath(command, dataDirectory), join(dataDirectory, FETCHED)];
-  const asked = { dataDirectory, restoreCommand, path: FETCHED, signal };
+  const [restoreCommand, file] = [
+    withAbsolutePath(command, dataDirectory),
+    join(dataDirectory, FETCHED_FILE),
+  ];
+  const fetchOptions = { dataDirectory, restoreCommand, path: FETCHED_FILE, signal };
   const listing = (): Archive["list"] => {
     if (tool.kind === "pgbackrest")
       return async () => {
@@ -193,16 +217,16 @@ function archiveBy(
         return [archiveInInfo(tool, info, systemIdentifier).lastWal ?? []].flat();
       };
     const { walDirectory } = tool;
-    return walDirectory === null ? null : () => archivedIn(walDirectory);
+    return walDirectory === null ? null : () => archivedWalIn(walDirectory);
   };
   return {
     segmentBytes,
     list: listing(),
     async fetch(wal) {
       try {
-        const miss = await runRestoreCommand({ ...asked, wal });
+        const failure = await runRestoreCommand({ ...fetchOptions, wal });
         signal.throwIfAborted();
-        return miss ?? (await readHead(file, HISTORY_BYTES_MAX))?.toString() ?? { exitCode: 0, said: "" };
+        return failure ?? (await readHead(file, HISTORY_BYTES_MAX))?.toString() ?? { exitCode: 0, said: "" };
       } finally {
         rmSync(file, { force: true });
       }

@@ -2,34 +2,34 @@
 import { readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
+import { type Backup, backupSetsOf } from "../../cluster/backup/backup.ts";
 import {
   type BackupType,
+  describeStanzaLocation,
   type PgBackRest,
-  placeOfStanza,
   type StanzaStep,
 } from "../../cluster/backup/backup-tool.ts";
 import { stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ANNOTATION,
   backupsInInfo,
-  beginOfLabel,
   infoCommand,
   localRepositoryIn,
   logOptions,
-  ON_OTHER_HOST,
   parseBackupLine,
   pgbackrestCommand,
+  REMOTE_REPOSITORY_LIMITATION,
   repositoryHostCommand,
   repositoryIn,
   StanzaMissing,
   shellCommand,
+  shortenPgbackrestError,
   stanzasInInfo,
+  startTimeOfLabel,
   TYPE_OPTION,
   whyNoBackups,
-  withoutHeaders,
 } from "../../postgres/backup/pgbackrest.ts";
-import { linksOf } from "../../postgres/tablespaces.ts";
+import { tablespaceLinksOf } from "../../postgres/tablespaces.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { jobProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
@@ -39,34 +39,38 @@ import { requireWritable } from "./backup-room.ts";
  * How long a short pgBackRest command may make no progress. The limit is longer than pgBackRest's timeout for
  * one response of its storage, so that pgBackRest can report its own error.
  */
-const INFO_STILL_MS = 75_000;
+const NO_PROGRESS_MS_MAX = 75_000;
 const SECOND_MS = 1_000;
-const FILES_TOLD_MAX = 3;
+const FILES_LISTED_MAX = 3;
 
 export function pgbackrestDriver(tool: PgBackRest): BackupDriver {
   const repository = tool.repository === null ? "" : ` in repository ${tool.repository}`;
   return {
-    place: `${placeOfStanza(tool.stanza)}${repository}`,
+    place: `${describeStanzaLocation(tool.stanza)}${repository}`,
     list: ({ dataDirectory }) => list(tool, dataDirectory),
-    make: (job) => make(tool, job),
+    create: (job) => createBackup(tool, job),
   };
 }
 
 /** Runs a short pgBackRest command. @returns the command's standard output. */
-async function ask(command: readonly string[], dataDirectory: string, signal?: AbortSignal): Promise<string> {
+async function runPgbackrest(
+  command: readonly string[],
+  dataDirectory: string,
+  signal?: AbortSignal,
+): Promise<string> {
   const environment = serverEnvironment(process.env, dataDirectory);
-  const ran = await runProgram({
+  const result = await runProgram({
     command,
     environment,
     keepsAllOutput: true,
     signal,
-    stillMs: INFO_STILL_MS,
+    stillMs: NO_PROGRESS_MS_MAX,
   });
-  if (ran.ok) return ran.value.stdout.trim();
+  if (result.ok) return result.value.stdout.trim();
   throw new Error(
-    ran.error.hasTimedOut
-      ? `pgBackRest's repository has not responded for ${INFO_STILL_MS / SECOND_MS} seconds`
-      : ran.error.message,
+    result.error.hasTimedOut
+      ? `pgBackRest's repository has not responded for ${NO_PROGRESS_MS_MAX / SECOND_MS} seconds`
+      : result.error.message,
   );
 }
 
@@ -77,15 +81,18 @@ export function infoOutput(
   options: readonly string[],
   signal?: AbortSignal,
 ): Promise<string> {
-  return ask(infoCommand(tool, ...options), dataDirectory, signal);
+  return runPgbackrest(infoCommand(tool, ...options), dataDirectory, signal);
 }
 
 /**
  * Returns why pgBackRest cannot take backups on this host, or null if no obstacle is known.
  * @throws {Error} if pgBackRest fails.
  */
-export async function whyUnable(tool: PgBackRest, dataDirectory: string): Promise<string | null> {
-  return whyNoBackups(tool, await ask(repositoryHostCommand(tool), dataDirectory));
+export async function whyPgbackrestCannotBackUp(
+  tool: PgBackRest,
+  dataDirectory: string,
+): Promise<string | null> {
+  return whyNoBackups(tool, await runPgbackrest(repositoryHostCommand(tool), dataDirectory));
 }
 
 /** Returns the state of the stanza in each repository. @throws {Error} if pgBackRest fails. */
@@ -100,14 +107,15 @@ export async function describeStanza(tool: PgBackRest, dataDirectory: string) {
  */
 export async function changeStanza(tool: PgBackRest, step: StanzaStep, dataDirectory: string): Promise<void> {
   const options = [`--pg1-path=${dataDirectory}`, "--no-online", ...logOptions("off")];
-  await ask(pgbackrestCommand({ ...tool, repository: null }, ...options, step), dataDirectory).catch(
-    (error: unknown) => {
-      throw new Error(`${step}: ${withoutHeaders(messageOf(error))}`);
-    },
-  );
+  await runPgbackrest(
+    pgbackrestCommand({ ...tool, repository: null }, ...options, step),
+    dataDirectory,
+  ).catch((error: unknown) => {
+    throw new Error(`${step}: ${shortenPgbackrestError(messageOf(error))}`);
+  });
 }
 
-async function info(tool: PgBackRest, dataDirectory: string, ...options: readonly string[]) {
+async function readBackups(tool: PgBackRest, dataDirectory: string, ...options: readonly string[]) {
   return backupsInInfo(tool, await infoOutput(tool, dataDirectory, options));
 }
 
@@ -115,28 +123,32 @@ async function info(tool: PgBackRest, dataDirectory: string, ...options: readonl
  * Caches the tablespace OIDs of backups that guacamole did not take, keyed by the command that restores the
  * backup. A backup never changes, so the entries stay valid.
  */
-const tablespacesAsked = new Map<string | undefined, readonly string[]>();
+const tablespacesCache = new Map<string | undefined, readonly string[]>();
 
 async function list(tool: PgBackRest, dataDirectory: string): Promise<readonly Backup[]> {
-  const ours = tablespacesOf(dataDirectory);
+  const memberTablespaces = tablespaceOidsOf(dataDirectory);
   const backups: Backup[] = [];
-  for (const { backup, tablespaces } of await info(tool, dataDirectory)) {
-    if (tablespaces === null && ours.length > 0 && !tablespacesAsked.has(backup.command)) {
-      const [detailed] = await info(tool, dataDirectory, `--set=${backup.name}`);
-      tablespacesAsked.set(backup.command, detailed?.tablespaces ?? []);
+  for (const { backup, tablespaces } of await readBackups(tool, dataDirectory)) {
+    if (tablespaces === null && memberTablespaces.length > 0 && !tablespacesCache.has(backup.command)) {
+      const [detailed] = await readBackups(tool, dataDirectory, `--set=${backup.name}`);
+      tablespacesCache.set(backup.command, detailed?.tablespaces ?? []);
     }
-    const theirs = tablespaces ?? tablespacesAsked.get(backup.command) ?? [];
-    backups.push(ours.every((oid) => theirs.includes(oid)) ? backup : { ...backup, lacksTablespace: true });
+    const backupTablespaces = tablespaces ?? tablespacesCache.get(backup.command) ?? [];
+    backups.push(
+      memberTablespaces.every((oid) => backupTablespaces.includes(oid))
+        ? backup
+        : { ...backup, lacksTablespace: true },
+    );
   }
   return backups;
 }
 
-function tablespacesOf(dataDirectory: string): readonly string[] {
-  return linksOf(dataDirectory).map((link) => basename(link));
+function tablespaceOidsOf(dataDirectory: string): readonly string[] {
+  return tablespaceLinksOf(dataDirectory).map((link) => basename(link));
 }
 
 /** Returns the options with which pgBackRest connects to this host's server. */
-function connectionOf({ paths, server }: BackupJob): readonly string[] {
+function connectionOptionsOf({ paths, server }: BackupJob): readonly string[] {
   return [
     `--pg1-path=${paths.dataDirectory}`,
     `--pg1-socket-path=${server.socketDirectory}`,
@@ -160,9 +172,13 @@ async function requireStanza(tool: PgBackRest, job: BackupJob) {
     // The stanza is not created automatically at this point. `StanzaLoop` creates only a stanza that has
     // never existed, because under an empty mount point `stanza-create` would start a second repository on
     // the wrong disk.
-    const create = pgbackrestCommand({ ...tool, repository: null }, ...connectionOf(job), "stanza-create");
+    const createCommand = pgbackrestCommand(
+      { ...tool, repository: null },
+      ...connectionOptionsOf(job),
+      "stanza-create",
+    );
     throw new Error(
-      `${error.message}. For a new repository, run this on ${job.member}'s host as PostgreSQL's system user: ${shellCommand(create)}`,
+      `${error.message}. For a new repository, run this on ${job.member}'s host as PostgreSQL's system user: ${shellCommand(createCommand)}`,
     );
   }
 }
@@ -170,13 +186,13 @@ async function requireStanza(tool: PgBackRest, job: BackupJob) {
 function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
   const annotations = [
     [ANNOTATION.member, job.member],
-    [ANNOTATION.tablespaces, tablespacesOf(job.paths.dataDirectory).join(",") || "none"],
+    [ANNOTATION.tablespaces, tablespaceOidsOf(job.paths.dataDirectory).join(",") || "none"],
     ...(job.operationId === undefined ? [] : [[ANNOTATION.operation, job.operationId]]),
     ...(job.state === undefined ? [] : [[ANNOTATION.stateKeys, job.state.keyIds.join(",")]]),
   ];
   return pgbackrestCommand(
     tool,
-    ...connectionOf(job),
+    ...connectionOptionsOf(job),
     `--type=${TYPE_OPTION[job.type]}`,
     ...annotations.map(([key, value]) => `--annotation=${key}=${value}`),
     // pgBackRest's retention knows nothing of delayed standbys and running restores.
@@ -195,16 +211,16 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
   );
 }
 
-async function make(named: PgBackRest, job: BackupJob): Promise<string> {
+async function createBackup(configuredTool: PgBackRest, job: BackupJob): Promise<string> {
   const { paths, clock, log } = job;
-  const { repository, backups } = await requireStanza(named, job);
-  const type = soundType(job, backups);
-  const tool = { ...named, repository };
-  job.onBegun(job.name);
+  const { repository, backups } = await requireStanza(configuredTool, job);
+  const type = chooseBackupType(job, backups);
+  const tool = { ...configuredTool, repository };
+  job.onStarted(job.name);
   const fromMs = clock.wallMs();
-  const said: { label?: string; percent?: number; startMs?: number; directory?: string } = {};
-  let uncopied = job.state === undefined ? null : stateFileName(job.state.keyIds);
-  const ran = await runProgram({
+  const parsedOutput: { label?: string; percent?: number; startMs?: number; directory?: string } = {};
+  let uncopiedStateFile = job.state === undefined ? null : stateFileName(job.state.keyIds);
+  const result = await runProgram({
     command: backupCommand(tool, { ...job, type }),
     environment: serverEnvironment(process.env, paths.dataDirectory),
     ...jobProgram(paths.backupProgramFile, job.signal, log),
@@ -212,49 +228,61 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
       // The repository also holds the WAL archive, so the backup must not fill its disk.
       const directory = localRepositoryIn(line, repository);
       if (directory !== null) {
-        said.directory = directory;
-        job.keepRoomIn(directory);
+        parsedOutput.directory = directory;
+        job.guardFreeSpaceIn(directory);
       }
-      if (/INFO: execute .*(backup.start|start.backup)/.test(line)) said.startMs = clock.wallMs();
-      if (uncopied !== null && line.includes("DETAIL: backup file") && line.includes(uncopied))
-        uncopied = null;
-      const { percent } = Object.assign(said, parseBackupLine(line));
+      if (/INFO: execute .*(backup.start|start.backup)/.test(line)) parsedOutput.startMs = clock.wallMs();
+      if (
+        uncopiedStateFile !== null &&
+        line.includes("DETAIL: backup file") &&
+        line.includes(uncopiedStateFile)
+      )
+        uncopiedStateFile = null;
+      const { percent } = Object.assign(parsedOutput, parseBackupLine(line));
       job.onProgress({ doneBytes: null, totalBytes: null, ...(percent === undefined ? {} : { percent }) });
     },
   });
-  if (!ran.ok && ran.error.exitCode === ON_OTHER_HOST.exitCode)
-    throw new Error(`${ran.error.message}: ${ON_OTHER_HOST.why}`);
-  if (!ran.ok && said.label === undefined) {
-    if (said.directory !== undefined && said.startMs !== undefined)
-      await removeBroken(join(said.directory, "backup", tool.stanza), fromMs, said.startMs).catch(
-        (error: unknown) => log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
-      );
+  if (!result.ok && result.error.exitCode === REMOTE_REPOSITORY_LIMITATION.exitCode)
+    throw new Error(`${result.error.message}: ${REMOTE_REPOSITORY_LIMITATION.why}`);
+  if (!result.ok && parsedOutput.label === undefined) {
+    if (parsedOutput.directory !== undefined && parsedOutput.startMs !== undefined)
+      await removeFailedBackup(
+        join(parsedOutput.directory, "backup", tool.stanza),
+        fromMs,
+        parsedOutput.startMs,
+      ).catch((error: unknown) => log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }));
     // If the repository is not writable, pgBackRest reports only that WAL has not arrived. This check gives
     // the real reason.
-    if (said.directory !== undefined) await requireWritable(said.directory);
-    throw new Error(ran.error.message);
+    if (parsedOutput.directory !== undefined) await requireWritable(parsedOutput.directory);
+    throw new Error(result.error.message);
   }
-  if (uncopied !== null && said.label !== undefined) await disownState(tool, job, said.label);
-  const made = (await info(tool, paths.dataDirectory)).find(
-    ({ backup }) => backup.name === said.label,
+  if (uncopiedStateFile !== null && parsedOutput.label !== undefined)
+    await removeStateAnnotation(tool, job, parsedOutput.label);
+  const newBackup = (await readBackups(tool, paths.dataDirectory)).find(
+    ({ backup }) => backup.name === parsedOutput.label,
   )?.backup;
-  if (made === undefined)
-    throw new Error(ran.ok ? "pgBackRest reported success, but does not list the backup" : ran.error.message);
-  if (!ran.ok && !ran.error.wasCancelled)
-    throw new Error(`${made.name} is complete, but afterwards ${ran.error.message}`);
-  if (made.hasDamagedPages === true) job.onRemark(await describeDamage(tool, job, made.name));
+  if (newBackup === undefined)
+    throw new Error(
+      result.ok ? "pgBackRest reported success, but does not list the backup" : result.error.message,
+    );
+  if (!result.ok && !result.error.wasCancelled)
+    throw new Error(`${newBackup.name} is complete, but afterwards ${result.error.message}`);
+  if (newBackup.hasDamagedPages === true) job.onRemark(await describeDamage(tool, job, newBackup.name));
   // `endedAtMs` is rounded up to a second. Waiting for it ensures that whoever learns of the complete backup
   // can restore to that moment.
-  await clock.sleep(Math.min(SECOND_MS, Math.max(0, made.endedAtMs - clock.wallMs())));
-  return made.name;
+  await clock.sleep(Math.min(SECOND_MS, Math.max(0, newBackup.endedAtMs - clock.wallMs())));
+  return newBackup.name;
 }
 
 /**
  * Returns the type of backup to take. It is `full` if a restore test has failed on the newest backup set,
  * because pgBackRest builds on that set and would inherit its damaged files.
  */
-function soundType({ type, unsound = [], onRemark }: BackupJob, backups: readonly Backup[]): BackupType {
-  const failed = setsOf(backups)
+function chooseBackupType(
+  { type, unsound = [], onRemark }: BackupJob,
+  backups: readonly Backup[],
+): BackupType {
+  const failed = backupSetsOf(backups)
     .at(-1)
     ?.find(({ name }) => unsound.includes(name));
   if (type === "full" || failed === undefined) return type;
@@ -263,12 +291,12 @@ function soundType({ type, unsound = [], onRemark }: BackupJob, backups: readonl
 }
 
 async function describeDamage(tool: PgBackRest, { paths }: BackupJob, label: string): Promise<string> {
-  const files = await info(tool, paths.dataDirectory, `--set=${label}`).then(
+  const files = await readBackups(tool, paths.dataDirectory, `--set=${label}`).then(
     ([detailed]) => detailed?.damagedFiles ?? [],
     (error: unknown) => [`files that it does not name (${messageOf(error)})`],
   );
-  const more = files.length > FILES_TOLD_MAX ? ` and ${files.length - FILES_TOLD_MAX} more` : "";
-  return `But pgBackRest has found pages with wrong checksums in ${files.slice(0, FILES_TOLD_MAX).join(", ")}${more}: the primary's data is damaged, and so is this backup`;
+  const more = files.length > FILES_LISTED_MAX ? ` and ${files.length - FILES_LISTED_MAX} more` : "";
+  return `But pgBackRest has found pages with wrong checksums in ${files.slice(0, FILES_LISTED_MAX).join(", ")}${more}: the primary's data is damaged, and so is this backup`;
 }
 
 /**
@@ -280,11 +308,11 @@ async function describeDamage(tool: PgBackRest, { paths }: BackupJob, label: str
  * start the backup. So the directory is found by a label between `fromMs` and `startMs`. A later label may
  * belong to a new primary's backup, and a directory with a manifest is a complete backup.
  */
-async function removeBroken(backups: string, fromMs: number, startMs: number): Promise<void> {
-  for (const label of await readdir(backups)) {
-    const atMs = beginOfLabel(label);
+async function removeFailedBackup(backupsDirectory: string, fromMs: number, startMs: number): Promise<void> {
+  for (const label of await readdir(backupsDirectory)) {
+    const atMs = startTimeOfLabel(label);
     if (atMs === null || atMs <= fromMs - SECOND_MS || atMs > startMs + SECOND_MS) continue;
-    const backup = join(backups, label);
+    const backup = join(backupsDirectory, label);
     if (!(await readdir(backup)).includes("backup.manifest")) await rm(backup, { recursive: true });
   }
 }
@@ -293,10 +321,16 @@ async function removeBroken(backups: string, fromMs: number, startMs: number): P
  * Removes the annotation that lists a backup as containing the cluster state. This is needed if pgBackRest's
  * configuration has excluded the state file from the backup.
  */
-async function disownState(tool: PgBackRest, { paths, log }: BackupJob, label: string): Promise<void> {
+async function removeStateAnnotation(
+  tool: PgBackRest,
+  { paths, log }: BackupJob,
+  label: string,
+): Promise<void> {
   log.error("backup.state-left-out", { why: `pgBackRest has not copied it into ${label}` });
   const options = [`--set=${label}`, `--annotation=${ANNOTATION.stateKeys}=`, ...logOptions("off")];
-  await ask(pgbackrestCommand(tool, ...options, "annotate"), paths.dataDirectory).catch((error: unknown) => {
-    throw new Error(`${label} lacks the cluster state, but is listed with it: ${messageOf(error)}`);
-  });
+  await runPgbackrest(pgbackrestCommand(tool, ...options, "annotate"), paths.dataDirectory).catch(
+    (error: unknown) => {
+      throw new Error(`${label} lacks the cluster state, but is listed with it: ${messageOf(error)}`);
+    },
+  );
 }

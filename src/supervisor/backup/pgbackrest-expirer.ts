@@ -13,24 +13,24 @@ import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 
 /** The highest retention value that pgBackRest accepts, which keeps everything. */
-const ALL = 9_999_999;
+const RETAIN_ALL = 9_999_999;
 
 export function pgbackrestExpirer(
   tool: PgBackRest,
   { paths, systemIdentifier, signal, log }: ExpirerOptions,
 ): Expirer {
-  const look = async () =>
+  const readArchiveInfo = async () =>
     archiveInInfo(tool, await infoOutput(tool, paths.dataDirectory, [], signal), systemIdentifier);
   /** Runs `expire`. @param walCount the number of newest full backups whose WAL is retained. */
   const expire = async (repository: number, walCount: number, ...options: readonly string[]) => {
     const retention = {
       "full-type": "count",
-      full: ALL,
-      diff: ALL,
+      full: RETAIN_ALL,
+      diff: RETAIN_ALL,
       "archive-type": "full",
       archive: walCount,
     };
-    const ran = await runProgram({
+    const result = await runProgram({
       command: pgbackrestCommand(
         { ...tool, repository },
         ...Object.entries(retention).map(([key, value]) => `--repo${repository}-retention-${key}=${value}`),
@@ -41,13 +41,16 @@ export function pgbackrestExpirer(
       environment: serverEnvironment(process.env, paths.dataDirectory),
       ...jobProgram(paths.backupProgramFile, signal, log),
     });
-    if (!ran.ok) throw new Error(ran.error.message);
+    if (!result.ok) throw new Error(result.error.message);
   };
   /**
    * pgBackRest removes WAL up to the start of its oldest full backup, so that position must not lie after the
    * cluster's cut.
    */
-  const hasOld = ({ firstWal, firstNeededWal }: Awaited<ReturnType<typeof look>>, { before }: WalCut) =>
+  const hasRemovableWal = (
+    { firstWal, firstNeededWal }: Awaited<ReturnType<typeof readArchiveInfo>>,
+    { before }: WalCut,
+  ) =>
     firstWal !== null &&
     firstNeededWal !== null &&
     firstWal < firstNeededWal &&
@@ -55,16 +58,16 @@ export function pgbackrestExpirer(
   return {
     describe: async (backups) => ({ tool: "pgbackrest", backups, removesWal: true, hasLeftovers: false }),
     async removeBackups(backups) {
-      const { repository } = await look();
+      const { repository } = await readArchiveInfo();
       // Backups are expired by name. A retention count would also remove the backups of an earlier system in
       // this stanza, and one backup too many if another completes meanwhile.
       for (const { name, prior } of backups)
-        if (prior === undefined) await expire(repository, ALL, `--set=${name}`);
+        if (prior === undefined) await expire(repository, RETAIN_ALL, `--set=${name}`);
     },
-    hasOldWal: async (cut) => hasOld(await look(), cut),
+    hasOldWal: async (cut) => hasRemovableWal(await readArchiveInfo(), cut),
     async removeOldWal(cut) {
-      const archive = await look();
-      if (hasOld(archive, cut)) await expire(archive.repository, archive.fullCount);
+      const archive = await readArchiveInfo();
+      if (hasRemovableWal(archive, cut)) await expire(archive.repository, archive.fullCount);
     },
   };
 }

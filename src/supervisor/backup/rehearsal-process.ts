@@ -6,20 +6,20 @@ import { dirname } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import { childOf, type StartedProcess, signalProcess } from "../../system/own-processes.ts";
+import { type StartedProcess, signalProcess, startedProcessOf } from "../../system/own-processes.ts";
 import { runProgram } from "../../system/program.ts";
 import type { Parts } from "../parts.ts";
-import { noteProgram } from "../process/left-program.ts";
-import type { Ending, News, Progress, RehearsalJob } from "./rehearsal-job.ts";
+import { recordProgram } from "../process/left-program.ts";
+import type { JobUpdate, Progress, RestoreTestJob, WorkResult } from "./rehearsal-job.ts";
 
-export interface RehearsingParts extends Parts {
+export interface RestoreTestParts extends Parts {
   /**
-   * The command line of the child process. It calls `runRehearsalJob` of the same build as this supervisor.
+   * The command line of the child process. It calls `runRestoreTestJob` of the same build as this supervisor.
    */
   readonly rehearsalCommand: readonly string[];
 }
 
-const WATCH_MS = 250;
+const CHECK_INTERVAL_MS = 250;
 /**
  * How long the child process may print nothing before its disk is considered to hang. A disk that is merely
  * busy blocks a single call for less time.
@@ -29,29 +29,29 @@ const SILENT_MS_MAX = 300_000;
  * How long the child process gets to stop its programs after SIGTERM. Together with `REMOVAL_SILENT_MS_MAX`,
  * this is less than a restore waits for the job to end.
  */
-const ENDED_MS_MAX = 3_000;
+const TERMINATION_MS_MAX = 3_000;
 const REMOVAL_SILENT_MS_MAX = 20_000;
 
 /**
  * Runs the request in a child process, and returns its result. The copy is not removed. If the process had to
  * be killed, its programs may still be running.
  */
-export async function rehearseApart(
-  parts: RehearsingParts,
-  job: Pick<RehearsalJob, "directory" | "request">,
+export async function runInChildProcess(
+  parts: RestoreTestParts,
+  job: Pick<RestoreTestJob, "directory" | "request">,
   signal: AbortSignal,
   onProgress: (progress: Progress) => void,
-): Promise<Ending> {
-  const child = start(parts, job, onProgress);
-  const silence = `the disk of ${dirname(job.directory)} or the backup's storage has not responded for ${formatDuration(SILENT_MS_MAX)}`;
+): Promise<WorkResult> {
+  const child = startChild(parts, job, onProgress);
+  const unresponsiveMessage = `the disk of ${dirname(job.directory)} or the backup's storage has not responded for ${formatDuration(SILENT_MS_MAX)}`;
   for (;;) {
-    const ending = await child.endingWithin(WATCH_MS);
+    const result = await child.endingWithin(CHECK_INTERVAL_MS);
     if (signal.aborted || child.silentMs() > SILENT_MS_MAX) {
       child.terminate();
-      if ((await child.endingWithin(ENDED_MS_MAX)) === null) child.kill();
-      return { phase: "failed", message: signal.aborted ? messageOf(signal.reason) : silence };
+      if ((await child.endingWithin(TERMINATION_MS_MAX)) === null) child.kill();
+      return { phase: "failed", message: signal.aborted ? messageOf(signal.reason) : unresponsiveMessage };
     }
-    if (ending !== null) return ending;
+    if (result !== null) return result;
   }
 }
 
@@ -60,18 +60,21 @@ export async function rehearseApart(
  * directory when the disk responds again.
  * @returns why the directory still exists, or null if it was removed.
  */
-export async function removeApart(parts: RehearsingParts, directory: string): Promise<string | null> {
-  const child = start(parts, { directory, request: null }, () => undefined);
+export async function removeInChildProcess(
+  parts: RestoreTestParts,
+  directory: string,
+): Promise<string | null> {
+  const child = startChild(parts, { directory, request: null }, () => undefined);
   while (child.silentMs() <= REMOVAL_SILENT_MS_MAX) {
-    const ending = await child.endingWithin(WATCH_MS);
-    if (ending !== null) return ending.phase === "failed" ? ending.message : null;
+    const result = await child.endingWithin(CHECK_INTERVAL_MS);
+    if (result !== null) return result.phase === "failed" ? result.message : null;
   }
   return "its disk is not responding";
 }
 
-function start(
-  { paths, installation, postmaster, clock, log, rehearsalCommand }: RehearsingParts,
-  what: Pick<RehearsalJob, "directory" | "request">,
+function startChild(
+  { paths, installation, postmaster, clock, log, rehearsalCommand: restoreTestCommand }: RestoreTestParts,
+  order: Pick<RestoreTestJob, "directory" | "request">,
   onProgress: (progress: Progress) => void,
 ) {
   const { binDirectory, version, major } = installation;
@@ -79,30 +82,30 @@ function start(
     directory: postmaster.place.socketDirectory,
     port: postmaster.place.port,
   };
-  const job: RehearsalJob = { ...what, socket, paths, installation: { binDirectory, version, major } };
+  const job: RestoreTestJob = { ...order, socket, paths, installation: { binDirectory, version, major } };
   let started: StartedProcess | null = null;
-  let told: Ending | null = null;
-  let ending: Ending | null = null;
-  let heardAtMs = clock.nowMs();
+  let reportedResult: WorkResult | null = null;
+  let result: WorkResult | null = null;
+  let lastOutputAtMs = clock.nowMs();
   let wake = (): void => undefined;
   const killed = new AbortController();
   void runProgram({
     signal: killed.signal,
-    command: rehearsalCommand,
+    command: restoreTestCommand,
     // `restore_command` needs the complete environment.
     environment: process.env,
     directory: dirname(paths.rehearsalProgramFile),
     input: JSON.stringify(job),
     onStarted(pid) {
-      started = childOf(pid);
-      noteProgram(paths.rehearsalProgramFile, pid, log);
+      started = startedProcessOf(pid);
+      recordProgram(paths.rehearsalProgramFile, pid, log);
     },
     onOutputLine(line) {
-      const news = parseJson(line) as News;
-      heardAtMs = clock.nowMs();
-      told ??= news.ending ?? null;
-      if (news.progress !== undefined) onProgress(news.progress);
-      if (news.logged !== undefined) log[news.logged.level](news.logged.event, news.logged.fields);
+      const update = parseJson(line) as JobUpdate;
+      lastOutputAtMs = clock.nowMs();
+      reportedResult ??= update.ending ?? null;
+      if (update.progress !== undefined) onProgress(update.progress);
+      if (update.logged !== undefined) log[update.logged.level](update.logged.event, update.logged.fields);
     },
   })
     .then((done) => {
@@ -112,22 +115,22 @@ function start(
       return started !== null && done.error.stderr === "" ? "its process was killed" : done.error.message;
     }, messageOf)
     .then((why) => {
-      ending = told ?? { phase: "failed", message: `it ended without a result: ${why}` };
+      result = reportedResult ?? { phase: "failed", message: `it ended without a result: ${why}` };
       wake();
     });
   return {
-    silentMs: () => clock.nowMs() - heardAtMs,
+    silentMs: () => clock.nowMs() - lastOutputAtMs,
     terminate(): void {
       if (started !== null) signalProcess(started, "SIGTERM");
     },
     kill: () => killed.abort(),
-    async endingWithin(waitMs: number): Promise<Ending | null> {
-      if (ending === null)
+    async endingWithin(waitMs: number): Promise<WorkResult | null> {
+      if (result === null)
         await new Promise<void>((resolve) => {
           wake = resolve;
           void clock.sleep(waitMs).then(resolve);
         });
-      return ending;
+      return result;
     },
   };
 }

@@ -10,53 +10,53 @@
 
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import type { LookBackReport } from "../../cluster/backup/look-back.ts";
-import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
-import { rehearsalDirectoryName } from "../../system/own-processes.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
+import type { RestoreTestReport } from "../../cluster/backup/rehearsal.ts";
+import { restoreTestDirectoryName } from "../../system/own-processes.ts";
 import { type HostJob, INTERRUPTED } from "../host-jobs.ts";
 import { JOBS } from "../job-kinds.ts";
 import { unavailable } from "../socket/refused.ts";
-import type { Ending, WorkRequest } from "./rehearsal-job.ts";
-import { type RehearsingParts, rehearseApart, removeApart } from "./rehearsal-process.ts";
+import type { WorkRequest, WorkResult } from "./rehearsal-job.ts";
+import { type RestoreTestParts, removeInChildProcess, runInChildProcess } from "./rehearsal-process.ts";
 
 /**
  * `directory` is the setting `[backup] rehearsal-dir`. Members may share it, so each member uses a
  * subdirectory with its name.
  */
-export interface RehearsalPlace {
+export interface RestoreTestLocation {
   readonly directory: string;
   readonly member: string;
 }
 
 /** The job's record on disk. `directory` is absent once the directory has been removed. */
-type Kept = LookBackReport & Partial<RehearsalReport> & { readonly directory?: string };
+type JobRecord = SearchOrCopyReport & Partial<RestoreTestReport> & { readonly directory?: string };
 
 const CLOSED = { phase: "succeeded", message: "it was closed" } as const;
 
-export class Rehearsing<Report extends LookBackReport = LookBackReport> {
-  readonly #parts: RehearsingParts;
-  readonly #job: HostJob<Kept>;
+export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopyReport> {
+  readonly #parts: RestoreTestParts;
+  readonly #job: HostJob<JobRecord>;
 
-  constructor(parts: RehearsingParts, kind: "rehearsal" | "copy") {
+  constructor(parts: RestoreTestParts, kind: "rehearsal" | "copy") {
     const { stateDirectory, dataDirectory } = parts.paths;
-    const own = {
+    const jobPaths = {
       rehearsalProgramFile: join(stateDirectory, JOBS[kind].programFile),
       rehearsalWorkDirectory: join(stateDirectory, kind),
       rehearsalDirectory: `${dataDirectory}.guacamole-${kind}`,
     };
-    this.#parts = { ...parts, paths: { ...parts.paths, ...own } };
+    this.#parts = { ...parts, paths: { ...parts.paths, ...jobPaths } };
     this.#job = parts.jobs.add(kind, () => this.#recover());
   }
 
   #recover(): void {
-    const kept = this.#job.stored;
-    if (kept?.directory === undefined) return;
-    const { directory } = kept;
-    const message = kept.phase === "failed" ? kept.message : INTERRUPTED.message;
+    const record = this.#job.stored;
+    if (record?.directory === undefined) return;
+    const { directory } = record;
+    const message = record.phase === "failed" ? record.message : INTERRUPTED.message;
     // After a reboot, the disk of a temporary copy may not be mounted yet. So the record keeps the
     // directory's name until `close` has tried the removal again.
-    const ending = { phase: "failed", message, ...(kept.target !== undefined && { directory }) } as const;
-    this.#job.start(kept.operationId, () => this.#finish(kept, directory, ending));
+    const ending = { phase: "failed", message, ...(record.target !== undefined && { directory }) } as const;
+    this.#job.start(record.operationId, () => this.#finish(record, directory, ending));
   }
 
   get report(): Report | null {
@@ -70,22 +70,26 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
    * @param about the fields that every report of this run includes.
    * @throws {RequestRefused} if the job must not run now.
    */
-  begin(request: WorkRequest, about: Omit<Report, "phase" | "message">, place?: RehearsalPlace): void {
+  begin(
+    request: WorkRequest,
+    about: Omit<Report, "phase" | "message">,
+    location?: RestoreTestLocation,
+  ): void {
     const { operationId } = about;
     if (!this.#job.admit(operationId, this.#job.stored?.operationId === operationId)) return;
     const system = (request.rehearsal ?? request.copy)?.systemIdentifier ?? "";
     // The suffix `.copy` cannot collide with another member's directory, because member names contain no dot.
-    const name = rehearsalDirectoryName(system, `${place?.member}${request.rehearsal ? "" : ".copy"}`);
-    const directory = place ? join(place.directory, name) : this.#parts.paths.rehearsalDirectory;
+    const name = restoreTestDirectoryName(system, `${location?.member}${request.rehearsal ? "" : ".copy"}`);
+    const directory = location ? join(location.directory, name) : this.#parts.paths.rehearsalDirectory;
     const [phase, what] = request.search ? ["searching", "search"] : ["copying", "copy"];
-    const kept = { ...about, phase, message: `starting the ${what}`, directory } as Kept;
-    const left = this.#job.stored?.directory;
-    this.#job.save(kept);
+    const record = { ...about, phase, message: `starting the ${what}`, directory } as JobRecord;
+    const leftoverDirectory = this.#job.stored?.directory;
+    this.#job.save(record);
     this.#job.start(operationId, async ({ signal }) => {
-      const ending = await this.#rehearse({ directory, request }, left, signal).catch(
-        (error: unknown): Ending => ({ phase: "failed", message: messageOf(error) }),
+      const ending = await this.#runInChild({ directory, request }, leftoverDirectory, signal).catch(
+        (error: unknown): WorkResult => ({ phase: "failed", message: messageOf(error) }),
       );
-      await this.#finish(kept, directory, signal.reason?.cause === CLOSED ? CLOSED : ending);
+      await this.#finish(record, directory, signal.reason?.cause === CLOSED ? CLOSED : ending);
     });
   }
 
@@ -96,10 +100,10 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
   async close(): Promise<void> {
     this.#job.abort(new Error(CLOSED.message, { cause: CLOSED }));
     await this.#job.ended();
-    const kept = this.#job.stored;
-    if (kept?.phase !== "failed") return;
-    const directory = kept.directory ?? this.#parts.paths.rehearsalDirectory;
-    await this.#job.run(kept.operationId, () => this.#finish(kept, directory, CLOSED));
+    const record = this.#job.stored;
+    if (record?.phase !== "failed") return;
+    const directory = record.directory ?? this.#parts.paths.rehearsalDirectory;
+    await this.#job.run(record.operationId, () => this.#finish(record, directory, CLOSED));
     if (this.#job.stored?.phase === "failed") throw unavailable(this.#job.stored.message);
   }
 
@@ -108,37 +112,38 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
    * @param leftoverDirectory the directory of the previous run, if it may still exist. `#recover` misses it
    * if its disk was mounted late.
    */
-  async #rehearse(
+  async #runInChild(
     order: { readonly directory: string; readonly request: WorkRequest },
-    left: string | undefined,
+    leftoverDirectory: string | undefined,
     signal: AbortSignal,
-  ): Promise<Ending> {
+  ): Promise<WorkResult> {
     // The previous child process may still be blocked on a disk, and would resume in the middle of the next
     // one's work.
-    this.#job.endLeftProgram();
-    if (left !== undefined && left !== order.directory) {
-      const problem = await removeApart(this.#parts, left);
+    this.#job.terminateLeftoverProgram();
+    if (leftoverDirectory !== undefined && leftoverDirectory !== order.directory) {
+      const problem = await removeInChildProcess(this.#parts, leftoverDirectory);
       // A broken former `rehearsal-dir` is no reason to fail this run.
       if (problem !== null)
-        this.#parts.log.warn("supervisor.rehearsal.not-removed", { directory: left, problem });
-      this.#job.endLeftProgram();
+        this.#parts.log.warn("supervisor.rehearsal.not-removed", { directory: leftoverDirectory, problem });
+      this.#job.terminateLeftoverProgram();
     }
-    let isOver = false;
-    return rehearseApart(this.#parts, order, signal, (progress) => {
-      if (!isOver && this.#job.stored !== null) this.#job.stored = { ...this.#job.stored, ...progress };
+    let hasEnded = false;
+    return runInChildProcess(this.#parts, order, signal, (progress) => {
+      if (!hasEnded && this.#job.stored !== null) this.#job.stored = { ...this.#job.stored, ...progress };
     }).finally(() => {
-      isOver = true;
+      hasEnded = true;
     });
   }
 
-  async #finish(kept: Kept, directory: string, ending: Ending): Promise<void> {
+  async #finish(record: JobRecord, directory: string, ending: WorkResult): Promise<void> {
     const [{ log }, { kind }] = [this.#parts, this.#job];
-    const { phase, message, fault, isProven, directory: _directory, ...about } = kept;
+    const { phase, message, fault, isProven, directory: _directory, ...about } = record;
     this.#job.stored = { ...about, phase: "removing", message: "removing the copy" };
-    const problem = await removeApart(this.#parts, directory);
-    const stays = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
-    const left = problem === null ? {} : ({ phase: "failed", message: stays, directory } as const);
-    const result: Kept = { ...about, ...ending, ...left };
+    const problem = await removeInChildProcess(this.#parts, directory);
+    const notRemovedMessage = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
+    const removalFailure =
+      problem === null ? {} : ({ phase: "failed", message: notRemovedMessage, directory } as const);
+    const result: JobRecord = { ...about, ...ending, ...removalFailure };
     if (result.phase === "failed") log.warn(`supervisor.${kind}.failed`, { problem: result.message });
     else log.info(`supervisor.${kind}.succeeded`, { result: result.message });
     this.#job.saveResult(result);

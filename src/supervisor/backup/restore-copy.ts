@@ -5,35 +5,40 @@ import { dirname, join, resolve } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { RestoreRequest } from "../../cluster/backup/restore.ts";
-import { bytesIn, firstLack, type Need } from "../../disk/room.ts";
-import { hasOwnManifest } from "../../postgres/backup/backup-manifest.ts";
-import { TABLESPACES } from "../../postgres/backup/backup-tablespaces.ts";
+import { bytesIn, firstSpaceShortage, type SpaceNeed } from "../../disk/room.ts";
+import { hasMatchingManifest } from "../../postgres/backup/backup-manifest.ts";
+import { TABLESPACES_DIRECTORY } from "../../postgres/backup/backup-tablespaces.ts";
 import { withPath } from "../../postgres/backup/shell-path.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
-import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
-import { makeDataDirectory } from "../../postgres/data-files.ts";
+import { createDataDirectory } from "../../postgres/data-files.ts";
 import { cleanAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
 import type { LocalData } from "../local-data.ts";
-import { endLeftProgram, jobProgram } from "../process/left-program.ts";
+import { jobProgram, killLeftoverProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
 import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { DESCRIPTION, describedBytes } from "./basebackup-driver.ts";
-import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "./restore-tablespaces.ts";
+import { DESCRIPTION_SUFFIX, recordedBackupBytes } from "./basebackup-driver.ts";
+import {
+  type BackupTablespace,
+  createTablespaceDirectories,
+  removeTablespaceDirectories,
+  tablespacesIn,
+} from "./restore-tablespaces.ts";
 
 export interface CopyOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
-  readonly data: Pick<LocalData, "contents" | "readControl" | "noteOverwritten">;
+  readonly data: Pick<LocalData, "contents" | "readControl" | "recordOverwritten">;
   readonly log: Log;
   /**
    * The directory in which all tablespaces of the copy are created. If absent, each tablespace is created in
    * its usual location.
    */
-  readonly tablespaceHome?: string;
+  readonly tablespaceDirectory?: string;
   /** Whether the programs run at a lower priority than the member's PostgreSQL. */
   readonly isBackground?: boolean;
   /**
@@ -50,7 +55,7 @@ const MEGABYTE = 2 ** 20;
  * Backup tools write these settings into `postgresql.auto.conf` for their own recovery. If they stayed there,
  * they would be reported as somebody's ALTER SYSTEM.
  */
-const TOOLS_RECOVERY = new Set(["restore_command", "recovery_target_timeline"]);
+const TOOL_RECOVERY_SETTINGS = new Set(["restore_command", "recovery_target_timeline"]);
 
 /**
  * A failure of a restore, together with the output of the operator's command. The output may contain a secret
@@ -69,7 +74,7 @@ export class CommandFailed extends Error {
  * Checks in advance that a backup in a directory belongs to this cluster and fits on the disks.
  * @throws {RequestRefused} if the restore cannot succeed.
  */
-export async function requireFit(
+export async function requireRestorable(
   { paths, installation, data, homeFor }: CopyOptions,
   { source, systemIdentifier }: Pick<RestoreRequest, "source" | "systemIdentifier">,
 ): Promise<void> {
@@ -78,9 +83,9 @@ export async function requireFit(
   const major = majorOfData(source.value);
   if (major === null) throw refuse("there is no base backup of PostgreSQL in it");
   try {
-    const theirs = await controlOf(installation.ofBackup(source.value), source.value);
-    requireOfCluster(theirs, systemIdentifier ?? (await data.readControl())?.systemIdentifier);
-    await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null, homeFor));
+    const backupControl = await requireControlData(installation.ofBackup(source.value), source.value);
+    requireSameCluster(backupControl, systemIdentifier ?? (await data.readControl())?.systemIdentifier);
+    await requireFreeSpace(paths, source.value, tablespacesIn(paths, source.value, major, null, homeFor));
   } catch (error) {
     throw refuse(messageOf(error));
   }
@@ -88,34 +93,40 @@ export async function requireFit(
 
 /**
  * Throws if the backup belongs to another cluster.
- * @param wanted the cluster's system identifier, which a major upgrade changes. If it is undefined, nothing
+ * @param clusterIdentifier the cluster's system identifier, which a major upgrade changes. If it is undefined, nothing
  * is checked.
  */
-export function requireOfCluster({ systemIdentifier }: ControlData, wanted: string | undefined): void {
-  if (wanted !== undefined && wanted !== systemIdentifier)
+export function requireSameCluster(
+  { systemIdentifier }: ControlData,
+  clusterIdentifier: string | undefined,
+): void {
+  if (clusterIdentifier !== undefined && clusterIdentifier !== systemIdentifier)
     throw new Error(
       "it is a backup of another cluster: its system identifier differs, as it does after a major upgrade",
     );
 }
 
 /** Checks the free space. @throws {Error} unless each disk has enough for its part of the backup. */
-async function requireRoom(
+async function requireFreeSpace(
   paths: StatePaths,
   backup: string,
   tablespaces: readonly BackupTablespace[],
 ): Promise<void> {
-  const needs: Need[] = [];
-  let rest = ((await describedBytes(backup)) ?? (await bytesIn(backup))) + 256 * MEGABYTE;
+  const needs: SpaceNeed[] = [];
+  let remainingBytes = ((await recordedBackupBytes(backup)) ?? (await bytesIn(backup))) + 256 * MEGABYTE;
   for (const { contents, home } of tablespaces)
     for (const directory of contents) {
       const bytes = await bytesIn(directory);
       needs.push({ place: home, bytes });
-      if (isWithin(directory, join(backup, TABLESPACES))) rest -= bytes;
+      if (isWithin(directory, join(backup, TABLESPACES_DIRECTORY))) remainingBytes -= bytes;
     }
-  const lack = await firstLack([...needs, { place: dirname(paths.dataDirectory), bytes: rest }]);
-  if (lack === null) return;
+  const shortage = await firstSpaceShortage([
+    ...needs,
+    { place: dirname(paths.dataDirectory), bytes: remainingBytes },
+  ]);
+  if (shortage === null) return;
   throw new Error(
-    `the backup needs ${Math.ceil(lack.bytes / MEGABYTE)} MB in ${lack.place}, and ${Math.floor(lack.freeBytes / MEGABYTE)} MB are free`,
+    `the backup needs ${Math.ceil(shortage.bytes / MEGABYTE)} MB in ${shortage.place}, and ${Math.floor(shortage.freeBytes / MEGABYTE)} MB are free`,
   );
 }
 
@@ -123,7 +134,7 @@ async function requireRoom(
  * Returns `%p.tablespaces`, the directory into which a restore command puts tablespaces. They are moved to
  * their locations from there.
  */
-function broughtTablespaces({ restoreDirectory }: StatePaths): string {
+function tablespaceStagingOf({ restoreDirectory }: StatePaths): string {
   return `${restoreDirectory}.tablespaces`;
 }
 
@@ -132,7 +143,7 @@ function broughtTablespaces({ restoreDirectory }: StatePaths): string {
  * @throws {Error} with the reason.
  */
 export async function copyBackup(options: CopyOptions, source: Source, signal: AbortSignal): Promise<void> {
-  const { paths, installation, log, tablespaceHome, isBackground = false } = options;
+  const { paths, installation, log, tablespaceDirectory: tablespaceHome, isBackground = false } = options;
   const { restoreDirectory, dataDirectory, restoreProgramFile } = paths;
   await removeCopy(options);
   signal.throwIfAborted();
@@ -143,45 +154,49 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
       isBackground,
       ...jobProgram(restoreProgramFile, signal, log),
     });
-  const bring = async (how: readonly string[], from: readonly string[], into: string) => {
-    const done = from.length === 0 ? null : await run(...how, "--", ...from, into);
+  const transfer = async (copyCommand: readonly string[], from: readonly string[], into: string) => {
+    const done = from.length === 0 ? null : await run(...copyCommand, "--", ...from, into);
     if (done?.ok === false) throw new Error(done.error.message);
   };
-  const place = async (how: readonly string[], tablespaces: readonly BackupTablespace[]) => {
+  const transferTablespaces = async (
+    copyCommand: readonly string[],
+    tablespaces: readonly BackupTablespace[],
+  ) => {
     signal.throwIfAborted();
-    const housed = tablespaces.map((each) => ({ ...each, home: tablespaceHome ?? each.home }));
-    for (const [{ contents }, into] of makePlaces(paths, housed, log)) await bring(how, contents, into);
+    const relocated = tablespaces.map((each) => ({ ...each, home: tablespaceHome ?? each.home }));
+    for (const [{ contents }, into] of createTablespaceDirectories(paths, relocated, log))
+      await transfer(copyCommand, contents, into);
   };
   const { kind, value } = source;
   if (kind === "directory") {
     const major = majorOfData(value) ?? installation.major;
     const tablespaces = tablespacesIn(paths, value, major, null, options.homeFor);
-    const rest = readdirSync(value).filter((name) => name !== TABLESPACES);
-    makeDataDirectory(restoreDirectory, value);
-    await bring(
+    const otherEntries = readdirSync(value).filter((name) => name !== TABLESPACES_DIRECTORY);
+    createDataDirectory(restoreDirectory, value);
+    await transfer(
       ["cp", "-a"],
-      rest.map((name) => join(value, name)),
+      otherEntries.map((name) => join(value, name)),
       restoreDirectory,
     );
-    return place(["cp", "-a"], tablespaces);
+    return transferTablespaces(["cp", "-a"], tablespaces);
   }
-  const brought = await run("/bin/sh", "-c", withPath(value, restoreDirectory));
-  if (!brought.ok)
-    throw new CommandFailed("the command that fetches the backup failed", brought.error.message);
+  const commandResult = await run("/bin/sh", "-c", withPath(value, restoreDirectory));
+  if (!commandResult.ok)
+    throw new CommandFailed("the command that fetches the backup failed", commandResult.error.message);
   const major = majorOfData(restoreDirectory);
   if (major === null) throw new Error("the command did not produce a base backup");
-  cleanAutoConf(restoreDirectory, TOOLS_RECOVERY);
-  await place(
+  cleanAutoConf(restoreDirectory, TOOL_RECOVERY_SETTINGS);
+  await transferTablespaces(
     ["mv"],
     tablespacesIn(
       paths,
       restoreDirectory,
       major,
-      [restoreDirectory, broughtTablespaces(paths)],
+      [restoreDirectory, tablespaceStagingOf(paths)],
       options.homeFor,
     ),
   );
-  for (const emptied of [join(restoreDirectory, TABLESPACES), broughtTablespaces(paths)])
+  for (const emptied of [join(restoreDirectory, TABLESPACES_DIRECTORY), tablespaceStagingOf(paths)])
     await rm(emptied, { recursive: true, force: true });
 }
 
@@ -198,8 +213,9 @@ export async function verifyCopy(
   const copy = paths.restoreDirectory;
   // A backup that guacamole took is always verified, so that a missing or damaged manifest or a damaged label
   // is an error.
-  const isOwn = kind === "directory" && (await exists(`${resolve(value)}${DESCRIPTION}`));
-  if (!isOwn && !(existsSync(join(copy, "backup_manifest")) && (await hasOwnManifest(copy)))) return;
+  const isGuacamoleBackup = kind === "directory" && (await exists(`${resolve(value)}${DESCRIPTION_SUFFIX}`));
+  if (!isGuacamoleBackup && !(existsSync(join(copy, "backup_manifest")) && (await hasMatchingManifest(copy))))
+    return;
   const { binDirectory } = installation.ofBackup(copy);
   if (!existsSync(join(binDirectory, "pg_verifybackup")))
     return log.warn("supervisor.restore.not-verified", { why: "pg_verifybackup is not installed" });
@@ -217,11 +233,11 @@ export async function verifyCopy(
  * it.
  */
 export async function removeCopy({ paths, log }: CopyOptions): Promise<void> {
-  endLeftProgram(paths.restoreProgramFile, log);
+  killLeftoverProgram(paths.restoreProgramFile, log);
   // A recovery that was killed has left `pg_tblspc` read-only.
   const links = join(paths.restoreDirectory, "pg_tblspc");
   if (existsSync(links) && lstatSync(links).isDirectory()) chmodSync(links, 0o700);
-  await removePlaces(paths, log);
-  for (const directory of [broughtTablespaces(paths), paths.restoreDirectory])
+  await removeTablespaceDirectories(paths, log);
+  for (const directory of [tablespaceStagingOf(paths), paths.restoreDirectory])
     await rm(directory, { recursive: true, force: true });
 }

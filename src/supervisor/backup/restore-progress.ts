@@ -5,15 +5,15 @@ import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import { readTail } from "../../disk/read-part.ts";
 import { bytesIn } from "../../disk/room.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
-import { progressIn } from "../../postgres/backup/recovery-log.ts";
-import { homeOf, tablespacesOf } from "../../postgres/tablespaces.ts";
+import { describeRecoveryProgress } from "../../postgres/backup/recovery-log.ts";
+import { originalLocationOf, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 const MEGABYTE = 2 ** 20;
 const LOG_TAIL_BYTES = 16_384;
 /** The minimum time between two measurements, because measuring a large copy reads many directories. */
-const MEASURED_MS = 2_000;
-const STILL_MS = 15_000;
+const MEASURE_INTERVAL_MS = 2_000;
+const REPORT_STALL_AFTER_MS = 15_000;
 
 /** The progress of one restore. */
 export class RestoreProgress {
@@ -23,9 +23,9 @@ export class RestoreProgress {
   readonly #source: string | null;
   #totalBytes: number | null = null;
   #isCopied = false;
-  #copied = "starting the copy";
+  #copyProgress = "starting the copy";
   #measuredAtMs = Number.NEGATIVE_INFINITY;
-  #last = { text: "", sinceMs: 0 };
+  #lastChange = { text: "", sinceMs: 0 };
 
   constructor(paths: StatePaths, clock: Clock, source: string | null) {
     this.#paths = paths;
@@ -35,11 +35,11 @@ export class RestoreProgress {
 
   /** How long the progress that `describe` has seen has been unchanged. */
   get stillMs(): number {
-    return this.#clock.nowMs() - this.#last.sinceMs;
+    return this.#clock.nowMs() - this.#lastChange.sinceMs;
   }
 
   /** Records that copying is complete. The verification that follows has no measurable progress. */
-  noteCopied(): void {
+  recordCopied(): void {
     this.#isCopied = true;
   }
 
@@ -47,30 +47,30 @@ export class RestoreProgress {
   async describe(phase: RestoreReport["phase"]): Promise<string | null> {
     if (phase !== "copying" && phase !== "recovering") return null;
     if (phase === "copying" && this.#isCopied) return "copy complete; verifying it";
-    const text = phase === "copying" ? this.#ofCopy() : await this.#ofRecovery();
+    const text = phase === "copying" ? this.#describeCopy() : await this.#describeRecovery();
     const nowMs = this.#clock.nowMs();
-    if (text !== this.#last.text) this.#last = { text, sinceMs: nowMs };
-    const { stillMs } = this;
-    if (stillMs < STILL_MS) return text;
-    const where = phase === "copying" ? "" : `; ${recoveryLogOf(this.#paths.stateDirectory)} may say why`;
-    return `${text}, unchanged for ${Math.round(stillMs / 1_000)} s${where}`;
+    if (text !== this.#lastChange.text) this.#lastChange = { text, sinceMs: nowMs };
+    const { stillMs: unchangedMs } = this;
+    if (unchangedMs < REPORT_STALL_AFTER_MS) return text;
+    const logHint = phase === "copying" ? "" : `; ${recoveryLogOf(this.#paths.stateDirectory)} may say why`;
+    return `${text}, unchanged for ${Math.round(unchangedMs / 1_000)} s${logHint}`;
   }
 
   /**
    * Returns the last measurement, and starts a new one in the background if one is due. The storage may hang,
    * so no caller waits for a measurement.
    */
-  #ofCopy(): string {
-    if (this.#clock.nowMs() - this.#measuredAtMs >= MEASURED_MS) {
+  #describeCopy(): string {
+    if (this.#clock.nowMs() - this.#measuredAtMs >= MEASURE_INTERVAL_MS) {
       this.#measuredAtMs = Number.POSITIVE_INFINITY;
       void this.#measure()
         .catch(() => "copying: the files change too fast to be measured")
         .then((text) => {
-          this.#copied = text;
+          this.#copyProgress = text;
           this.#measuredAtMs = this.#clock.nowMs();
         });
     }
-    return this.#copied;
+    return this.#copyProgress;
   }
 
   async #measure(): Promise<string> {
@@ -79,20 +79,20 @@ export class RestoreProgress {
     const tablespaces = this.#source === null ? [] : tablespacesOf(restoreDirectory);
     // Until the tablespaces are copied, the links point to the backup's original tablespaces, which must not
     // be counted.
-    const places = [
+    const directories = [
       restoreDirectory,
       `${restoreDirectory}.tablespaces`,
-      ...tablespaces.filter((each) => homeOf(each) !== each),
+      ...tablespaces.filter((each) => originalLocationOf(each) !== each),
     ];
-    const sizes = await Promise.all(places.filter((each) => existsSync(each)).map(bytesIn));
-    const done = megabytes(sizes.reduce((sum, bytes) => sum + bytes, 0));
-    if (this.#source === null) return `${done} MB copied`;
+    const sizes = await Promise.all(directories.filter((each) => existsSync(each)).map(bytesIn));
+    const copiedMegabytes = megabytes(sizes.reduce((sum, bytes) => sum + bytes, 0));
+    if (this.#source === null) return `${copiedMegabytes} MB copied`;
     this.#totalBytes ??= await bytesIn(this.#source);
-    return `${done} of ${megabytes(this.#totalBytes)} MB copied`;
+    return `${copiedMegabytes} of ${megabytes(this.#totalBytes)} MB copied`;
   }
 
-  async #ofRecovery(): Promise<string> {
+  async #describeRecovery(): Promise<string> {
     const log = await readTail(recoveryLogOf(this.#paths.stateDirectory), LOG_TAIL_BYTES);
-    return log === null ? "starting PostgreSQL" : progressIn(log.toString());
+    return log === null ? "starting PostgreSQL" : describeRecoveryProgress(log.toString());
   }
 }

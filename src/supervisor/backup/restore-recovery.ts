@@ -10,8 +10,8 @@ import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { RestoreExpectation } from "../../cluster/backup/restore.ts";
-import { whyShort, whyWrong } from "../../cluster/backup/restore-result.ts";
-import { linkMapped } from "../../postgres/backup/backup-tablespaces.ts";
+import { whyIncompleteRecovery, whyWrongRecovery } from "../../cluster/backup/restore-result.ts";
+import { linkMappedTablespaces } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import {
@@ -22,25 +22,29 @@ import {
 } from "../../postgres/backup/recover-backup.ts";
 import {
   commandOutputIn,
-  failureIn,
-  reachedIn,
-  resultIn,
+  describeRecoveryEnd,
+  describeRecoveryFailure,
+  recoveryResultIn,
   wrongSizeIn,
 } from "../../postgres/backup/recovery-log.ts";
-import { bridgeTimelines, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
+import {
+  fillTimelineGaps,
+  removeTimelinePlaceholders,
+  reserveTimelines,
+} from "../../postgres/backup/taken-timelines.ts";
 import { describeUnusable } from "../../postgres/backup/unusable-objects.ts";
-import { type ControlData, controlOf, readCheckpointTime } from "../../postgres/control-data.ts";
+import { type ControlData, readCheckpointTime, requireControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { CommandFailed, type CopyOptions, requireOfCluster } from "./restore-copy.ts";
-import { stopFor, whyHalfDropped } from "./restore-stop.ts";
+import { CommandFailed, type CopyOptions, requireSameCluster } from "./restore-copy.ts";
+import { findRestoreStop, whyHalfDropped } from "./restore-stop.ts";
 import { removeStateFiles } from "./state-file.ts";
 
 /** How a backup is recovered, and what result is expected. */
-export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> &
+export type RecoveryOptions = Pick<BackupRecovery, "target" | "restoreCommand"> &
   RestoreExpectation & {
     /**
      * If set, only the archive is used: a history file that the archive lacks is not taken from the member's
@@ -67,52 +71,52 @@ export interface RecoveredCopy {
  */
 export async function recoverCopy(
   { paths, installation, data, clock, isBackground = false }: CopyOptions & { readonly clock: Clock },
-  how: HowToRecover,
+  options: RecoveryOptions,
   signal: AbortSignal,
 ): Promise<RecoveredCopy> {
   const { restoreDirectory, stateDirectory, configFile, dataDirectory } = paths;
   const { binDirectory } = installation.ofBackup(restoreDirectory);
   const isBesideData = data.contents().kind !== "absent";
-  const consent = paths.tablespacesEmptiedFile;
-  const mayLinkTablespaces = !isBesideData && existsSync(consent);
-  if (mayLinkTablespaces) data.noteOverwritten();
+  const consentFile = paths.tablespacesEmptiedFile;
+  const mayLinkTablespaces = !isBesideData && existsSync(consentFile);
+  if (mayLinkTablespaces) data.recordOverwritten();
   // The operator's consent is valid only once, because the recovery fills the emptied tablespace directories.
-  rmSync(consent, { force: true });
+  rmSync(consentFile, { force: true });
   const wal = join(restoreDirectory, "pg_wal");
   const isLinked = lstatSync(wal, { throwIfNoEntry: false })?.isSymbolicLink() === true;
   // In a restore by hand, somebody may have put WAL into the linked directory that the archive does not have.
   // So recovery must not continue without that directory.
-  if (how.target === null && isLinked && !existsSync(join(wal, "archive_status")))
+  if (options.target === null && isLinked && !existsSync(join(wal, "archive_status")))
     throw new Error(
       `pg_wal leads to ${readlinkSync(wal)}, which is not a WAL directory: it has no archive_status. Is its disk mounted?`,
     );
   removeStateFiles(restoreDirectory);
-  linkMapped(restoreDirectory);
+  linkMappedTablespaces(restoreDirectory);
   await cutLinks(restoreDirectory, dataDirectory);
-  const backup = await controlOf({ binDirectory }, restoreDirectory);
-  const own = isBesideData ? await data.readControl() : null;
-  requireOfCluster(backup, how.systemIdentifier ?? own?.systemIdentifier);
-  if (backup.checkpointTimeline <= (how.givenUpTimeline ?? 0))
+  const backup = await requireControlData({ binDirectory }, restoreDirectory);
+  const memberControl = isBesideData ? await data.readControl() : null;
+  requireSameCluster(backup, options.systemIdentifier ?? memberControl?.systemIdentifier);
+  if (backup.checkpointTimeline <= (options.givenUpTimeline ?? 0))
     throw new Error(
-      `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay the diverged WAL that this site discarded when it was demoted. Choose a backup of a timeline after ${how.givenUpTimeline}`,
+      `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay the diverged WAL that this site discarded when it was demoted. Choose a backup of a timeline after ${options.givenUpTimeline}`,
     );
-  const backupAtMs = await beganAtMs(binDirectory, restoreDirectory);
-  if (how.target === null && existsSync(wal)) {
-    const command = how.restoreCommand ?? valueInAutoConf(restoreDirectory, "restore_command");
-    if (command) await bridgeGaps(restoreDirectory, backup.timeline, command, signal);
+  const backupAtMs = await backupStartedAtMs(binDirectory, restoreDirectory);
+  if (options.target === null && existsSync(wal)) {
+    const command = options.restoreCommand ?? valueInAutoConf(restoreDirectory, "restore_command");
+    if (command) await fillGapsFromArchive(restoreDirectory, backup.timeline, command, signal);
   }
-  const timeline = prepareTimelines(paths, how, backup);
+  const timeline = prepareTimelines(paths, options, backup);
   // Progress is read from the recovery log, so an earlier recovery's log would be shown while the WAL is read
   // ahead.
   rmSync(recoveryLogOf(stateDirectory), { force: true });
   const archive = {
-    ...{ dataDirectory: restoreDirectory, control: backup, history: how.history, signal },
+    ...{ dataDirectory: restoreDirectory, control: backup, history: options.history, signal },
     major: majorOfData(restoreDirectory) ?? installation.major,
-    restoreCommand: withAbsolutePath(how.restoreCommand ?? "false", restoreDirectory),
+    restoreCommand: withAbsolutePath(options.restoreCommand ?? "false", restoreDirectory),
   };
   const stop =
-    how.target?.kind === "time" && how.atMs !== undefined
-      ? await stopFor(archive, how.target.value, how.atMs)
+    options.target?.kind === "time" && options.atMs !== undefined
+      ? await findRestoreStop(archive, options.target.value, options.atMs)
       : null;
   const { isRecovered, log, unusable } = await recoverBackup({
     binDirectory,
@@ -120,14 +124,16 @@ export async function recoverCopy(
     workDirectory: stateDirectory,
     memberConfigFile: configFile,
     memberDataDirectory: dataDirectory,
-    preparedMax: Math.max(...[backup, own].map((each) => each?.limits.max_prepared_transactions ?? 0)),
+    preparedMax: Math.max(
+      ...[backup, memberControl].map((each) => each?.limits.max_prepared_transactions ?? 0),
+    ),
     isBesideData,
     mayLinkTablespaces,
-    target: how.target,
+    target: options.target,
     stopLsn: stop?.lsn,
     timeline,
-    acceptsShorter: how.acceptsShorter === true,
-    restoreCommand: how.restoreCommand,
+    acceptsShorter: options.acceptsShorter === true,
+    restoreCommand: options.restoreCommand,
     isBackground,
     clock,
     signal,
@@ -136,15 +142,15 @@ export async function recoverCopy(
     new CommandFailed(`${why}. Its log is ${recoveryLogOf(stateDirectory)}`, commandOutputIn(log) ?? "");
   const advice = isBesideData
     ? "Choose an earlier target, or a later backup"
-    : `To continue, move everything out of the directory of each such tablespace on this host, create the file ${consent}, and run the command again. The member's former data is unusable after that`;
-  const [logged, cut] = [resultIn(log), wrongSizeIn(log)?.why];
-  if (cut !== undefined && how.acceptsShorter !== true)
+    : `To continue, move everything out of the directory of each such tablespace on this host, create the file ${consentFile}, and run the command again. The member's former data is unusable after that`;
+  const [logged, truncatedFileProblem] = [recoveryResultIn(log), wrongSizeIn(log)?.why];
+  if (truncatedFileProblem !== undefined && options.acceptsShorter !== true)
     throw fail(
-      `${cut}. Put a complete copy of it there${how.target === null ? "" : ", or add --accept-shorter to replay what it has"}`,
+      `${truncatedFileProblem}. Put a complete copy of it there${options.target === null ? "" : ", or add --accept-shorter to replay what it has"}`,
     );
-  if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true))
-    throw fail(failureIn(log, advice));
-  releaseTimelines(restoreDirectory, backup.timeline);
+  if (!isRecovered && (logged.hasReachedTarget || options.acceptsShorter === true))
+    throw fail(describeRecoveryFailure(log, advice));
+  removeTimelinePlaceholders(restoreDirectory, backup.timeline);
   const result = {
     ...logged,
     nextCommitMs: stop?.nextCommitMs ?? logged.nextCommitMs,
@@ -155,23 +161,26 @@ export async function recoverCopy(
       ? readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline)
       : [],
   };
-  const reached = [reachedIn(log), ...unusable.map(describeUnusable)].join("; ");
-  const wrong = whyWrong(how, result);
-  const isAtTarget = logged.hasReachedTarget && how.target?.kind !== "latest";
-  const missing = [isAtTarget ? null : cut, whyShort(how, result)].filter(Boolean).join("; ") || null;
-  if (wrong !== null) throw fail(wrong);
+  const reached = [describeRecoveryEnd(log), ...unusable.map(describeUnusable)].join("; ");
+  const wrongResult = whyWrongRecovery(options, result);
+  const isAtTarget = logged.hasReachedTarget && options.target?.kind !== "latest";
+  const missing =
+    [isAtTarget ? null : truncatedFileProblem, whyIncompleteRecovery(options, result)]
+      .filter(Boolean)
+      .join("; ") || null;
+  if (wrongResult !== null) throw fail(wrongResult);
   const endLsn = result.ancestors.at(-1)?.endLsn;
-  const mustBeWhole =
-    isAtTarget && how.target !== null && how.acceptsShorter !== true && how.bearsDrops !== true;
+  const mustCheckDrops =
+    isAtTarget && options.target !== null && options.acceptsShorter !== true && options.bearsDrops !== true;
   const halfDropped =
-    mustBeWhole && endLsn !== undefined ? await whyHalfDropped(archive, unusable, endLsn) : null;
+    mustCheckDrops && endLsn !== undefined ? await whyHalfDropped(archive, unusable, endLsn) : null;
   if (halfDropped !== null) throw new Error(halfDropped);
-  if (missing === null || how.acceptsShorter === true) return { reached, missing };
-  const wayOut =
-    how.target === null
+  if (missing === null || options.acceptsShorter === true) return { reached, missing };
+  const remedy =
+    options.target === null
       ? ""
       : ". Check that command on this host, or add --accept-shorter to continue without the missing WAL";
-  throw fail(`${missing} (${reached})${wayOut}`);
+  throw fail(`${missing} (${reached})${remedy}`);
 }
 
 /**
@@ -179,7 +188,7 @@ export async function recoverCopy(
  * `backup_label` is written after that checkpoint, but a tool may give the file any modification time, so
  * that time is used only within the checkpoint's second.
  */
-async function beganAtMs(binDirectory: string, backup: string): Promise<number> {
+async function backupStartedAtMs(binDirectory: string, backup: string): Promise<number> {
   const checkpointMs = await readCheckpointTime(binDirectory, backup);
   const labelMs = statSync(join(backup, "backup_label"), { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
   return Math.min(checkpointMs + 1_000, Math.max(checkpointMs, Math.floor(labelMs)));
@@ -189,7 +198,7 @@ async function beganAtMs(binDirectory: string, backup: string): Promise<number> 
  * Creates placeholders for the timeline numbers that the archive lacks. A restore by hand specifies no
  * timeline history, and its archive may lack a number that was skipped.
  */
-async function bridgeGaps(
+async function fillGapsFromArchive(
   dataDirectory: string,
   from: TimelineId,
   command: string,
@@ -199,8 +208,8 @@ async function bridgeGaps(
   const path = "pg_wal/RECOVERYHISTORY";
   const file = join(dataDirectory, path);
   // Placeholders from a failed attempt may lead to a timeline that this archive lacks.
-  releaseTimelines(dataDirectory, from);
-  await bridgeTimelines(dataDirectory, from, async (timeline) => {
+  removeTimelinePlaceholders(dataDirectory, from);
+  await fillTimelineGaps(dataDirectory, from, async (timeline) => {
     const wal = historyFileName(timeline);
     try {
       const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
@@ -218,7 +227,7 @@ async function bridgeGaps(
  */
 function prepareTimelines(
   { restoreDirectory, dataDirectory }: StatePaths,
-  { history, takenTimeline, isArchiveAlone }: HowToRecover,
+  { history, takenTimeline, isArchiveAlone }: RecoveryOptions,
   backup: ControlData,
 ): string {
   if (history === undefined) return "latest";
@@ -231,7 +240,7 @@ function prepareTimelines(
     existsSync(join(dataDirectory, name))
   )
     copyFileSync(join(dataDirectory, name), join(restoreDirectory, name));
-  holdTimelines(restoreDirectory, history.timeline, takenTimeline ?? history.timeline);
+  reserveTimelines(restoreDirectory, history.timeline, takenTimeline ?? history.timeline);
   // A timeline number requires its history file, which the archive lacks if the timeline is older than the
   // archive. `current` needs no history file.
   return history.timeline === backup.timeline ? "current" : String(history.timeline);

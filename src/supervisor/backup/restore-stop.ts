@@ -6,8 +6,8 @@
  * remove files before they commit, so that recovery could replay the removal without the commit.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { type ArchiveReading, withArchive } from "../../postgres/backup/archive-source.ts";
-import { describeUnusable, type Unusable } from "../../postgres/backup/unusable-objects.ts";
+import { type ArchiveSourceOptions, withArchive } from "../../postgres/backup/archive-source.ts";
+import { describeUnusable, type UnusableObject } from "../../postgres/backup/unusable-objects.ts";
 import { type RecoveryEnd, readAhead } from "../../postgres/wal/read-ahead.ts";
 import { UnknownWalFormat } from "../../postgres/wal/wal-format.ts";
 
@@ -30,14 +30,14 @@ export interface RestoreStop {
  * @returns null if PostgreSQL can stop by the time, if the WAL ends before the target, or if the WAL cannot
  * be read. `whyHalfDropped` checks the result afterwards.
  */
-export async function stopFor(
-  archive: ArchiveReading,
+export async function findRestoreStop(
+  archive: ArchiveSourceOptions,
   time: string,
   atMs: number,
 ): Promise<RestoreStop | null> {
-  const [, finer = "0"] = /:\d{2}\.\d{3}(\d+)/.exec(time) ?? [];
-  const atUs = atMs * 1_000 + Math.round(Number(`0.${finer}`) * 1_000);
-  const read = await readIfKnown(archive, { atUs }, "last-commit");
+  const [, subMillisecondDigits = "0"] = /:\d{2}\.\d{3}(\d+)/.exec(time) ?? [];
+  const atUs = atMs * 1_000 + Math.round(Number(`0.${subMillisecondDigits}`) * 1_000);
+  const read = await readAheadIfKnownFormat(archive, { atUs }, "last-commit");
   if (read instanceof UnknownWalFormat) return null;
   const { effects, isReached, nextCommitMs } = read;
   const fromLsn = archive.control.consistentAt?.lsn ?? 0;
@@ -54,35 +54,39 @@ export async function stopFor(
  * source had then lost the objects too.
  */
 export async function whyHalfDropped(
-  archive: ArchiveReading,
-  unusable: readonly Unusable[],
+  archive: ArchiveSourceOptions,
+  unusable: readonly UnusableObject[],
   endLsn: Lsn,
 ): Promise<string | null> {
-  const lost = unusable.filter(({ kind }) => kind !== "prepared");
-  if (lost.length === 0) return null;
-  const read = await readIfKnown(archive, { lsn: endLsn }, "all");
+  const lostObjects = unusable.filter(({ kind }) => kind !== "prepared");
+  if (lostObjects.length === 0) return null;
+  const read = await readAheadIfKnownFormat(archive, { lsn: endLsn }, "all");
   if (read instanceof UnknownWalFormat)
-    return `${lost.map(describeUnusable).join("; ")}. The target may lie within a DROP: ${read.message}. Restore with an earlier target, or add --accept-shorter to continue without it`;
+    return `${lostObjects.map(describeUnusable).join("; ")}. The target may lie within a DROP: ${read.message}. Restore with an earlier target, or add --accept-shorter to continue without it`;
   if (read.endLsn < endLsn)
-    return `${lost.map(describeUnusable).join("; ")}. restore_command did not return the WAL that would show when that happened. Try again, or add --accept-shorter to continue without it`;
+    return `${lostObjects.map(describeUnusable).join("; ")}. restore_command did not return the WAL that would show when that happened. Try again, or add --accept-shorter to continue without it`;
   const drops = read.effects.filter(({ kind }) => kind === "mark" || kind === "removal");
   // `DROP DATABASE` sets the database to invalid before it deletes the catalog row, so an invalid database
   // may have no deleting transaction yet.
-  const takes = (drop: (typeof drops)[number], { kind, xid }: Unusable) =>
+  const isDroppedBy = (drop: (typeof drops)[number], { kind, xid }: UnusableObject) =>
     xid === 0 ? kind === "invalid" && drop.kind === "mark" : xid === drop.xid;
-  const first = drops.find((drop) => lost.some((object) => takes(drop, object)));
+  const first = drops.find((drop) => lostObjects.some((object) => isDroppedBy(drop, object)));
   if (first === undefined) return null;
-  const taken = lost.filter((object) => drops.some((drop) => takes(drop, object)));
-  const earlier =
+  const droppedObjects = lostObjects.filter((object) => drops.some((drop) => isDroppedBy(drop, object)));
+  const earlierTarget =
     first.avoidedAtMs === null ? "an earlier target" : `--to ${new Date(first.avoidedAtMs).toISOString()}`;
-  return `the target lies within a DROP: ${taken.map(describeUnusable).join("; ")}. Restore with ${earlier}, which is before that DROP, or add --accept-shorter to continue without it`;
+  return `the target lies within a DROP: ${droppedObjects.map(describeUnusable).join("; ")}. Restore with ${earlierTarget}, which is before that DROP, or add --accept-shorter to continue without it`;
 }
 
 /**
  * Reads the WAL ahead, and returns an `UnknownWalFormat` error instead of throwing it. A restore must not
  * depend on guacamole's WAL reader, because PostgreSQL can recover WAL of any format by itself.
  */
-function readIfKnown(archive: ArchiveReading, end: RecoveryEnd, reach: "last-commit" | "all") {
+function readAheadIfKnownFormat(
+  archive: ArchiveSourceOptions,
+  end: RecoveryEnd,
+  reach: "last-commit" | "all",
+) {
   return withArchive(archive, (source) => readAhead(source, end, reach)).catch((error: unknown) => {
     if (error instanceof UnknownWalFormat) return error;
     throw error;

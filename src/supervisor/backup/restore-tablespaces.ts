@@ -13,15 +13,15 @@ import type { Log } from "../../base/log.ts";
 import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
 import {
   locationsOf,
-  notedHomes,
-  recordedHomes,
+  preBackupLocations,
+  recordedLocations,
   TABLESPACE_MAP,
 } from "../../postgres/backup/backup-tablespaces.ts";
-import { makeDataDirectory } from "../../postgres/data-files.ts";
+import { createDataDirectory } from "../../postgres/data-files.ts";
 import {
-  homeOf,
+  chooseTablespaceCopyPaths,
   isWithin,
-  placesForCopies,
+  originalLocationOf,
   tablespacesOf,
   versionDirectoriesOf,
 } from "../../postgres/tablespaces.ts";
@@ -40,7 +40,12 @@ export interface BackupTablespace {
 }
 
 /** Returns this member's existing data directories, which a restore must not change. */
-function inUse({ dataDirectory, asideDirectory, beforeRestoreDirectory, cloneWorkDirectory }: StatePaths) {
+function dataDirectoriesInUse({
+  dataDirectory,
+  asideDirectory,
+  beforeRestoreDirectory,
+  cloneWorkDirectory,
+}: StatePaths) {
   return [dataDirectory, asideDirectory, beforeRestoreDirectory, cloneWorkDirectory].filter((each) =>
     existsSync(each),
   );
@@ -50,7 +55,7 @@ function inUse({ dataDirectory, asideDirectory, beforeRestoreDirectory, cloneWor
  * Returns the tablespaces that a backup links to. An in-place tablespace inside `pg_tblspc`
  * (`allow_in_place_tablespaces`) is not listed, because it is copied with the rest of the backup.
  *
- * @param brought the directories that a restore command has filled, in which the tablespaces must lie. Null
+ * @param restoredDirectories the directories that a restore command has filled, in which the tablespaces must lie. Null
  * if the backup is only read, so that its tablespaces may lie anywhere.
  * @throws {Error} if a tablespace is missing, does not belong to the backup alone, or has no location on this
  * host.
@@ -59,20 +64,20 @@ export function tablespacesIn(
   paths: StatePaths,
   backup: string,
   major: number,
-  brought: readonly string[] | null,
+  restoredDirectories: readonly string[] | null,
   homeFor?: (oid: string) => string,
 ): readonly BackupTablespace[] {
   const links = join(backup, "pg_tblspc");
   if (lstatSync(links).isSymbolicLink())
     throw new Error("pg_tblspc is a link in the backup, so recovery would write outside its copy");
-  const [locations, recorded, present] = [
+  const [locations, recorded, currentLocations] = [
     locationsOf(backup),
-    recordedHomes(backup),
+    recordedLocations(backup),
     locationsOf(paths.dataDirectory),
   ];
-  const used = new Set(inUse(paths).flatMap(tablespacesOf));
+  const usedTablespaces = new Set(dataDirectoriesInUse(paths).flatMap(tablespacesOf));
   const advice =
-    brought === null
+    restoredDirectories === null
       ? "Make the backup with 'guacamole backup create', or with pg_basebackup --tablespace-mapping"
       : "The command must restore tablespaces into %p.tablespaces, and link to them: with pgBackRest, add --tablespace-map-all=%p.tablespaces";
   return [...new Set([...locations.keys(), ...recorded.keys()])].map((oid) => {
@@ -80,19 +85,19 @@ export function tablespacesIn(
     if (!locations.has(oid)) throw refuse("has no link in pg_tblspc");
     if (!existsSync(join(links, oid))) throw refuse(`is missing in ${locations.get(oid)}`);
     const source = realpathSync(join(links, oid));
-    if (used.has(source) || inUse(paths).some((data) => isWithin(source, data)))
+    if (usedTablespaces.has(source) || dataDirectoriesInUse(paths).some((data) => isWithin(source, data)))
       throw refuse(`is a link to ${source}, which this member's current data uses`);
     if (
-      brought !== null &&
-      !brought.some((each) => isWithin(source, each) && !lstatSync(each).isSymbolicLink())
+      restoredDirectories !== null &&
+      !restoredDirectories.some((each) => isWithin(source, each) && !lstatSync(each).isSymbolicLink())
     )
       throw refuse(`is a link to ${source}. Whatever the command wrote there stays`);
     const contents = versionDirectoriesOf(source, major);
     if (contents.length === 0 && !isWithin(source, backup)) throw refuse(`is missing in ${source}`);
     if (contents.some(hasLinks)) throw refuse("has links in it, so recovery would write outside its copy");
-    const named = homeFor === undefined ? recorded.get(oid) : homeFor(oid);
-    const known = present.get(oid) ?? notedHomes(backup).get(oid);
-    return { oid, source, contents, home: chooseHome(oid, named, known) };
+    const preferredLocation = homeFor === undefined ? recorded.get(oid) : homeFor(oid);
+    const fallbackLocation = currentLocations.get(oid) ?? preBackupLocations(backup).get(oid);
+    return { oid, source, contents, home: chooseLocation(oid, preferredLocation, fallbackLocation) };
   });
 }
 
@@ -108,15 +113,15 @@ function hasLinks(directory: string): boolean {
  * Chooses the location for a tablespace. The backup's record is preferred, because after an earlier restore
  * the current data may have another tablespace with the same OID.
  */
-function chooseHome(oid: string, recorded: string | undefined, present: string | undefined): string {
-  const homes = [recorded, present].flatMap((each) =>
-    each !== undefined && isAbsolute(each) ? [homeOf(each)] : [],
+function chooseLocation(oid: string, recorded: string | undefined, fallback: string | undefined): string {
+  const candidates = [recorded, fallback].flatMap((each) =>
+    each !== undefined && isAbsolute(each) ? [originalLocationOf(each)] : [],
   );
-  const home = homes.find((each) => existsSync(each));
-  if (home !== undefined) return home;
+  const location = candidates.find((each) => existsSync(each));
+  if (location !== undefined) return location;
   throw new Error(
-    homes.length > 0
-      ? `tablespace ${oid} of the backup belongs in ${homes[0]}. Make that directory on each host, for PostgreSQL's system user`
+    candidates.length > 0
+      ? `tablespace ${oid} of the backup belongs in ${candidates[0]}. Make that directory on each host, for PostgreSQL's system user`
       : `neither the backup nor the current data says where tablespace ${oid} belongs. Add the line '${oid} /its/directory' to the file ${TABLESPACE_MAP} of the backup, or have --command add it to %p/${TABLESPACE_MAP}`,
   );
 }
@@ -125,7 +130,7 @@ function chooseHome(oid: string, recorded: string | undefined, present: string |
  * Creates an empty directory for each tablespace, and points the copy's links to these directories. The
  * function is synchronous, so that no clone can choose the same directories in between.
  */
-export function makePlaces(
+export function createTablespaceDirectories(
   paths: StatePaths,
   tablespaces: readonly BackupTablespace[],
   log: Log,
@@ -133,32 +138,40 @@ export function makePlaces(
   const { restoreDirectory, restorePlacesFile, clonePlacesFile } = paths;
   rmSync(join(restoreDirectory, TABLESPACE_MAP), { force: true });
   if (tablespaces.length === 0) return [];
-  const homes = tablespaces.map(({ home }) => home);
-  const places = placesForCopies(homes, inUse(paths), placesIn(clonePlacesFile, log)).map(
-    ([, place]) => place,
-  );
-  writeDurably(restorePlacesFile, `${JSON.stringify(places)}\n`);
+  const locations = tablespaces.map(({ home }) => home);
+  const directories = chooseTablespaceCopyPaths(
+    locations,
+    dataDirectoriesInUse(paths),
+    readRecordedDirectories(clonePlacesFile, log),
+  ).map(([, copyDirectory]) => copyDirectory);
+  writeDurably(restorePlacesFile, `${JSON.stringify(directories)}\n`);
   const links = join(restoreDirectory, "pg_tblspc");
-  const placed = tablespaces.map((tablespace, at) => [tablespace, places[at] ?? ""] as const);
-  for (const [{ oid }, place] of placed) {
+  const assignments = tablespaces.map((tablespace, at) => [tablespace, directories[at] ?? ""] as const);
+  for (const [{ oid }, copyDirectory] of assignments) {
     rmSync(join(links, oid));
-    symlinkSync(place, join(links, oid));
+    symlinkSync(copyDirectory, join(links, oid));
   }
   syncDirectory(links);
-  for (const place of places) makeDataDirectory(place, restoreDirectory);
-  return placed;
+  for (const copyDirectory of directories) createDataDirectory(copyDirectory, restoreDirectory);
+  return assignments;
 }
 
-function placesIn(file: string, log: Log): readonly string[] {
+function readRecordedDirectories(file: string, log: Log): readonly string[] {
   return readJsonOrWarn<readonly string[]>(file, log, "copies of tablespaces stay") ?? [];
 }
 
 /** Returns the OID and the directory of each tablespace that was created for the current copy. */
-function ownPlaces(paths: StatePaths, log: Log): readonly (readonly [oid: string, place: string])[] {
-  const recorded = placesIn(paths.restorePlacesFile, log);
-  const used = new Set(inUse(paths).flatMap(tablespacesOf));
+function tablespaceDirectoriesOfCopy(
+  paths: StatePaths,
+  log: Log,
+): readonly (readonly [oid: string, place: string])[] {
+  const recorded = readRecordedDirectories(paths.restorePlacesFile, log);
+  const usedTablespaces = new Set(dataDirectoriesInUse(paths).flatMap(tablespacesOf));
   return [...locationsOf(paths.restoreDirectory)].filter(
-    ([, place]) => recorded.includes(place) && existsSync(place) && !used.has(realpathSync(place)),
+    ([, copyDirectory]) =>
+      recorded.includes(copyDirectory) &&
+      existsSync(copyDirectory) &&
+      !usedTablespaces.has(realpathSync(copyDirectory)),
   );
 }
 
@@ -166,8 +179,9 @@ function ownPlaces(paths: StatePaths, log: Log): readonly (readonly [oid: string
  * Removes the tablespace directories of the copy. The copy's links stay, so that an interrupted removal can
  * be repeated.
  */
-export async function removePlaces(paths: StatePaths, log: Log): Promise<void> {
-  for (const [, place] of ownPlaces(paths, log)) await rm(place, { recursive: true, force: true });
+export async function removeTablespaceDirectories(paths: StatePaths, log: Log): Promise<void> {
+  for (const [, copyDirectory] of tablespaceDirectoriesOfCopy(paths, log))
+    await rm(copyDirectory, { recursive: true, force: true });
   rmSync(paths.restorePlacesFile, { force: true });
 }
 
@@ -185,9 +199,9 @@ export function removeDroppedTablespaces({
 }): void {
   const links = join(paths.restoreDirectory, "pg_tblspc");
   const isEmpty = (directory: string) => readdirSync(directory).length === 0;
-  for (const [oid, place] of ownPlaces(paths, log)) {
-    if (!isEmpty(place)) continue;
-    rmdirSync(place);
+  for (const [oid, copyDirectory] of tablespaceDirectoriesOfCopy(paths, log)) {
+    if (!isEmpty(copyDirectory)) continue;
+    rmdirSync(copyDirectory);
     rmSync(join(links, oid));
   }
   for (const entry of readdirSync(links, { withFileTypes: true }))

@@ -21,33 +21,39 @@ const MEGABYTE = 2 ** 20;
  * @returns the `walDirectory` for `swapData`, or null if the member has no WAL disk. An error gives the
  * reason why the WAL stays inside the copy, which does not fail the restore.
  */
-export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Result<string | null, string>> {
+export async function moveWalToWalDisk(
+  parts: Parts,
+  signal: AbortSignal,
+): Promise<Result<string | null, string>> {
   const { dataDirectory, restoreDirectory, restoreProgramFile } = parts.paths;
-  const separate = separateWalOf(dataDirectory);
-  if (!separate.ok || separate.value === null) return separate;
-  const walDirectory = separate.value;
-  const [inside, outside] = [join(restoreDirectory, "pg_wal"), walDirectory + extname(restoreDirectory)];
-  await rm(outside, { recursive: true, force: true });
+  const separateWal = separateWalOf(dataDirectory);
+  if (!separateWal.ok || separateWal.value === null) return separateWal;
+  const walDirectory = separateWal.value;
+  const [walInCopy, walOnWalDisk] = [
+    join(restoreDirectory, "pg_wal"),
+    walDirectory + extname(restoreDirectory),
+  ];
+  await rm(walOnWalDisk, { recursive: true, force: true });
   try {
     // The old WAL stays on that disk until `restore forget`, and the new primary's WAL grows to its usual
     // size next to it.
-    const needed = (await bytesIn(inside)) + (await usualWalBytes(parts));
-    if ((await freeBytesIn(dirname(outside))) < needed)
-      throw new Error(`${dirname(outside)} has less than ${Math.ceil(needed / MEGABYTE)} MB free`);
+    const neededBytes = (await bytesIn(walInCopy)) + (await usualWalBytes(parts));
+    if ((await freeBytesIn(dirname(walOnWalDisk))) < neededBytes)
+      throw new Error(`${dirname(walOnWalDisk)} has less than ${Math.ceil(neededBytes / MEGABYTE)} MB free`);
     const copied = await runProgram({
-      command: ["cp", "-a", "--", inside, outside],
+      command: ["cp", "-a", "--", walInCopy, walOnWalDisk],
       ...jobProgram(restoreProgramFile, signal, parts.log),
     });
     if (!copied.ok) throw new Error(copied.error.message);
-    for (const name of [...(await readdir(outside, { recursive: true })), ".", ".."])
-      await syncPath(join(outside, name));
+    for (const name of [...(await readdir(walOnWalDisk, { recursive: true })), ".", ".."])
+      await syncPath(join(walOnWalDisk, name));
   } catch (error) {
-    await rm(outside, { recursive: true, force: true });
+    await rm(walOnWalDisk, { recursive: true, force: true });
     signal.throwIfAborted();
     return err(messageOf(error));
   }
-  await rm(inside, { recursive: true });
-  symlinkSync(outside, inside);
+  await rm(walInCopy, { recursive: true });
+  symlinkSync(walOnWalDisk, walInCopy);
   await syncPath(restoreDirectory);
   return ok(walDirectory);
 }
@@ -60,16 +66,16 @@ async function usualWalBytes({ paths, installation, configuration }: Parts): Pro
   let megabytes = 0;
   // `wal_keep_size` is ignored while it is raised for other members, because that value does not apply to the
   // restored data.
-  const isRaised = (statSync(paths.keptWalFile, { throwIfNoEntry: false })?.size ?? 0) > 0;
-  for (const name of isRaised ? ["max_wal_size"] : ["wal_keep_size", "max_wal_size"]) {
-    const asked = await askProgram([
+  const isWalKeepSizeRaised = (statSync(paths.keptWalFile, { throwIfNoEntry: false })?.size ?? 0) > 0;
+  for (const name of isWalKeepSizeRaised ? ["max_wal_size"] : ["wal_keep_size", "max_wal_size"]) {
+    const result = await askProgram([
       join(installation.binDirectory, "postgres"),
       ...configuration.commandLine(),
       "-C",
       name,
     ]);
-    if (!asked.ok) throw new Error(asked.error.message);
-    megabytes += Number(asked.value.stdout);
+    if (!result.ok) throw new Error(result.error.message);
+    megabytes += Number(result.value.stdout);
   }
   return Math.max(megabytes * MEGABYTE, await bytesIn(join(paths.dataDirectory, "pg_wal")));
 }
@@ -78,8 +84,8 @@ async function usualWalBytes({ paths, installation, configuration }: Parts): Pro
  * Returns the directory on the WAL disk that has the same suffix as `directory`, and so holds its WAL.
  * Returns null if there is none.
  */
-export function walBeside(dataDirectory: string, directory: string): string | null {
+export function siblingWalDirectoryOf(dataDirectory: string, directory: string): string | null {
   const wal = separateWalOf(dataDirectory);
-  const beside = wal.ok && wal.value !== null ? wal.value + extname(directory) : null;
-  return beside !== null && existsSync(beside) ? beside : null;
+  const sibling = wal.ok && wal.value !== null ? wal.value + extname(directory) : null;
+  return sibling !== null && existsSync(sibling) ? sibling : null;
 }

@@ -19,22 +19,26 @@ import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { ok } from "../../base/result.ts";
 import type {
-  FoundRestore,
+  ManualRestore,
   RestoreQuestion,
   RestoreReport,
   RestoreRequest,
 } from "../../cluster/backup/restore.ts";
-import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
+import { RESTORE_COMMAND_PARAMETER } from "../../cluster/parameters/parameter-rules.ts";
 import { renameDurably } from "../../disk/durable-file.ts";
-import { inOwnDirectory } from "../../postgres/backup/pgbackrest.ts";
-import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
-import { controlOf } from "../../postgres/control-data.ts";
-import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
+import { withWorkingPg1Path } from "../../postgres/backup/pgbackrest.ts";
+import {
+  completeHistories,
+  removeTimelinePlaceholders,
+  reserveTimelines,
+} from "../../postgres/backup/taken-timelines.ts";
+import { requireControlData } from "../../postgres/control-data.ts";
+import { ensureStandbySignal, hasRecoverySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { readDataTrace } from "../../postgres/failover/data-trace.ts";
 import { setInAutoConf, valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
-import type { Other } from "../local-data.ts";
+import type { UnexpectedData } from "../local-data.ts";
 import type { Parts } from "../parts.ts";
 import { killServersIn } from "../process/left-program.ts";
 import { removeData } from "../replication/clone-room.ts";
@@ -42,12 +46,12 @@ import { isWritable } from "../replication/separate-wal.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
-import { LoneRestore } from "./lone-restore.ts";
-import { CommandFailed, copyBackup, removeCopy, requireFit, verifyCopy } from "./restore-copy.ts";
+import { StandaloneRestore } from "./lone-restore.ts";
+import { CommandFailed, copyBackup, removeCopy, requireRestorable, verifyCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
-import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
+import { type RecoveryOptions, recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
-import { moveWalOut, walBeside } from "./restore-wal.ts";
+import { moveWalToWalDisk, siblingWalDirectoryOf } from "./restore-wal.ts";
 
 export interface RestoringParts extends Parts {
   /** Records a pledge to accept no more WAL of this epoch. */
@@ -55,23 +59,33 @@ export interface RestoringParts extends Parts {
 }
 
 /** The record of the last restore, which is stored on disk. */
-type Kept = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
+type RestoreRecord = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
   /** The highest timeline number that the cluster had used when it asked to adopt this data. */
   readonly takenTimeline?: TimelineId;
-  /** The member's WAL directory on a separate disk, as in `Swap`. Absent if the copy has its WAL inside. */
+  /** The member's WAL directory on a separate disk, as in `DataSwap`. Absent if the copy has its WAL inside. */
   readonly walDirectory?: string;
 };
 
 type Adoption = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
 
 /** Data in the data directory that is not what the member had, with the reason for that finding. */
-type Taken = Omit<Other, "isFading">;
+type UnrecognizedData = Omit<UnexpectedData, "isFading">;
 
 /** The report for a restore of which no record is left, but only the member's previous data. */
-const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
-const RECOVERED_FIRST = "recovery is still running; 'guacamole restore status' shows when it is ready";
+const REPORT_WITHOUT_RECORD = {
+  phase: "adopted",
+  target: null,
+  reached: null,
+  position: null,
+  problem: null,
+} as const;
+const RECOVERY_RUNNING_MESSAGE =
+  "recovery is still running; 'guacamole restore status' shows when it is ready";
 
-function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
+function recordOfFoundData({
+  why,
+  found,
+}: UnrecognizedData): RestoreRecord & { readonly position: Position } {
   const position = { timeline: found.newestTimeline, lsn: found.checkpoint.lsn };
   return { phase: "in-place", target: null, reached: null, position, problem: null, foundBy: why };
 }
@@ -80,9 +94,9 @@ function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
 export class Restoring {
   readonly #parts: RestoringParts;
   readonly #paths: StatePaths;
-  readonly #job: HostJob<Kept>;
+  readonly #job: HostJob<RestoreRecord>;
   #progress: RestoreProgress | null = null;
-  #lone: LoneRestore | null = null;
+  #standalone: StandaloneRestore | null = null;
   /**
    * True while `begin`, `adopt` or `forget` is running. They take time, and each needs exclusive access to
    * the copy.
@@ -92,33 +106,33 @@ export class Restoring {
   constructor(parts: RestoringParts) {
     this.#parts = parts;
     this.#paths = parts.paths;
-    this.#job = parts.jobs.add("restore", () => this.#recoverLeft());
+    this.#job = parts.jobs.add("restore", () => this.#recoverInterrupted());
   }
 
-  get #kept(): Kept | null {
+  get #record(): RestoreRecord | null {
     return this.#job.stored;
   }
 
   /** Completes or fails the restore that an earlier supervisor left unfinished. */
-  #recoverLeft(): void {
-    const kept = this.#kept;
-    if (kept?.phase === "moving") {
-      const problem = this.#putInPlace(kept);
+  #recoverInterrupted(): void {
+    const record = this.#record;
+    if (record?.phase === "moving") {
+      const problem = this.#swapIn(record);
       if (problem !== null) this.#parts.log.warn("supervisor.restore.failed", { problem });
     }
-    if (kept?.phase !== "copying" && kept?.phase !== "recovering") return;
+    if (record?.phase !== "copying" && record?.phase !== "recovering") return;
     const { restoreDirectory } = this.#paths;
     killServersIn([restoreDirectory]);
     // The recovery of found data is resumed, because nobody can start that restore again.
-    if (kept.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(kept);
-    else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
+    if (record.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(record);
+    else this.#job.saveResult({ ...record, phase: "failed", problem: "it was interrupted; begin it again" });
   }
 
   /**
    * The state of data that somebody restored by hand. Null if there is no found data, or if an operator has
    * already decided about it.
    */
-  get found(): FoundRestore | null {
+  get found(): ManualRestore | null {
     const { report } = this;
     if (report?.foundBy === undefined || report.phase === "adopted") return null;
     // If the data directory has data again, the record of found data that was moved away for recovery does
@@ -134,44 +148,44 @@ export class Restoring {
    *
    * @throws {RequestRefused} if there is such data, because without its recovery it is only the bare backup.
    */
-  recoverOther(): void {
+  recoverFoundData(): void {
     // An interrupted swap is completed first, so that no server starts on data whose WAL directory has not
     // been swapped yet.
-    if (this.#kept?.phase === "moving") this.#putInPlace(this.#kept);
+    if (this.#record?.phase === "moving") this.#swapIn(this.#record);
     const { data } = this.#parts;
     const { other } = data;
     const hasWal = existsSync(join(this.#paths.dataDirectory, "pg_wal"));
     if (!data.isRunning && data.contents().kind === "ours" && hasWal) {
-      releaseTimelines(this.#paths.dataDirectory, this.#newestTimeline());
+      removeTimelinePlaceholders(this.#paths.dataDirectory, this.#newestTimeline());
       if (other === null) completeHistories(this.#paths.dataDirectory);
     }
     if (other?.found.isToRecover !== true) return;
-    const obstacle = this.#whyNotBeside();
+    const obstacle = this.#whyNotMovable();
     if (obstacle !== null) throw unavailable(obstacle);
     const { dataDirectory, restoreDirectory } = this.#paths;
     markDataDirectory(dataDirectory, other.clusterId);
-    this.#job.save({ ...keptOf(other), phase: "recovering" });
+    this.#job.save({ ...recordOfFoundData(other), phase: "recovering" });
     renameDurably(dataDirectory, restoreDirectory);
-    data.forgetControl();
+    data.invalidateControl();
     data.trust();
-    this.#recoverFound(keptOf(other));
-    throw unavailable(RECOVERED_FIRST);
+    this.#recoverFound(recordOfFoundData(other));
+    throw unavailable(RECOVERY_RUNNING_MESSAGE);
   }
 
   /**
    * Accepts the found data in the data directory at an operator's request. From then on it is treated as
    * restored data.
    */
-  #take(other: Taken): void {
-    const kept = keptOf(other);
+  #acceptFoundData(other: UnrecognizedData): void {
+    const record = recordOfFoundData(other);
     // The record is saved first. After a crash in between, the data is then recognized as found data again.
-    this.#job.save(kept);
-    this.#countAsRestored(kept.position);
+    this.#job.save(record);
+    this.#recordAsRestored(record.position);
     markDataDirectory(this.#paths.dataDirectory, other.clusterId);
   }
 
   /** Returns why found data cannot be moved to the restore directory for its recovery, or null if it can. */
-  #whyNotBeside(): string | null {
+  #whyNotMovable(): string | null {
     const { restoreDirectory } = this.#paths;
     if (existsSync(restoreDirectory))
       return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget NAME' removes`;
@@ -186,7 +200,7 @@ export class Restoring {
   /** Whether the data directory has restored or found data that the cluster has not adopted yet. */
   get isUnadopted(): boolean {
     if (this.#parts.data.other !== null) return true;
-    const { phase, position = null } = this.#kept ?? {};
+    const { phase, position = null } = this.#record ?? {};
     if (phase !== "in-place" || position === null) return false;
     // Restored data has a fencing entry with epoch zero. A clone, or following the primary of an epoch,
     // replaces that entry.
@@ -199,7 +213,7 @@ export class Restoring {
    * and started no timeline since.
    */
   get isRecovered(): boolean {
-    const { phase, reached, position } = this.#kept ?? {};
+    const { phase, reached, position } = this.#record ?? {};
     // The phase `adopted` is included, because a promotion request may arrive twice and the first one ends
     // the phase `in-place`.
     const isInPlace = phase === "adopted" || (phase === "in-place" && this.isUnadopted);
@@ -210,71 +224,72 @@ export class Restoring {
    * Whether the record belongs to a restore that an operator has requested, and whose data has not replaced
    * the member's data.
    */
-  get #isAsked(): boolean {
+  get #isRequestedRestore(): boolean {
     return (
-      this.#kept?.target != null && ["copying", "recovering", "ready", "failed"].includes(this.#kept.phase)
+      this.#record?.target != null &&
+      ["copying", "recovering", "ready", "failed"].includes(this.#record.phase)
     );
   }
 
-  get #keptIn(): string | null {
+  get #previousDataDirectory(): string | null {
     const { beforeRestoreDirectory } = this.#paths;
     return existsSync(beforeRestoreDirectory) ? beforeRestoreDirectory : null;
   }
 
   get report(): RestoreReport | null {
     const { other } = this.#parts.data;
-    if (other === null) return this.#reportOfKept();
+    if (other === null) return this.#reportOfRecord();
     return {
-      ...keptOf(other),
-      problem: other.found.isToRecover ? this.#whyNotBeside() : null,
-      keptIn: this.#keptIn,
+      ...recordOfFoundData(other),
+      problem: other.found.isToRecover ? this.#whyNotMovable() : null,
+      keptIn: this.#previousDataDirectory,
     };
   }
 
-  #reportOfKept(): RestoreReport | null {
-    const keptIn = this.#keptIn;
-    if (this.#kept === null) return keptIn === null ? null : { ...NO_RECORD, keptIn };
-    const isPassedOver = this.#kept.phase === "in-place" && !this.isUnadopted;
-    if (isPassedOver && this.#kept.foundBy !== undefined) return null;
-    const over = {
+  #reportOfRecord(): RestoreReport | null {
+    const keptIn = this.#previousDataDirectory;
+    if (this.#record === null) return keptIn === null ? null : { ...REPORT_WITHOUT_RECORD, keptIn };
+    const isSuperseded = this.#record.phase === "in-place" && !this.isUnadopted;
+    if (isSuperseded && this.#record.foundBy !== undefined) return null;
+    const supersededFailure = {
       phase: "failed",
       problem:
         "the cluster went on without the restored data, and cloned this member. Begin the restore again",
     } as const;
-    const { takenTimeline, walDirectory, output, ...report } = this.#kept;
-    return { ...report, ...(isPassedOver ? over : {}), keptIn };
+    const { takenTimeline, walDirectory, output, ...report } = this.#record;
+    return { ...report, ...(isSuperseded ? supersededFailure : {}), keptIn };
   }
 
   /**
    * The last restore, if it was started on a host without a cluster.
    * @throws {RequestRefused} otherwise, and also if an earlier supervisor started it.
    */
-  get lone(): LoneRestore {
-    if (this.#lone === null) throw unavailable("the restore was interrupted");
-    return this.#lone;
+  get lone(): StandaloneRestore {
+    if (this.#standalone === null) throw unavailable("the restore was interrupted");
+    return this.#standalone;
   }
 
   async begin(request: RestoreRequest): Promise<RestoreReport | null> {
     const { operationId } = request;
-    if (!this.#job.admit(operationId, this.#kept?.operationId === operationId)) return this.describe();
-    await this.#parts.jobs.makeRoomFor("restore");
-    await this.#alone(() => this.#begin(request));
+    if (!this.#job.admit(operationId, this.#record?.operationId === operationId)) return this.describe();
+    await this.#parts.jobs.preemptFor("restore");
+    await this.#exclusively(() => this.#startRestore(request));
     return this.describe();
   }
 
   async adopt(request: Adoption): Promise<RestoreReport | null> {
-    await this.#alone(() => this.#replaceData(request));
-    if (this.#kept !== null && request.takenTimeline !== undefined)
-      this.#job.save({ ...this.#kept, takenTimeline: request.takenTimeline });
+    await this.#exclusively(() => this.#replaceData(request));
+    if (this.#record !== null && request.takenTimeline !== undefined)
+      this.#job.save({ ...this.#record, takenTimeline: request.takenTimeline });
     return this.describe();
   }
 
   async forget(): Promise<RestoreReport | null> {
-    await this.#alone(() => this.#forget());
+    await this.#exclusively(() => this.#forget());
     return this.describe();
   }
 
-  async #alone(change: () => Promise<void>): Promise<void> {
+  async #exclusively(change: () => Promise<void>): Promise<void> {
     if (this.#isChanging) throw unavailable("another restore request is running on this host");
     this.#isChanging = true;
     try {
@@ -288,9 +303,9 @@ export class Restoring {
     const { restoreDirectory } = this.#paths;
     // A restore that an operator has requested is reported in preference to found data, because the operator
     // is waiting for it.
-    const report = this.#isAsked ? this.#reportOfKept() : this.report;
+    const report = this.#isRequestedRestore ? this.#reportOfRecord() : this.report;
     if (report === null) return null;
-    const output = withOutput && report.phase === "failed" ? (this.#kept?.output ?? "") : "";
+    const output = withOutput && report.phase === "failed" ? (this.#record?.output ?? "") : "";
     const progress = (await this.#progress?.describe(report.phase)) ?? null;
     return {
       ...report,
@@ -304,8 +319,8 @@ export class Restoring {
    * Starts to copy and recover a backup next to the member's data. A restore that cannot succeed is refused
    * immediately.
    */
-  async #begin(request: RestoreRequest): Promise<void> {
-    const { phase, foundBy } = this.#reportOfKept() ?? {};
+  async #startRestore(request: RestoreRequest): Promise<void> {
+    const { phase, foundBy } = this.#reportOfRecord() ?? {};
     const isFound =
       (foundBy !== undefined && phase !== "adopted") || this.#parts.data.other?.found.isToRecover === true;
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
@@ -315,18 +330,18 @@ export class Restoring {
         "not-empty",
         `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget NAME' removes it`,
       );
-    const oldWal = walBeside(this.#paths.dataDirectory, this.#paths.beforeRestoreDirectory);
+    const oldWal = siblingWalDirectoryOf(this.#paths.dataDirectory, this.#paths.beforeRestoreDirectory);
     if (oldWal !== null)
       throw new RequestRefused(
         "not-empty",
         `the WAL from before the last restore is still in ${oldWal}: move or remove it`,
       );
     this.#parts.data.requireRenamable();
-    await requireFit(this.#parts, request);
+    await requireRestorable(this.#parts, request);
     const { target, source, history, operationId, loneBackup: backup } = request;
     // The operation may have been cancelled during the checks.
     if (!this.#job.admit(operationId, false)) return;
-    const kept: Kept = {
+    const record: RestoreRecord = {
       phase: "copying",
       target,
       reached: null,
@@ -337,48 +352,50 @@ export class Restoring {
       ...(operationId === undefined ? {} : { operationId }),
       ...(backup === undefined ? {} : { lone: { backup } }),
     };
-    this.#job.save(kept);
-    const lone = backup === undefined ? null : new LoneRestore(this.#parts, request);
-    this.#lone = lone;
-    this.#begun(kept, async (signal) => {
+    this.#job.save(record);
+    const lone = backup === undefined ? null : new StandaloneRestore(this.#parts, request);
+    this.#standalone = lone;
+    this.#startJob(record, async (signal) => {
       this.#parts.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
       await this.#removeCopy();
       await copyBackup(this.#parts, request.source, signal);
-      this.#progress?.noteCopied();
+      this.#progress?.recordCopied();
       if (request.skipsVerify !== true) await verifyCopy(this.#parts, request.source, signal);
-      if (lone === null || backup === undefined) return this.#recover(kept, request, signal);
+      if (lone === null || backup === undefined) return this.#recover(record, request, signal);
       // The job now waits for the member's plan, which may never come. So a new supervisor must not wait for
       // this job.
       this.#job.isWaiting = true;
       const { reached, missing, ...found } = await lone.recover(signal, () => {
         this.#job.isWaiting = false;
-        this.#beginRecovery(kept);
+        this.#enterRecoveryPhase(record);
       });
-      const lacks = missing === null ? {} : { missing };
-      return this.#recovered({ ...kept, reached, ...lacks, lone: { backup, found } }, signal);
+      const missingField = missing === null ? {} : { missing };
+      return this.#finishRecovery({ ...record, reached, ...missingField, lone: { backup, found } }, signal);
     });
   }
 
   /** Recovers found data with the recovery settings that a backup tool or a person has written into it. */
-  #recoverFound(kept: Kept): void {
+  #recoverFound(record: RestoreRecord): void {
     const { restoreDirectory } = this.#paths;
-    const ofCluster = this.#parts.configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null;
-    this.#begun(kept, async (signal) => {
-      if (!isToRecover(restoreDirectory)) return this.#recovered(kept, signal);
-      const own = valueInAutoConf(restoreDirectory, "restore_command");
+    const clusterCommand =
+      this.#parts.configuration.effective?.parameters?.[RESTORE_COMMAND_PARAMETER] ?? null;
+    this.#startJob(record, async (signal) => {
+      if (!hasRecoverySignal(restoreDirectory)) return this.#finishRecovery(record, signal);
+      const backupCommand = valueInAutoConf(restoreDirectory, "restore_command");
       // The adapted command is written to the backup's `postgresql.auto.conf`, so that a second attempt finds
       // it there.
-      if (own?.includes("archive-get"))
-        setInAutoConf(restoreDirectory, "restore_command", inOwnDirectory(own));
-      const restoreCommand = own === null && ofCluster ? inOwnDirectory(ofCluster) : null;
-      return this.#recover(kept, { target: null, restoreCommand }, signal);
+      if (backupCommand?.includes("archive-get"))
+        setInAutoConf(restoreDirectory, "restore_command", withWorkingPg1Path(backupCommand));
+      const restoreCommand =
+        backupCommand === null && clusterCommand ? withWorkingPg1Path(clusterCommand) : null;
+      return this.#recover(record, { target: null, restoreCommand }, signal);
     });
   }
 
-  #begun(kept: Kept, work: (signal: AbortSignal) => Promise<void>): void {
+  #startJob(record: RestoreRecord, work: (signal: AbortSignal) => Promise<void>): void {
     const { clock, log } = this.#parts;
-    this.#progress = new RestoreProgress(this.#paths, clock, kept.backup ?? null);
-    this.#job.start(kept.operationId, ({ signal }) =>
+    this.#progress = new RestoreProgress(this.#paths, clock, record.backup ?? null);
+    this.#job.start(record.operationId, ({ signal }) =>
       work(signal)
         .catch(async (error: unknown) => {
           if (signal.reason !== CANCELLED) throw error;
@@ -389,14 +406,14 @@ export class Restoring {
           const problem = messageOf(error);
           log.warn("supervisor.restore.failed", { problem });
           const output = error instanceof CommandFailed ? { output: error.output } : {};
-          this.#job.saveResult({ ...kept, phase: "failed", problem, ...output });
+          this.#job.saveResult({ ...record, phase: "failed", problem, ...output });
         }),
     );
   }
 
   async #removeCopy(): Promise<void> {
     await removeCopy(this.#parts);
-    const wal = walBeside(this.#paths.dataDirectory, this.#paths.restoreDirectory);
+    const wal = siblingWalDirectoryOf(this.#paths.dataDirectory, this.#paths.restoreDirectory);
     if (wal !== null) await rm(wal, { recursive: true, force: true });
   }
 
@@ -407,12 +424,12 @@ export class Restoring {
   async #replaceData(request: Adoption): Promise<void> {
     const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
     const { data, fencing } = this.#parts;
-    this.recoverOther();
+    this.recoverFoundData();
     // The request may have waited for a clone, which has replaced the data that the request's `doubt` is
     // about.
     const isSameData = request.dataId === fencing.current.dataId;
-    const other = data.other ?? (await this.#doubted(isSameData ? request.doubt : undefined));
-    const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
+    const other = data.other ?? (await this.#doubtedData(isSameData ? request.doubt : undefined));
+    const hasCopy = ["copying", "recovering", "ready"].includes(this.#record?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
       throw unavailable(
         `this member has both unrecognized data in its data directory, and a restored backup in ${this.#paths.restoreDirectory}. To adopt the data directory, remove the backup: 'guacamole restore forget NAME'. To adopt the backup, discard the data directory: 'guacamole member reinit NAME'`,
@@ -421,30 +438,30 @@ export class Restoring {
       throw unavailable(
         `this member's data was discarded with 'guacamole member reinit NAME', and it has no recovered backup. To use that data anyway, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
       );
-    if (other !== null && !hasCopy) this.#take(other);
-    const kept = this.#kept;
+    if (other !== null && !hasCopy) this.#acceptFoundData(other);
+    const record = this.#record;
     if (!hasCopy && this.isUnadopted) return this.#parts.pledge(epoch);
-    if (kept?.phase === "failed" && kept.foundBy !== undefined) {
-      const { output, ...again } = kept;
-      this.#recoverFound({ ...again, problem: null });
+    if (record?.phase === "failed" && record.foundBy !== undefined) {
+      const { output, ...recordWithoutOutput } = record;
+      this.#recoverFound({ ...recordWithoutOutput, problem: null });
       throw unavailable("recovery was restarted: run the command again when it has finished");
     }
-    if (kept?.phase === "recovering") throw unavailable(RECOVERED_FIRST);
+    if (record?.phase === "recovering") throw unavailable(RECOVERY_RUNNING_MESSAGE);
     // The copy's `pg_wal` may be a link to another disk, so its existence is checked too.
-    if (kept?.phase !== "ready" || !existsSync(join(this.#paths.restoreDirectory, "pg_wal")))
+    if (record?.phase !== "ready" || !existsSync(join(this.#paths.restoreDirectory, "pg_wal")))
       throw unavailable(
         `this host has no recovered data to switch to${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
       );
-    const timeline = kept.position?.timeline ?? 0;
+    const timeline = record.position?.timeline ?? 0;
     // Found data is exempt, because it cannot be recovered again. Its promotion takes a new timeline number
     // anyway.
-    if (timeline <= takenTimeline && kept.foundBy === undefined) {
+    if (timeline <= takenTimeline && record.foundBy === undefined) {
       const problem = `the primary has changed since the recovery, and has used its timeline number ${timeline}. Begin the restore again`;
-      this.#job.save({ ...kept, phase: "failed", problem });
+      this.#job.save({ ...record, phase: "failed", problem });
       throw unavailable(problem);
     }
     this.#parts.data.requireRenamable();
-    const { walDirectory } = kept;
+    const { walDirectory } = record;
     if (walDirectory !== undefined && !isWritable(dirname(walDirectory)))
       throw unavailable(`the WAL cannot be swapped, because ${dirname(walDirectory)} is not writable`);
     // `endStandby` refuses to stop a primary, so only a standby's data is ever replaced.
@@ -453,8 +470,8 @@ export class Restoring {
     this.#parts.data.requireStopped();
     // The backup still has the marker file of the member from which it was taken.
     if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
-    this.#job.save({ ...kept, phase: "moving" });
-    const problem = this.#putInPlace(kept);
+    this.#job.save({ ...record, phase: "moving" });
+    const problem = this.#swapIn(record);
     if (problem !== null) throw unavailable(problem);
   }
 
@@ -462,7 +479,7 @@ export class Restoring {
    * Returns the data in the data directory as found data, if the supervisor has not noticed itself that it
    * differs from what the member had. The evidence is the cluster's `doubt`, or a missing fencing record.
    */
-  async #doubted(doubt: string | undefined): Promise<Taken | null> {
+  async #doubtedData(doubt: string | undefined): Promise<UnrecognizedData | null> {
     const { fencing, data, installation } = this.#parts;
     // Members of release 0.3.0 send no `doubt`.
     const why =
@@ -476,14 +493,14 @@ export class Restoring {
   /** Removes what remains of a restore: the member's previous data, and recovered data that was not used. */
   async #forget(): Promise<void> {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
-    const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
-    if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
+    const isUnadopted = this.isUnadopted || this.#record?.phase === "moving";
+    if (isUnadopted && !existsSync(restoreDirectory) && !this.#isRequestedRestore)
       throw unavailable("the cluster has not switched to the restored data yet, so nothing is removed");
     this.#job.abort(new Error("it was cancelled with 'guacamole restore forget MEMBER'"));
     // A running job would write into the directory that is about to be removed.
     await this.#job.ended();
     // The record is removed first, so that a half-removed copy can never be adopted.
-    if (this.#kept?.phase !== "in-place") this.#job.save(null);
+    if (this.#record?.phase !== "in-place") this.#job.save(null);
     await this.#removeCopy();
     // While an operator still has to decide about the data in the data directory, the previous data may be
     // the only good copy.
@@ -497,10 +514,10 @@ export class Restoring {
    * Call it when a clone has replaced the data. It fails a swap that was interrupted, because completing that
    * swap would make the clone look like restored data.
    */
-  noteReplaced(): void {
-    const kept = this.#kept;
-    if (kept?.phase === "moving")
-      this.#job.save({ ...kept, phase: "failed", problem: "a clone has replaced the restored data" });
+  onReplacedByClone(): void {
+    const record = this.#record;
+    if (record?.phase === "moving")
+      this.#job.save({ ...record, phase: "failed", problem: "a clone has replaced the restored data" });
   }
 
   /**
@@ -508,27 +525,27 @@ export class Restoring {
    * number above `taken`, and with restored data a number that the cluster has not used. It also records
    * restored data as adopted.
    */
-  noteAdopted(taken?: TimelineId): void {
-    const kept = this.#kept;
-    if (taken !== undefined) holdTimelines(this.#paths.dataDirectory, this.#newestTimeline(), taken);
-    if (kept?.takenTimeline !== undefined && kept.position?.timeline === this.#newestTimeline())
-      holdTimelines(this.#paths.dataDirectory, kept.position.timeline, kept.takenTimeline);
-    if (kept?.phase === "in-place") this.#job.save({ ...kept, phase: "adopted" });
+  beforePromotion(taken?: TimelineId): void {
+    const record = this.#record;
+    if (taken !== undefined) reserveTimelines(this.#paths.dataDirectory, this.#newestTimeline(), taken);
+    if (record?.takenTimeline !== undefined && record.position?.timeline === this.#newestTimeline())
+      reserveTimelines(this.#paths.dataDirectory, record.position.timeline, record.takenTimeline);
+    if (record?.phase === "in-place") this.#job.save({ ...record, phase: "adopted" });
   }
 
   #newestTimeline(): TimelineId {
     return newestHistory(this.#paths.dataDirectory) ?? (1 as TimelineId);
   }
 
-  async #recover(kept: Kept, how: HowToRecover, signal: AbortSignal): Promise<void> {
-    this.#beginRecovery(kept);
+  async #recover(record: RestoreRecord, how: RecoveryOptions, signal: AbortSignal): Promise<void> {
+    this.#enterRecoveryPhase(record);
     const { reached, missing } = await recoverCopy(this.#parts, how, signal);
-    return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) }, signal);
+    return this.#finishRecovery({ ...record, reached, ...(missing === null ? {} : { missing }) }, signal);
   }
 
-  #beginRecovery(kept: Kept): void {
+  #enterRecoveryPhase(record: RestoreRecord): void {
     const { data, installation, configuration } = this.#parts;
-    this.#job.save({ ...kept, phase: "recovering" });
+    this.#job.save({ ...record, phase: "recovering" });
     if (data.contents().kind !== "absent") return;
     // Recovery reads the member's configuration. On a host without data, that was written for a guessed major
     // version, so it is written again for the backup's.
@@ -536,19 +553,19 @@ export class Restoring {
     configuration.apply();
   }
 
-  async #recovered(kept: Kept, signal: AbortSignal): Promise<void> {
+  async #finishRecovery(record: RestoreRecord, signal: AbortSignal): Promise<void> {
     const { installation, log } = this.#parts;
     const { restoreDirectory } = this.#paths;
     removeDroppedTablespaces(this.#parts);
-    const control = await controlOf(installation.ofBackup(restoreDirectory), restoreDirectory);
+    const control = await requireControlData(installation.ofBackup(restoreDirectory), restoreDirectory);
     const { timeline, checkpointLsn: lsn } = control;
     // Found data cannot be copied again, so the only copy of its WAL is not moved.
-    const moved = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : ok(null);
-    const wal = moved.ok
+    const moved = record.foundBy === undefined ? await moveWalToWalDisk(this.#parts, signal) : ok(null);
+    const walFields = moved.ok
       ? { ...(moved.value === null ? {} : { walDirectory: moved.value }) }
-      : { reached: `${kept.reached}; its WAL stays in the data directory (${moved.error})` };
-    this.#job.save({ ...kept, ...wal, phase: "ready", position: { timeline, lsn } });
-    log.info("supervisor.restore.ready", { reached: kept.reached });
+      : { reached: `${record.reached}; its WAL stays in the data directory (${moved.error})` };
+    this.#job.save({ ...record, ...walFields, phase: "ready", position: { timeline, lsn } });
+    log.info("supervisor.restore.ready", { reached: record.reached });
   }
 
   /**
@@ -556,8 +573,8 @@ export class Restoring {
    * stopped.
    * @returns why the previous data is still in the data directory, or null if the swap succeeded.
    */
-  #putInPlace(kept: Kept): string | null {
-    const { position } = kept;
+  #swapIn(record: RestoreRecord): string | null {
+    const { position } = record;
     assert(position !== null, "only data whose end is known takes the place of other data");
     const { dataDirectory, restoreDirectory: incoming, beforeRestoreDirectory: keepOldAt } = this.#paths;
     const beforeOldLeaves = () => markDataDirectory(incoming, this.#parts.data.requireOurs("replace"));
@@ -567,22 +584,22 @@ export class Restoring {
         dataDirectory,
         incoming,
         keepOldAt,
-        walDirectory: kept.walDirectory ?? null,
-        beforeOldLeaves,
+        walDirectory: record.walDirectory ?? null,
+        beforeOldDataMoves: beforeOldLeaves,
       });
     } catch (error) {
       // The restored data is already in the data directory, and must not be mistaken for the member's
       // previous data. The record stays in the phase `moving` for the next attempt.
       if (!existsSync(incoming)) {
-        this.#countAsRestored(position);
+        this.#recordAsRestored(position);
         throw error;
       }
       const problem = `the restored data could not be put in place: ${messageOf(error)}`;
-      this.#job.save({ ...kept, phase: "failed", problem });
+      this.#job.save({ ...record, phase: "failed", problem });
       return problem;
     }
-    this.#countAsRestored(position);
-    this.#job.save({ ...kept, phase: "in-place" });
+    this.#recordAsRestored(position);
+    this.#job.save({ ...record, phase: "in-place" });
     this.#parts.log.warn("supervisor.restore.in-place", { before: keepOldAt });
     return null;
   }
@@ -591,11 +608,11 @@ export class Restoring {
    * Records that the data belongs to no epoch. So no standby follows it, and no failover takes it for the
    * newest data, until an operator adopts it.
    */
-  #countAsRestored({ timeline }: Position): void {
+  #recordAsRestored({ timeline }: Position): void {
     const { data, fencing, installation } = this.#parts;
     installation.follow(this.#paths.dataDirectory);
-    fencing.keep({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
-    data.forgetControl();
+    fencing.save({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
+    data.invalidateControl();
     data.trust();
   }
 }

@@ -7,7 +7,11 @@ import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
-import { homeLine, locationsOf, NOTED_HOMES } from "../../postgres/backup/backup-tablespaces.ts";
+import {
+  formatLocationLine,
+  locationsOf,
+  PRE_BACKUP_LOCATIONS_FILE,
+} from "../../postgres/backup/backup-tablespaces.ts";
 import { touchDataFile } from "../../postgres/data-files.ts";
 import { SEALED_CHARACTERS_MAX } from "../socket/line-framing.ts";
 
@@ -22,16 +26,20 @@ export async function withStateFile<T>(
 ): Promise<T> {
   removeStateFiles(dataDirectory);
   try {
-    const homes = [...locationsOf(dataDirectory)].map(([oid, location]) => homeLine(oid, location));
-    if (homes.length > 0) await place(join(dataDirectory, NOTED_HOMES), homes.join(""));
-    if (state !== undefined) await place(join(dataDirectory, stateFileName(state.keyIds)), state.text);
+    const locationLines = [...locationsOf(dataDirectory)].map(([oid, location]) =>
+      formatLocationLine(oid, location),
+    );
+    if (locationLines.length > 0)
+      await writeStateFile(join(dataDirectory, PRE_BACKUP_LOCATIONS_FILE), locationLines.join(""));
+    if (state !== undefined)
+      await writeStateFile(join(dataDirectory, stateFileName(state.keyIds)), state.text);
     return await backUp();
   } finally {
     removeStateFiles(dataDirectory);
   }
 }
 
-function place(file: string, text: string): Promise<void> {
+function writeStateFile(file: string, text: string): Promise<void> {
   touchDataFile(file);
   return writeFile(file, text);
 }
@@ -39,7 +47,7 @@ function place(file: string, text: string): Promise<void> {
 /** Removes the state files. No backup may be reading the data directory at that time. */
 export function removeStateFiles(dataDirectory: string): void {
   for (const name of existsSync(dataDirectory) ? readdirSync(dataDirectory) : [])
-    if (name === NOTED_HOMES || keyIdsOfFile(name) !== null)
+    if (name === PRE_BACKUP_LOCATIONS_FILE || keyIdsOfFile(name) !== null)
       rmSync(join(dataDirectory, name), { force: true });
 }
 

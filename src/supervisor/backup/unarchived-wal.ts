@@ -12,7 +12,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { ArchiveAnswer, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
 import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
-import { readArchiveMarks, setArchiveMark } from "../../postgres/backup/archive-status.ts";
+import { readArchiveStatusFiles, setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
@@ -31,8 +31,8 @@ export interface UnarchivedWalOptions {
   readonly log: Log;
 }
 
-const FROM_FILE = "from.json";
-const SEGMENT = /^[0-9A-F]{24}$/;
+const FROM_WAL_FILE = "from.json";
+const SEGMENT_NAME = /^[0-9A-F]{24}$/;
 
 export class UnarchivedWal {
   readonly #options: UnarchivedWalOptions;
@@ -45,40 +45,44 @@ export class UnarchivedWal {
    * Creates hard links to the segments that are waiting to be archived. Call it before a server starts as a
    * standby. A failure is only logged, and does not prevent the start.
    */
-  keep(): void {
+  retain(): void {
     const { paths, fromWal, log } = this.#options;
     const walDirectory = join(paths.dataDirectory, "pg_wal");
     try {
-      const waiting = [...readArchiveMarks(walDirectory)]
-        .flatMap(([name, mark]) => (mark === "ready" && SEGMENT.test(name) ? name : []))
+      const readySegments = [...readArchiveStatusFiles(walDirectory)]
+        .flatMap(([name, status]) => (status === "ready" && SEGMENT_NAME.test(name) ? name : []))
         .filter((name) => existsSync(join(walDirectory, name)));
-      if (waiting.length === 0) return;
-      const place = this.#place();
-      const isFirst = !existsSync(place);
-      mkdirSync(place, { recursive: true, mode: 0o700 });
-      if (isFirst) writeDurably(join(place, FROM_FILE), JSON.stringify(fromWal()));
-      const added = waiting.filter((name) => !existsSync(join(place, name)));
-      for (const name of added) linkSync(join(realpathSync(walDirectory), name), join(place, name));
-      syncDirectory(place);
-      if (added.length > 0) log.info("supervisor.wal.unarchived-kept", { files: added.length });
+      if (readySegments.length === 0) return;
+      const linkDirectory = this.#linkDirectory();
+      const isFirst = !existsSync(linkDirectory);
+      mkdirSync(linkDirectory, { recursive: true, mode: 0o700 });
+      if (isFirst) writeDurably(join(linkDirectory, FROM_WAL_FILE), JSON.stringify(fromWal()));
+      const newSegments = readySegments.filter((name) => !existsSync(join(linkDirectory, name)));
+      for (const name of newSegments)
+        linkSync(join(realpathSync(walDirectory), name), join(linkDirectory, name));
+      syncDirectory(linkDirectory);
+      if (newSegments.length > 0) log.info("supervisor.wal.unarchived-kept", { files: newSegments.length });
     } catch (error) {
       log.warn("supervisor.wal.unarchived-not-kept", { why: messageOf(error) });
     }
   }
 
   async list(): Promise<Unarchived> {
-    const place = this.#place();
-    const control = existsSync(place) ? await this.#options.data.readControl() : null;
+    const linkDirectory = this.#linkDirectory();
+    const control = existsSync(linkDirectory) ? await this.#options.data.readControl() : null;
     if (control === null) return { files: [], fromWal: null };
-    const from = readJson(join(place, FROM_FILE));
-    const files = readdirSync(place).flatMap((name) => {
-      const segment = SEGMENT.test(name) ? parseWalSegment(name, control.walSegmentBytes) : null;
+    const storedFromWal = readJson(join(linkDirectory, FROM_WAL_FILE));
+    const files = readdirSync(linkDirectory).flatMap((name) => {
+      const segment = SEGMENT_NAME.test(name) ? parseWalSegment(name, control.walSegmentBytes) : null;
       if (segment === null) return [];
       const endLsn = (segment.startLsn + control.walSegmentBytes) as Lsn;
       return [{ wal: name, timeline: segment.timeline, endLsn }];
     });
     files.sort((one, other) => one.endLsn - other.endLsn);
-    return { files, fromWal: from.ok && typeof from.value === "string" ? from.value : null };
+    return {
+      files,
+      fromWal: storedFromWal.ok && typeof storedFromWal.value === "string" ? storedFromWal.value : null,
+    };
   }
 
   /**
@@ -92,11 +96,11 @@ export class UnarchivedWal {
     const walDirectory = join(paths.dataDirectory, "pg_wal");
     // Backup tools expect the file in `pg_wal`, so it is linked there for the duration of the call.
     const file = join(walDirectory, wal);
-    const isLinked = !existsSync(file);
-    if (isLinked) linkSync(join(this.#place(), wal), file);
+    const needsTemporaryLink = !existsSync(file);
+    if (needsTemporaryLink) linkSync(join(this.#linkDirectory(), wal), file);
     try {
       const result = await archive.offer(request, `pg_wal/${wal}`, () =>
-        setArchiveMark(walDirectory, wal, "ready"),
+        setArchiveStatusFile(walDirectory, wal, "ready"),
       );
       if (result === "same" || result === "other") return result;
       throw new RequestRefused(
@@ -104,24 +108,25 @@ export class UnarchivedWal {
         `the archive does not return ${wal} after archive_command (${paths.postgresLogFile} has its output if it failed)`,
       );
     } finally {
-      if (isLinked) {
+      if (needsTemporaryLink) {
         rmSync(file, { force: true });
-        setArchiveMark(walDirectory, wal, null);
+        setArchiveStatusFile(walDirectory, wal, null);
       }
     }
   }
 
   /** Removes a retained file, because the archive has it or nobody needs it. */
   forget(wal: string): void {
-    const place = this.#place();
-    if (!existsSync(place)) return;
-    rmSync(join(place, wal), { force: true });
-    if (readdirSync(place).every((name) => name === FROM_FILE)) rmSync(place, { recursive: true });
+    const linkDirectory = this.#linkDirectory();
+    if (!existsSync(linkDirectory)) return;
+    rmSync(join(linkDirectory, wal), { force: true });
+    if (readdirSync(linkDirectory).every((name) => name === FROM_WAL_FILE))
+      rmSync(linkDirectory, { recursive: true });
   }
 
   /** Removes all retained files, because their data is being replaced by data of another major version. */
   forgetAll(): void {
-    rmSync(this.#place(), { recursive: true, force: true });
+    rmSync(this.#linkDirectory(), { recursive: true, force: true });
   }
 
   /**
@@ -129,14 +134,14 @@ export class UnarchivedWal {
    * its contents with the file in `pg_wal`.
    */
   get isKept(): boolean {
-    return existsSync(this.#place());
+    return existsSync(this.#linkDirectory());
   }
 
   /**
    * Returns the directory for the hard links. It is on the same disk as the WAL, because hard links cannot
    * cross file systems.
    */
-  #place(): string {
+  #linkDirectory(): string {
     const { dataDirectory, unarchivedDirectory } = this.#options.paths;
     const wal = existsSync(dataDirectory) ? separateWalOf(dataDirectory) : null;
     return wal?.ok === true && wal.value !== null ? `${wal.value}.guacamole-unarchived` : unarchivedDirectory;

@@ -16,29 +16,29 @@ import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { type NotedData, type WalTail, whyOther } from "../../cluster/failover/noted-data.ts";
+import { findDataMismatch, type RecordedData, type WalTail } from "../../cluster/failover/noted-data.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { stampOf } from "../../disk/file-stamp.ts";
-import { MARKER } from "../../postgres/data-conventions.ts";
+import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
-import { checkpointKey, type ReadTrace, readDataTrace } from "../../postgres/failover/data-trace.ts";
-import { hasResetSentinel, placeResetSentinel } from "../../postgres/failover/reset-sentinel.ts";
+import { checkpointKey, readDataTrace, type TraceReading } from "../../postgres/failover/data-trace.ts";
+import { createResetSentinel, hasResetSentinel } from "../../postgres/failover/reset-sentinel.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { walTailAfter } from "../../postgres/wal/wal-tail.ts";
 import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { FencingStore } from "./fencing-state.ts";
-import { PresenceBook } from "./presence.ts";
+import { PresenceStore } from "./presence.ts";
 
 export interface DataWatchOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
   readonly fencing: FencingStore;
-  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "note" | "noted" | "other">;
+  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "recordData" | "noted" | "other">;
   /** Returns true while the data is being replaced or repaired. */
   readonly isChanging: () => boolean;
   /** Returns true if a PostgreSQL that guacamole does not manage runs in the data directory. */
-  readonly hasStranger: () => boolean;
+  readonly hasUnmanagedServer: () => boolean;
   readonly isRunning: () => boolean;
   /**
    * Returns true if a server runs and was not asked to promote. A server that was asked can still become a
@@ -51,7 +51,7 @@ export interface DataWatchOptions {
    * Returns true if no other member has data. A reset of the WAL then overwrites no other member's commits,
    * and is the operator's own decision.
    */
-  readonly isAlone: () => boolean;
+  readonly isOnlyDataMember: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -60,40 +60,43 @@ export interface DataWatchOptions {
  * The interval at which a running server's volume is recorded as present and its data is recorded if it has
  * changed. Data that was found to be other data is tested again at the same interval.
  */
-const EVERY_MS = 5_000;
+const RECORD_INTERVAL_MS = 5_000;
 /** The shorter interval for data that has no id yet, because the Raft log records nothing about such data. */
-const WITHOUT_ID_EVERY_MS = 500;
+const WITHOUT_ID_INTERVAL_MS = 500;
 
 /** Identifies a version of the control file by its inode and its modification time. */
-interface ControlFile {
+interface ControlFileVersion {
   readonly inode: number;
   readonly writtenAtMs: number;
 }
 
-const NEVER: ControlFile = { inode: 0, writtenAtMs: 0 };
+const NOT_CHECKED: ControlFileVersion = { inode: 0, writtenAtMs: 0 };
 
 export class DataWatch {
   readonly #options: DataWatchOptions;
-  readonly presence: PresenceBook;
-  #checking: Promise<void> | null = null;
-  #checked = NEVER;
-  #isNoting = false;
+  readonly presence: PresenceStore;
+  #comparison: Promise<void> | null = null;
+  #checkedControlFile = NOT_CHECKED;
+  #isRecording = false;
   /**
    * True once the running server was seen with the reset sentinel. `pg_resetwal` cannot run before that
    * server exits, so a sentinel that is deleted meanwhile is no evidence of a reset.
    */
-  #isServerCleared = false;
+  #wasSeenWithSentinel = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   /**
    * What was last recorded for the running server, all of which is synced to disk. `signs` is the change key
    * from before the data was read.
    */
-  #last: { readonly read: ReadTrace; readonly tail: WalTail | undefined; readonly signs: string } | null =
-    null;
+  #lastRecord: {
+    readonly read: TraceReading;
+    readonly tail: WalTail | undefined;
+    readonly signs: string;
+  } | null = null;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
-    this.presence = new PresenceBook(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
+    this.presence = new PresenceStore(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
   }
 
   /**
@@ -102,16 +105,16 @@ export class DataWatch {
    */
   async look(): Promise<void> {
     try {
-      await this.#look();
+      await this.#checkIfNeeded();
     } catch (error) {
       this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
     }
   }
 
   /** Checks the data after a server has exited. Call it instead of the regular check. */
-  lookAfterEnd(): Promise<void> {
-    if (this.#isServerCleared && this.#options.data.other === null) this.#placeSentinel();
-    this.#isServerCleared = false;
+  checkAfterExit(): Promise<void> {
+    if (this.#wasSeenWithSentinel && this.#options.data.other === null) this.#createSentinel();
+    this.#wasSeenWithSentinel = false;
     return this.look();
   }
 
@@ -119,44 +122,45 @@ export class DataWatch {
    * Records the data if that is due, without checking whether it was replaced. Call it instead of the regular
    * check while the same server runs on a directory that is known to be unchanged.
    */
-  glance(): void {
-    if (this.#options.clock.nowMs() - this.#readAtMs >= EVERY_MS) this.#noteInTurn();
+  recordIfDue(): void {
+    if (this.#options.clock.nowMs() - this.#readAtMs >= RECORD_INTERVAL_MS) this.#recordInBackground();
   }
 
   /**
    * Checks the data even if its control file is unchanged, because other files may have changed. Call it
    * before the data is started or adopted.
    */
-  async lookAnew(): Promise<void> {
+  async checkFully(): Promise<void> {
     await this.look();
-    this.#checked = { ...this.#checked, writtenAtMs: 0 };
-    await this.#look();
+    this.#checkedControlFile = { ...this.#checkedControlFile, writtenAtMs: 0 };
+    await this.#checkIfNeeded();
   }
 
   /**
    * Compares the data with its record if it may have been replaced, and waits for that comparison. Otherwise
    * it at most starts a new record in the background.
    */
-  async #look(): Promise<void> {
-    const { data, fencing, clock, isChanging, hasStranger, isRunning } = this.#options;
+  async #checkIfNeeded(): Promise<void> {
+    const { data, fencing, clock, isChanging, hasUnmanagedServer, isRunning } = this.#options;
     const file = this.#controlFile();
     if (isChanging()) return;
-    if (file === null || data.isDistrusted || hasStranger()) {
+    if (file === null || data.isDistrusted || hasUnmanagedServer()) {
       data.other = null;
-      this.#checked = NEVER;
+      this.#checkedControlFile = NOT_CHECKED;
       return;
     }
-    const isSame = file.inode === this.#checked.inode;
-    const everyMs = fencing.current.dataId === undefined ? WITHOUT_ID_EVERY_MS : EVERY_MS;
-    const isDue = clock.nowMs() - this.#readAtMs >= everyMs;
+    const isSameFile = file.inode === this.#checkedControlFile.inode;
+    const intervalMs = fencing.current.dataId === undefined ? WITHOUT_ID_INTERVAL_MS : RECORD_INTERVAL_MS;
+    const isDue = clock.nowMs() - this.#readAtMs >= intervalMs;
     const isUnchanged =
-      isSame && (isRunning() ? !this.#hasLostSentinel() : file.writtenAtMs === this.#checked.writtenAtMs);
+      isSameFile &&
+      (isRunning() ? !this.#hasLostSentinel() : file.writtenAtMs === this.#checkedControlFile.writtenAtMs);
     if (isUnchanged && !isDue) return;
-    if (isUnchanged && data.other === null) return isRunning() ? this.#noteInTurn() : undefined;
-    this.#checking ??= this.#check(file).finally(() => {
-      this.#checking = null;
+    if (isUnchanged && data.other === null) return isRunning() ? this.#recordInBackground() : undefined;
+    this.#comparison ??= this.#compareWithRecord(file).finally(() => {
+      this.#comparison = null;
     });
-    return this.#checking;
+    return this.#comparison;
   }
 
   /**
@@ -166,8 +170,8 @@ export class DataWatch {
   #hasLostSentinel(): boolean {
     const { data, paths } = this.#options;
     if (data.other !== null || data.noted?.hasSentinel !== true) return false;
-    this.#isServerCleared ||= hasResetSentinel(paths.dataDirectory);
-    return !this.#isServerCleared;
+    this.#wasSeenWithSentinel ||= hasResetSentinel(paths.dataDirectory);
+    return !this.#wasSeenWithSentinel;
   }
 
   /**
@@ -175,12 +179,12 @@ export class DataWatch {
    * disk must not prevent the rest of the record.
    * @returns whether the data has the sentinel.
    */
-  #placeSentinel(): boolean {
-    const { paths, isAlone, isRunning, log } = this.#options;
-    if (isAlone()) return false;
+  #createSentinel(): boolean {
+    const { paths, isOnlyDataMember, isRunning, log } = this.#options;
+    if (isOnlyDataMember()) return false;
     try {
-      placeResetSentinel(paths.dataDirectory);
-      this.#isServerCleared = isRunning();
+      createResetSentinel(paths.dataDirectory);
+      this.#wasSeenWithSentinel = isRunning();
       return true;
     } catch (error) {
       log.info("supervisor.data.no-sentinel", { why: messageOf(error) });
@@ -188,85 +192,87 @@ export class DataWatch {
     }
   }
 
-  async #check(file: ControlFile): Promise<void> {
+  async #compareWithRecord(file: ControlFileVersion): Promise<void> {
     const { data, fencing, clock, log } = this.#options;
-    this.#last = null;
+    this.#lastRecord = null;
     // The record is taken before the read. A new record of the running server may be written meanwhile, with
     // a WAL page that the read has not searched for.
-    const before = data.noted;
-    const read = await this.#read(file, before);
+    const lastRecord = data.noted;
+    const read = await this.#readTrace(file, lastRecord);
     if (read === null) return;
     const { found } = read;
     const { walEpoch, dataId } = fencing.current;
     // The record applies only if it is of the same system, and of the epoch whose WAL the member has.
     // Otherwise it says nothing about this data.
-    const isOfData = before?.systemIdentifier === found.systemIdentifier && before.walEpoch === walEpoch;
-    const noted = isOfData ? before : null;
-    const clusterId = found.marker?.clusterId ?? noted?.clusterId;
-    const other = whyOther(noted, found, dataId);
-    const wasOther = data.other?.why;
+    const isRecordOfThisData =
+      lastRecord?.systemIdentifier === found.systemIdentifier && lastRecord.walEpoch === walEpoch;
+    const record = isRecordOfThisData ? lastRecord : null;
+    const clusterId = found.marker?.clusterId ?? record?.clusterId;
+    const other = findDataMismatch(record, found, dataId);
+    const previousReason = data.other?.why;
     data.other = other === null || clusterId === undefined ? null : { ...other, found, clusterId };
     if (clusterId === undefined) return;
-    this.#checked = file;
+    this.#checkedControlFile = file;
     if (other !== null) this.#readAtMs = clock.nowMs();
-    if (other !== null && other.why !== wasOther) log.warn("supervisor.restore.found", { why: other.why });
+    if (other !== null && other.why !== previousReason)
+      log.warn("supervisor.restore.found", { why: other.why });
     // Data that needs a clone is not recorded, because a copy of a damaged directory passes the comparison
     // too. The recorded tail is retained, because a newer one may not be on disk yet.
-    if (other === null && data.needsClone === null) this.#note(read, noted?.tail);
+    if (other === null && data.needsClone === null) this.#record(read, record?.tail);
   }
 
   /**
    * Reads the data's trace. Returns null if it cannot be read, or if the data was replaced, is being changed,
    * or was found to need a clone meanwhile.
    */
-  async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
+  async #readTrace({ inode }: ControlFileVersion, record: RecordedData | null): Promise<TraceReading | null> {
     const { paths, installation, isChanging, data } = this.#options;
-    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, noted);
+    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, record);
     return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
   /** Records the running server's data in the background, so that a disk that hangs delays no request. */
-  #noteInTurn(): void {
+  #recordInBackground(): void {
     const { clock, log } = this.#options;
-    if (this.#isNoting) return;
-    this.#isNoting = true;
+    if (this.#isRecording) return;
+    this.#isRecording = true;
     this.#readAtMs = clock.nowMs();
-    this.#noteRunning()
+    this.#recordRunningServer()
       .catch((error: unknown) => log.info("supervisor.data.not-noted", { why: messageOf(error) }))
       .finally(() => {
-        this.#isNoting = false;
+        this.#isRecording = false;
       });
   }
 
-  async #noteRunning(): Promise<void> {
+  async #recordRunningServer(): Promise<void> {
     const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
     const { walEpoch } = fencing.current;
-    const last = this.#last;
-    const signs = this.#signs(last?.read.growing ?? []);
-    const read = signs === last?.signs ? last.read : await this.#read(this.#checked, null);
+    const last = this.#lastRecord;
+    const signs = this.#changeKey(last?.read.growing ?? []);
+    const read = signs === last?.signs ? last.read : await this.#readTrace(this.#checkedControlFile, null);
     if (read === null) return;
     // Everything that is recorded must survive a power failure. Otherwise the data would afterwards seem to
     // be other data.
     if (!Bun.deepEquals(read.found, last?.read.found))
       await syncPath(join(paths.dataDirectory, "global", "pg_control"));
     const tail = read === last?.read ? last.tail : await this.#syncWal(read);
-    const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
-    if (!isSame || walEpoch !== fencing.current.walEpoch) return;
-    this.#note(read, tail);
+    const isSameFile = this.#controlFile()?.inode === this.#checkedControlFile.inode && !isChanging();
+    if (!isSameFile || walEpoch !== fencing.current.walEpoch) return;
+    this.#record(read, tail);
     // The volume is recorded as present even while it is idle: the next commit may be the host's last, and
     // the Raft log would record nothing after it.
     //
     // A standby with unknown data follows no primary, so it is not recorded as present. Its gap in the
     // presence therefore stays the newest one, however often the host restarts.
-    if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
-    this.#last = { read, tail, signs };
+    if (read.found.isPrimary || isFollowing()) await this.presence.recordSeen(Math.floor(clock.wallMs()));
+    this.#lastRecord = { read, tail, signs };
   }
 
   /**
    * Syncs the newest complete WAL page and the records after it.
    * @returns the tail, which describes those records.
    */
-  async #syncWal({ newest, form }: ReadTrace): Promise<WalTail | undefined> {
+  async #syncWal({ newest, form }: TraceReading): Promise<WalTail | undefined> {
     if (newest === null) return undefined;
     const after = await walTailAfter(newest, form);
     for (const file of new Set([newest.file, after?.file ?? newest.file])) await syncPath(file);
@@ -276,15 +282,15 @@ export class DataWatch {
   /**
    * Returns a key that changes with everything on which the record and the presence depend. It reads no WAL.
    */
-  #signs(walFiles: readonly string[]): string {
+  #changeKey(walFiles: readonly string[]): string {
     const { paths, fencing, data, isFollowing, remainsStandby } = this.#options;
     const { dataDirectory } = paths;
-    const files = stampOf([dataDirectory, join(dataDirectory, MARKER), ...walFiles]);
-    const known = [fencing.current, data.noted === null, isFollowing(), remainsStandby()];
-    return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(known)}`;
+    const files = stampOf([dataDirectory, join(dataDirectory, DATA_MARKER_FILE), ...walFiles]);
+    const memoryState = [fencing.current, data.noted === null, isFollowing(), remainsStandby()];
+    return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(memoryState)}`;
   }
 
-  #note({ found, newest, isMinimal }: ReadTrace, tail: WalTail | undefined): void {
+  #record({ found, newest, isMinimal }: TraceReading, tail: WalTail | undefined): void {
     const { data, fencing, paths, remainsStandby } = this.#options;
     const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, server, marker } = found;
     const { walEpoch } = fencing.current;
@@ -293,12 +299,12 @@ export class DataWatch {
     // A fencing state that has no WAL epoch yet is not about any data, so it gets no data id.
     if (walEpoch !== EPOCH_ZERO) {
       const dataId = fencing.current.dataId ?? marker.dataId ?? randomUUID();
-      fencing.keep({ ...fencing.current, dataId });
+      fencing.save({ ...fencing.current, dataId });
       if (marker.dataId !== dataId) markDataDirectory(paths.dataDirectory, clusterId, { dataId });
     }
     // A base backup has no sentinel, so it gets one at once. The record of the previous data, which expects a
     // sentinel, stays until a server has started on the backup.
-    if (found.isBackup) this.#placeSentinel();
+    if (found.isBackup) this.#createSentinel();
     // Two states are not recorded, because they are about to change. A base backup's first start goes back to
     // where the backup began, and a standby that may have been asked to promote turns into a primary.
     if (found.isBackup || !(isPrimary || remainsStandby())) return;
@@ -306,19 +312,19 @@ export class DataWatch {
     // removes the sentinel later.
     if (isMinimal) return;
     const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
-    data.note({
+    data.recordData({
       ...trace,
       clusterId,
       walEpoch,
       page: newest?.page ?? null,
       ...(tail && { tail }),
       ...(server !== undefined && { server }),
-      ...(this.#placeSentinel() && { hasSentinel: true }),
+      ...(this.#createSentinel() && { hasSentinel: true }),
     });
   }
 
   /** Returns null if there is no data, or if the data is not of the installed major version of PostgreSQL. */
-  #controlFile(): ControlFile | null {
+  #controlFile(): ControlFileVersion | null {
     const { paths, installation } = this.#options;
     if (majorOfData(paths.dataDirectory) !== installation.major) return null;
     const stat = statSync(join(paths.dataDirectory, "global", "pg_control"), { throwIfNoEntry: false });

@@ -14,7 +14,7 @@ import { parseJson } from "../../base/nesting.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { receivesWal } from "../../cluster/managed-settings.ts";
 import type { FencingState } from "../../cluster/observation.ts";
-import { reserveRoom, writeReserved } from "../../disk/durable-file.ts";
+import { reserveSpace, writeReserved } from "../../disk/durable-file.ts";
 import type { SupervisorErrorCode, SupervisorRequest } from "../socket/protocol.ts";
 
 /** The reason why the fencing state forbids a request. */
@@ -57,8 +57,8 @@ export function refusePledged(state: FencingState, epoch: Epoch): Refusal | null
 }
 
 /** Returns the state after this supervisor has learned of `epoch`. */
-export function withNewest(state: FencingState, epoch: Epoch): FencingState {
-  return { ...state, newestEpoch: later(state.newestEpoch, epoch) };
+export function withNewestEpoch(state: FencingState, epoch: Epoch): FencingState {
+  return { ...state, newestEpoch: laterEpoch(state.newestEpoch, epoch) };
 }
 
 /** Returns the state after the supervisor has accepted the settings of an epoch. */
@@ -66,11 +66,11 @@ export function withSettings(
   state: FencingState,
   request: Pick<SupervisorRequest<"configure">, "epoch" | "timelines" | "settings" | "promotes">,
 ): FencingState {
-  if (receivesWal(request.settings)) return withWal(state, request);
+  if (receivesWal(request.settings)) return withWalEpoch(state, request);
   // This write can be skipped if a promotion follows in the same request and records the epoch. Until then,
   // the pledge already refuses every epoch that this supervisor knows.
-  const isNotedNext = request.promotes !== undefined && state.pledgedEpoch >= state.newestEpoch;
-  return isNotedNext ? state : withNewest(state, request.epoch);
+  const isRecordedByPromotion = request.promotes !== undefined && state.pledgedEpoch >= state.newestEpoch;
+  return isRecordedByPromotion ? state : withNewestEpoch(state, request.epoch);
 }
 
 /**
@@ -78,33 +78,33 @@ export function withSettings(
  * settings, which a power failure may bring back, are of a pledged epoch, because they then let no WAL in. A
  * promotion syncs the settings' directory first, so a primary never gets the previous settings back.
  */
-export function maySyncLater(state: FencingState, keptEpoch: Epoch | undefined, epoch: Epoch): boolean {
-  return keptEpoch !== undefined && keptEpoch <= state.pledgedEpoch && epoch > state.pledgedEpoch;
+export function maySyncLater(state: FencingState, previousEpoch: Epoch | undefined, epoch: Epoch): boolean {
+  return previousEpoch !== undefined && previousEpoch <= state.pledgedEpoch && epoch > state.pledgedEpoch;
 }
 
 /** Returns the state after a pledge for `epoch` and all older epochs. */
 export function withPledge(state: FencingState, epoch: Epoch): FencingState {
-  return { ...withNewest(state, epoch), pledgedEpoch: later(state.pledgedEpoch, epoch) };
+  return { ...withNewestEpoch(state, epoch), pledgedEpoch: laterEpoch(state.pledgedEpoch, epoch) };
 }
 
 /**
  * Returns the state that must be stored before WAL of an epoch is received. It records the epoch, and which
  * epochs wrote the earlier timelines of its history.
  */
-export function withWal(
+export function withWalEpoch(
   state: FencingState,
   reign: { readonly epoch: Epoch; readonly timelines: readonly TimelineEpoch[] },
 ): FencingState {
-  if (reign.epoch < state.walEpoch) return withNewest(state, reign.epoch);
-  return { ...withNewest(state, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
+  if (reign.epoch < state.walEpoch) return withNewestEpoch(state, reign.epoch);
+  return { ...withNewestEpoch(state, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
 }
 
 /**
  * Returns the state after a clone has replaced the data.
  * @param recordedId the id that the Raft log has for this member's data directory.
  */
-export function withNewData(state: FencingState, dataId: string, notedId?: string): FencingState {
-  const ids = [...(state.formerDataIds ?? []), state.dataId, notedId].filter((id) => id !== undefined);
+export function withNewData(state: FencingState, dataId: string, recordedId?: string): FencingState {
+  const ids = [...(state.formerDataIds ?? []), state.dataId, recordedId].filter((id) => id !== undefined);
   const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_IDS_MAX).reverse();
   return { ...state, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
 }
@@ -115,7 +115,7 @@ export function withNewData(state: FencingState, dataId: string, notedId?: strin
  */
 const FORMER_IDS_MAX = 4;
 
-function later(a: Epoch, b: Epoch): Epoch {
+function laterEpoch(a: Epoch, b: Epoch): Epoch {
   return a > b ? a : b;
 }
 
@@ -133,7 +133,7 @@ export class FencingStore {
     this.#state = existsSync(file)
       ? parseFencingState(readFileSync(file, "utf8"), file)
       : INITIAL_FENCING_STATE;
-    this.#reserve();
+    this.#reserveSpace();
   }
 
   get current(): FencingState {
@@ -141,19 +141,19 @@ export class FencingStore {
   }
 
   /** Stores the state durably. When this method returns, the pledges survive any crash. */
-  keep(state: FencingState): void {
+  save(state: FencingState): void {
     if (JSON.stringify(state) === JSON.stringify(this.#state)) return;
     writeReserved(this.#file, `${JSON.stringify(state)}\n`, 0o600);
     this.#state = state;
-    this.#reserve();
+    this.#reserveSpace();
   }
 
   /**
    * Reserves disk space for the next write. A pledge must be possible on a full disk too, because a failover
    * may be waiting for this member.
    */
-  #reserve(): void {
-    reserveRoom(this.#file, JSON.stringify(this.#state).length, 0o600);
+  #reserveSpace(): void {
+    reserveSpace(this.#file, JSON.stringify(this.#state).length, 0o600);
   }
 }
 
@@ -162,7 +162,7 @@ export class FencingStore {
  * @throws {Error} that names the file, if the contents are damaged.
  */
 export function parseFencingState(text: string, file: string): FencingState {
-  const damaged = new Error(
+  const damagedError = new Error(
     `${file} is damaged. It holds this member's fencing state, so guacamole cannot manage PostgreSQL without it. ` +
       "Restore it, or remove the data directory and the file, and let the member be cloned again",
   );
@@ -170,17 +170,17 @@ export function parseFencingState(text: string, file: string): FencingState {
   try {
     value = parseJson(text);
   } catch {
-    throw damaged;
+    throw damagedError;
   }
-  if (typeof value !== "object" || value === null) throw damaged;
-  if (!("newestEpoch" in value) || !("pledgedEpoch" in value)) throw damaged;
-  if (!("walEpoch" in value) || !("timelines" in value)) throw damaged;
+  if (typeof value !== "object" || value === null) throw damagedError;
+  if (!("newestEpoch" in value) || !("pledgedEpoch" in value)) throw damagedError;
+  if (!("walEpoch" in value) || !("timelines" in value)) throw damagedError;
   const { newestEpoch, pledgedEpoch, walEpoch, timelines } = value;
-  if (!isEpoch(newestEpoch) || !isEpoch(pledgedEpoch) || !isEpoch(walEpoch)) throw damaged;
-  if (!Array.isArray(timelines) || !timelines.every(isTimelineEpoch)) throw damaged;
+  if (!isEpoch(newestEpoch) || !isEpoch(pledgedEpoch) || !isEpoch(walEpoch)) throw damagedError;
+  if (!Array.isArray(timelines) || !timelines.every(isTimelineEpoch)) throw damagedError;
   const { dataId, formerDataIds } = value as Pick<FencingState, "dataId" | "formerDataIds">;
-  if (dataId !== undefined && typeof dataId !== "string") throw damaged;
-  if (formerDataIds !== undefined && !Array.isArray(formerDataIds)) throw damaged;
+  if (dataId !== undefined && typeof dataId !== "string") throw damagedError;
+  if (formerDataIds !== undefined && !Array.isArray(formerDataIds)) throw damagedError;
   return {
     newestEpoch,
     pledgedEpoch,

@@ -5,7 +5,7 @@ import { readJson } from "../json-file.ts";
 import type { Lease } from "./lease.ts";
 
 /** A lease as it is stored for the next supervisor that runs during the same boot of the host. */
-export interface KeptLease extends Lease {
+export interface StoredLease extends Lease {
   readonly bootId: string;
   /** True if PostgreSQL runs as primary under the lease, or was about to. */
   readonly isReigning: boolean;
@@ -22,49 +22,49 @@ export class LeaseFile {
    * The lease that the file had when this process started, which may be of an earlier boot. An error
    * describes why the file could not be read.
    */
-  readonly kept: Result<KeptLease | null, string>;
+  readonly initial: Result<StoredLease | null, string>;
   readonly #path: string;
-  #wanted: KeptLease | null = null;
+  #latestLease: StoredLease | null = null;
   /** The lease that is in the file, or null if there is none. Undefined if the file could not be read. */
-  #written: KeptLease | null | undefined;
+  #writtenLease: StoredLease | null | undefined;
   #writing: Promise<void> | null = null;
 
   constructor(path: string) {
     this.#path = path;
-    this.kept = readKeptLease(path);
-    this.#written = this.kept.ok ? this.kept.value : undefined;
-    this.#wanted = this.#written ?? null;
+    this.initial = readStoredLease(path);
+    this.#writtenLease = this.initial.ok ? this.initial.value : undefined;
+    this.#latestLease = this.#writtenLease ?? null;
   }
 
   /** Stores the lease, or removes the file for null. Resolves when this value, or a newer one, is written. */
-  async keep(lease: KeptLease | null): Promise<void> {
-    this.#wanted = lease;
-    while (this.#written !== this.#wanted) {
-      this.#writing ??= this.#write(this.#wanted).finally(() => {
+  async save(lease: StoredLease | null): Promise<void> {
+    this.#latestLease = lease;
+    while (this.#writtenLease !== this.#latestLease) {
+      this.#writing ??= this.#write(this.#latestLease).finally(() => {
         this.#writing = null;
       });
       await this.#writing;
     }
   }
 
-  async #write(lease: KeptLease | null): Promise<void> {
+  async #write(lease: StoredLease | null): Promise<void> {
     if (lease === null) {
       await rm(this.#path, { force: true });
     } else {
       await writeFile(`${this.#path}.new`, `${JSON.stringify(lease)}\n`, { mode: 0o600 });
       await rename(`${this.#path}.new`, this.#path);
     }
-    this.#written = lease;
+    this.#writtenLease = lease;
   }
 }
 
-function readKeptLease(path: string): Result<KeptLease | null, string> {
-  const kept = readJson(path);
-  if (!kept.ok || kept.value === null) return kept.ok ? ok(null) : kept;
-  const { bootId, epoch, untilMs, durationMs, isReigning } = kept.value as Partial<KeptLease>;
-  const isWhole =
+function readStoredLease(path: string): Result<StoredLease | null, string> {
+  const stored = readJson(path);
+  if (!stored.ok || stored.value === null) return stored.ok ? ok(null) : stored;
+  const { bootId, epoch, untilMs, durationMs, isReigning } = stored.value as Partial<StoredLease>;
+  const isComplete =
     typeof bootId === "string" && typeof isReigning === "boolean" && Number.isSafeInteger(epoch);
-  if (!isWhole || typeof untilMs !== "number" || typeof durationMs !== "number")
+  if (!isComplete || typeof untilMs !== "number" || typeof durationMs !== "number")
     return err(`${path} does not contain the expiry of the primary's lease`);
   return ok({ bootId, epoch: epoch as Epoch, untilMs, durationMs, isReigning });
 }

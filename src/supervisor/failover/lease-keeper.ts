@@ -15,11 +15,18 @@ import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
-import { extended, isStanding, type Lease, type LeaseExtension, stopsAtMs, stopTimes } from "./lease.ts";
+import {
+  extendedLease,
+  isLeaseValid,
+  type Lease,
+  type LeaseExtension,
+  shutdownTimeouts,
+  stopsAtMs,
+} from "./lease.ts";
 import { LeaseFile } from "./lease-file.ts";
 import type { Watchdog } from "./watchdog.ts";
 
-export interface LeaseKeeperOptions {
+export interface LeaseManagerOptions {
   readonly leaseFile: string;
   readonly hostTime: HostTime;
   readonly postmaster: Postmaster;
@@ -38,14 +45,14 @@ export interface LeaseKeeperOptions {
    * Called at each tick while PostgreSQL is primary under a lease. Its second argument is the part of the
    * time since the previous tick in which ticks were suspended on purpose.
    */
-  readonly onReigning: (lease: Lease, restedMs: number) => void;
+  readonly onPrimaryTick: (lease: Lease, suspendedMs: number) => void;
   /**
    * Called at each change with the lease under which PostgreSQL is primary, or with null if there is none.
    * The call comes before any file is written for the change.
    */
   readonly onLease: (lease: Lease | null) => void;
   /** Called when the lease has expired and the PostgreSQL that needed it has stopped. */
-  readonly onEnded: (epoch: Epoch) => void;
+  readonly onExpired: (epoch: Epoch) => void;
 }
 
 const TICK_MS = 20;
@@ -53,55 +60,55 @@ const TICK_MS = 20;
  * The share of a lease, counted from its stamp, during which no ticks are needed. The next extension normally
  * comes sooner, and an unresponsive member is tolerated for longer.
  */
-const REST_SHARE = 1 / 6;
+const SUSPENDED_SHARE = 1 / 6;
 
 /**
  * Stops PostgreSQL before its lease expires, even if the member hangs. The expiry is checked against the
  * host's own clock, in ticks that start when an extension is overdue.
  */
-export class LeaseKeeper {
-  readonly #options: LeaseKeeperOptions;
+export class LeaseManager {
+  readonly #options: LeaseManagerOptions;
   readonly #file: LeaseFile;
   #lease: Lease | null = null;
   /** True if PostgreSQL is primary under the lease, or was when the lease was granted. */
-  #isReigning = false;
-  #isEnding = false;
+  #isPrimaryUnderLease = false;
+  #isStoppingServer = false;
   #isTicking = false;
   /** The latest period in which ticks are suspended, by the host's clock. */
-  #rest = { fromMs: 0, untilMs: 0 };
+  #tickSuspension = { fromMs: 0, untilMs: 0 };
   #tickedAtMs = 0;
-  readonly #alarm = new HostAlarm(() => this.#tickAndWait());
+  readonly #alarm = new HostAlarm(() => this.#tickAndSchedule());
 
   /** Continues to enforce the lease that an earlier supervisor stored during this boot of the host. */
-  constructor(options: LeaseKeeperOptions) {
+  constructor(options: LeaseManagerOptions) {
     this.#options = options;
     this.#file = new LeaseFile(options.leaseFile);
     const { hostTime, postmaster, log } = options;
-    const read = this.#file.kept;
-    if (!read.ok) {
+    const readResult = this.#file.initial;
+    if (!readResult.ok) {
       // The file is damaged, so there was a lease whose expiry is unknown. A running PostgreSQL may be
       // primary under that lease, so the lease counts as expired (F6).
       const isReigning = postmaster.running !== null;
       const taken = isReigning ? "the lease of the running PostgreSQL has expired" : "there is no lease";
-      log.warn("supervisor.file.damaged", { message: read.error, taken });
+      log.warn("supervisor.file.damaged", { message: readResult.error, taken });
       this.#lease = { epoch: EPOCH_ZERO, untilMs: hostTime.nowMs(), durationMs: 0 };
-      this.#isReigning = isReigning;
-      this.#tell();
+      this.#isPrimaryUnderLease = isReigning;
+      this.#reportLease();
       this.#startTicking();
       return;
     }
-    const kept = read.value;
-    if (kept === null) return;
-    if (kept.bootId !== hostTime.bootId) {
+    const stored = readResult.value;
+    if (stored === null) return;
+    if (stored.bootId !== hostTime.bootId) {
       // The stored lease is of an earlier boot. It has expired, and no PostgreSQL runs under it any more, so
       // the file is removed.
-      this.#keep();
+      this.#saveInBackground();
       return;
     }
-    const { epoch, untilMs, durationMs, isReigning } = kept;
+    const { epoch, untilMs, durationMs, isReigning } = stored;
     this.#lease = { epoch, untilMs, durationMs };
-    this.#isReigning = isReigning;
-    this.#tell();
+    this.#isPrimaryUnderLease = isReigning;
+    this.#reportLease();
     log.info("supervisor.lease.found", { epoch, remainingMs: untilMs - hostTime.nowMs() });
     this.#startTicking();
   }
@@ -110,9 +117,9 @@ export class LeaseKeeper {
    * The valid lease, for the supervisor's status. Null if there is none, while PostgreSQL is being stopped
    * for the lease's expiry, and after a pledge for its epoch.
    */
-  get held(): NonNullable<SupervisorReport["lease"]> | null {
+  get validLease(): NonNullable<SupervisorReport["lease"]> | null {
     const nowMs = this.#options.hostTime.nowMs();
-    if (this.#isEnding || !isStanding(this.#lease, nowMs)) return null;
+    if (this.#isStoppingServer || !isLeaseValid(this.#lease, nowMs)) return null;
     const { epoch, untilMs } = this.#lease;
     return this.#options.isPledged(epoch) ? null : { epoch, remainingMs: untilMs - nowMs };
   }
@@ -121,8 +128,8 @@ export class LeaseKeeper {
    * True if there is a PostgreSQL whose lease must be enforced, even if the lease's epoch is pledged or the
    * lease is about to expire.
    */
-  get isHolding(): boolean {
-    return this.#lease !== null && this.#mayReign();
+  get isEnforcing(): boolean {
+    return this.#lease !== null && this.#mayBePrimary();
   }
 
   /**
@@ -132,22 +139,25 @@ export class LeaseKeeper {
    */
   async extend(extension: LeaseExtension): Promise<void> {
     // An extension does not cancel a shutdown that has started. The server will be a standby a moment later.
-    if (this.#isEnding) return;
+    if (this.#isStoppingServer) return;
     const { hostTime, isPrimary } = this.#options;
-    const lease = extended(this.#lease, extension, hostTime.nowMs());
+    const lease = extendedLease(this.#lease, extension, hostTime.nowMs());
     if (lease === null || lease === this.#lease) return;
-    const isSame = lease.epoch === this.#lease?.epoch;
-    const isReigning = (isSame && this.#isReigning) || isPrimary();
-    const isKnown = isSame && isReigning === this.#isReigning;
+    const isSameEpoch = lease.epoch === this.#lease?.epoch;
+    const isReigning = (isSameEpoch && this.#isPrimaryUnderLease) || isPrimary();
+    const isAlreadyStored = isSameEpoch && isReigning === this.#isPrimaryUnderLease;
     this.#lease = lease;
-    this.#isReigning = isReigning;
-    this.#tell();
-    this.#rest = { fromMs: hostTime.nowMs(), untilMs: lease.untilMs - lease.durationMs * (1 - REST_SHARE) };
+    this.#isPrimaryUnderLease = isReigning;
+    this.#reportLease();
+    this.#tickSuspension = {
+      fromMs: hostTime.nowMs(),
+      untilMs: lease.untilMs - lease.durationMs * (1 - SUSPENDED_SHARE),
+    };
     this.#isTicking = true;
     // The first tick comes at once, because the watchdog device is fed only while much of the lease remains.
-    this.#tickAndWait();
-    if (isKnown) this.#keep();
-    else await this.#file.keep(this.#kept());
+    this.#tickAndSchedule();
+    if (isAlreadyStored) this.#saveInBackground();
+    else await this.#file.save(this.#leaseToStore());
   }
 
   /**
@@ -157,21 +167,21 @@ export class LeaseKeeper {
    * @throws {RequestRefused} `no-lease` without a valid lease, or `no-watchdog` if a watchdog device is
    * required and does not work.
    */
-  async beginReign(epoch: Epoch): Promise<void> {
-    const lease = this.#requireStanding(epoch);
+  async beginAsPrimary(epoch: Epoch): Promise<void> {
+    const lease = this.#requireValidLease(epoch);
     if (!this.#options.watchdog.arm(lease.durationMs))
       throw new RequestRefused("no-watchdog", "a watchdog device is required here, and none works");
-    this.#isReigning = true;
-    this.#tell();
-    await this.#file.keep(this.#kept());
-    this.#requireStanding(epoch);
+    this.#isPrimaryUnderLease = true;
+    this.#reportLease();
+    await this.#file.save(this.#leaseToStore());
+    this.#requireValidLease(epoch);
   }
 
   /**
    * Drops the lease, because standbys acknowledge commits again and PostgreSQL needs no lease for `epoch`.
    */
   release(epoch: Epoch): void {
-    if (this.#lease === null || this.#lease.epoch > epoch || this.#isEnding) return;
+    if (this.#lease === null || this.#lease.epoch > epoch || this.#isStoppingServer) return;
     this.#drop();
     this.#options.log.info("supervisor.lease.released", { epoch });
   }
@@ -180,12 +190,12 @@ export class LeaseKeeper {
    * Records that PostgreSQL is no longer primary under the lease: the old server cannot commit any more, and
    * the next one starts as a standby.
    */
-  reignIsOver(): void {
-    if (!this.#isReigning) return;
-    this.#isReigning = false;
-    this.#tell();
+  endAsPrimary(): void {
+    if (!this.#isPrimaryUnderLease) return;
+    this.#isPrimaryUnderLease = false;
+    this.#reportLease();
     this.#options.watchdog.release();
-    this.#keep();
+    this.#saveInBackground();
   }
 
   /**
@@ -198,32 +208,35 @@ export class LeaseKeeper {
       this.stopTicking();
       return false;
     }
-    const { hostTime, watchdog, onReigning, postmaster, log } = this.#options;
+    const { hostTime, watchdog, onPrimaryTick, postmaster, log } = this.#options;
     // A server that is shutting down and cannot commit any more needs no forced stop, which would only cost
     // it its last checkpoint. That happens when all hosts shut down together, and the Raft majority is lost
     // first.
-    if (postmaster.commitsNoMore) this.reignIsOver();
+    if (postmaster.commitsNoMore) this.endAsPrimary();
     const nowMs = hostTime.nowMs();
-    const { fromMs, untilMs } = this.#rest;
-    const restedMs = Math.max(0, Math.min(nowMs, untilMs) - Math.max(fromMs, this.#tickedAtMs));
+    const { fromMs, untilMs } = this.#tickSuspension;
+    const suspendedMs = Math.max(0, Math.min(nowMs, untilMs) - Math.max(fromMs, this.#tickedAtMs));
     this.#tickedAtMs = nowMs;
-    if (nowMs >= stopsAtMs(lease) && !this.#isEnding) {
-      this.#end(lease, nowMs).catch((error: unknown) => {
+    if (nowMs >= stopsAtMs(lease) && !this.#isStoppingServer) {
+      this.#stopServer(lease, nowMs).catch((error: unknown) => {
         log.error("supervisor.lease.not-ended", { epoch: lease.epoch, error: String(error) });
       });
     }
-    if (this.#isEnding) return true;
-    if (this.#isReigning) {
-      if (watchdog.arm(lease.durationMs)) watchdog.keep(lease.untilMs - nowMs);
-      onReigning(lease, restedMs);
+    if (this.#isStoppingServer) return true;
+    if (this.#isPrimaryUnderLease) {
+      if (watchdog.arm(lease.durationMs)) watchdog.feedIfSafe(lease.untilMs - nowMs);
+      onPrimaryTick(lease, suspendedMs);
     }
     return false;
   }
 
   /** Resumes the ticks at once, because the member process has exited and no extension is to be expected. */
-  endRest(): void {
-    this.#rest = { ...this.#rest, untilMs: Math.min(this.#rest.untilMs, this.#options.hostTime.nowMs()) };
-    if (this.#isTicking) this.#tickAndWait();
+  resumeTicks(): void {
+    this.#tickSuspension = {
+      ...this.#tickSuspension,
+      untilMs: Math.min(this.#tickSuspension.untilMs, this.#options.hostTime.nowMs()),
+    };
+    if (this.#isTicking) this.#tickAndSchedule();
   }
 
   stopTicking(): void {
@@ -236,15 +249,15 @@ export class LeaseKeeper {
     this.#alarm.setIn(TICK_MS);
   }
 
-  #tickAndWait(): void {
-    this.#alarm.setIn(Math.max(TICK_MS, this.#rest.untilMs - this.#options.hostTime.nowMs()));
+  #tickAndSchedule(): void {
+    this.#alarm.setIn(Math.max(TICK_MS, this.#tickSuspension.untilMs - this.#options.hostTime.nowMs()));
     this.tick();
   }
 
-  #requireStanding(epoch: Epoch): Lease {
+  #requireValidLease(epoch: Epoch): Lease {
     const lease = this.#lease;
     const nowMs = this.#options.hostTime.nowMs();
-    if (lease?.epoch === epoch && !this.#isEnding && isStanding(lease, nowMs)) return lease;
+    if (lease?.epoch === epoch && !this.#isStoppingServer && isLeaseValid(lease, nowMs)) return lease;
     throw new RequestRefused("no-lease", `this member holds no valid lease as primary (epoch ${epoch})`);
   }
 
@@ -252,52 +265,52 @@ export class LeaseKeeper {
    * Stops PostgreSQL and drops the lease. The stop comes before anything is written or logged, because the
    * disk may hang.
    */
-  async #end(lease: Lease, nowMs: number): Promise<void> {
-    const { postmaster, hostTime, onEnded, log } = this.#options;
-    this.#isEnding = true;
+  async #stopServer(lease: Lease, nowMs: number): Promise<void> {
+    const { postmaster, hostTime, onExpired, log } = this.#options;
+    this.#isStoppingServer = true;
     try {
       const { epoch } = lease;
-      const mayReign = this.#mayReign();
-      const { fastMs, immediateMs } = stopTimes(lease, nowMs);
-      const isGone = !mayReign || (await postmaster.stop("fast", fastMs, immediateMs));
-      const fields = { epoch, wasReigning: mayReign, leftMs: lease.untilMs - hostTime.nowMs() };
-      if (isGone) {
+      const mayBePrimary = this.#mayBePrimary();
+      const { fastMs, immediateMs } = shutdownTimeouts(lease, nowMs);
+      const isStopped = !mayBePrimary || (await postmaster.stop("fast", fastMs, immediateMs));
+      const fields = { epoch, wasReigning: mayBePrimary, leftMs: lease.untilMs - hostTime.nowMs() };
+      if (isStopped) {
         this.#drop();
-        onEnded(epoch);
+        onExpired(epoch);
         log.warn("supervisor.lease.ended", fields);
       } else {
         // The stop is repeated at the next tick. The watchdog device is not fed any more.
         log.error("supervisor.lease.not-ended", fields);
       }
     } finally {
-      this.#isEnding = false;
+      this.#isStoppingServer = false;
     }
   }
 
-  #mayReign(): boolean {
-    return this.#isReigning || this.#options.isPrimary();
+  #mayBePrimary(): boolean {
+    return this.#isPrimaryUnderLease || this.#options.isPrimary();
   }
 
   #drop(): void {
     this.#lease = null;
-    this.#isReigning = false;
-    this.#tell();
+    this.#isPrimaryUnderLease = false;
+    this.#reportLease();
     this.#options.watchdog.release();
-    this.#keep();
+    this.#saveInBackground();
     this.stopTicking();
   }
 
-  #tell(): void {
-    this.#options.onLease(this.#isReigning ? this.#lease : null);
+  #reportLease(): void {
+    this.#options.onLease(this.#isPrimaryUnderLease ? this.#lease : null);
   }
 
-  #kept() {
+  #leaseToStore() {
     const { bootId } = this.#options.hostTime;
-    return this.#lease === null ? null : { ...this.#lease, bootId, isReigning: this.#isReigning };
+    return this.#lease === null ? null : { ...this.#lease, bootId, isReigning: this.#isPrimaryUnderLease };
   }
 
-  #keep(): void {
-    this.#file.keep(this.#kept()).catch((error: unknown) => {
+  #saveInBackground(): void {
+    this.#file.save(this.#leaseToStore()).catch((error: unknown) => {
       // After a failed write the lease on disk expires earlier, which is safe. This process uses the lease in
       // memory.
       this.#options.log.warn("supervisor.lease.not-kept", { error: String(error) });

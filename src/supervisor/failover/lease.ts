@@ -37,7 +37,7 @@ export function stopBudgetMs(durationMs: number): number {
  * The share of the remaining lease that is given to the fast shutdown, in which connected standbys still
  * receive WAL. The rest is for the immediate shutdown.
  */
-const FAST_SHARE = 0.7;
+const FAST_SHUTDOWN_SHARE = 0.7;
 
 /** Returns the time at which the shutdown of PostgreSQL starts. */
 export function stopsAtMs(lease: Lease): number {
@@ -48,7 +48,7 @@ export function stopsAtMs(lease: Lease): number {
  * Checks whether PostgreSQL may become or stay primary under this lease, which is so until the shutdown is
  * due.
  */
-export function isStanding(lease: Lease | null, nowMs: number): lease is Lease {
+export function isLeaseValid(lease: Lease | null, nowMs: number): lease is Lease {
   return lease !== null && nowMs < stopsAtMs(lease);
 }
 
@@ -56,13 +56,13 @@ export function isStanding(lease: Lease | null, nowMs: number): lease is Lease {
  * Returns the time limits of the fast shutdown and of the immediate shutdown that follows it. After both,
  * PostgreSQL is killed.
  */
-export function stopTimes(
+export function shutdownTimeouts(
   lease: Lease,
   nowMs: number,
 ): { readonly fastMs: number; readonly immediateMs: number } {
-  const leftMs = Math.max(0, lease.untilMs - nowMs);
-  const fastMs = leftMs * FAST_SHARE;
-  return { fastMs, immediateMs: leftMs - fastMs };
+  const remainingMs = Math.max(0, lease.untilMs - nowMs);
+  const fastMs = remainingMs * FAST_SHUTDOWN_SHARE;
+  return { fastMs, immediateMs: remainingMs - fastMs };
 }
 
 /**
@@ -70,11 +70,11 @@ export function stopTimes(
  * effect if it is of an older epoch, if its stamp is too old, or if its stamp lies in the future because it
  * is of another boot.
  */
-export function extended(lease: Lease | null, extension: LeaseExtension, nowMs: number): Lease | null {
+export function extendedLease(lease: Lease | null, extension: LeaseExtension, nowMs: number): Lease | null {
   const { epoch, stampMs, durationMs } = extension;
   if (lease !== null && epoch < lease.epoch) return lease;
   const candidate: Lease = { epoch, untilMs: stampMs + durationMs, durationMs };
-  if (stampMs > nowMs || !isStanding(candidate, nowMs)) return lease;
+  if (stampMs > nowMs || !isLeaseValid(candidate, nowMs)) return lease;
   if (lease === null || epoch > lease.epoch) return candidate;
   return candidate.untilMs > lease.untilMs ? candidate : lease;
 }

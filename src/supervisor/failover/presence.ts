@@ -9,7 +9,7 @@
  */
 import { open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { Presence } from "../../cluster/observation.ts";
+import type { VolumePresence } from "../../cluster/observation.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { readJson } from "../json-file.ts";
 import { FirstSector, SECTOR_BYTES } from "../status/sector.ts";
@@ -24,25 +24,25 @@ const GAPS_MAX = 8;
  * Returns the presence after a start of the supervisor, with a gap since the server was last seen. Returns
  * null if no presence is known.
  */
-export function withGap(before: Presence | null, wallMs: number): Presence | null {
-  if (before === null || wallMs <= before.seenAtMs) return before;
-  const earlier = before.gaps.filter(([fromMs]) => fromMs < before.seenAtMs);
-  return { ...before, gaps: [...earlier, [before.seenAtMs, wallMs] as const].slice(-GAPS_MAX) };
+export function withGap(previous: VolumePresence | null, wallMs: number): VolumePresence | null {
+  if (previous === null || wallMs <= previous.seenAtMs) return previous;
+  const earlierGaps = previous.gaps.filter(([fromMs]) => fromMs < previous.seenAtMs);
+  return { ...previous, gaps: [...earlierGaps, [previous.seenAtMs, wallMs] as const].slice(-GAPS_MAX) };
 }
 
 /**
  * Returns the presence after the running server was seen at `wallMs`. The time never goes back, so that a
  * clock which is set back cannot put it inside a gap.
  */
-export function withLook(before: Presence | null, wallMs: number): Presence {
-  const { seenAtMs = 0, gaps = [] } = before ?? {};
+export function withSeenAt(previous: VolumePresence | null, wallMs: number): VolumePresence {
+  const { seenAtMs = 0, gaps = [] } = previous ?? {};
   return { seenAtMs: Math.max(wallMs, seenAtMs, gaps.at(-1)?.[1] ?? 0), gaps };
 }
 
 /** Holds the presence in memory, and stores it on disk. */
-export class PresenceBook {
+export class PresenceStore {
   readonly #file: string;
-  #presence: Presence | null;
+  #presence: VolumePresence | null;
   /**
    * The file's first sector, for overwriting it in place. Null until this process has created the file,
    * because the file may be missing or shorter than a sector before then.
@@ -52,16 +52,16 @@ export class PresenceBook {
   constructor(file: string, wallMs: number) {
     this.#file = file;
     const read = readJson(file);
-    const kept = read.ok ? (read.value as Partial<Presence> | null) : null;
-    const isWhole = typeof kept?.seenAtMs === "number" && Array.isArray(kept.gaps);
-    this.#presence = withGap(isWhole ? (kept as Presence) : null, wallMs);
+    const stored = read.ok ? (read.value as Partial<VolumePresence> | null) : null;
+    const isComplete = typeof stored?.seenAtMs === "number" && Array.isArray(stored.gaps);
+    this.#presence = withGap(isComplete ? (stored as VolumePresence) : null, wallMs);
   }
 
   /**
    * The latest presence. Its `seenAtMs` is already on disk, so no power failure can put that time inside a
    * gap.
    */
-  get current(): Presence | null {
+  get current(): VolumePresence | null {
     return this.#presence;
   }
 
@@ -69,22 +69,22 @@ export class PresenceBook {
    * Records that the server was seen at `wallMs`. It does not use `writeDurably`, which would delay a pledge
    * while the disk is slow.
    */
-  async see(wallMs: number): Promise<void> {
-    const presence = withLook(this.#presence, wallMs);
+  async recordSeen(wallMs: number): Promise<void> {
+    const presence = withSeenAt(this.#presence, wallMs);
     const [text, sector] = [JSON.stringify(presence), this.#sector];
     // If the write fails, the next call creates the file anew.
     this.#sector = null;
-    await (sector === null ? this.#make(text) : sector.overwrite(text));
+    await (sector === null ? this.#createFile(text) : sector.overwrite(text));
     this.#sector = sector ?? new FirstSector(this.#file);
     this.#presence = presence;
   }
 
-  async #make(text: string): Promise<void> {
-    const aside = `${this.#file}.new`;
-    await using file = await open(aside, "w", 0o600);
+  async #createFile(text: string): Promise<void> {
+    const temporaryPath = `${this.#file}.new`;
+    await using file = await open(temporaryPath, "w", 0o600);
     await file.writeFile(text.padEnd(SECTOR_BYTES));
     await file.sync();
-    await rename(aside, this.#file);
+    await rename(temporaryPath, this.#file);
     await syncPath(dirname(this.#file));
   }
 }

@@ -1,6 +1,6 @@
 import { rmSync } from "node:fs";
 import type { Log } from "../../base/log.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically } from "../../disk/durable-file.ts";
 import { readJson } from "../json-file.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
 
@@ -11,9 +11,9 @@ import type { RunningPostmaster } from "../postmaster.ts";
  * The file is not synced, because the promotion would have to wait for the sync. After a crash of the host no
  * postmaster runs, so the file does not matter then.
  */
-export class PromotionMark {
+export class PromotionRecord {
   readonly #file: string;
-  #told: string | null;
+  #askedIdentity: string | null;
 
   /**
    * Reads the record.
@@ -22,31 +22,31 @@ export class PromotionMark {
    */
   constructor(file: string, found: RunningPostmaster | null, log: Log) {
     this.#file = file;
-    const kept = readJson(file);
-    this.#told = kept.ok && typeof kept.value === "string" ? kept.value : null;
-    if (kept.ok) return;
+    const stored = readJson(file);
+    this.#askedIdentity = stored.ok && typeof stored.value === "string" ? stored.value : null;
+    if (stored.ok) return;
     // The damaged file is replaced or removed, so that the next supervisor reaches the same conclusion,
     // whichever postmaster runs then.
     if (found === null) rmSync(file, { force: true });
     else this.#write(identityOf(found));
     const taken =
       found === null ? "no promotion was requested" : "the running PostgreSQL was already asked to promote";
-    log.warn("supervisor.file.damaged", { message: kept.error, taken });
+    log.warn("supervisor.file.damaged", { message: stored.error, taken });
   }
 
   /** Records the postmaster. It must be called before the server is asked to promote. */
   set(postmaster: RunningPostmaster): void {
-    const told = identityOf(postmaster);
-    if (told !== this.#told) this.#write(told);
+    const identity = identityOf(postmaster);
+    if (identity !== this.#askedIdentity) this.#write(identity);
   }
 
   isOn(postmaster: RunningPostmaster): boolean {
-    return this.#told === identityOf(postmaster);
+    return this.#askedIdentity === identityOf(postmaster);
   }
 
-  #write(told: string): void {
-    writeWhole(this.#file, `${JSON.stringify(told)}\n`, 0o600);
-    this.#told = told;
+  #write(identity: string): void {
+    writeAtomically(this.#file, `${JSON.stringify(identity)}\n`, 0o600);
+    this.#askedIdentity = identity;
   }
 }
 

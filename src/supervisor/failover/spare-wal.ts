@@ -7,10 +7,10 @@ import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
-import { type ControlData, formOf, latestCheckpoint } from "../../postgres/control-data.ts";
+import { type ControlData, latestCheckpoint, walSizesOf } from "../../postgres/control-data.ts";
 import { moveAside, namesAside, removeAside } from "../../postgres/wal/spare-segments.ts";
 import { requireKnownFormat } from "../../postgres/wal/wal-format.ts";
-import { isUnwritten, sortWal } from "../../postgres/wal/wal-pages.ts";
+import { classifySegments, isUnwritten } from "../../postgres/wal/wal-pages.ts";
 import type { Parts } from "../parts.ts";
 
 export interface SpareWalOptions
@@ -25,17 +25,17 @@ export interface SpareWalOptions
  * The successive pauses between the checks of whether the WAL receiver has exited. If it still runs after the
  * last pause, no file is moved.
  */
-const TRIES_MS = [1, 2, 4, 8, 16, 32];
+const RECEIVER_EXIT_PAUSES_MS = [1, 2, 4, 8, 16, 32];
 /**
  * How many files are renamed in one batch. Requests are answered between batches, so that the leader receives
  * the pledge and appoints a primary meanwhile.
  */
-const FILES_AT_ONCE = 32;
+const FILES_PER_BATCH = 32;
 /**
  * The wait before the first file is deleted, so that the first commits and the standbys' connections have the
  * disk to themselves.
  */
-const FIRST_PAUSE_MS = 2_000;
+const REMOVAL_DELAY_MS = 2_000;
 /**
  * The pause after each deletion, per megabyte. Files are still deleted faster than PostgreSQL can fill new
  * ones, and commits get access to the file system's journal in between.
@@ -63,7 +63,7 @@ export class SpareWal {
    * rejects.
    */
   putAside(): Promise<void> {
-    this.#moving ??= this.#told(() => this.#move()).finally(() => {
+    this.#moving ??= this.#logFailureOf(() => this.#move()).finally(() => {
       this.#moving = null;
     });
     return this.#moving;
@@ -75,11 +75,15 @@ export class SpareWal {
    * (`postgres/replication/common-wal.ts`). It never rejects.
    */
   putAsideForRewind(control: ControlData): Promise<void> {
-    return this.#told(async () => {
+    return this.#logFailureOf(async () => {
       // Files are moved only after a clean shutdown. The control file then shows where the WAL ends, so
       // `pg_rewind` would notice a missing segment before it changes any file.
       if (!control.state.startsWith("shut down")) return;
-      const { begun, spare } = sortWal(this.#walDirectory, formOf(control), control.checkpointLsn);
+      const { begun, spare } = classifySegments(
+        this.#walDirectory,
+        walSizesOf(control),
+        control.checkpointLsn,
+      );
       if (spare.length === 0) return;
       for (const { name } of begun.slice(-1)) requireKnownFormat(join(this.#walDirectory, name));
       moveAside(this.#walDirectory, spare);
@@ -91,7 +95,7 @@ export class SpareWal {
    * supervisor left behind, or that came back with their data directory or their disk.
    */
   removeAside(): void {
-    this.#removing = this.#removing.then(() => this.#told(() => this.#remove()));
+    this.#removing = this.#removing.then(() => this.#logFailureOf(() => this.#remove()));
   }
 
   async close(): Promise<void> {
@@ -101,32 +105,35 @@ export class SpareWal {
   }
 
   async #move(): Promise<void> {
-    const { paths, data, postmaster, clock, log, isCutOff } = this.#options;
-    const control = isCutOff() ? await data.readControl() : null;
+    const { paths, data, postmaster, clock, log, isCutOff: isStandbyWithoutSource } = this.#options;
+    const control = isStandbyWithoutSource() ? await data.readControl() : null;
     if (control === null) return;
-    const sort = () => sortWal(this.#walDirectory, formOf(control), latestCheckpoint(paths.dataDirectory));
-    const { begun, spare: found } = sort();
+    const sort = () =>
+      classifySegments(this.#walDirectory, walSizesOf(control), latestCheckpoint(paths.dataDirectory));
+    const { begun, spare: spareAtFirst } = sort();
     // Most clusters have no spare WAL, and then the process table need not be read.
-    const [first] = found;
-    if (first === undefined) return;
+    const [firstSpare] = spareAtFirst;
+    if (firstSpare === undefined) return;
     for (const { name } of begun.slice(-1)) requireKnownFormat(join(this.#walDirectory, name));
     const pid = postmaster.running?.pid;
-    const tries = [...TRIES_MS];
+    const remainingPausesMs = [...RECEIVER_EXIT_PAUSES_MS];
     while (postmaster.walReceiverStatus() !== null) {
-      const pauseMs = tries.shift();
+      const pauseMs = remainingPausesMs.shift();
       if (pauseMs === undefined) return;
       await clock.sleep(pauseMs, this.#closing.signal);
     }
     const startMs = clock.nowMs();
     // The WAL receiver may have written more WAL meanwhile. It fills the files in order, so checking the
     // first spare file is enough.
-    const spare = isUnwritten(this.#walDirectory, first, formOf(control)) ? found : sort().spare;
+    const spare = isUnwritten(this.#walDirectory, firstSpare, walSizesOf(control))
+      ? spareAtFirst
+      : sort().spare;
     let files = 0;
     try {
-      while (files < spare.length && postmaster.running?.pid === pid && isCutOff()) {
-        const some = spare.slice(files, files + FILES_AT_ONCE);
-        moveAside(this.#walDirectory, some);
-        files += some.length;
+      while (files < spare.length && postmaster.running?.pid === pid && isStandbyWithoutSource()) {
+        const batch = spare.slice(files, files + FILES_PER_BATCH);
+        moveAside(this.#walDirectory, batch);
+        files += batch.length;
         await nextTurn();
       }
     } finally {
@@ -140,25 +147,25 @@ export class SpareWal {
     const names = namesAside(this.#walDirectory);
     const control = names.length === 0 ? null : await data.readControl();
     if (control === null) return;
-    const form = formOf(control);
+    const form = walSizesOf(control);
     const { bavail, bsize } = await statfs(this.#walDirectory);
     // If free space is short, the files are deleted without pauses, because PostgreSQL would have freed this
     // space at once.
     const isUrgent = bavail * bsize < names.length * form.segmentBytes;
     const pause = (ms: number) => clock.sleep(isUrgent ? 0 : ms, this.#closing.signal);
-    await pause(FIRST_PAUSE_MS);
+    await pause(REMOVAL_DELAY_MS);
     const kept: string[] = [];
     for (const name of names) {
       // The deletion waits while the data is being replaced. `pg_rewind` removes these files too, and fails
       // if one of them disappears meanwhile.
-      while (task.isReplacingData) await clock.sleep(FIRST_PAUSE_MS, this.#closing.signal);
+      while (task.isReplacingData) await clock.sleep(REMOVAL_DELAY_MS, this.#closing.signal);
       if ((await removeAside(this.#walDirectory, name, form)) === "kept") kept.push(name);
       await pause((PAUSE_MS_PER_MB * form.segmentBytes) / 2 ** 20);
     }
     if (kept.length > 0) log.error("supervisor.wal.spare-was-written", { kept });
   }
 
-  async #told(work: () => Promise<void>): Promise<void> {
+  async #logFailureOf(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {

@@ -11,10 +11,10 @@ import { messageOf } from "../../base/message-of.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import { stampOf } from "../../disk/file-stamp.ts";
-import { formOf, latestRedo } from "../../postgres/control-data.ts";
+import { latestRedo, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
-import { hasPageAt, openIfThere, segmentName, type WalForm } from "../../postgres/wal/wal-segments.ts";
+import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 
@@ -22,7 +22,7 @@ import type { SupervisorReport } from "../socket/protocol.ts";
  * The shortest interval between two listings while nothing has vanished. A busy primary changes the directory
  * all the time.
  */
-const LIST_EVERY_MS = 500;
+const LIST_INTERVAL_MS = 500;
 
 /** The result of the last listing of `pg_wal`, for the postmaster with process id `pid`. */
 interface Listing {
@@ -60,9 +60,9 @@ export class VanishedWalWatch {
    * Returns what has vanished from a running primary, as part of the supervisor's report. It never rejects,
    * because a directory that cannot be read is no evidence.
    */
-  async look(): Promise<Pick<SupervisorReport, "vanishedWal">> {
+  async check(): Promise<Pick<SupervisorReport, "vanishedWal">> {
     try {
-      const vanishedWal = await this.#look();
+      const vanishedWal = await this.#findVanished();
       return vanishedWal === null ? {} : { vanishedWal };
     } catch (error) {
       this.#parts.log.warn("supervisor.wal.not-watched", { why: messageOf(error) });
@@ -70,29 +70,29 @@ export class VanishedWalWatch {
     }
   }
 
-  async #look(): Promise<VanishedWal | null> {
+  async #findVanished(): Promise<VanishedWal | null> {
     const { postmaster, paths, data, clock, log } = this.#parts;
     const pid = postmaster.running?.pid;
     const control = pid === undefined || isStandby(paths.dataDirectory) ? null : await data.readControl();
     if (pid === undefined || control === null) return null;
     const last = this.#last?.pid === pid ? this.#last : null;
-    const isSound = last !== null && last.vanished === null;
-    if (isSound && clock.nowMs() - last.atMs < LIST_EVERY_MS) return null;
+    const wasIntact = last !== null && last.vanished === null;
+    if (wasIntact && clock.nowMs() - last.atMs < LIST_INTERVAL_MS) return null;
     const stamp = stampOf([this.#walDirectory, join(paths.dataDirectory, "global", "pg_control")]);
     if (last?.stamp === stamp) return last.vanished;
-    this.#last = { pid, atMs: clock.nowMs(), stamp, ...this.#list(last, formOf(control)) };
+    this.#last = { pid, atMs: clock.nowMs(), stamp, ...this.#list(last, walSizesOf(control)) };
     const { vanished } = this.#last;
     if (vanished !== null && vanished !== last?.vanished) log.warn("supervisor.wal.vanished", { vanished });
     return vanished;
   }
 
-  #list(last: Listing | null, form: WalForm): Pick<Listing, "segments" | "vanishedAt" | "vanished"> {
+  #list(last: Listing | null, form: WalSizes): Pick<Listing, "segments" | "vanishedAt" | "vanished"> {
     const { paths, data } = this.#parts;
-    const undecided = { segments: last?.segments ?? new Map(), vanishedAt: null, vanished: null };
+    const inconclusive = { segments: last?.segments ?? new Map(), vanishedAt: null, vanished: null };
     const redo = latestRedo(paths.dataDirectory);
     // After a promotion the redo point stays on the old timeline until the first checkpoint, while PostgreSQL
     // removes files of that timeline. So nothing can be concluded until then.
-    if ((data.history(redo.timeline).ancestorsOf ?? 0) > redo.timeline) return undecided;
+    if ((data.history(redo.timeline).ancestorsOf ?? 0) > redo.timeline) return inconclusive;
     const redoName = segmentName(redo.timeline, redo.lsn, form.segmentBytes);
     const names = readdirSync(this.#walDirectory);
     const segments = new Map(
@@ -104,7 +104,7 @@ export class VanishedWalWatch {
       [...(last?.segments ?? [])].some(([name, file]) => name >= redoName && segments.get(name) !== file);
     // A checkpoint that finished during the listing removes the files before its own redo point, so this
     // listing proves nothing.
-    if (latestRedo(paths.dataDirectory).lsn !== redo.lsn) return undecided;
+    if (latestRedo(paths.dataDirectory).lsn !== redo.lsn) return inconclusive;
     if (isAnyGone) return { segments, vanishedAt: redoName, vanished: "segments" };
     const lacksHistory = this.#lacksHistory(redo.timeline, new Set(names));
     return { segments, vanishedAt: null, vanished: lacksHistory ? "history" : null };
@@ -123,8 +123,8 @@ export class VanishedWalWatch {
    * Checks whether the segment of this position exists and starts with its own WAL. The test needs no earlier
    * listing, so it also finds a segment that vanished while no supervisor ran.
    */
-  #hasWalAt({ timeline, lsn }: Position, form: WalForm): boolean {
-    const file = openIfThere(join(this.#walDirectory, segmentName(timeline, lsn, form.segmentBytes)));
+  #hasWalAt({ timeline, lsn }: Position, form: WalSizes): boolean {
+    const file = openIfExists(join(this.#walDirectory, segmentName(timeline, lsn, form.segmentBytes)));
     if (file === null) return false;
     try {
       return hasPageAt(file, 0, lsn - (lsn % form.segmentBytes));

@@ -47,9 +47,10 @@ export function openWatchdogDevice(path: string): WatchdogDevice {
       // The pretimeout is switched off, because one that somebody has configured could do as much harm as the
       // reset. Few drivers support it, so a failure is ignored.
       ioctlInteger(file, WDIOC_SETPRETIMEOUT, 0);
-      const taken = ioctlInteger(file, WDIOC_GETTIMEOUT, 0);
-      if (taken === null || taken < 1) throw new Error(`${path} does not report its timeout`);
-      return taken;
+      const effectiveSeconds = ioctlInteger(file, WDIOC_GETTIMEOUT, 0);
+      if (effectiveSeconds === null || effectiveSeconds < 1)
+        throw new Error(`${path} does not report its timeout`);
+      return effectiveSeconds;
     },
     feed: () => {
       writeSync(file, FEED);

@@ -30,7 +30,7 @@ export interface WatchdogOptions {
  * The interval between attempts to arm the device. It may still be in use by the previous supervisor, which
  * is about to exit.
  */
-const TRY_AGAIN_MS = 1_000;
+const RETRY_INTERVAL_MS = 1_000;
 /** The share of a lease that may pass between two renewals without the device missing a feeding. */
 const RENEWAL_SHARE = 1 / 4;
 
@@ -65,7 +65,7 @@ export class Watchdog {
     if (mode === "off") return true;
     if (this.#isOff) return mode !== "required";
     if (this.#device !== null && this.#leaseMs === leaseMs) return true;
-    if (nowMs() - this.#triedAtMs < TRY_AGAIN_MS) return mode !== "required";
+    if (nowMs() - this.#triedAtMs < RETRY_INTERVAL_MS) return mode !== "required";
     this.#triedAtMs = nowMs();
     let device = this.#device;
     this.#device = null;
@@ -90,7 +90,7 @@ export class Watchdog {
   }
 
   /** Feeds the device, but only if the remaining time of the lease is longer than the device's timeout. */
-  keep(remainingMs: number): void {
+  feedIfSafe(remainingMs: number): void {
     if (this.#device === null || remainingMs <= this.#timeoutMs) return;
     try {
       this.#device.feed();
@@ -116,7 +116,7 @@ export class Watchdog {
    * Keeps the device disarmed during `wait`. This process may be killed during that wait, and nobody would
    * feed the device afterwards.
    */
-  async offDuring(wait: () => Promise<void>): Promise<void> {
+  async disarmDuring(wait: () => Promise<void>): Promise<void> {
     this.release();
     this.#isOff = true;
     await wait().finally(() => {

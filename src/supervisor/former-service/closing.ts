@@ -13,15 +13,15 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import {
-  type FormerWays,
-  leftToRoot,
-  type OpenWay,
-  openWays,
-  sentenceOf,
+  describeHazard,
+  type FormerStartMethods,
+  type HostHazard,
+  hazardsForRoot,
+  remainingStartHazards,
 } from "../../cluster/adopt/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { guardLineOf, isGuarded, writeGuard } from "../../postgres/adopt/start-guard.ts";
-import { ownDirectory } from "../../postgres/data-directory.ts";
+import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../system/own-processes.ts";
 import { managerOf, serviceOf } from "../adopt/other-manager.ts";
 import { readJson } from "../json-file.ts";
@@ -29,11 +29,11 @@ import { readPidFile } from "../postmaster.ts";
 import { parentOf } from "../process/process-table.ts";
 import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { closeConfiguration, findConfigurations } from "./configurations.ts";
-import { keepFromDebian } from "./debians-reach.ts";
-import { formerUnitsIn, showServices, type UnitSigns } from "./units.ts";
+import { disableConfiguration, findConfigurations } from "./configurations.ts";
+import { protectFromDebianPurge } from "./debians-reach.ts";
+import { formerUnitsIn, showServices, type UnitCriteria } from "./units.ts";
 
-export interface ClosingOptions {
+export interface DisablingOptions {
   readonly paths: StatePaths;
   readonly clock: Clock;
   readonly log: Log;
@@ -43,28 +43,31 @@ export interface ClosingOptions {
  * The contents of `former.json`: the configuration files and units that could only be discovered while the
  * former server was running.
  */
-interface FormerRecord {
+interface FormerServiceRecord {
   readonly configFiles: readonly string[];
   readonly units: readonly string[];
   /** Whether the former start methods are disabled, so that nothing has to be done before a start. */
   readonly isClosed: boolean;
 }
 
-const UNIT_END_MS_MAX = 30_000;
+const UNIT_STOP_MS_MAX = 30_000;
 const POLL_MS = 50;
 
 /**
  * Finds the former methods of starting PostgreSQL on this data directory, and changes nothing.
  * @param configFile the running server's configuration file, if it is known.
  */
-export async function findFormerWays(paths: StatePaths, configFile?: string): Promise<FormerWays> {
+export async function findFormerStartMethods(
+  paths: StatePaths,
+  configFile?: string,
+): Promise<FormerStartMethods> {
   const { dataDirectory } = paths;
   const record = readRecord(paths);
-  const known = [...(record?.configFiles ?? []), ...(configFile === undefined ? [] : [configFile])];
-  const configurations = findConfigurations(paths, known);
-  const shown = await showServices();
+  const knownFiles = [...(record?.configFiles ?? []), ...(configFile === undefined ? [] : [configFile])];
+  const configurations = findConfigurations(paths, knownFiles);
+  const serviceProperties = await showServices();
   const configFiles = configurations.map(({ file }) => file);
-  const signs = {
+  const criteria = {
     dataDirectory,
     configFiles,
     known: record?.units ?? [],
@@ -72,15 +75,15 @@ export async function findFormerWays(paths: StatePaths, configFile?: string): Pr
   };
   return {
     configurations,
-    units: shown.ok ? formerUnitsIn(shown.value, signs) : [],
-    whyNoUnits: shown.ok ? null : shown.error,
+    units: serviceProperties.ok ? formerUnitsIn(serviceProperties.value, criteria) : [],
+    whyNoUnits: serviceProperties.ok ? null : serviceProperties.error,
     manager: managerOf(dataDirectory),
     guardLine: guardLineOf(paths),
   };
 }
 
-function formerServer(dataDirectory: string): UnitSigns["server"] {
-  const directory = ownDirectory(dataDirectory) === null ? directoryId(dataDirectory) : null;
+function formerServer(dataDirectory: string): UnitCriteria["server"] {
+  const directory = managedDirectoryId(dataDirectory) === null ? directoryId(dataDirectory) : null;
   const pid = directory === null ? undefined : readPidFile(dataDirectory)?.pid;
   if (directory === null || pid === undefined || postgresIn(directory, pid) === null) return null;
   const unit = serviceOf(pid);
@@ -93,10 +96,10 @@ function formerServer(dataDirectory: string): UnitSigns["server"] {
  * Records the former start methods. Call this before the former server is stopped.
  * @throws {RequestRefused} if guacamole could not disable one of the methods. Nothing was changed then.
  */
-export async function prepareClosing(paths: StatePaths, configFile?: string): Promise<void> {
-  const ways = await findFormerWays(paths, configFile);
-  refuseOpen(leftToRoot(ways));
-  writeRecord(paths, ways, false);
+export async function recordFormerStartMethods(paths: StatePaths, configFile?: string): Promise<void> {
+  const startMethods = await findFormerStartMethods(paths, configFile);
+  requireNoneEnabled(hazardsForRoot(startMethods));
+  writeRecord(paths, startMethods, false);
 }
 
 /**
@@ -106,24 +109,30 @@ export async function prepareClosing(paths: StatePaths, configFile?: string): Pr
  * @throws {RequestRefused} with the methods that a second check still finds enabled. All others are disabled
  * then.
  */
-export async function closeFormerWays({ paths, log }: ClosingOptions): Promise<FormerWays> {
-  if (ownDirectory(paths.dataDirectory) === null)
+export async function disableFormerStartMethods({
+  paths,
+  log,
+}: DisablingOptions): Promise<FormerStartMethods> {
+  if (managedDirectoryId(paths.dataDirectory) === null)
     throw unavailable(`${paths.dataDirectory} does not hold the cluster's data`);
   writeGuard(paths);
-  const before = await findFormerWays(paths);
+  const methodsBefore = await findFormerStartMethods(paths);
   // If guacamole has already started this server, the record is written as closed, so that a method that is
   // still enabled does not block later starts.
-  writeRecord(paths, before, readRecord(paths)?.isClosed ?? existsSync(paths.startedFile));
-  const changed = before.configurations.filter((configuration) => closeConfiguration(paths, configuration));
-  keepFromDebian(paths);
+  writeRecord(paths, methodsBefore, readRecord(paths)?.isClosed ?? existsSync(paths.startedFile));
+  const changedConfigurations = methodsBefore.configurations.filter((configuration) =>
+    disableConfiguration(paths, configuration),
+  );
+  protectFromDebianPurge(paths);
   // The search is repeated only if a file was changed, because before the first start the clients' writes
   // wait for it.
-  const after = changed.length === 0 ? before : await findFormerWays(paths);
-  refuseOpen(openWays(after, true));
+  const methodsAfter =
+    changedConfigurations.length === 0 ? methodsBefore : await findFormerStartMethods(paths);
+  requireNoneEnabled(remainingStartHazards(methodsAfter, true));
   log.info("supervisor.former-ways.closed", {
-    files: after.configurations.map(({ file }) => file).join(", "),
+    files: methodsAfter.configurations.map(({ file }) => file).join(", "),
   });
-  return after;
+  return methodsAfter;
 }
 
 /**
@@ -132,28 +141,28 @@ export async function closeFormerWays({ paths, log }: ClosingOptions): Promise<F
  *
  * @throws {RequestRefused} while a former start method is enabled.
  */
-export async function completeClosing(options: ClosingOptions): Promise<void> {
+export async function completeDisabling(options: DisablingOptions): Promise<void> {
   const { paths, clock } = options;
   // A host without a record had no data at the adoption. It has work to do only if it has never started
   // PostgreSQL, and its clone has brought the start guard of an adopted server.
   if (readRecord(paths)?.isClosed ?? (existsSync(paths.startedFile) || !isGuarded(paths))) return;
-  let ways = await closeFormerWays(options);
+  let startMethods = await disableFormerStartMethods(options);
   // A unit runs its `ExecStop=` after its server has exited, which would stop the next server in this
   // directory. So the start waits until every former unit is inactive.
-  const untilMs = clock.nowMs() + UNIT_END_MS_MAX;
+  const untilMs = clock.nowMs() + UNIT_STOP_MS_MAX;
   for (;;) {
-    const active = ways.units.find(({ isActive }) => isActive);
-    if (active === undefined) break;
+    const activeUnit = startMethods.units.find(({ isActive }) => isActive);
+    if (activeUnit === undefined) break;
     if (clock.nowMs() > untilMs)
-      throw unavailable(`${active.name} is still active, and may stop PostgreSQL: stop it`);
+      throw unavailable(`${activeUnit.name} is still active, and may stop PostgreSQL: stop it`);
     await clock.sleep(POLL_MS);
-    ways = await findFormerWays(paths);
+    startMethods = await findFormerStartMethods(paths);
   }
-  writeRecord(paths, ways, true);
+  writeRecord(paths, startMethods, true);
 }
 
-function refuseOpen(ways: readonly OpenWay[]): void {
-  if (ways.length > 0) throw unavailable(ways.map(sentenceOf).join("; "));
+function requireNoneEnabled(startMethods: readonly HostHazard[]): void {
+  if (startMethods.length > 0) throw unavailable(startMethods.map(describeHazard).join("; "));
 }
 
 function recordFileOf({ stateDirectory }: StatePaths): string {
@@ -164,9 +173,9 @@ function recordFileOf({ stateDirectory }: StatePaths): string {
  * Returns null if the record is missing or damaged. A damaged record can be ignored, because most of its
  * contents are discovered again.
  */
-function readRecord(paths: StatePaths): FormerRecord | null {
+function readRecord(paths: StatePaths): FormerServiceRecord | null {
   const read = readJson(recordFileOf(paths));
-  return read.ok ? (read.value as FormerRecord | null) : null;
+  return read.ok ? (read.value as FormerServiceRecord | null) : null;
 }
 
 /**
@@ -177,11 +186,15 @@ export function recordedConfigFiles(paths: StatePaths): readonly string[] {
   return readRecord(paths)?.configFiles ?? [];
 }
 
-function writeRecord(paths: StatePaths, { configurations, units }: FormerWays, isClosed: boolean): void {
-  const servers = units.filter(({ runs }) => runs === "postgres").map(({ name }) => name);
-  const record: FormerRecord = {
+function writeRecord(
+  paths: StatePaths,
+  { configurations, units }: FormerStartMethods,
+  isClosed: boolean,
+): void {
+  const serverUnits = units.filter(({ runs }) => runs === "postgres").map(({ name }) => name);
+  const record: FormerServiceRecord = {
     configFiles: configurations.map(({ file }) => file),
-    units: [...new Set([...(readRecord(paths)?.units ?? []), ...servers])],
+    units: [...new Set([...(readRecord(paths)?.units ?? []), ...serverUnits])],
     isClosed,
   };
   writeDurably(recordFileOf(paths), `${JSON.stringify(record)}\n`);

@@ -5,20 +5,24 @@
  */
 import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { type FormerConfiguration, type StartConf, startNote } from "../../cluster/adopt/former-starts.ts";
+import {
+  type FormerConfiguration,
+  type StartConf,
+  startConfComment,
+} from "../../cluster/adopt/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { guardLineOf } from "../../postgres/adopt/start-guard.ts";
-import { ownDirectory } from "../../postgres/data-directory.ts";
+import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { ifSeen, isSamePlace, pathsIn, readSettings, textIn } from "./others-files.ts";
+import { ifAccessible, isSameFile, pathsIn, readSettings, textIn } from "./others-files.ts";
 
 /**
  * Debian's configuration root, which has a directory for each major version, and in it one for each cluster.
  */
 export const DEBIAN_ROOT = "/etc/postgresql";
 
-const NOTE = [
+const NOT_IN_USE_HEADER = [
   "# NOT IN USE: guacamole runs this PostgreSQL, and reads no file in this directory.",
   "# Settings: 'guacamole config set'. Rules for connections: 'guacamole hba set'. The way back: 'guacamole release'.",
   "",
@@ -28,42 +32,54 @@ const NOTE = [
  * Finds the external configurations of the data directory, among those of Debian's clusters and the one with
  * which the server was last started. The server need not be running.
  *
- * @param known files that are known to have been this directory's configuration.
+ * @param knownFiles files that are known to have been this directory's configuration.
  */
 export function findConfigurations(
   paths: StatePaths,
-  known: readonly string[],
+  knownFiles: readonly string[],
   debianRoot = DEBIAN_ROOT,
 ): readonly FormerConfiguration[] {
   const { dataDirectory, stateDirectory } = paths;
-  const ofDebian = debiansFiles(debianRoot);
-  const used = [...known, ...lastStartedWith(dataDirectory)];
-  const inUse = filesInUse(dataDirectory);
-  return [...new Set([...ofDebian, ...used])].flatMap((file) => {
+  const debianFiles = debianConfigFiles(debianRoot);
+  const formerlyUsedFiles = [...knownFiles, ...lastUsedConfigFiles(dataDirectory)];
+  const filesReadByServer = filesInUse(dataDirectory);
+  return [...new Set([...debianFiles, ...formerlyUsedFiles])].flatMap((file) => {
     // The files in the state directory are not read, because the start guard there sets another
     // `data_directory`.
-    const read = isSamePlace(dirname(file), stateDirectory) ? null : readSettings(file, stateDirectory);
-    if (read === null) return [];
+    const parsed = isSameFile(dirname(file), stateDirectory) ? null : readSettings(file, stateDirectory);
+    if (parsed === null) return [];
     const directory = dirname(file);
     // Without `data_directory`, Debian finds a cluster's data through the link `pgdata`, or in the
     // configuration directory itself.
-    const named = read.settings.get("data_directory");
-    const places = named === undefined ? [join(directory, "pgdata"), directory] : [resolve(directory, named)];
-    const isNamed = places.some((place) => isSamePlace(place, dataDirectory));
+    const dataDirectorySetting = parsed.settings.get("data_directory");
+    const dataCandidates =
+      dataDirectorySetting === undefined
+        ? [join(directory, "pgdata"), directory]
+        : [resolve(directory, dataDirectorySetting)];
+    const namesOurData = dataCandidates.some((candidate) => isSameFile(candidate, dataDirectory));
     const hasGuard = hasLine(file, guardLineOf(paths));
-    if (!isNamed && (named !== undefined || !(hasGuard || used.includes(file)))) return [];
-    const isDebians = ofDebian.includes(file) || existsSync(join(directory, "start.conf"));
-    const isInUse = inUse.includes(realpathSync(file));
-    if (isInUse && !isDebians) return [];
+    if (
+      !namesOurData &&
+      (dataDirectorySetting !== undefined || !(hasGuard || formerlyUsedFiles.includes(file)))
+    )
+      return [];
+    const isDebianCluster = debianFiles.includes(file) || existsSync(join(directory, "start.conf"));
+    const isInUse = filesReadByServer.includes(realpathSync(file));
+    if (isInUse && !isDebianCluster) return [];
     const isGuarded = isInUse || hasGuard;
     return [
-      { file, isGuarded, isWritable: mayReplace(file), start: isDebians ? startConfIn(directory) : null },
+      {
+        file,
+        isGuarded,
+        isWritable: mayReplace(file),
+        start: isDebianCluster ? startConfIn(directory) : null,
+      },
     ];
   });
 }
 
 /** Returns the path of the `postgresql.conf` of each of Debian's clusters. */
-export function debiansFiles(debianRoot: string): readonly string[] {
+export function debianConfigFiles(debianRoot: string): readonly string[] {
   const files = pathsIn(debianRoot)
     .flatMap(pathsIn)
     .map((cluster) => join(cluster, "postgresql.conf"));
@@ -76,15 +92,15 @@ export function debiansFiles(debianRoot: string): readonly string[] {
  * the data directory's `postgresql.conf` by a plain file.
  */
 function filesInUse(dataDirectory: string): readonly string[] {
-  const baseFile = join(ifSeen(() => realpathSync(dataDirectory)) ?? dataDirectory, "postgresql.conf");
-  return ownDirectory(dataDirectory) === null ? [baseFile] : (readSettings(baseFile)?.files ?? []);
+  const baseFile = join(ifAccessible(() => realpathSync(dataDirectory)) ?? dataDirectory, "postgresql.conf");
+  return managedDirectoryId(dataDirectory) === null ? [baseFile] : (readSettings(baseFile)?.files ?? []);
 }
 
 /**
  * Returns the external configuration file with which the server was last started, if any. It is derived from
  * `postmaster.opts`, where each argument is in double quotes, or from the `PGDATA` of a running server.
  */
-function lastStartedWith(dataDirectory: string): readonly string[] {
+function lastUsedConfigFiles(dataDirectory: string): readonly string[] {
   const options = textIn(join(dataDirectory, "postmaster.opts")) ?? "";
   const file = [...options.matchAll(/"(?:--|-c)?config[-_]file=(\/[^"]*)"/g)].at(-1)?.[1];
   const directory = /"-D(?:" ")?(\/[^"]*)"/.exec(options)?.[1] ?? runningPgData(dataDirectory);
@@ -109,10 +125,10 @@ export function hasLine(file: string, line: string): boolean {
 
 function startConfIn(directory: string): StartConf {
   const file = join(directory, "start.conf");
-  const said = /^\s*(auto|manual|disabled)\b/m.exec(textIn(file) ?? "")?.[1];
+  const configuredMode = /^\s*(auto|manual|disabled)\b/m.exec(textIn(file) ?? "")?.[1];
   return {
     file,
-    mode: said === "manual" || said === "disabled" ? said : "auto",
+    mode: configuredMode === "manual" || configuredMode === "disabled" ? configuredMode : "auto",
     isWritable: mayReplace(file),
   };
 }
@@ -122,7 +138,7 @@ function startConfIn(directory: string): StartConf {
  * not changed, although the owner of its directory could replace it.
  */
 export function mayReplace(file: string): boolean {
-  const target = ifSeen(() => realpathSync(file));
+  const target = ifAccessible(() => realpathSync(file));
   try {
     for (const path of target === null ? [dirname(file)] : [target, dirname(target)])
       accessSync(path, constants.W_OK);
@@ -139,24 +155,25 @@ export function mayReplace(file: string): boolean {
  * start guard to `postgresql.conf`. `start.conf` comes first, because it decides what starts at boot.
  * @returns whether a file was changed.
  */
-export function closeConfiguration(paths: StatePaths, configuration: FormerConfiguration): boolean {
+export function disableConfiguration(paths: StatePaths, configuration: FormerConfiguration): boolean {
   const { file, isGuarded, isWritable, start } = configuration;
-  const disables = start !== null && start.mode !== "disabled" && start.isWritable;
-  if (disables) replaceFile(start.file, `${startNote(start.mode)}\n${withMode(start.file, "disabled")}`);
-  if (isGuarded || !isWritable) return disables;
+  const shouldDisableStartConf = start !== null && start.mode !== "disabled" && start.isWritable;
+  if (shouldDisableStartConf)
+    replaceFile(start.file, `${startConfComment(start.mode)}\n${startConfWithMode(start.file, "disabled")}`);
+  if (isGuarded || !isWritable) return shouldDisableStartConf;
   const text = unguardedText(paths, file).replace(/\n$/, "");
-  replaceFile(file, `${NOTE}${text}\n${bytesOf(guardLineOf(paths))}\n`);
+  replaceFile(file, `${NOT_IN_USE_HEADER}${text}\n${asByteString(guardLineOf(paths))}\n`);
   return true;
 }
 
 /**
- * Returns the text that the file had before `closeConfiguration` changed it, with one character for each
+ * Returns the text that the file had before `disableConfiguration` changed it, with one character for each
  * byte.
  */
 export function unguardedText(paths: StatePaths, file: string): string {
   return readFileSync(file, "latin1")
-    .replace(NOTE, "")
-    .replace(`${bytesOf(guardLineOf(paths))}\n`, "");
+    .replace(NOT_IN_USE_HEADER, "")
+    .replace(`${asByteString(guardLineOf(paths))}\n`, "");
 }
 
 /**
@@ -164,21 +181,21 @@ export function unguardedText(paths: StatePaths, file: string): string {
  * boot if it did so before the adoption.
  * @returns the resulting mode.
  */
-export function openStartConf({ file, mode }: StartConf): "auto" | "manual" {
+export function enableStartConf({ file, mode }: StartConf): "auto" | "manual" {
   if (mode !== "disabled") return mode;
-  const former = START_NOTE.exec(textIn(file) ?? "")?.[1] === "auto" ? "auto" : "manual";
-  replaceFile(file, withMode(file, former));
-  return former;
+  const formerMode = FORMER_MODE_COMMENT.exec(textIn(file) ?? "")?.[1] === "auto" ? "auto" : "manual";
+  replaceFile(file, startConfWithMode(file, formerMode));
+  return formerMode;
 }
 
-const START_NOTE = /^# guacamole starts this PostgreSQL\..*: (\w+)\n/m;
+const FORMER_MODE_COMMENT = /^# guacamole starts this PostgreSQL\..*: (\w+)\n/m;
 
 /**
  * Returns the text of `start.conf` with this mode. Only the comments of the old text stay, because Debian's
  * systemd generator takes the whole file without its comments as the mode.
  */
-function withMode(file: string, mode: StartConf["mode"]): string {
-  const text = existsSync(file) ? readFileSync(file, "latin1").replace(START_NOTE, "") : "";
+function startConfWithMode(file: string, mode: StartConf["mode"]): string {
+  const text = existsSync(file) ? readFileSync(file, "latin1").replace(FORMER_MODE_COMMENT, "") : "";
   return [...text.split("\n").filter((line) => /^\s*#/.test(line)), "", mode, ""].join("\n");
 }
 
@@ -186,7 +203,7 @@ function withMode(file: string, mode: StartConf["mode"]): string {
  * Encodes a text as UTF-8, with one character for each byte. Other programs' files may have any encoding, so
  * they are edited in that form.
  */
-function bytesOf(text: string): string {
+function asByteString(text: string): string {
   return Buffer.from(text).toString("latin1");
 }
 
@@ -195,7 +212,7 @@ function bytesOf(text: string): string {
  * @param bytes the contents, with one character for each byte.
  */
 export function replaceFile(file: string, bytes: string): void {
-  const target = ifSeen(() => realpathSync(file)) ?? file;
+  const target = ifAccessible(() => realpathSync(file)) ?? file;
   const mode = (statSync(target, { throwIfNoEntry: false })?.mode ?? 0o644) & 0o777;
   writeDurably(target, (write) => write(Buffer.from(bytes, "latin1")), mode);
 }

@@ -5,8 +5,8 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { MANAGERS, type Manager } from "../../cluster/adopt/former-starts.ts";
-import { patronisDataDir } from "../adopt/patroni-files.ts";
-import { isSamePlace, readSettings } from "./others-files.ts";
+import { patroniDataDirOf } from "../adopt/patroni-files.ts";
+import { isSameFile, readSettings } from "./others-files.ts";
 
 /** The environment and directories of a running process, or those that a service would give its process. */
 export interface ProcessContext {
@@ -44,9 +44,10 @@ export function managerCommandOf([program = "", ...rest]: readonly string[]): Ma
 function afterPythonOptions([first, ...rest]: readonly string[]): readonly string[] {
   if (first === undefined || !first.startsWith("-")) return first === undefined ? [] : [first, ...rest];
   if (first === "--check-hash-based-pycs") return afterPythonOptions(rest.slice(1));
-  const [, letter, attached] = /^-[^-cmWX]*([cmWX])(.*)$/s.exec(first) ?? [];
+  const [, letter, attachedValue] = /^-[^-cmWX]*([cmWX])(.*)$/s.exec(first) ?? [];
   if (letter === undefined) return afterPythonOptions(rest);
-  const [value = "", ...after] = attached === "" || attached === undefined ? rest : [attached, ...rest];
+  const [value = "", ...after] =
+    attachedValue === "" || attachedValue === undefined ? rest : [attachedValue, ...rest];
   if (letter === "m") return [value, ...after];
   if (letter === "c") return /\b(from|import) patroni\b/.test(value) ? ["patroni", ...after] : [];
   return afterPythonOptions(after);
@@ -57,54 +58,57 @@ function afterPythonOptions([first, ...rest]: readonly string[]): readonly strin
  * Returns true if the manager's data directory cannot be determined.
  */
 export function mayManage(command: ManagerCommand, context: ProcessContext, dataDirectory: string): boolean {
-  const named = DATA_DIRECTORY[command.manager](command.args, context);
-  if (named === false) return false;
-  const place = named === null ? null : placeOf(named, context);
-  return place === null || isSamePlace(place, dataDirectory);
+  const configuredDirectory = DATA_DIRECTORY_FINDERS[command.manager](command.args, context);
+  if (configuredDirectory === false) return false;
+  const resolvedPath = configuredDirectory === null ? null : resolveProcessPath(configuredDirectory, context);
+  return resolvedPath === null || isSameFile(resolvedPath, dataDirectory);
 }
 
 /**
  * The data directory that a manager is configured with. Null if it is not known. False if the manager has no
  * configuration, and so would not start.
  */
-type Named = string | null | false;
+type ConfiguredDirectory = string | null | false;
 
-const DATA_DIRECTORY: Readonly<Record<Manager, (args: readonly string[], context: ProcessContext) => Named>> =
-  {
-    patroni: patronisDirectory,
-    pg_autoctl: (args, { environment }) =>
-      optionIn(args, "-D", "--pgdata") ?? environment?.get("PGDATA") ?? null,
-    repmgrd: (args, context) => {
-      const file = optionIn(args, "-f", "--config-file");
-      const place = file === null ? null : placeOf(file, context);
-      return (place === null ? null : readSettings(place))?.settings.get("data_directory") ?? null;
-    },
-  };
+const DATA_DIRECTORY_FINDERS: Readonly<
+  Record<Manager, (args: readonly string[], context: ProcessContext) => ConfiguredDirectory>
+> = {
+  patroni: findPatroniDataDirectory,
+  pg_autoctl: (args, { environment }) =>
+    optionIn(args, "-D", "--pgdata") ?? environment?.get("PGDATA") ?? null,
+  repmgrd: (args, context) => {
+    const file = optionIn(args, "-f", "--config-file");
+    const resolvedPath = file === null ? null : resolveProcessPath(file, context);
+    return (
+      (resolvedPath === null ? null : readSettings(resolvedPath))?.settings.get("data_directory") ?? null
+    );
+  },
+};
 
 /**
  * Finds Patroni's data directory by the rules of its `config.py`. The configuration is a file or a directory
  * of files, or else the YAML in `PATRONI_CONFIGURATION`. `PATRONI_POSTGRESQL_DATA_DIR` overrides both.
  */
-function patronisDirectory(args: readonly string[], context: ProcessContext): Named {
+function findPatroniDataDirectory(args: readonly string[], context: ProcessContext): ConfiguredDirectory {
   const { environment, isRunning } = context;
-  const overriding = environment?.get("PATRONI_POSTGRESQL_DATA_DIR");
-  if (overriding !== undefined) return overriding;
+  const directoryOverride = environment?.get("PATRONI_POSTGRESQL_DATA_DIR");
+  if (directoryOverride !== undefined) return directoryOverride;
   const path = args.find((arg) => arg !== "" && !arg.startsWith("-"));
-  const place = path === undefined ? undefined : placeOf(path, context);
-  if (place === null) return null;
-  if (place !== undefined && existsSync(place)) return patronisDataDir({ path: place });
-  const inline = environment?.get("PATRONI_CONFIGURATION");
-  if (inline !== undefined) return patronisDataDir({ text: inline });
+  const resolvedPath = path === undefined ? undefined : resolveProcessPath(path, context);
+  if (resolvedPath === null) return null;
+  if (resolvedPath !== undefined && existsSync(resolvedPath)) return patroniDataDirOf({ path: resolvedPath });
+  const inlineYaml = environment?.get("PATRONI_CONFIGURATION");
+  if (inlineYaml !== undefined) return patroniDataDirOf({ text: inlineYaml });
   // Debian enables `patroni.service` even if only `patroni@.service` has a configuration file. A service
   // whose file is missing does not start.
-  const isMissing = place !== undefined && existsSync(`${dirname(place)}/.`);
-  return isMissing && !isRunning && environment !== null ? false : null;
+  const isConfigMissing = resolvedPath !== undefined && existsSync(`${dirname(resolvedPath)}/.`);
+  return isConfigMissing && !isRunning && environment !== null ? false : null;
 }
 
 /** Returns the value of an option in any of the forms of `getopt_long`, or null if the option is absent. */
 export function optionIn(args: readonly string[], short: string, long: string): string | null {
-  for (const [at, arg] of args.entries()) {
-    if (arg === short || arg === long) return args[at + 1] ?? null;
+  for (const [index, arg] of args.entries()) {
+    if (arg === short || arg === long) return args[index + 1] ?? null;
     if (arg.startsWith(`${long}=`)) return arg.slice(long.length + 1);
     if (arg.startsWith(short)) return arg.slice(short.length);
   }
@@ -115,7 +119,7 @@ export function optionIn(args: readonly string[], short: string, long: string): 
  * Translates a path of another process into the path at which this process reaches it. Returns null if the
  * path is relative and the working directory is not known.
  */
-export function placeOf(path: string, { directory, root }: ProcessContext): string | null {
+export function resolveProcessPath(path: string, { directory, root }: ProcessContext): string | null {
   if (directory === null && !path.startsWith("/")) return null;
   return join(root, resolve(directory ?? "/", path));
 }

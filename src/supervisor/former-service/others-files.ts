@@ -6,16 +6,16 @@ import { directoryId } from "../../system/own-processes.ts";
 const FILE_BYTES_MAX = 1024 * 1024;
 /** The limit on nested includes, which is the same as PostgreSQL's. */
 const INCLUDE_DEPTH_MAX = 10;
-const NOT_TO_BE_SEEN: ReadonlySet<unknown> = new Set([
+const INACCESSIBLE_ERROR_CODES: ReadonlySet<unknown> = new Set([
   ...["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM", "ELOOP", "ENAMETOOLONG"],
 ]);
 
-/** Returns the result of `look`, or null if the file is missing or this user cannot access it. */
-export function ifSeen<T>(look: () => T): T | null {
+/** Returns the result of `read`, or null if the file is missing or this user cannot access it. */
+export function ifAccessible<T>(read: () => T): T | null {
   try {
-    return look();
+    return read();
   } catch (error) {
-    if (error instanceof Error && "code" in error && NOT_TO_BE_SEEN.has(error.code)) return null;
+    if (error instanceof Error && "code" in error && INACCESSIBLE_ERROR_CODES.has(error.code)) return null;
     throw error;
   }
 }
@@ -25,7 +25,7 @@ export function ifSeen<T>(look: () => T): T | null {
  * for a configuration.
  */
 export function textIn(file: string): string | null {
-  return ifSeen(() => {
+  return ifAccessible(() => {
     const stat = statSync(file);
     return stat.isFile() && stat.size < FILE_BYTES_MAX ? readFileSync(file, "utf8") : null;
   });
@@ -33,18 +33,18 @@ export function textIn(file: string): string | null {
 
 /** Returns the sorted paths of a directory's entries. Empty if the directory cannot be read. */
 export function pathsIn(directory: string): readonly string[] {
-  return (ifSeen(() => readdirSync(directory)) ?? []).sort().map((name) => join(directory, name));
+  return (ifAccessible(() => readdirSync(directory)) ?? []).sort().map((name) => join(directory, name));
 }
 
 /** Checks whether two paths lead to the same file or directory, or would do so if it existed. */
-export function isSamePlace(one: string, other: string): boolean {
+export function isSameFile(one: string, other: string): boolean {
   const id = directoryId(one);
   if (id !== null) return id === directoryId(other);
   const [parent, otherParent] = [dirname(one), dirname(other)];
-  return parent !== one && basename(one) === basename(other) && isSamePlace(parent, otherParent);
+  return parent !== one && basename(one) === basename(other) && isSameFile(parent, otherParent);
 }
 
-export interface ReadSettings {
+export interface ParsedSettings {
   /** The values of the settings, by their names in lower case. */
   readonly settings: ReadonlyMap<string, string>;
   /** The paths of the file and of all files that it includes, with symbolic links resolved. */
@@ -54,28 +54,28 @@ export interface ReadSettings {
 /**
  * Parses a file in the format of `postgresql.conf`, with the files that it includes. Returns null if the file
  * cannot be read.
- * @param unread a directory whose files are skipped.
+ * @param skippedDirectory a directory whose files are skipped.
  */
-export function readSettings(file: string, unread?: string, depth = 0): ReadSettings | null {
-  const text = depth > INCLUDE_DEPTH_MAX || dirname(file) === unread ? null : textIn(file);
+export function readSettings(file: string, skippedDirectory?: string, depth = 0): ParsedSettings | null {
+  const text = depth > INCLUDE_DEPTH_MAX || dirname(file) === skippedDirectory ? null : textIn(file);
   if (text === null) return null;
   const settings = new Map<string, string>();
   const files = [realpathSync(file)];
-  for (const [, said = "", quoted, bare = ""] of text.matchAll(SETTING)) {
-    const name = said.toLowerCase();
-    const value = quoted?.replace(/''|\\(.)/g, (_, escaped = "'") => escaped) ?? bare;
+  for (const [, rawName = "", quoted, unquoted = ""] of text.matchAll(SETTING_LINE)) {
+    const name = rawName.toLowerCase();
+    const value = quoted?.replace(/''|\\(.)/g, (_, escaped = "'") => escaped) ?? unquoted;
     if (!/^include(_if_exists|_dir)?$/.test(name)) {
       settings.set(name, value);
       continue;
     }
     const path = resolve(dirname(file), value);
     const included = name === "include_dir" ? pathsIn(path).filter((each) => each.endsWith(".conf")) : [path];
-    for (const read of included.flatMap((each) => readSettings(each, unread, depth + 1) ?? [])) {
-      for (const setting of read.settings) settings.set(...setting);
-      files.push(...read.files);
+    for (const parsed of included.flatMap((each) => readSettings(each, skippedDirectory, depth + 1) ?? [])) {
+      for (const setting of parsed.settings) settings.set(...setting);
+      files.push(...parsed.files);
     }
   }
   return { settings, files };
 }
 
-const SETTING = /^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|\\.|'')*)'|([^\s#]+))/gm;
+const SETTING_LINE = /^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|\\.|'')*)'|([^\s#]+))/gm;

@@ -9,11 +9,17 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { FormerUnit } from "../../cluster/adopt/former-starts.ts";
 import { runProgram } from "../../system/program.ts";
 import { debianClusterOf } from "./configurations.ts";
-import { managerCommandOf, mayManage, optionIn, type ProcessContext, placeOf } from "./manager-command.ts";
-import { isSamePlace, textIn } from "./others-files.ts";
+import {
+  managerCommandOf,
+  mayManage,
+  optionIn,
+  type ProcessContext,
+  resolveProcessPath,
+} from "./manager-command.ts";
+import { isSameFile, textIn } from "./others-files.ts";
 
-const ANSWER_MS_MAX = 10_000;
-const STARTERS = ["WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "TriggeredBy"];
+const SYSTEMCTL_DEADLINE_MS = 10_000;
+const STARTER_PROPERTIES = ["WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "TriggeredBy"];
 const PROPERTIES = [
   ...[
     "Id",
@@ -25,11 +31,11 @@ const PROPERTIES = [
     "Restart",
     "RemainAfterExit",
   ],
-  ...["ExecStart", "ExecStop", "Environment", "EnvironmentFiles", "WorkingDirectory", ...STARTERS],
+  ...["ExecStart", "ExecStop", "Environment", "EnvironmentFiles", "WorkingDirectory", ...STARTER_PROPERTIES],
 ];
 
 /** The facts by which a unit is recognised as belonging to a data directory. */
-export interface UnitSigns {
+export interface UnitCriteria {
   readonly dataDirectory: string;
   /** The data directory's configuration files that lie outside it. */
   readonly configFiles: readonly string[];
@@ -48,79 +54,90 @@ export interface UnitSigns {
  */
 export async function showServices(): Promise<Result<string, string>> {
   if (!existsSync("/run/systemd/system")) return ok("");
-  const asked = await runProgram({
+  const result = await runProgram({
     command: ["systemctl", "show", "--all", `--property=${PROPERTIES.join(",")}`, "*.service"],
     environment: process.env,
     keepsAllOutput: true,
-    deadlineMs: ANSWER_MS_MAX,
+    deadlineMs: SYSTEMCTL_DEADLINE_MS,
   });
-  return asked.ok ? ok(asked.value.stdout) : err(asked.error.message);
+  return result.ok ? ok(result.value.stdout) : err(result.error.message);
 }
 
 /**
  * Finds the units that start PostgreSQL or a manager for the data directory.
- * @param shown the output of `showServices`.
+ * @param serviceProperties the output of `showServices`.
  */
-export function formerUnitsIn(shown: string, signs: UnitSigns): readonly FormerUnit[] {
-  return shown.split("\n\n").flatMap((block) => {
-    const all = (name: string) =>
+export function formerUnitsIn(serviceProperties: string, criteria: UnitCriteria): readonly FormerUnit[] {
+  return serviceProperties.split("\n\n").flatMap((block) => {
+    const valuesOf = (name: string) =>
       block
         .split("\n")
         .flatMap((line) => (line.startsWith(`${name}=`) ? line.slice(name.length + 1) || [] : []));
-    const one = (name: string) => all(name)[0] ?? "";
-    const name = one("Id");
-    if (name === "" || ["masked", "not-found"].includes(one("LoadState"))) return [];
-    const isActive = !["inactive", "failed"].includes(one("ActiveState"));
-    const mainPid = Number(one("MainPID"));
+    const firstValueOf = (name: string) => valuesOf(name)[0] ?? "";
+    const name = firstValueOf("Id");
+    if (name === "" || ["masked", "not-found"].includes(firstValueOf("LoadState"))) return [];
+    const isActive = !["inactive", "failed"].includes(firstValueOf("ActiveState"));
+    const mainPid = Number(firstValueOf("MainPID"));
     // The main PID is compared because a server that was started by hand is in the control group of sshd or
     // cron, which is not the server's unit.
     const runsServer =
-      isActive && signs.server?.unit === name && (mainPid === 0 || signs.server.pids.includes(mainPid));
+      isActive && criteria.server?.unit === name && (mainPid === 0 || criteria.server.pids.includes(mainPid));
     const runs =
-      whatItRuns(name, all, signs) ?? (runsServer || signs.known.includes(name) ? "postgres" : null);
+      programOfUnit(name, valuesOf, criteria) ??
+      (runsServer || criteria.known.includes(name) ? "postgres" : null);
     if (runs === null) return [];
-    const starters = STARTERS.flatMap((property) => one(property).split(" ")).filter((each) => each !== "");
+    const starters = STARTER_PROPERTIES.flatMap((property) => firstValueOf(property).split(" ")).filter(
+      (each) => each !== "",
+    );
     // systemd generates a unit for each script in /etc/init.d, and `systemctl disable` works for such units,
     // too.
     const isEnabled =
-      /^enabled/.test(one("UnitFileState")) || (one("UnitFileState") === "generated" && starters.length > 0);
+      /^enabled/.test(firstValueOf("UnitFileState")) ||
+      (firstValueOf("UnitFileState") === "generated" && starters.length > 0);
     return [
       {
         name,
         runs,
-        file: one("FragmentPath"),
+        file: firstValueOf("FragmentPath"),
         isEnabled,
         startedBy: starters.filter((starter) => !(isEnabled && starter.endsWith(".target"))),
         isActive,
-        restart: one("Restart"),
-        stopsLater: one("RemainAfterExit") === "yes" && all("ExecStop").length > 0,
+        restart: firstValueOf("Restart"),
+        stopsLater: firstValueOf("RemainAfterExit") === "yes" && valuesOf("ExecStop").length > 0,
       },
     ];
   });
 }
 
-type Property = (name: string) => readonly string[];
+type PropertyReader = (name: string) => readonly string[];
 
-function whatItRuns(name: string, all: Property, signs: UnitSigns): FormerUnit["runs"] | null {
-  const environment = new Map(wordsOf(all("Environment").join(" ")).flatMap(assignmentIn));
-  let isWhole = true;
-  for (const file of all("EnvironmentFiles").map((each) => each.replace(/ \(ignore_errors=\w+\)$/, ""))) {
+function programOfUnit(
+  name: string,
+  valuesOf: PropertyReader,
+  criteria: UnitCriteria,
+): FormerUnit["runs"] | null {
+  const environment = new Map(wordsOf(valuesOf("Environment").join(" ")).flatMap(assignmentIn));
+  let isEnvironmentComplete = true;
+  for (const file of valuesOf("EnvironmentFiles").map((each) =>
+    each.replace(/ \(ignore_errors=\w+\)$/, ""),
+  )) {
     const text = textIn(file);
-    if (text === null && existsSync(file)) isWhole = false;
-    for (const line of text?.split("\n") ?? []) assign(environment, wordsOf(line));
+    if (text === null && existsSync(file)) isEnvironmentComplete = false;
+    for (const line of text?.split("\n") ?? []) applyAssignments(environment, wordsOf(line));
   }
-  const directory = all("WorkingDirectory")[0]?.replace(/^[!-]/, "") ?? "/";
+  const directory = valuesOf("WorkingDirectory")[0]?.replace(/^[!-]/, "") ?? "/";
   const context: ProcessContext = {
-    environment: isWhole ? environment : null,
+    environment: isEnvironmentComplete ? environment : null,
     directory: directory.startsWith("/") ? directory : null,
     root: "/",
     isRunning: false,
   };
-  for (const command of commandsOf(all("ExecStart"), environment)) {
-    const managing = managerCommandOf(command);
-    if (managing !== null && mayManage(managing, context, signs.dataDirectory)) return managing.manager;
-    if (startsServer(command, context, signs))
-      return name.startsWith("postgresql@") && isDebians(command) ? "debian" : "postgres";
+  for (const command of commandsOf(valuesOf("ExecStart"), environment)) {
+    const managerCommand = managerCommandOf(command);
+    if (managerCommand !== null && mayManage(managerCommand, context, criteria.dataDirectory))
+      return managerCommand.manager;
+    if (startsServer(command, context, criteria))
+      return name.startsWith("postgresql@") && isPgCtlCluster(command) ? "debian" : "postgres";
   }
   return null;
 }
@@ -130,25 +147,25 @@ function whatItRuns(name: string, all: Property, signs: UnitSigns): FormerUnit["
  * script sets are added to `environment` before the commands that follow them are yielded.
  */
 function* commandsOf(
-  starts: readonly string[],
+  execStarts: readonly string[],
   environment: Map<string, string>,
 ): Generator<readonly string[]> {
-  const linesOf = function* (text: string) {
+  const commandsIn = function* (text: string) {
     for (const line of text.replaceAll("\\\n", " ").split("\n")) {
-      const words = wordsOf(line).flatMap((each) => expand(each, environment));
-      yield* unwrapped(assign(environment, words), environment);
+      const words = wordsOf(line).flatMap((each) => expandVariables(each, environment));
+      yield* unwrapCommands(applyAssignments(environment, words), environment);
     }
   };
-  for (const start of starts) {
+  for (const start of execStarts) {
     const line = /argv\[\]=(.*) ; ignore_errors=/.exec(start)?.[1] ?? "";
     if (line.startsWith("/etc/init.d/repmgrd ")) {
-      yield debiansRepmgrd();
+      yield debianRepmgrdCommand();
       continue;
     }
-    for (const command of linesOf(line)) {
+    for (const command of commandsIn(line)) {
       yield command;
       const script = command[0]?.startsWith("/") === true ? textIn(command[0]) : null;
-      if (script !== null && /^#!.*sh\b/.test(script)) yield* linesOf(script);
+      if (script !== null && /^#!.*sh\b/.test(script)) yield* commandsIn(script);
     }
   }
 }
@@ -157,44 +174,48 @@ function* commandsOf(
  * Returns the command that Debian's init script for repmgrd runs. The script is enabled with the package, but
  * runs nothing unless `/etc/default/repmgrd` sets `REPMGRD_ENABLED`.
  */
-function debiansRepmgrd(): readonly string[] {
-  const said = new Map<string, string>();
-  for (const line of textIn("/etc/default/repmgrd")?.split("\n") ?? []) assign(said, wordsOf(line));
-  return /^y/i.test(said.get("REPMGRD_ENABLED") ?? "")
-    ? ["repmgrd", "-f", said.get("REPMGRD_CONF") ?? ""]
+function debianRepmgrdCommand(): readonly string[] {
+  const defaults = new Map<string, string>();
+  for (const line of textIn("/etc/default/repmgrd")?.split("\n") ?? [])
+    applyAssignments(defaults, wordsOf(line));
+  return /^y/i.test(defaults.get("REPMGRD_ENABLED") ?? "")
+    ? ["repmgrd", "-f", defaults.get("REPMGRD_CONF") ?? ""]
     : [];
 }
 
-const WRAPPER =
+const WRAPPER_PROGRAM =
   /^(env|exec|(ba|da)?sh|su|sudo|runuser|setpriv|nice|ionice|nohup|numactl|taskset|source|cd|\.)$/;
 
 /**
  * Returns the commands that a command line may stand for. If its program is a wrapper such as `su` or `env`,
  * the wrapped command may start at any later word, or inside a quoted word.
  */
-function unwrapped(
+function unwrapCommands(
   words: readonly string[],
   environment: Map<string, string>,
 ): readonly (readonly string[])[] {
-  if (!WRAPPER.test(basename(words[0] ?? ""))) return [words];
+  if (!WRAPPER_PROGRAM.test(basename(words[0] ?? ""))) return [words];
   const inner = words.slice(1).flatMap((each) => (each.includes(" ") ? wordsOf(each) : [each]));
   for (const assignment of inner.flatMap(assignmentIn)) environment.set(...assignment);
-  return inner.map((_, at) => inner.slice(at));
+  return inner.map((_, index) => inner.slice(index));
 }
 
-function isDebians([program = ""]: readonly string[]): boolean {
+function isPgCtlCluster([program = ""]: readonly string[]): boolean {
   return basename(program) === "pg_ctlcluster";
 }
 
-function startsServer(command: readonly string[], context: ProcessContext, signs: UnitSigns): boolean {
+function startsServer(command: readonly string[], context: ProcessContext, criteria: UnitCriteria): boolean {
   const [program = "", ...args] = command;
-  const { dataDirectory, configFiles } = signs;
-  const says = (text: string) => ` ${args.join(" ")} `.includes(` ${text} `);
-  const isStart = says("start") || says("restart");
-  if (isDebians(command)) {
+  const { dataDirectory, configFiles } = criteria;
+  const hasArguments = (text: string) => ` ${args.join(" ")} `.includes(` ${text} `);
+  const isStart = hasArguments("start") || hasArguments("restart");
+  if (isPgCtlCluster(command)) {
     const clusters = configFiles.map(debianClusterOf);
     return (
-      isStart && clusters.some(({ version, name }) => [..." -/"].some((by) => says(version + by + name)))
+      isStart &&
+      clusters.some(({ version, name }) =>
+        [..." -/"].some((separator) => hasArguments(version + separator + name)),
+      )
     );
   }
   // A user or a database may be named `postgres`, too, so that word is the server only with a `bin/` path or
@@ -205,17 +226,19 @@ function startsServer(command: readonly string[], context: ProcessContext, signs
   if (!(isServer || (basename(program) === "pg_ctl" && isStart))) return false;
   // systemd shows arguments without their quotes, so a path with spaces is only found in the joined
   // arguments.
-  if (says(dataDirectory)) return true;
+  if (hasArguments(dataDirectory)) return true;
   const file = /config[-_]file=(\S+)/.exec(args.join(" "))?.[1];
-  const named = optionIn(args, "-D", "--pgdata") ?? context.environment?.get("PGDATA");
-  const [config, directory] = [file, named].map((path) =>
-    path === undefined ? null : placeOf(path, context),
+  const dataDirectoryArgument = optionIn(args, "-D", "--pgdata") ?? context.environment?.get("PGDATA");
+  const [config, directory] = [file, dataDirectoryArgument].map((path) =>
+    path === undefined ? null : resolveProcessPath(path, context),
   );
   return (
     (directory != null &&
-      [dataDirectory, ...configFiles.map(dirname)].some((own) => isSamePlace(directory, own))) ||
+      [dataDirectory, ...configFiles.map(dirname)].some((knownPath) => isSameFile(directory, knownPath))) ||
     (config != null &&
-      [join(dataDirectory, "postgresql.conf"), ...configFiles].some((own) => isSamePlace(config, own)))
+      [join(dataDirectory, "postgresql.conf"), ...configFiles].some((knownPath) =>
+        isSameFile(config, knownPath),
+      ))
   );
 }
 
@@ -229,10 +252,10 @@ function wordsOf(line: string): readonly string[] {
 }
 
 /** Expands the variables in a word. A word that is only `$NAME` may expand to several words. */
-function expand(text: string, environment: ReadonlyMap<string, string>): readonly string[] {
+function expandVariables(text: string, environment: ReadonlyMap<string, string>): readonly string[] {
   const expanded = text.replace(
     /\$\{(\w+)\}|\$(\w+)/g,
-    (all, braced, bare) => environment.get(braced ?? bare) ?? all,
+    (reference, braced, bare) => environment.get(braced ?? bare) ?? reference,
   );
   return /^\$\w+$/.test(text) && !existsSync(expanded) ? wordsOf(expanded) : [expanded];
 }
@@ -246,9 +269,9 @@ function assignmentIn(text: string): readonly (readonly [string, string])[] {
  * Stores the variable assignments at the start of a command line in `environment`.
  * @returns the command that follows them.
  */
-function assign(environment: Map<string, string>, words: readonly string[]): readonly string[] {
+function applyAssignments(environment: Map<string, string>, words: readonly string[]): readonly string[] {
   const [first = "", ...rest] = words;
   const [assignment] = assignmentIn(first);
   if (assignment !== undefined) environment.set(...assignment);
-  return assignment !== undefined || first === "export" ? assign(environment, rest) : words;
+  return assignment !== undefined || first === "export" ? applyAssignments(environment, rest) : words;
 }

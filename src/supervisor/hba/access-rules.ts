@@ -1,11 +1,15 @@
 import { createHash } from "node:crypto";
 import type { Log } from "../../base/log.ts";
-import { type AccessTrial, describeFault } from "../../cluster/hba/access-trial.ts";
+import { type AccessTestResult, describeFault } from "../../cluster/hba/access-trial.ts";
 import { SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
 import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { AccessStatus } from "../../cluster/observation.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { removeLeftOverTrials, tryAccess, tryAccessUnconfigured } from "../../postgres/hba/access-trial.ts";
+import {
+  removeLeftoverTestDirectories,
+  testAccessRules,
+  testAccessRulesUnconfigured,
+} from "../../postgres/hba/access-trial.ts";
 import { renderHba, renderIdent } from "../../postgres/hba/render-hba.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { readJson } from "../json-file.ts";
@@ -19,7 +23,7 @@ export interface AccessRulesOptions {
 }
 
 /** The state of `AccessRules`, which is stored in `accessFile`. */
-interface Kept {
+interface StoredAccess {
   /** The PostgreSQL version that accepted the lines in `proven`. */
   readonly version: string;
   /** The hashes of the lines that PostgreSQL has accepted. */
@@ -33,9 +37,9 @@ interface Kept {
 }
 
 /** The maximum number of accepted lines that are remembered, and therefore not tested again. */
-const PROVEN_MAX = 5_000;
+const ACCEPTED_LINES_MAX = 5_000;
 /** An empty list of rules, with which no application can connect. */
-const NOBODY: AccessLines = { revision: 0, hba: [], identMaps: [] };
+const NO_RULES: AccessLines = { revision: 0, hba: [], identMaps: [] };
 
 /**
  * Decides which `pg_hba.conf` rules for applications PostgreSQL gets. It gets the desired rules once this
@@ -44,37 +48,43 @@ const NOBODY: AccessLines = { revision: 0, hba: [], identMaps: [] };
  */
 export class AccessRules {
   readonly #options: AccessRulesOptions;
-  #kept: Kept;
-  #isOwed = false;
-  #trials: Promise<unknown> = Promise.resolve();
+  #stored: StoredAccess;
+  #needsResend = false;
+  #testQueue: Promise<unknown> = Promise.resolve();
 
   constructor(options: AccessRulesOptions) {
     this.#options = options;
-    const kept = readJson(options.paths.accessFile);
+    const stored = readJson(options.paths.accessFile);
     const { version } = options.installation;
-    const none: Kept = { version, proven: [], inForce: null, askedRevision: null, problem: null };
+    const initialState: StoredAccess = {
+      version,
+      proven: [],
+      inForce: null,
+      askedRevision: null,
+      problem: null,
+    };
     // guacamole writes this file atomically, so its content is not validated.
-    this.#kept = (kept.ok ? (kept.value as Kept | null) : null) ?? none;
-    if (!kept.ok) {
+    this.#stored = (stored.ok ? (stored.value as StoredAccess | null) : null) ?? initialState;
+    if (!stored.ok) {
       const taken = "applications are refused until the member sends the pg_hba.conf rules again";
-      options.log.warn("supervisor.file.damaged", { message: kept.error, taken });
-      this.#kept = { ...none, inForce: NOBODY, problem: `${kept.error}: ${taken}` };
-      this.#isOwed = true;
+      options.log.warn("supervisor.file.damaged", { message: stored.error, taken });
+      this.#stored = { ...initialState, inForce: NO_RULES, problem: `${stored.error}: ${taken}` };
+      this.#needsResend = true;
     }
-    removeLeftOverTrials(options.paths.stateDirectory);
+    removeLeftoverTestDirectories(options.paths.stateDirectory);
   }
 
   /** True if the stored rules were lost to a damaged file, so that the member must send the rules again. */
-  get isOwed(): boolean {
-    return this.#isOwed;
+  get needsResend(): boolean {
+    return this.#needsResend;
   }
 
   get inForce(): AccessLines | null {
-    return this.#kept.inForce;
+    return this.#stored.inForce;
   }
 
   get status(): AccessStatus {
-    const { inForce, askedRevision, problem } = this.#kept;
+    const { inForce, askedRevision, problem } = this.#stored;
     return { revision: inForce?.revision ?? null, askedRevision, problem };
   }
 
@@ -82,14 +92,19 @@ export class AccessRules {
    * Switches to these rules if PostgreSQL accepts them. Otherwise the previous rules stay in effect, and
    * `status` reports the problem.
    */
-  async settle(wanted: AccessLines | null): Promise<void> {
-    const { inForce, problem } = this.#kept;
+  async applyIfAccepted(wanted: AccessLines | null): Promise<void> {
+    const { inForce, problem } = this.#stored;
     if (problem === null && JSON.stringify(inForce) === JSON.stringify(wanted)) return;
-    const isProven = wanted === null || this.#isProven(wanted);
-    const why = isProven ? null : whyNot(await this.try(wanted));
+    const isKnownValid = wanted === null || this.#wasAccepted(wanted);
+    const why = isKnownValid ? null : whyNotApplied(await this.test(wanted));
     const askedRevision = wanted?.revision ?? null;
-    this.#keep({ ...this.#kept, askedRevision, problem: why, ...(why === null ? { inForce: wanted } : {}) });
-    this.#isOwed = false;
+    this.#store({
+      ...this.#stored,
+      askedRevision,
+      problem: why,
+      ...(why === null ? { inForce: wanted } : {}),
+    });
+    this.#needsResend = false;
   }
 
   /**
@@ -98,12 +113,13 @@ export class AccessRules {
    * changed.
    */
   async recheck(): Promise<void> {
-    const { inForce } = this.#kept;
-    if (inForce === null || this.#isProven(inForce)) return;
-    const trial = await this.try(inForce);
+    const { inForce } = this.#stored;
+    if (inForce === null || this.#wasAccepted(inForce)) return;
+    const result = await this.test(inForce);
     // If the test cannot run, the rules stay. They were accepted earlier, so they are most likely still
     // valid.
-    if (trial.kind === "bad") this.#keep({ ...this.#kept, inForce: null, problem: whyNot(trial) });
+    if (result.kind === "bad")
+      this.#store({ ...this.#stored, inForce: null, problem: whyNotApplied(result) });
   }
 
   /**
@@ -111,22 +127,22 @@ export class AccessRules {
    * them a later rule might admit more clients.
    */
   eraseSecrets(): void {
-    const { inForce } = this.#kept;
+    const { inForce } = this.#stored;
     const erased = inForce && { ...inForce, hba: inForce.hba.map(withoutSecretOptions) };
-    this.#keep({ ...this.#kept, proven: [], inForce: erased });
+    this.#store({ ...this.#stored, proven: [], inForce: erased });
   }
 
   /** Lets PostgreSQL test the rules, without applying them. Tests run one at a time. */
-  try(lines: AccessLines, isUnconfigured = false): Promise<AccessTrial> {
-    const trial = this.#trials.then(() => this.#try(lines, isUnconfigured));
-    this.#trials = trial.catch(() => undefined);
-    return trial;
+  test(lines: AccessLines, isUnconfigured = false): Promise<AccessTestResult> {
+    const result = this.#testQueue.then(() => this.#runTest(lines, isUnconfigured));
+    this.#testQueue = result.catch(() => undefined);
+    return result;
   }
 
-  async #try(lines: AccessLines, isUnconfigured: boolean): Promise<AccessTrial> {
+  async #runTest(lines: AccessLines, isUnconfigured: boolean): Promise<AccessTestResult> {
     const { paths, installation, superuserSystemUsers } = this.#options;
     const { version, binDirectory } = installation;
-    const trial = await (isUnconfigured ? tryAccessUnconfigured : tryAccess)({
+    const result = await (isUnconfigured ? testAccessRulesUnconfigured : testAccessRules)({
       ...paths,
       binDirectory,
       version,
@@ -134,39 +150,39 @@ export class AccessRules {
       hba: renderHba(lines),
       ident: renderIdent(superuserSystemUsers, [], lines),
     });
-    if (trial.kind === "good") {
-      const before = this.#kept.version === version ? this.#kept.proven : [];
-      const proven = [...new Set([...hashesOf(lines), ...before])].slice(0, PROVEN_MAX);
-      this.#keep({ ...this.#kept, version, proven });
+    if (result.kind === "good") {
+      const previouslyAccepted = this.#stored.version === version ? this.#stored.proven : [];
+      const proven = [...new Set([...hashesOf(lines), ...previouslyAccepted])].slice(0, ACCEPTED_LINES_MAX);
+      this.#store({ ...this.#stored, version, proven });
     }
-    return trial;
+    return result;
   }
 
   /**
    * Checks whether this PostgreSQL version has accepted every line before. Lines are independent, so a line
    * that was accepted in one file is valid in any other.
    */
-  #isProven(lines: AccessLines): boolean {
-    const { version, proven } = this.#kept;
+  #wasAccepted(lines: AccessLines): boolean {
+    const { version, proven } = this.#stored;
     return (
       version === this.#options.installation.version && hashesOf(lines).every((hash) => proven.includes(hash))
     );
   }
 
-  #keep(kept: Kept): void {
-    if (JSON.stringify(kept) === JSON.stringify(this.#kept)) return;
-    this.#kept = kept;
-    writeDurably(this.#options.paths.accessFile, `${JSON.stringify(kept)}\n`);
+  #store(stored: StoredAccess): void {
+    if (JSON.stringify(stored) === JSON.stringify(this.#stored)) return;
+    this.#stored = stored;
+    writeDurably(this.#options.paths.accessFile, `${JSON.stringify(stored)}\n`);
   }
 }
 
-function whyNot(trial: AccessTrial): string | null {
-  if (trial.kind === "good") return null;
-  if (trial.kind === "untried")
-    return `the new pg_hba.conf rules could not be checked on this host, so the old ones stay in effect: ${trial.why}`;
-  const [first] = trial.faults;
-  const what = first === undefined ? "" : `: ${describeFault(first)}`;
-  return `PostgreSQL ${trial.version} rejects the new pg_hba.conf rules, so the old ones stay in effect${what}`;
+function whyNotApplied(result: AccessTestResult): string | null {
+  if (result.kind === "good") return null;
+  if (result.kind === "untried")
+    return `the new pg_hba.conf rules could not be checked on this host, so the old ones stay in effect: ${result.why}`;
+  const [first] = result.faults;
+  const faultText = first === undefined ? "" : `: ${describeFault(first)}`;
+  return `PostgreSQL ${result.version} rejects the new pg_hba.conf rules, so the old ones stay in effect${faultText}`;
 }
 
 function hashesOf({ hba, identMaps }: AccessLines): readonly string[] {

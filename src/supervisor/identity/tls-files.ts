@@ -3,9 +3,9 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import type { Log } from "../../base/log.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
-import { NO_OWN_TLS, type OwnTls, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import { type CustomTls, type CustomTlsInUse, NO_CUSTOM_TLS } from "../../cluster/identity/own-tls.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { pathOf } from "../../postgres/certificate-path.ts";
+import { certificatePathOf } from "../../postgres/certificate-path.ts";
 import type { MemberFiles } from "../../postgres/conninfo.ts";
 import { readJsonOrWarn } from "../json-file.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -17,7 +17,7 @@ type InstallRequest = SupervisorRequest<"install-certificates">;
  * Everything from which PostgreSQL's TLS files are written: the member's certificate and the cluster's CAs,
  * and the custom certificate (`shown`) and client CAs (`clients`) that the user supplies.
  */
-interface Material extends Required<Pick<OwnTls, "shown" | "clients">> {
+interface TlsFileContents extends Required<Pick<CustomTls, "shown" | "clients">> {
   readonly caPem: string;
   readonly certificatePem: string;
   readonly privateKeyPem: string;
@@ -35,37 +35,37 @@ export class TlsFiles {
    * The material that is stored on a host with custom TLS. Null if the host has neither a custom certificate
    * nor custom CAs.
    */
-  #kept: Material | null;
-  #inUse = NO_OWN_TLS;
+  #stored: TlsFileContents | null;
+  #inUse = NO_CUSTOM_TLS;
   /** The custom client CAs that are in the server's files now. */
-  #trusted: Material["clients"] = null;
+  #trustedClientCas: TlsFileContents["clients"] = null;
 
   constructor(paths: StatePaths, log: Log) {
     this.#paths = paths;
     // guacamole writes this file atomically, so its contents need no validation.
-    this.#kept = readJsonOrWarn(paths.ownTlsFile, log, "the member sends its contents again");
+    this.#stored = readJsonOrWarn(paths.ownTlsFile, log, "the member sends its contents again");
   }
 
-  get inUse(): OwnTlsInUse {
+  get inUse(): CustomTlsInUse {
     return this.#inUse;
   }
 
   /**
    * The custom certificate and CAs that would be in use if `pg_hba.conf` asked members for their password.
    */
-  get offered(): OwnTlsInUse {
-    return this.#kept === null ? NO_OWN_TLS : describe(this.#kept);
+  get offered(): CustomTlsInUse {
+    return this.#stored === null ? NO_CUSTOM_TLS : describeCustomTls(this.#stored);
   }
 
-  get ofMember(): MemberFiles {
-    return memberFilesOf(this.#paths, this.#kept !== null);
+  get memberFiles(): MemberFiles {
+    return memberFilesOf(this.#paths, this.#stored !== null);
   }
 
   /**
    * The files with keys and passwords. PostgreSQL and libpq refuse such a file if other users may read it.
    */
-  get secrets(): readonly string[] {
-    const { keyFile, passwordFile } = this.ofMember;
+  get secretFiles(): readonly string[] {
+    const { keyFile, passwordFile } = this.memberFiles;
     return [...new Set([this.#paths.keyFile, keyFile, passwordFile])];
   }
 
@@ -77,39 +77,39 @@ export class TlsFiles {
   /**
    * Stores the certificates that the member has sent.
    * @returns what has changed. After `configuration`, the caller must write PostgreSQL's configuration again,
-   * and call `arrange`.
+   * and call `applyCustomTls`.
    */
   install(request: InstallRequest): "nothing" | "contents" | "configuration" {
     const paths = this.#paths;
-    const { caPem, certificatePem, privateKeyPem, own = {} } = request;
-    const before = this.#kept;
-    const { shown = before?.shown ?? null, clients = before?.clients ?? null, memberPassword } = own;
+    const { caPem, certificatePem, privateKeyPem, own: custom = {} } = request;
+    const before = this.#stored;
+    const { shown = before?.shown ?? null, clients = before?.clients ?? null, memberPassword } = custom;
     // The revocation lists of custom CAs cannot be used without the cluster's lists. A member that has just
     // started does not know yet that this host has custom lists, and may send none of the cluster's. So the
     // previous ones are retained while the CAs are the same.
-    const stillNeeded =
+    const retainedRevocations =
       clients?.revocationsPem != null && before?.caPem === caPem ? before.revocationsPem : null;
-    const revocationsPem = request.revocationsPem ?? stillNeeded;
+    const revocationsPem = request.revocationsPem ?? retainedRevocations;
     const material = { caPem, certificatePem, privateKeyPem, revocationsPem, shown, clients };
     // libpq reads the password file at each connection, so no reload is needed.
     if (memberPassword !== undefined)
-      write([[paths.passwordFile, `*:*:*:${REPLICATION_ROLE}:${memberPassword}\n`]]);
-    const hasOwn = shown !== null || clients !== null;
-    const ownFiles = [
+      writeChangedFiles([[paths.passwordFile, `*:*:*:${REPLICATION_ROLE}:${memberPassword}\n`]]);
+    const hasCustomTls = shown !== null || clients !== null;
+    const customHostFiles = [
       [paths.memberKeyFile, privateKeyPem],
       [paths.memberCertificateFile, certificatePem],
       [paths.memberCaFile, caPem],
       [paths.ownTlsFile, `${JSON.stringify(material)}\n`],
     ] as const;
-    if (hasOwn) {
-      const isChanged = write(ownFiles);
-      this.#kept = material;
+    if (hasCustomTls) {
+      const isChanged = writeChangedFiles(customHostFiles);
+      this.#stored = material;
       return isChanged || !existsSync(paths.caFile) ? "configuration" : "nothing";
     }
     const { refusesRevoked } = this;
     const isChanged = this.#writeServerFiles(material);
-    for (const [file] of ownFiles.toReversed()) rmSync(file, { force: true });
-    this.#kept = null;
+    for (const [file] of customHostFiles.toReversed()) rmSync(file, { force: true });
+    this.#stored = null;
     if (before !== null || refusesRevoked !== this.refusesRevoked) return "configuration";
     return isChanged ? "contents" : "nothing";
   }
@@ -119,20 +119,20 @@ export class TlsFiles {
    * @param asksPassword whether `pg_hba.conf` asks members for their password. Only then may the custom CAs
    * be trusted, or the custom certificate be presented.
    */
-  arrange(asksPassword: boolean): void {
-    const kept = this.#kept;
-    if (kept === null) return;
+  applyCustomTls(asksPassword: boolean): void {
+    const stored = this.#stored;
+    if (stored === null) return;
     // As soon as there is one revocation list, OpenSSL refuses every certificate whose CA has no list. That
     // would lock out either the clients of the custom CA or the members. So the first custom lists are used
     // only once the cluster's lists have arrived.
-    const isWaiting = kept.clients?.revocationsPem != null && kept.revocationsPem === null;
-    const meanwhile = this.#trusted?.revocationsPem === null ? this.#trusted : null;
-    const clients = isWaiting ? meanwhile : kept.clients;
-    const ours = clients?.revocationsPem === null ? null : kept.revocationsPem;
+    const isWaitingForClusterLists = stored.clients?.revocationsPem != null && stored.revocationsPem === null;
+    const interimClients = this.#trustedClientCas?.revocationsPem === null ? this.#trustedClientCas : null;
+    const clients = isWaitingForClusterLists ? interimClients : stored.clients;
+    const clusterRevocations = clients?.revocationsPem === null ? null : stored.revocationsPem;
     this.#writeServerFiles({
-      ...kept,
-      revocationsPem: ours,
-      shown: asksPassword ? kept.shown : null,
+      ...stored,
+      revocationsPem: clusterRevocations,
+      shown: asksPassword ? stored.shown : null,
       clients: asksPassword ? clients : null,
     });
   }
@@ -142,35 +142,35 @@ export class TlsFiles {
    * written first, because PostgreSQL may read its files at any moment, and refuses all certificates of a CA
    * that has no list.
    */
-  #writeServerFiles(material: Material): boolean {
+  #writeServerFiles(material: TlsFileContents): boolean {
     const paths = this.#paths;
     const { shown, clients, revocationsPem } = material;
     const lists = `${revocationsPem}${clients?.revocationsPem ?? ""}`;
-    const isChanged = write([
+    const isChanged = writeChangedFiles([
       ...(revocationsPem === null ? [] : ([[paths.revocationsFile, lists]] as const)),
       [paths.keyFile, (shown ?? material).privateKeyPem],
       [paths.certificateFile, (shown ?? material).certificatePem],
       [paths.caFile, `${material.caPem}${clients?.caPem ?? ""}`],
     ]);
     if (revocationsPem === null) rmSync(paths.revocationsFile, { force: true });
-    this.#inUse = describe(material);
-    this.#trusted = clients;
+    this.#inUse = describeCustomTls(material);
+    this.#trustedClientCas = clients;
     return isChanged;
   }
 }
 
 /** Returns the files with which this host connects to other members. */
-export function memberFilesOf(paths: StatePaths, hasOwnTls: boolean): MemberFiles {
+export function memberFilesOf(paths: StatePaths, hasCustomTls: boolean): MemberFiles {
   return {
-    caFile: hasOwnTls ? paths.memberCaFile : paths.caFile,
-    certificateFile: hasOwnTls ? paths.memberCertificateFile : paths.certificateFile,
-    keyFile: hasOwnTls ? paths.memberKeyFile : paths.keyFile,
+    caFile: hasCustomTls ? paths.memberCaFile : paths.caFile,
+    certificateFile: hasCustomTls ? paths.memberCertificateFile : paths.certificateFile,
+    keyFile: hasCustomTls ? paths.memberKeyFile : paths.keyFile,
     passwordFile: paths.passwordFile,
   };
 }
 
 /** Writes the files whose contents differ. @returns whether any file was written. */
-function write(files: readonly (readonly [file: string, contents: string])[]): boolean {
+function writeChangedFiles(files: readonly (readonly [file: string, contents: string])[]): boolean {
   const changed = files.filter(
     ([file, contents]) => !existsSync(file) || readFileSync(file, "utf8") !== contents,
   );
@@ -202,15 +202,15 @@ function pemsOf(text: string): readonly string[] {
   return pems.value;
 }
 
-function describeShown(chain: string): OwnTlsInUse["shown"] {
-  const [own] = summariesOf(chain);
-  return own === undefined ? null : { ...own, path: pathOf(pemsOf(chain)) };
+function describeServerCertificate(chain: string): CustomTlsInUse["shown"] {
+  const [leaf] = summariesOf(chain);
+  return leaf === undefined ? null : { ...leaf, path: certificatePathOf(pemsOf(chain)) };
 }
 
-function describe({ shown, clients }: Material): OwnTlsInUse {
+function describeCustomTls({ shown, clients }: TlsFileContents): CustomTlsInUse {
   const authorities = clients === null ? [] : summariesOf(clients.caPem);
   return {
-    shown: shown === null ? null : describeShown(shown.certificatePem),
+    shown: shown === null ? null : describeServerCertificate(shown.certificatePem),
     clientAuthorities: authorities.map(({ sha256, endsAtMs }) => ({ sha256, endsAtMs })),
     hasClientRevocations: clients?.revocationsPem != null,
     ...(clients?.listsEndAtMs === undefined ? {} : { listsEndAtMs: clients.listsEndAtMs }),

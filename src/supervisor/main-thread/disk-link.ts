@@ -1,6 +1,13 @@
 import type { Log, LogFields } from "../../base/log.ts";
 import { parseJson } from "../../base/nesting.ts";
-import type { Answered, Asked, CallName, DiskNews, FromDiskThread, ToDiskThread } from "./thread-protocol.ts";
+import type {
+  AnswerOf,
+  ArgumentOf,
+  CallName,
+  DiskThreadUpdate,
+  FromDiskThread,
+  ToDiskThread,
+} from "./thread-protocol.ts";
 
 /** The maximum number of log lines that are queued while the log's disk hangs. Further lines are dropped. */
 const UNWRITTEN_LINES_MAX = 1_000;
@@ -9,7 +16,7 @@ const UNWRITTEN_LINES_MAX = 1_000;
  * The main thread's connection to the disk thread. No method blocks on the disk thread, and a caller can only
  * await a promise.
  */
-export class DiskLink {
+export class DiskThreadLink {
   /** The main thread's log. The log file is on the data volume, so the disk thread writes these lines too. */
   readonly log: Log = {
     debug: (event, fields) => this.#write("debug", event, fields),
@@ -18,24 +25,26 @@ export class DiskLink {
     error: (event, fields) => this.#write("error", event, fields),
   };
   readonly #worker: Worker;
-  readonly #open = new Map<number, PromiseWithResolvers<unknown>>();
-  readonly #broken = Promise.withResolvers<never>();
+  readonly #pendingCalls = new Map<number, PromiseWithResolvers<unknown>>();
+  readonly #crashed = Promise.withResolvers<never>();
   #nextId = 1;
-  #unwritten = 0;
-  #dropped = 0;
+  #unwrittenLines = 0;
+  #droppedLines = 0;
 
   /** @param entry the URL of the worker's entry file, which calls `serveDiskThread`. */
-  constructor(entry: string, onNews: (news: DiskNews) => void) {
+  constructor(entry: string, onUpdate: (update: DiskThreadUpdate) => void) {
     this.#worker = new Worker(entry);
-    this.#worker.onerror = ({ message }) => this.#broken.reject(new Error(message));
-    this.#worker.addEventListener("close", () => this.#broken.reject(new Error("the disk thread has ended")));
+    this.#worker.onerror = ({ message }) => this.#crashed.reject(new Error(message));
+    this.#worker.addEventListener("close", () =>
+      this.#crashed.reject(new Error("the disk thread has ended")),
+    );
     this.#worker.onmessage = ({ data }: MessageEvent<string>) => {
       const message = parseJson(data) as FromDiskThread;
-      if (message.kind !== "answer" && message.kind !== "failure") return onNews(message);
-      const open = this.#open.get(message.id);
-      this.#open.delete(message.id);
-      if (message.kind === "answer") open?.resolve(message.answer);
-      else open?.reject(new Error(message.message));
+      if (message.kind !== "answer" && message.kind !== "failure") return onUpdate(message);
+      const pendingCall = this.#pendingCalls.get(message.id);
+      this.#pendingCalls.delete(message.id);
+      if (message.kind === "answer") pendingCall?.resolve(message.answer);
+      else pendingCall?.reject(new Error(message.message));
     };
   }
 
@@ -43,30 +52,30 @@ export class DiskLink {
    * Rejects when the disk thread has crashed. The process must then exit, so that the next supervisor gets
    * the lock.
    */
-  get broken(): Promise<never> {
-    return this.#broken.promise;
+  get crashed(): Promise<never> {
+    return this.#crashed.promise;
   }
 
   /** Calls a function of the disk thread. If a disk hangs, the promise may never settle. */
-  call<Name extends CallName>(name: Name, asked: Asked<Name>): Promise<Answered<Name>> {
+  call<Name extends CallName>(name: Name, asked: ArgumentOf<Name>): Promise<AnswerOf<Name>> {
     const message: ToDiskThread = { id: this.#nextId++, name, asked };
     const answer = Promise.withResolvers<unknown>();
-    this.#open.set(message.id, answer);
+    this.#pendingCalls.set(message.id, answer);
     this.#worker.postMessage(JSON.stringify(message));
-    return answer.promise as Promise<Answered<Name>>;
+    return answer.promise as Promise<AnswerOf<Name>>;
   }
 
-  #write(level: Asked<"log">["level"], event: string, fields: LogFields = {}): void {
-    if (this.#unwritten >= UNWRITTEN_LINES_MAX) {
-      this.#dropped += 1;
+  #write(level: ArgumentOf<"log">["level"], event: string, fields: LogFields = {}): void {
+    if (this.#unwrittenLines >= UNWRITTEN_LINES_MAX) {
+      this.#droppedLines += 1;
       return;
     }
-    this.#unwritten += 1;
+    this.#unwrittenLines += 1;
     this.call("log", { level, event, fields }).then(() => {
-      this.#unwritten -= 1;
-      const lines = this.#dropped;
-      this.#dropped = 0;
+      this.#unwrittenLines -= 1;
+      const lines = this.#droppedLines;
+      this.#droppedLines = 0;
       if (lines > 0) this.log.warn("supervisor.log.dropped", { lines });
-    }, this.#broken.reject);
+    }, this.#crashed.reject);
   }
 }

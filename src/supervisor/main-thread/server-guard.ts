@@ -9,10 +9,10 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { childrenOf, type StartedProcess, signalProcess } from "../../system/own-processes.ts";
-import { type Lease, stopsAtMs, stopTimes } from "../failover/lease.ts";
+import { type Lease, shutdownTimeouts, stopsAtMs } from "../failover/lease.ts";
 import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
-import { onProcessEnd } from "../process/process-end.ts";
+import { onProcessExit } from "../process/process-end.ts";
 import { isSameProcess, killProcess, processState, processTitle } from "../process/process-table.ts";
 import { IMMEDIATE_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
 
@@ -25,7 +25,7 @@ export interface ServerGuardOptions {
    * Called when PostgreSQL has exited and the disk thread has not reported the exit. The call is repeated
    * until the disk thread reports the exit, or until the callback returns true.
    */
-  readonly onUntoldEnd: () => boolean;
+  readonly onUnreportedExit: () => boolean;
 }
 
 /** How long the disk thread has to report an exit or to carry out a stop, before the main thread steps in. */
@@ -34,18 +34,18 @@ const GRACE_MS = 250;
  * The interval at which an expired lease is checked again, because a server may still be started under that
  * lease.
  */
-const LEASE_LOOK_MS = 100;
+const EXPIRED_LEASE_POLL_MS = 100;
 
 export class ServerGuard {
   readonly #options: ServerGuardOptions;
   #server: StartedProcess | null = null;
   #unwatch: (() => void) | null = null;
-  #endTimer: Timer | undefined;
+  #exitTimer: Timer | undefined;
   #lease: Lease | null = null;
-  readonly #leaseAlarm = new HostAlarm(() => this.#lookAtLease());
+  readonly #leaseAlarm = new HostAlarm(() => this.#checkLease());
   /** The server that is being stopped because its lease has expired. */
-  #expired: StartedProcess | null = null;
-  #advancedAtMs = Number.NEGATIVE_INFINITY;
+  #serverWithExpiredLease: StartedProcess | null = null;
+  #lastProgressAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ServerGuardOptions) {
     this.#options = options;
@@ -60,22 +60,22 @@ export class ServerGuard {
    * Identifies the running postmaster by its process id and start time. Null if no postmaster runs, or if it
    * is suspended by a signal such as SIGSTOP.
    */
-  get awakeName(): string | null {
+  get runningServerId(): string | null {
     if (this.#server === null) return null;
     const { pid, startTicks } = this.#server;
     return isSameProcess(pid, startTicks) && processState(pid) !== "stopped" ? `${pid} ${startTicks}` : null;
   }
 
   /** The time at which a stop of PostgreSQL last made progress. */
-  get advancedAtMs(): number {
-    return this.#advancedAtMs;
+  get lastProgressAtMs(): number {
+    return this.#lastProgressAtMs;
   }
 
   /**
    * The lease under which PostgreSQL may still run as primary. Null if there is no lease, or if it is time to
    * stop PostgreSQL.
    */
-  get standingLease(): Lease | null {
+  get validLease(): Lease | null {
     const lease = this.#lease;
     return lease !== null && this.#options.hostTime.nowMs() < stopsAtMs(lease) ? lease : null;
   }
@@ -89,25 +89,25 @@ export class ServerGuard {
 
   watch(server: StartedProcess | null): void {
     this.#unwatch?.();
-    clearTimeout(this.#endTimer);
+    clearTimeout(this.#exitTimer);
     this.#server = server;
-    const remind = (): void => {
-      this.#endTimer = setTimeout(() => this.#options.onUntoldEnd() || remind(), GRACE_MS);
+    const scheduleExitReport = (): void => {
+      this.#exitTimer = setTimeout(() => this.#options.onUnreportedExit() || scheduleExitReport(), GRACE_MS);
     };
-    this.#unwatch = server && onProcessEnd(server, remind);
+    this.#unwatch = server && onProcessExit(server, scheduleExitReport);
   }
 
   enforce(lease: Lease | null): void {
     this.#lease = lease;
-    this.#lookAtLease();
+    this.#checkLease();
   }
 
   /**
    * Records that a stop has made progress. The disk thread reports progress repeatedly during a stop, and
    * reports nothing while it is blocked on a disk.
    */
-  noteAdvance(): void {
-    this.#advancedAtMs = this.#options.clock.nowMs();
+  recordStopProgress(): void {
+    this.#lastProgressAtMs = this.#options.clock.nowMs();
   }
 
   /**
@@ -120,30 +120,30 @@ export class ServerGuard {
     await this.#options.clock.sleep(GRACE_MS);
     if (server === null || isAnswered()) return;
     if (mode === "fast")
-      await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS, whileAdvancing, cleanWithinMs);
-    else await this.#end(server, null, deadlineMs);
+      await this.#stopServer(server, deadlineMs, IMMEDIATE_DEADLINE_MS, whileAdvancing, cleanWithinMs);
+    else await this.#stopServer(server, null, deadlineMs);
   }
 
-  #lookAtLease(): void {
+  #checkLease(): void {
     const [lease, server] = [this.#lease, this.#server];
     if (lease === null) {
       this.#leaseAlarm.clear();
       return;
     }
     const nowMs = this.#options.hostTime.nowMs();
-    const leftMs = stopsAtMs(lease) - nowMs;
-    this.#leaseAlarm.setIn(leftMs > 0 ? leftMs : LEASE_LOOK_MS);
-    if (leftMs > 0 || server === null || server === this.#expired) return;
-    this.#expired = server;
-    const { fastMs, immediateMs } = stopTimes(lease, nowMs);
-    void this.#end(server, fastMs, immediateMs);
+    const remainingMs = stopsAtMs(lease) - nowMs;
+    this.#leaseAlarm.setIn(remainingMs > 0 ? remainingMs : EXPIRED_LEASE_POLL_MS);
+    if (remainingMs > 0 || server === null || server === this.#serverWithExpiredLease) return;
+    this.#serverWithExpiredLease = server;
+    const { fastMs, immediateMs } = shutdownTimeouts(lease, nowMs);
+    void this.#stopServer(server, fastMs, immediateMs);
   }
 
   /**
    * Stops the server by a fast shutdown, then by an immediate shutdown, and finally with SIGKILL.
    * @param fastMs the time for the fast shutdown, or null to start with the immediate shutdown.
    */
-  async #end(
+  async #stopServer(
     server: StartedProcess,
     fastMs: number | null,
     immediateMs: number,
@@ -154,8 +154,8 @@ export class ServerGuard {
     if (fastMs !== null) {
       signalProcess(server, "SIGINT");
       await clock.sleep(Math.max(fastMs, cleanWithinMs));
-      const leftMs = () => this.#advancedAtMs + fastMs + GRACE_MS - clock.nowMs();
-      while (whileAdvancing && leftMs() > 0) await clock.sleep(leftMs());
+      const remainingMs = () => this.#lastProgressAtMs + fastMs + GRACE_MS - clock.nowMs();
+      while (whileAdvancing && remainingMs() > 0) await clock.sleep(remainingMs());
     }
     signalProcess(server, "SIGQUIT");
     if (this.#options.isDiskStalled()) killChildren(server);

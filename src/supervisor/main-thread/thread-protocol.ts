@@ -9,7 +9,7 @@ import type { Lease } from "../failover/lease.ts";
 import type { StartedWith } from "../process/started-with.ts";
 import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
-import type { KnownAlone } from "../status/view-alone.ts";
+import type { SupervisorFacts } from "../status/view-alone.ts";
 
 export interface SupervisorSettings {
   /** The absolute path of PGDATA. The supervisor's own files are beside it, in `<PGDATA>.guacamole/`. */
@@ -36,12 +36,12 @@ export interface SupervisorSettings {
 
 /** The facts that the answers to load balancers depend on, and that only the disk thread can find out. */
 export interface DiskFacts
-  extends Pick<KnownAlone, "hasStandbySignal" | "promises" | "pooler" | "poolerClosedFor"> {
+  extends Pick<SupervisorFacts, "hasStandbySignal" | "promises" | "pooler" | "poolerClosedFor"> {
   /**
    * The role in which a server that is not adopted yet currently serves. Absent if the main thread did not
    * ask for it.
    */
-  readonly existingServes?: ReturnType<NonNullable<KnownAlone["existingServes"]>>;
+  readonly existingServes?: ReturnType<NonNullable<SupervisorFacts["existingServes"]>>;
 }
 
 /** The functions that the main thread calls on the disk thread, with their answers. */
@@ -57,12 +57,12 @@ export interface DiskCalls {
    * Carries out a request. The number of the connection is null if the supervisor makes the request itself.
    * The answer is null if this supervisor exits instead of answering.
    */
-  readonly request: (asked: {
+  readonly request: (argument: {
     readonly request: SupervisorRequest;
-    readonly line: number | null;
+    readonly connectionId: number | null;
     readonly disks: readonly DiskStatus[];
   }) => SupervisorResponse | null;
-  readonly facts: (asked: { readonly wantsExisting: boolean }) => DiskFacts;
+  readonly facts: (argument: { readonly wantsExisting: boolean }) => DiskFacts;
   readonly log: (line: {
     readonly level: "debug" | "info" | "warn" | "error";
     readonly event: string;
@@ -78,8 +78,8 @@ export interface DiskCalls {
 }
 
 export type CallName = keyof DiskCalls;
-export type Asked<Name extends CallName> = Parameters<DiskCalls[Name]>[0];
-export type Answered<Name extends CallName> = ReturnType<DiskCalls[Name]>;
+export type ArgumentOf<Name extends CallName> = Parameters<DiskCalls[Name]>[0];
+export type AnswerOf<Name extends CallName> = ReturnType<DiskCalls[Name]>;
 
 export interface ToDiskThread {
   readonly id: number;
@@ -91,7 +91,7 @@ export interface ToDiskThread {
  * The updates that the disk thread sends without being asked. It sends each update before it touches the disk
  * for the same matter.
  */
-export type DiskNews =
+export type DiskThreadUpdate =
   | { readonly kind: "event"; readonly event: SupervisorEvent }
   /** The postmaster that was found to work in the data directory. `server` is null if no postmaster runs. */
   | { readonly kind: "server"; readonly server: StartedProcess | null }
@@ -111,6 +111,6 @@ export type DiskNews =
   | { readonly kind: "covered" };
 
 export type FromDiskThread =
-  | DiskNews
+  | DiskThreadUpdate
   | { readonly kind: "answer"; readonly id: number; readonly answer: unknown }
   | { readonly kind: "failure"; readonly id: number; readonly message: string };

@@ -7,29 +7,29 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import { WAL_FILE } from "../../cluster/backup/archive.ts";
-import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
-import { readArchiveMarks } from "../../postgres/backup/archive-status.ts";
+import { RESTORE_COMMAND_PARAMETER } from "../../cluster/parameters/parameter-rules.ts";
+import { readArchiveStatusFiles } from "../../postgres/backup/archive-status.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
 
-const WAITING_MAX = 8;
+const UNARCHIVED_FILES_MAX = 8;
 
 /**
  * Checks, while the server runs, that archiving has nearly caught up.
  * @throws {Error} if the backlog would prolong the downtime, or if only this host has WAL that the archive
  * may lack.
  */
-export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): Promise<void> {
-  const { length } = isPrimary ? (await waitingWal(job)).waiting : [];
-  if (length > WAITING_MAX)
+export async function requireArchiveCaughtUp(job: UpgradeJob, isPrimary: boolean): Promise<void> {
+  const { length } = isPrimary ? (await unarchivedWalOf(job)).waiting : [];
+  if (length > UNARCHIVED_FILES_MAX)
     throw new Error(
       `${length} WAL files are waiting to be archived, which would prolong the downtime. Wait until archiving has caught up`,
     );
-  const [kept] = (await job.inherited.unarchived.list()).files;
-  if (kept !== undefined)
+  const [retainedFile] = (await job.inherited.unarchived.list()).files;
+  if (retainedFile !== undefined)
     throw new Error(
-      `${kept.wal} from this member's time as primary may not be archived yet. Try again once a later WAL file has been archived`,
+      `${retainedFile.wal} from this member's time as primary may not be archived yet. Try again once a later WAL file has been archived`,
     );
 }
 
@@ -37,11 +37,11 @@ export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): P
  * Lists the WAL files that a primary has yet to archive, in order. `earlier` lists the files that this
  * primary has inherited from an earlier primary.
  */
-async function waitingWal({ paths, inherited }: UpgradeJob) {
+async function unarchivedWalOf({ paths, inherited }: UpgradeJob) {
   const walDirectory = join(paths.dataDirectory, "pg_wal");
   const earlier = (await inherited.list()).map(({ wal }) => wal);
-  const ready = [...readArchiveMarks(walDirectory)].flatMap(([wal, mark]) =>
-    mark === "ready" && WAL_FILE.test(wal) ? wal : [],
+  const ready = [...readArchiveStatusFiles(walDirectory)].flatMap(([wal, archiveStatus]) =>
+    archiveStatus === "ready" && WAL_FILE.test(wal) ? wal : [],
   );
   const waiting = [...new Set([...earlier, ...ready])].filter((wal) => existsSync(join(walDirectory, wal)));
   return { earlier, waiting: waiting.sort() };
@@ -53,18 +53,19 @@ async function waitingWal({ paths, inherited }: UpgradeJob) {
  * @returns sentences for the operator.
  * @throws {Error} if the archive lacks a file, and does not accept it.
  */
-export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
+export async function archiveRemainingWal(job: UpgradeJob): Promise<readonly string[]> {
   const { paths, inherited, configuration, clock, signal } = job;
   const { dataDirectory, postgresLogFile: logFile } = paths;
-  const { earlier, waiting } = await waitingWal(job);
-  const archiveCommand = waiting.length === 0 ? "" : await commandInForce(job);
+  const { earlier, waiting } = await unarchivedWalOf(job);
+  const archiveCommand = waiting.length === 0 ? "" : await effectiveArchiveCommandOf(job);
   if (archiveCommand === "") return [];
-  const restoreCommand = configuration.effective?.parameters?.[USED_BY_GUACAMOLE];
-  const fromMs = clock.nowMs();
+  const restoreCommand = configuration.effective?.parameters?.[RESTORE_COMMAND_PARAMETER];
+  const startedAtMs = clock.nowMs();
   const notes: string[] = [];
   for (const wal of waiting) {
     signal.throwIfAborted();
-    const answer = restoreCommand === undefined ? null : await inherited.archive.ask({ wal, restoreCommand });
+    const answer =
+      restoreCommand === undefined ? null : await inherited.archive.compare({ wal, restoreCommand });
     const failure =
       answer === "other"
         ? `the archive has ${wal} with other contents`
@@ -78,7 +79,7 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
       notes.push(`WAL of an earlier primary was not archived: ${failure}`);
     else throw new Error(`the old version's last WAL is not archived: ${failure}`);
   }
-  const took = formatDuration(Math.round(clock.nowMs() - fromMs));
+  const took = formatDuration(Math.round(clock.nowMs() - startedAtMs));
   return [...notes, `the old version's last WAL was archived in ${took}`];
 }
 
@@ -86,8 +87,13 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
  * Returns the effective `archive_command`, whichever configuration file sets it. The result is empty if there
  * is no command.
  */
-async function commandInForce({ installation, configuration, paths, signal }: UpgradeJob): Promise<string> {
-  const asked = await runProgram({
+async function effectiveArchiveCommandOf({
+  installation,
+  configuration,
+  paths,
+  signal,
+}: UpgradeJob): Promise<string> {
+  const result = await runProgram({
     command: [
       join(installation.binDirectory, "postgres"),
       "-C",
@@ -97,6 +103,6 @@ async function commandInForce({ installation, configuration, paths, signal }: Up
     environment: serverEnvironment(process.env, paths.dataDirectory),
     signal,
   });
-  if (!asked.ok) throw new Error(`archive_command cannot be read: ${asked.error.message}`);
-  return asked.value.stdout.trim();
+  if (!result.ok) throw new Error(`archive_command cannot be read: ${result.error.message}`);
+  return result.value.stdout.trim();
 }

@@ -8,18 +8,22 @@ import { existsSync } from "node:fs";
 import { chmod, mkdir, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { directoryInCommand, withoutMajor } from "../../cluster/backup/archive-setting.ts";
-import { PGBACKREST_ALONE } from "../../cluster/major-upgrade/former-archives.ts";
+import { PGBACKREST_ONLY_PATTERN } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradeFacts } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { foreignSegmentIn, markArchive, requireArchive } from "../../postgres/backup/directory-archive.ts";
+import {
+  createArchiveMarker,
+  foreignSegmentIn,
+  requireArchive,
+} from "../../postgres/backup/directory-archive.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { logOptions } from "../../postgres/backup/pgbackrest.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
 import { runProgram } from "../../system/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
-import { upgradePlaces } from "./upgrade-places.ts";
+import { upgradePathsOf } from "./upgrade-places.ts";
 
 /** The first file that the new major version archives. */
-const FIRST_HISTORY = "00000002.history";
+const FIRST_HISTORY_FILE = "00000002.history";
 
 /**
  * Checks the new archive. Call it after the empty new data has been created.
@@ -33,14 +37,14 @@ export async function checkArchive(
   lastArchived: string | null,
 ): Promise<readonly string[]> {
   const { tool, archiveCommand, restoreCommand, to } = job.request;
-  if (tool?.kind === "pgbackrest") await requireKnownMajor(job, tool.program);
+  if (tool?.kind === "pgbackrest") await requirePgBackRestSupport(job, tool.program);
   if (archive === "none") return [];
   // An archive of pgBackRest cannot be tested, because its stanza accepts the new major version's files only
   // after the upgrade.
   if (
     archiveCommand === undefined ||
     restoreCommand === undefined ||
-    new RegExp(PGBACKREST_ALONE).test(archiveCommand)
+    new RegExp(PGBACKREST_ONLY_PATTERN).test(archiveCommand)
   )
     return (archive !== "pgbackrest" && archiveCommand === undefined) || tool?.kind === "pgbackrest"
       ? []
@@ -48,11 +52,11 @@ export async function checkArchive(
           `guacamole.toml does not name pgBackRest under [backup], so no WAL of PostgreSQL ${to} is archived until you run 'pgbackrest stanza-upgrade'`,
         ];
   const directory = directoryInCommand(restoreCommand);
-  if (directory !== null) await beginArchive(directory);
-  for (const wal of [FIRST_HISTORY, lastArchived])
-    if (wal !== null && (await isReturned(job, restoreCommand, wal)))
+  if (directory !== null) await createMajorArchive(directory);
+  for (const wal of [FIRST_HISTORY_FILE, lastArchived])
+    if (wal !== null && (await isInArchive(job, restoreCommand, wal)))
       throw new Error(`the new archive has ${wal} already. Give an empty archive`);
-  await requireArchiving(job, archiveCommand, restoreCommand);
+  await requireArchiveRoundTrip(job, archiveCommand, restoreCommand);
   const walDirectory = directory === null && tool?.kind === "pg_basebackup" ? tool.walDirectory : null;
   return [
     `each host has put a small test file into the new archive${directory === null ? "" : `, ${directory}`}`,
@@ -68,14 +72,15 @@ export async function checkArchive(
  * Creates the archive directory for the WAL of another major version.
  * @throws {Error} if the directory already contains WAL, or if its disk may not be mounted.
  */
-export async function beginArchive(directory: string): Promise<void> {
+export async function createMajorArchive(directory: string): Promise<void> {
   // Every host runs this code, so no host may initialize an empty directory that could be the mount point of
   // an unmounted disk.
   if (directory === withoutMajor(directory)) requireArchive(directory);
-  else await makeInside(directory);
-  const foreign = foreignSegmentIn(directory, null);
-  if (foreign !== null) throw new Error(`the new archive has ${foreign} already. Give an empty archive`);
-  markArchive(directory);
+  else await createArchiveSubdirectory(directory);
+  const existingSegment = foreignSegmentIn(directory, null);
+  if (existingSegment !== null)
+    throw new Error(`the new archive has ${existingSegment} already. Give an empty archive`);
+  createArchiveMarker(directory);
 }
 
 /**
@@ -83,18 +88,18 @@ export async function beginArchive(directory: string): Promise<void> {
  * is never created, because its disk may not be mounted. Other hosts may create the subdirectory at the same
  * time.
  */
-async function makeInside(directory: string): Promise<void> {
+async function createArchiveSubdirectory(directory: string): Promise<void> {
   if (!existsSync(directory)) requireArchive(dirname(directory));
   const { mode } = await stat(dirname(directory));
   if ((await mkdir(directory, { recursive: true })) !== undefined) await chmod(directory, mode);
 }
 
-async function isReturned({ paths, signal }: UpgradeJob, restoreCommand: string, wal: string) {
+async function isInArchive({ paths, signal }: UpgradeJob, restoreCommand: string, wal: string) {
   const [{ dataDirectory }, path] = [paths, `pg_wal/xlogtemp.${process.pid}`];
   const fetched = join(dataDirectory, path);
   try {
-    const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
-    return isThere && (await Bun.file(fetched).exists());
+    const wasFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
+    return wasFetched && (await Bun.file(fetched).exists());
   } finally {
     await rm(fetched, { force: true });
   }
@@ -105,7 +110,7 @@ async function isReturned({ paths, signal }: UpgradeJob, restoreCommand: string,
  * file is named like a backup history file, which every archive accepts, and is on a timeline that no
  * recovery asks for.
  */
-async function requireArchiving(
+async function requireArchiveRoundTrip(
   job: UpgradeJob,
   archiveCommand: string,
   restoreCommand: string,
@@ -126,7 +131,7 @@ async function requireArchiving(
   } finally {
     await rm(file, { force: true });
   }
-  if (!(await isReturned(job, restoreCommand, wal)))
+  if (!(await isInArchive(job, restoreCommand, wal)))
     throw new Error(`the new restore_command does not return ${wal}, which the new archive_command stored`);
 }
 
@@ -134,22 +139,30 @@ async function requireArchiving(
  * Checks that pgBackRest supports the new major version, by creating a stanza for the new data in a temporary
  * repository inside that data. None of the host's pgBackRest configuration files is read.
  */
-async function requireKnownMajor({ paths, request, signal }: UpgradeJob, program: string): Promise<void> {
-  const { newDirectory } = upgradePlaces(paths);
-  const place = join(newDirectory, "pgbackrest-trial");
-  await mkdir(place, { mode: 0o700 });
-  const tried = await runProgram({
+async function requirePgBackRestSupport(
+  { paths, request, signal }: UpgradeJob,
+  program: string,
+): Promise<void> {
+  const { newDirectory } = upgradePathsOf(paths);
+  const repository = join(newDirectory, "pgbackrest-trial");
+  await mkdir(repository, { mode: 0o700 });
+  const result = await runProgram({
     command: [
       ...[program, "--no-config", "--stanza=trial", "--no-online", `--pg1-path=${newDirectory}`],
-      ...[`--repo1-path=${place}`, `--lock-path=${place}`, "--log-level-file=off", ...logOptions("off")],
+      ...[
+        `--repo1-path=${repository}`,
+        `--lock-path=${repository}`,
+        "--log-level-file=off",
+        ...logOptions("off"),
+      ],
       "stanza-create",
     ],
     environment: { PATH: process.env["PATH"] ?? "" },
     signal,
   });
-  await rm(place, { recursive: true, force: true });
-  if (tried.ok) return;
+  await rm(repository, { recursive: true, force: true });
+  if (result.ok) return;
   throw new Error(
-    `pgBackRest cannot read data of PostgreSQL ${request.to}, and would archive no WAL. Install a newer pgBackRest (${tried.error.message.replace(/\s+/g, " ")})`,
+    `pgBackRest cannot read data of PostgreSQL ${request.to}, and would archive no WAL. Install a newer pgBackRest (${result.error.message.replace(/\s+/g, " ")})`,
   );
 }

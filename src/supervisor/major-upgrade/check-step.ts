@@ -3,19 +3,36 @@
 import { existsSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
-import { codeNote, KEEPS_REPLICATION_FROM } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { firstLack } from "../../disk/room.ts";
-import { controlOf } from "../../postgres/control-data.ts";
+import { KEEPS_REPLICATION_FROM, userCodeWarningOf } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { firstSpaceShortage } from "../../disk/room.ts";
+import { requireControlData } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
-import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
-import { type Survey, surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
-import { trySchema } from "../../postgres/major-upgrade/try-schema.ts";
+import {
+  initdbLike,
+  pgUpgrade,
+  querySingleUser,
+  type UpgradeRun,
+} from "../../postgres/major-upgrade/pg-upgrade.ts";
+import { type ServerSurvey, surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
+import { testSchema } from "../../postgres/major-upgrade/try-schema.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
-import { requireArchiveNear } from "./archive-rest.ts";
+import { requireArchiveCaughtUp } from "./archive-rest.ts";
 import { checkArchive } from "./check-archive.ts";
-import { tryRelink } from "./trial-steps.ts";
-import { requireLinksOutside, runOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
-import { presentWalOf, removeNewData, standInFor, upgradePlaces, upgradeWalOf } from "./upgrade-places.ts";
+import { testRelink } from "./trial-steps.ts";
+import {
+  requireLinksOutside,
+  type StepResult,
+  serverOf,
+  type UpgradeJob,
+  upgradeRunOf,
+} from "./upgrade-job.ts";
+import {
+  removeNewData,
+  separateWalDirectoryOf,
+  standInPathsOf,
+  upgradePathsOf,
+  upgradeWalOf,
+} from "./upgrade-places.ts";
 
 const SPARE_BYTES = 200 * 2 ** 20;
 
@@ -23,39 +40,44 @@ const SPARE_BYTES = 200 * 2 ** 20;
  * Runs this host's checks. The host that will run `pg_upgrade` keeps the empty new data, so that `initdb`
  * does not add to the downtime.
  */
-export async function check(job: UpgradeJob): Promise<StepResult> {
+export async function checkHost(job: UpgradeJob): Promise<StepResult> {
   const { paths, installation, data, request } = job;
-  const run = runOf(job);
+  const run = upgradeRunOf(job);
   const server = serverOf(job);
   data.requireRenamable();
   requireLinksOutside(paths.dataDirectory);
   requireMovable(paths.dataDirectory);
-  requireFreePlaces(job);
+  requireUnusedPaths(job);
   const { facts, isPrimary, extensions, catalogBytes, lastArchived, locks, ownSubscriptions, authors } =
     await surveyServer(server);
-  if (facts.archive !== "none") await requireArchiveNear(job, isPrimary);
-  await requireRoom(paths.dataDirectory, catalogBytes);
-  const wal = presentWalOf(paths);
-  await initdbLike(run, server, await controlOf(installation, paths.dataDirectory), wal && upgradeWalOf(wal));
-  const made = await controlOf(run.made.programs, run.made.dataDirectory);
-  await tryRelink(job, made);
+  if (facts.archive !== "none") await requireArchiveCaughtUp(job, isPrimary);
+  await requireFreeSpace(paths.dataDirectory, catalogBytes);
+  const wal = separateWalDirectoryOf(paths);
+  await initdbLike(
+    run,
+    server,
+    await requireControlData(installation, paths.dataDirectory),
+    wal && upgradeWalOf(wal),
+  );
+  const newControl = await requireControlData(run.made.programs, run.made.dataDirectory);
+  await testRelink(job, newControl);
   const notes = await checkArchive(job, facts, lastArchived);
   await requireExtensions(run, extensions);
   await pgUpgrade(run, server.port);
-  const tried = isPrimary ? await trySchemaOf(job) : [];
+  const schemaNotes = isPrimary ? await testSchemaOf(job) : [];
   if (request.isUpgrader !== true) await removeNewData(paths, null);
-  const own = `the subscriptions ${ownSubscriptions.join(", ")} replicate from this same server, and stop with it. Stop writes to their source databases first: if a change is not yet replicated, the upgrade is undone`;
-  const isAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
-  const fewer = `max_locks_per_transaction stays at ${locks}, which has room for half as many locks from PostgreSQL 19 on. If it was chosen for an earlier major version, double it`;
+  const subscriptionsNote = `the subscriptions ${ownSubscriptions.join(", ")} replicate from this same server, and stop with it. Stop writes to their source databases first: if a change is not yet replicated, the upgrade is undone`;
+  const areSubscriptionsAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
+  const locksNote = `max_locks_per_transaction stays at ${locks}, which has room for half as many locks from PostgreSQL 19 on. If it was chosen for an earlier major version, double it`;
   const losesLocks = isPrimary && locks !== null && installation.major < 19 && request.to >= 19;
   return {
-    facts: { ...facts, build: made.build },
+    facts: { ...facts, build: newControl.build },
     notes: [
       ...notes,
-      ...tried,
-      ...(isAtRisk ? [own] : []),
-      ...(losesLocks ? [fewer] : []),
-      ...(authors.length > 0 ? [codeNote(authors)] : []),
+      ...schemaNotes,
+      ...(areSubscriptionsAtRisk ? [subscriptionsNote] : []),
+      ...(losesLocks ? [locksNote] : []),
+      ...(authors.length > 0 ? [userCodeWarningOf(authors)] : []),
     ],
   };
 }
@@ -65,33 +87,40 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
  * crash. Code of non-superuser roles may run only in a real upgrade, because the operator has then accepted
  * that `pg_upgrade` runs that code.
  */
-function trySchemaOf(job: UpgradeJob): Promise<readonly string[]> {
+function testSchemaOf(job: UpgradeJob): Promise<readonly string[]> {
   const { paths, request, clock } = job;
-  const run = runOf(job, [paths.dataDirectory, upgradePlaces(standInFor(paths)).newDirectory]);
-  return trySchema({ run, server: serverOf(job), mayRunCode: request.isUpgrader === true, clock });
+  const run = upgradeRunOf(job, [paths.dataDirectory, upgradePathsOf(standInPathsOf(paths)).newDirectory]);
+  return testSchema({ run, server: serverOf(job), mayRunCode: request.isUpgrader === true, clock });
 }
 
-function requireFreePlaces({ paths: { asideDirectory, dataDirectory }, request }: UpgradeJob): void {
-  const parts = tablespacesOf(dataDirectory).flatMap((place) => versionDirectoriesOf(place, request.to));
-  const [taken] = [asideDirectory, ...parts].filter((each) => existsSync(each));
-  if (taken !== undefined) throw new Error(`${taken} exists, and the upgrade needs that name. Move it away`);
+function requireUnusedPaths({ paths: { asideDirectory, dataDirectory }, request }: UpgradeJob): void {
+  const versionDirectories = tablespacesOf(dataDirectory).flatMap((tablespace) =>
+    versionDirectoriesOf(tablespace, request.to),
+  );
+  const [existingPath] = [asideDirectory, ...versionDirectories].filter((each) => existsSync(each));
+  if (existingPath !== undefined)
+    throw new Error(`${existingPath} exists, and the upgrade needs that name. Move it away`);
 }
 
 /**
  * Checks the free space for the new catalogs and their dump, for the WAL that creates them, and for the
  * catalogs of the databases whose default tablespace is elsewhere.
  */
-async function requireRoom(dataDirectory: string, catalogBytes: Survey["catalogBytes"]): Promise<void> {
-  const all = [...catalogBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
-  const homeOf = (oid: string) => [join(dataDirectory, "pg_tblspc", oid)].find(existsSync) ?? dataDirectory;
-  const lack = await firstLack([
-    { place: dataDirectory, bytes: all + SPARE_BYTES },
-    { place: join(dataDirectory, "pg_wal"), bytes: all },
-    ...[...catalogBytes].map(([oid, bytes]) => ({ place: homeOf(oid), bytes })),
+async function requireFreeSpace(
+  dataDirectory: string,
+  catalogBytes: ServerSurvey["catalogBytes"],
+): Promise<void> {
+  const totalBytes = [...catalogBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  const tablespaceDirectoryOf = (oid: string) =>
+    [join(dataDirectory, "pg_tblspc", oid)].find(existsSync) ?? dataDirectory;
+  const shortage = await firstSpaceShortage([
+    { place: dataDirectory, bytes: totalBytes + SPARE_BYTES },
+    { place: join(dataDirectory, "pg_wal"), bytes: totalBytes },
+    ...[...catalogBytes].map(([oid, bytes]) => ({ place: tablespaceDirectoryOf(oid), bytes })),
   ]);
-  if (lack === null) return;
+  if (shortage === null) return;
   throw new Error(
-    `the new catalogs need about ${renderBytes(lack.bytes)} beside ${realpathSync(lack.place)}, and ${renderBytes(lack.freeBytes)} are free`,
+    `the new catalogs need about ${renderBytes(shortage.bytes)} beside ${realpathSync(shortage.place)}, and ${renderBytes(shortage.freeBytes)} are free`,
   );
 }
 
@@ -100,8 +129,8 @@ async function requireRoom(dataDirectory: string, catalogBytes: Survey["catalogB
  * and does not need the extensions' control files.
  */
 async function requireExtensions(run: UpgradeRun, needed: readonly string[]): Promise<void> {
-  const said = await askAlone(run, "made", "SELECT name FROM pg_available_extensions");
-  const missing = needed.filter((name) => !said.includes(`name = "${name}"`));
+  const output = await querySingleUser(run, "made", "SELECT name FROM pg_available_extensions");
+  const missing = needed.filter((name) => !output.includes(`name = "${name}"`));
   if (missing.length === 0) return;
   throw new Error(
     `PostgreSQL ${run.made.programs.major} lacks the extensions ${missing.join(", ")}. Install them for it, or drop them`,

@@ -9,31 +9,35 @@ import { cp, mkdir, readdir, rm, symlink } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, majorOfData, removeStandbySignal } from "../../postgres/data-directory.ts";
-import { describeUpgraded, type Manifest, writeBundle } from "../../postgres/major-upgrade/bundle.ts";
-import { askAlone, initdbLike, type UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
+import { buildManifest, type Manifest, writeBundle } from "../../postgres/major-upgrade/bundle.ts";
+import { initdbLike, querySingleUser, type UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import { modesOf } from "../../postgres/major-upgrade/relation-files.ts";
 import { relink } from "../../postgres/major-upgrade/relink.ts";
-import { superuserAt } from "../../postgres/major-upgrade/survey-server.ts";
-import { saidOf } from "../../postgres/parameters/try-config.ts";
+import { superuserEnvironmentOf } from "../../postgres/major-upgrade/survey-server.ts";
+import { failureMessagesOf } from "../../postgres/parameters/try-config.ts";
 import { ScratchServer } from "../../postgres/scratch-server.ts";
-import { linksOf, mappingOption, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
-import { runProgram } from "../../system/program.ts";
-import { whyNoRoomBeside } from "../replication/clone-room.ts";
-import { upgradeAndBundle } from "./data-steps.ts";
-import { runOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 import {
-  IN_TABLESPACE,
-  presentWalOf,
-  putInPlace,
-  rehearsedWalOf,
+  tablespaceLinksOf,
+  tablespaceMappingOption,
+  versionDirectoriesOf,
+} from "../../postgres/tablespaces.ts";
+import { runProgram } from "../../system/program.ts";
+import { whyNoSpaceForCopy } from "../replication/clone-room.ts";
+import { upgradeAndBundle } from "./data-steps.ts";
+import { type StepResult, serverOf, type UpgradeJob, upgradeRunOf } from "./upgrade-job.ts";
+import {
   removeLinkedData,
   removeNewData,
   removeStandIn,
-  sealTablespaces,
-  standInFor,
-  upgradePlaces,
+  STAND_IN_TABLESPACE_DIRECTORY,
+  separateWalDirectoryOf,
+  setTablespaceLinksReadOnly,
+  standInPathsOf,
+  standInWalOf,
+  swapInNewData,
+  upgradePathsOf,
   upgradeWalOf,
 } from "./upgrade-places.ts";
 
@@ -42,27 +46,27 @@ import {
  * server, and swaps the result into the stand-in's data directory. No server starts on that data, so nothing
  * writes into the linked files.
  */
-export async function tryRelink(job: UpgradeJob, control: ControlData): Promise<void> {
+export async function testRelink(job: UpgradeJob, control: ControlData): Promise<void> {
   const { paths, signal } = job;
-  const { newDirectory, bundleFile } = upgradePlaces(paths);
-  const standIn = standInFor(paths);
+  const { newDirectory, bundleFile } = upgradePathsOf(paths);
+  const standIn = standInPathsOf(paths);
   try {
-    const { manifest, synced } = await describeUpgraded(paths.dataDirectory, newDirectory, control, 0n);
+    const { manifest, synced } = await buildManifest(paths.dataDirectory, newDirectory, control, 0n);
     await synced;
-    const { links, directories: homes } = await samplesOf(paths.dataDirectory);
-    const directories = [...manifest.directories, ...homes];
+    const { links, directories: tablespaceDirectories } = await samplesOf(paths.dataDirectory);
+    const directories = [...manifest.directories, ...tablespaceDirectories];
     const bundleHash = await writeBundle(bundleFile, newDirectory, { ...manifest, directories, links });
-    const wal = presentWalOf(paths);
-    const walDirectory = wal && join(rehearsedWalOf(wal), "wal");
+    const wal = separateWalDirectoryOf(paths);
+    const walDirectory = wal && join(standInWalOf(wal), "wal");
     await relink({
       oldDirectory: paths.dataDirectory,
-      newDirectory: upgradePlaces(standIn).newDirectory,
+      newDirectory: upgradePathsOf(standIn).newDirectory,
       walDirectory: walDirectory && upgradeWalOf(walDirectory),
       bundleHash,
       read: () => piecesOf(bundleFile),
       signal,
     });
-    putInPlace(standIn, walDirectory, () => undefined);
+    swapInNewData(standIn, walDirectory, () => undefined);
   } catch (cause) {
     const hint = messageOf(cause).includes("EXDEV")
       ? `. Hard links cannot cross file systems: replace the symbolic link with the files that it points to, or have the standby cloned again with --clone`
@@ -78,26 +82,26 @@ export async function tryRelink(job: UpgradeJob, control: ControlData): Promise<
  */
 async function samplesOf(dataDirectory: string): Promise<Pick<Manifest, "directories" | "links">> {
   const major = majorOfData(dataDirectory);
-  const homes = linksOf(dataDirectory).flatMap((link) => {
-    const own = join("pg_tblspc", basename(link));
+  const tablespaceDirectories = tablespaceLinksOf(dataDirectory).flatMap((link) => {
+    const tablespaceLink = join("pg_tblspc", basename(link));
     return versionDirectoriesOf(link, major).map((each) => ({
-      old: join(own, basename(each)),
-      made: join(own, IN_TABLESPACE),
+      old: join(tablespaceLink, basename(each)),
+      made: join(tablespaceLink, STAND_IN_TABLESPACE_DIRECTORY),
     }));
   });
   const links: Manifest["links"][number][] = [];
-  for (const { old, made } of [{ old: "base", made: "base" }, ...homes])
-    for (const database of await numberedIn(join(dataDirectory, old)))
-      for (const file of (await numberedIn(join(dataDirectory, old, database))).slice(0, 1))
+  for (const { old, made } of [{ old: "base", made: "base" }, ...tablespaceDirectories])
+    for (const database of await numberedEntriesOf(join(dataDirectory, old)))
+      for (const file of (await numberedEntriesOf(join(dataDirectory, old, database))).slice(0, 1))
         links.push({ from: join(old, database, file), path: join(made, `${database}.sample`), mark: null });
-  return { directories: homes.map(({ made }) => made), links };
+  return { directories: tablespaceDirectories.map(({ made }) => made), links };
 }
 
 /**
  * Returns the entries whose names are numbers, lowest first. The lowest numbers are the least likely to be
  * dropped during the test.
  */
-async function numberedIn(directory: string): Promise<readonly string[]> {
+async function numberedEntriesOf(directory: string): Promise<readonly string[]> {
   const names = (await unlessMissing(readdir(directory))) ?? [];
   return [...Uint32Array.from(names.filter((name) => /^\d+$/.test(name))).sort()].map(String);
 }
@@ -111,32 +115,32 @@ async function* piecesOf(file: string): AsyncGenerator<Buffer> {
  * primary would, and upgrades it again as a standby would. It then starts the result as a standby, and
  * removes it.
  */
-export async function rehearse(job: UpgradeJob): Promise<StepResult> {
+export async function runTrialUpgrade(job: UpgradeJob): Promise<StepResult> {
   const { paths, installation, request, clock, signal } = job;
-  const standIn = standInFor(paths);
+  const standIn = standInPathsOf(paths);
   const { dataDirectory: copy } = standIn;
-  const { newDirectory, bundleFile } = upgradePlaces(standIn);
-  const run = runOf(job, [copy, newDirectory]);
+  const { newDirectory, bundleFile } = upgradePathsOf(standIn);
+  const run = upgradeRunOf(job, [copy, newDirectory]);
   await copyServer(job, copy);
   await recoverCopy(run);
   const walDirectory = await moveWalOut(job, copy);
   const newWal = walDirectory && upgradeWalOf(walDirectory);
-  await initdbLike(run, serverOf(job), await controlOf(installation, copy), newWal);
+  await initdbLike(run, serverOf(job), await requireControlData(installation, copy), newWal);
   const { made, notes, manifest } = await upgradeAndBundle(job, run);
   await removeLinkedData(copy, request.to, [newDirectory, newWal]);
-  const fromMs = clock.nowMs();
+  const relinkStartedAtMs = clock.nowMs();
   // The files that `pg_upgrade` linked were those of the copy, so a file that differs is read from the copy.
-  const origins = new Map(manifest.links.map(({ path, from }) => [path, join(copy, from)]));
+  const sourcesByPath = new Map(manifest.links.map(({ path, from }) => [path, join(copy, from)]));
   await relink({
     oldDirectory: copy,
     newDirectory,
     walDirectory: newWal,
     bundleHash: made.bundleHash,
-    read: (path) => piecesOf(origins.get(path) ?? bundleFile),
+    read: (path) => piecesOf(sourcesByPath.get(path) ?? bundleFile),
     signal,
   });
-  putInPlace(standIn, walDirectory, () => undefined);
-  const tookMs = made.tookMs + Math.round(clock.nowMs() - fromMs);
+  swapInNewData(standIn, walDirectory, () => undefined);
+  const tookMs = made.tookMs + Math.round(clock.nowMs() - relinkStartedAtMs);
   await startAsStandby(job, run, copy);
   await removeNewData(paths, null);
   return { made: { ...made, tookMs }, notes };
@@ -145,18 +149,18 @@ export async function rehearse(job: UpgradeJob): Promise<StepResult> {
 async function copyServer(job: UpgradeJob, copy: string): Promise<void> {
   const { dataDirectory } = job.paths;
   const server = serverOf(job);
-  const lack = await whyNoRoomBeside(dataDirectory);
-  if (lack !== null) throw new Error(lack);
+  const whyNoFreeSpace = await whyNoSpaceForCopy(dataDirectory);
+  if (whyNoFreeSpace !== null) throw new Error(whyNoFreeSpace);
   await mkdir(dirname(copy), { mode: 0o700 });
-  const mappings = linksOf(dataDirectory).map((link) =>
-    mappingOption(readlinkSync(link), join(realpathSync(link), IN_TABLESPACE)),
+  const mappings = tablespaceLinksOf(dataDirectory).map((link) =>
+    tablespaceMappingOption(readlinkSync(link), join(realpathSync(link), STAND_IN_TABLESPACE_DIRECTORY)),
   );
   const copied = await runProgram({
     command: [
       join(server.binDirectory, "pg_basebackup"),
       ...[`--pgdata=${copy}`, ...mappings, "--checkpoint=fast", "--no-password", "--no-manifest"],
     ],
-    environment: { ...superuserAt(server), PGOPTIONS: "" },
+    environment: { ...superuserEnvironmentOf(server), PGOPTIONS: "" },
     ...job.program,
   });
   if (!copied.ok) throw new Error(copied.error.message);
@@ -169,9 +173,9 @@ async function copyServer(job: UpgradeJob, copy: string): Promise<void> {
  * path.
  */
 async function recoverCopy(run: UpgradeRun): Promise<void> {
-  sealTablespaces(run.old.dataDirectory, true);
+  setTablespaceLinksReadOnly(run.old.dataDirectory, true);
   try {
-    await askAlone(run, "old", "SELECT");
+    await querySingleUser(run, "old", "SELECT");
   } catch (error) {
     if (!messageOf(error).includes("pg_tblspc/")) throw error;
     throw new Error(
@@ -179,39 +183,41 @@ async function recoverCopy(run: UpgradeRun): Promise<void> {
       { cause: error },
     );
   }
-  sealTablespaces(run.old.dataDirectory, false);
+  setTablespaceLinksReadOnly(run.old.dataDirectory, false);
 }
 
 /**
  * Moves the copy's WAL to the disk of the member's WAL. The move happens only after the recovery, when just
  * the WAL of the last checkpoint remains, because the WAL of a backup that takes hours could fill that disk.
  *
- * @returns what `presentWalOf` would return for the copy. That is a directory inside the copy's WAL
+ * @returns what `separateWalDirectoryOf` would return for the copy. That is a directory inside the copy's WAL
  * directory, if the member's WAL directory cannot be renamed.
  */
 async function moveWalOut({ paths }: UpgradeJob, copy: string): Promise<string | null> {
-  const wal = presentWalOf(paths);
+  const wal = separateWalDirectoryOf(paths);
   if (wal === null) return null;
-  const [link, place] = [join(copy, "pg_wal"), join(rehearsedWalOf(wal), "wal")];
-  await mkdir(place, { recursive: true, mode: modesOf(copy).directory });
-  await cp(link, place, { recursive: true });
+  const [link, target] = [join(copy, "pg_wal"), join(standInWalOf(wal), "wal")];
+  await mkdir(target, { recursive: true, mode: modesOf(copy).directory });
+  await cp(link, target, { recursive: true });
   await rm(link, { recursive: true });
-  await symlink(place, link);
-  return wal === realpathSync(join(paths.dataDirectory, "pg_wal")) ? place : join(place, "wal");
+  await symlink(target, link);
+  return wal === realpathSync(join(paths.dataDirectory, "pg_wal")) ? target : join(target, "wal");
 }
 
 async function startAsStandby(job: UpgradeJob, { made }: UpgradeRun, dataDirectory: string): Promise<void> {
   const { binDirectory, major } = made.programs;
-  const said: string[] = [];
+  const errorLines: string[] = [];
   ensureStandbySignal(dataDirectory);
   await using server = new ScratchServer({
     ...{ binDirectory, dataDirectory, signal: job.signal },
     workDirectory: dirname(dataDirectory),
     name: "standby",
-    configuration: job.configuration.renderAlone(major, dataDirectory),
+    configuration: job.configuration.renderStandalone(major, dataDirectory),
     settings: { hot_standby: "on", restore_command: "", unix_socket_directories: "." },
-    onErrorLine: (line) => said.push(line),
+    onErrorLine: (line) => errorLines.push(line),
   });
   if (!(await server.untilReady(job.clock)))
-    throw new Error(`the relinked copy does not start as a standby: ${saidOf(said.join("\n"))}`);
+    throw new Error(
+      `the relinked copy does not start as a standby: ${failureMessagesOf(errorLines.join("\n"))}`,
+    );
 }

@@ -2,18 +2,18 @@ import { lstatSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
 import type { UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major-upgrade/survey-server.ts";
-import { wayOutInImage } from "../../postgres/stock-image.ts";
+import { remedyInImage } from "../../postgres/stock-image.ts";
 import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { JobProgram } from "../../system/program.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { upgradePlaces } from "./upgrade-places.ts";
+import { upgradePathsOf } from "./upgrade-places.ts";
 
 /**
  * The request and the supervisor's parts with which each step of an upgrade works. A step that fails throws
@@ -29,11 +29,11 @@ export interface UpgradeJob extends Parts {
 export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
 
 /** Returns the installation of the new major version. @throws {Error} if that version is not installed. */
-export function newPrograms({ installation, request: { to } }: UpgradeJob): Installation {
+export function newInstallationOf({ installation, request: { to } }: UpgradeJob): Installation {
   const found = installation.ofMajor(to);
   if (found.ok) return found.value;
-  const inImage = wayOutInImage(to);
-  if (inImage !== null) throw new Error(`PostgreSQL ${to} is not installed: ${inImage}`);
+  const imageRemedy = remedyInImage(to);
+  if (imageRemedy !== null) throw new Error(`PostgreSQL ${to} is not installed: ${imageRemedy}`);
   throw new Error(
     `PostgreSQL ${to} is not installed. It is looked for in /usr/lib/postgresql, /usr/pgsql-*, beside postgres.bin-dir and in guacamole's PATH`,
   );
@@ -43,17 +43,17 @@ export function newPrograms({ installation, request: { to } }: UpgradeJob): Inst
  * Returns the inputs of `pg_upgrade` for the member's own data.
  * @param copy the old and the new directory of a temporary copy, to be used instead.
  */
-export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
+export function upgradeRunOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
   const { paths, installation, configuration, program } = job;
-  const { newDirectory } = upgradePlaces(paths);
-  const side = (programs: Installation, dataDirectory: string) => ({
+  const { newDirectory } = upgradePathsOf(paths);
+  const sideOf = (programs: Installation, dataDirectory: string) => ({
     programs,
     dataDirectory,
-    configuration: configuration.renderAlone(programs.major, dataDirectory),
+    configuration: configuration.renderStandalone(programs.major, dataDirectory),
   });
   return {
-    old: side(installation, copy?.[0] ?? paths.dataDirectory),
-    made: side(newPrograms(job), copy?.[1] ?? newDirectory),
+    old: sideOf(installation, copy?.[0] ?? paths.dataDirectory),
+    made: sideOf(newInstallationOf(job), copy?.[1] ?? newDirectory),
     workDirectory: paths.stateDirectory,
     onOutputLine: (text) => job.log.info("log.line", { source: "upgrade", text }),
     isCopy: copy !== undefined,
@@ -69,9 +69,9 @@ export function serverOf({
   data,
   signal,
 }: Pick<UpgradeJob, "configuration" | "postmaster" | "installation" | "data" | "signal">): LocalServer {
-  const place = postmaster.place ?? configuration.effective;
-  if (place === null || !data.isRunning) throw new Error("PostgreSQL is not running");
-  const { socketDirectory, port } = place;
+  const listenSettings = postmaster.place ?? configuration.effective;
+  if (listenSettings === null || !data.isRunning) throw new Error("PostgreSQL is not running");
+  const { socketDirectory, port } = listenSettings;
   const { binDirectory, major } = installation;
   return { binDirectory, major, socketDirectory, port, signal };
 }
@@ -82,11 +82,11 @@ export function serverOf({
  */
 export function requireLinksOutside(dataDirectory: string): void {
   const wal = join(dataDirectory, "pg_wal");
-  const places = [
+  const directories = [
     ...tablespacesOf(dataDirectory),
     ...(lstatSync(wal).isSymbolicLink() ? [realpathSync(wal)] : []),
   ];
-  const inside = places.find((place) => isWithin(place, dataDirectory));
+  const inside = directories.find((directory) => isWithin(directory, dataDirectory));
   if (inside !== undefined)
     throw new Error(
       `${inside} is a tablespace or the WAL directory, and lies inside the data directory. Move it out first`,
@@ -97,13 +97,18 @@ export function requireLinksOutside(dataDirectory: string): void {
  * Checks that the data is shut down at the old primary's shutdown checkpoint. Two servers with that
  * checkpoint have replayed the same WAL.
  */
-export async function requireEnded({ request, paths, installation, data }: UpgradeJob): Promise<ControlData> {
+export async function requireShutDownAtCheckpoint({
+  request,
+  paths,
+  installation,
+  data,
+}: UpgradeJob): Promise<ControlData> {
   data.requireStopped();
   data.requireTrusted("it is not upgraded");
-  data.refuseOther("it is not upgraded");
+  data.refuseUnexpectedData("it is not upgraded");
   requireLinksOutside(paths.dataDirectory);
   requireMovable(paths.dataDirectory);
-  const control = await controlOf(installation, paths.dataDirectory);
+  const control = await requireControlData(installation, paths.dataDirectory);
   const { state, checkpointLsn } = control;
   if (!state.startsWith("shut down") || checkpointLsn !== request.endLsn)
     throw new Error(

@@ -9,7 +9,7 @@ import { basename, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { renameDurably, syncDirectory } from "../../disk/durable-file.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
-import { moveEntries } from "../../postgres/major-upgrade/own-entries.ts";
+import { moveCarriedOverEntries } from "../../postgres/major-upgrade/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
 import { killServersIn } from "../process/left-program.ts";
@@ -17,9 +17,9 @@ import { separateWalOf } from "../replication/separate-wal.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
 
-const END_POLL_MS = 10;
+const KILL_POLL_MS = 10;
 
-export interface UpgradePlaces {
+export interface UpgradePaths {
   /** The new data directory. It is beside the old one, because hard links cannot cross file systems. */
   readonly newDirectory: string;
   /** The directory that holds the old and the new data of the checks' tests, or of a trial upgrade. */
@@ -28,7 +28,7 @@ export interface UpgradePlaces {
 }
 
 /** Returns the upgrade's paths, and creates nothing. */
-export function upgradePlaces({ dataDirectory, stateDirectory }: StatePaths): UpgradePlaces {
+export function upgradePathsOf({ dataDirectory, stateDirectory }: StatePaths): UpgradePaths {
   return {
     newDirectory: `${dataDirectory}.upgrade`,
     rehearsalDirectory: `${dataDirectory}.upgrade-rehearsal`,
@@ -40,21 +40,21 @@ export function upgradePlaces({ dataDirectory, stateDirectory }: StatePaths): Up
  * Returns the member's paths, with the data directory replaced by the stand-in that the checks' tests and a
  * trial upgrade work on.
  */
-export function standInFor(paths: StatePaths): StatePaths {
-  const dataDirectory = join(upgradePlaces(paths).rehearsalDirectory, "old");
+export function standInPathsOf(paths: StatePaths): StatePaths {
+  const dataDirectory = join(upgradePathsOf(paths).rehearsalDirectory, "old");
   return { ...paths, dataDirectory, asideDirectory: `${dataDirectory}.aside` };
 }
 
 /** The name of the stand-in data's directory in each of the member's tablespaces. */
-export const IN_TABLESPACE = "guacamole-upgrade-rehearsal";
+export const STAND_IN_TABLESPACE_DIRECTORY = "guacamole-upgrade-rehearsal";
 
 /** Returns the directory that holds the WAL directories of the stand-in data. */
-export function rehearsedWalOf(walDirectory: string): string {
+export function standInWalOf(walDirectory: string): string {
   return `${walDirectory}.upgrade-rehearsal`;
 }
 
 /** Replaces the old data with the new data. After a crash, a second call completes the replacement. */
-export function putInPlace(
+export function swapInNewData(
   paths: StatePaths,
   walDirectory: string | null,
   beforeOldLeaves: () => void,
@@ -62,19 +62,19 @@ export function putInPlace(
   const { dataDirectory, asideDirectory: keepOldAt } = paths;
   swapData({
     dataDirectory,
-    incoming: upgradePlaces(paths).newDirectory,
+    incoming: upgradePathsOf(paths).newDirectory,
     keepOldAt,
     walDirectory,
-    beforeOldLeaves,
+    beforeOldDataMoves: beforeOldLeaves,
   });
-  if (existsSync(keepOldAt)) moveEntries(keepOldAt, dataDirectory);
+  if (existsSync(keepOldAt)) moveCarriedOverEntries(keepOldAt, dataDirectory);
 }
 
 /**
  * Returns the separate WAL directory of the current data, or null if `pg_wal` is inside the data directory.
  * @throws {Error} if the WAL's disk is missing.
  */
-export function presentWalOf({ dataDirectory }: StatePaths): string | null {
+export function separateWalDirectoryOf({ dataDirectory }: StatePaths): string | null {
   const wal = separateWalOf(dataDirectory);
   if (!wal.ok) throw new Error(wal.error);
   return wal.value;
@@ -86,15 +86,15 @@ export function upgradeWalOf(walDirectory: string): string {
 }
 
 /** Kills the servers that run in these directories, and resolves when none remains. */
-export async function endServersIn(directories: readonly string[], clock: Clock): Promise<void> {
-  while (killServersIn(directories)) await clock.sleep(END_POLL_MS);
+export async function killAllServersIn(directories: readonly string[], clock: Clock): Promise<void> {
+  while (killServersIn(directories)) await clock.sleep(KILL_POLL_MS);
 }
 
 /**
  * Renames `pg_control` to `pg_control.old`, or back. `pg_upgrade --link` renames the old control file in this
  * way, although the old data remains usable until a server has started on the new data.
  */
-export function setControlAside(dataDirectory: string, isAside: boolean): void {
+export function setControlFileAside(dataDirectory: string, isAside: boolean): void {
   const file = join(dataDirectory, "global", "pg_control");
   const [from, to] = isAside ? [file, `${file}.old`] : [`${file}.old`, file];
   if (existsSync(from) && (isAside || !existsSync(to))) renameDurably(from, to);
@@ -115,9 +115,9 @@ export function removeSlots(dataDirectory: string): void {
  * Makes `pg_tblspc` read-only, or writable again. While it is read-only, no link to a tablespace can be
  * created or removed in that data directory.
  */
-export function sealTablespaces(dataDirectory: string, isSealed: boolean): void {
+export function setTablespaceLinksReadOnly(dataDirectory: string, isReadOnly: boolean): void {
   const links = join(dataDirectory, "pg_tblspc");
-  if (existsSync(links)) chmodSync(links, isSealed ? 0o500 : 0o700);
+  if (existsSync(links)) chmodSync(links, isReadOnly ? 0o500 : 0o700);
 }
 
 /**
@@ -127,8 +127,8 @@ export function sealTablespaces(dataDirectory: string, isSealed: boolean): void 
  */
 export async function removeNewData(paths: StatePaths, linkedMajor: number | null): Promise<void> {
   await removeLinkedData(paths.dataDirectory, linkedMajor, [
-    besideWal(paths, upgradeWalOf),
-    upgradePlaces(paths).newDirectory,
+    pathBesideWal(paths, upgradeWalOf),
+    upgradePathsOf(paths).newDirectory,
   ]);
   await removeStandIn(paths);
   removeConfigurations(paths.stateDirectory);
@@ -142,25 +142,27 @@ export async function removeLinkedData(
   linkedMajor: number | null,
   directories: readonly (string | null)[],
 ): Promise<void> {
-  const isOther = linkedMajor !== null && majorOfData(oldDirectory) !== linkedMajor;
-  const tablespaces = isOther ? tablespacesOf(oldDirectory) : [];
+  const isOtherMajor = linkedMajor !== null && majorOfData(oldDirectory) !== linkedMajor;
+  const tablespaces = isOtherMajor ? tablespacesOf(oldDirectory) : [];
   await removeAll([
-    ...tablespaces.flatMap((place) => versionDirectoriesOf(place, linkedMajor)),
+    ...tablespaces.flatMap((tablespace) => versionDirectoriesOf(tablespace, linkedMajor)),
     ...directories,
   ]);
 }
 
 /** Removes all files of the checks' tests or of a trial upgrade, on every disk. */
 export async function removeStandIn(paths: StatePaths): Promise<void> {
-  const { rehearsalDirectory, bundleFile } = upgradePlaces(paths);
-  const { dataDirectory: copy } = standInFor(paths);
-  sealTablespaces(copy, false);
+  const { rehearsalDirectory: standInDirectory, bundleFile } = upgradePathsOf(paths);
+  const { dataDirectory: copy } = standInPathsOf(paths);
+  setTablespaceLinksReadOnly(copy, false);
   await removeAll([
-    ...tablespacesOf(paths.dataDirectory).map((place) => join(place, IN_TABLESPACE)),
+    ...tablespacesOf(paths.dataDirectory).map((tablespace) =>
+      join(tablespace, STAND_IN_TABLESPACE_DIRECTORY),
+    ),
     // The copy may also have a directory in a tablespace that the member's server has dropped since.
-    ...tablespacesOf(copy).filter((place) => basename(place) === IN_TABLESPACE),
-    besideWal(paths, rehearsedWalOf),
-    rehearsalDirectory,
+    ...tablespacesOf(copy).filter((tablespace) => basename(tablespace) === STAND_IN_TABLESPACE_DIRECTORY),
+    pathBesideWal(paths, standInWalOf),
+    standInDirectory,
     bundleFile,
   ]);
 }
@@ -169,7 +171,10 @@ export async function removeStandIn(paths: StatePaths): Promise<void> {
  * Returns the path that `nameOf` derives from the separate WAL directory. Returns null if the WAL is inside
  * the data directory, or if its disk is missing.
  */
-function besideWal({ dataDirectory }: StatePaths, nameOf: (walDirectory: string) => string): string | null {
+function pathBesideWal(
+  { dataDirectory }: StatePaths,
+  nameOf: (walDirectory: string) => string,
+): string | null {
   const wal = separateWalOf(dataDirectory);
   return wal.ok && wal.value !== null ? nameOf(wal.value) : null;
 }

@@ -13,48 +13,48 @@ import { join } from "node:path";
 import { unreachable } from "../../base/assert.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { PiecePlace } from "../../cluster/major-upgrade/calls.ts";
-import { holdsData, type UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { UPGRADED_DATA } from "../../cluster/member.ts";
+import type { PiecePosition } from "../../cluster/major-upgrade/calls.ts";
+import { locksData, type UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { UPGRADED_DATA_ID_PREFIX } from "../../cluster/member.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
 import { shellCommand } from "../../postgres/backup/pgbackrest.ts";
 import { markDataDirectory, readMarker } from "../../postgres/data-directory.ts";
-import { removeLent, requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
+import { removeCarriedOverLinks, requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major-upgrade/pg-upgrade.ts";
-import { analyzePartitioned, superuserAt } from "../../postgres/major-upgrade/survey-server.ts";
+import { analyzePartitioned, superuserEnvironmentOf } from "../../postgres/major-upgrade/survey-server.ts";
 import { runProgram } from "../../system/program.ts";
-import { withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
+import { withNewData, withPledge, withWalEpoch } from "../failover/fencing-state.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import { killServersIn } from "../process/left-program.ts";
 import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
-import { check } from "./check-step.ts";
-import { relinkOwn, upgrade } from "./data-steps.ts";
+import { checkHost } from "./check-step.ts";
+import { relinkStandby, upgradePrimary } from "./data-steps.ts";
 import { PieceExchange } from "./piece-exchange.ts";
-import { rehearse } from "./trial-steps.ts";
+import { runTrialUpgrade } from "./trial-steps.ts";
 import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 import {
-  endServersIn,
-  presentWalOf,
-  putInPlace,
+  killAllServersIn,
   removeNewData,
   removeSlots,
-  setControlAside,
-  type UpgradePlaces,
-  upgradePlaces,
+  separateWalDirectoryOf,
+  setControlFileAside,
+  swapInNewData,
+  type UpgradePaths,
+  upgradePathsOf,
 } from "./upgrade-places.ts";
 
 /** From this major version on, `pg_upgrade` preserves most planner statistics. */
 const KEEPS_STATISTICS_FROM = 18;
 const JOBS_MAX = 4;
 
-export interface UpgradingParts extends Omit<UpgradeJob, "request" | "signal" | "program"> {
+export interface HostUpgradeParts extends Omit<UpgradeJob, "request" | "signal" | "program"> {
   /** Called when a step has finished or failed. */
-  readonly onNews: () => void;
+  readonly onStepFinished: () => void;
 }
 
 /** The record of the current step, which is stored on this host's disk. */
-interface Kept {
+interface UpgradeRecord {
   readonly report: UpgradeReport;
   readonly to: number;
   /**
@@ -76,16 +76,16 @@ interface Kept {
  */
 const PIECE_BYTES = 512 * 1024;
 
-export class Upgrading {
-  readonly #parts: UpgradingParts;
-  readonly #places: UpgradePlaces;
+export class HostUpgrade {
+  readonly #parts: HostUpgradeParts;
+  readonly #upgradePaths: UpgradePaths;
   readonly #pieces = new PieceExchange();
-  readonly #job: HostJob<Kept>;
-  #lent: DataDirectory | null = null;
+  readonly #job: HostJob<UpgradeRecord>;
+  #dataBeforeUpgrade: DataDirectory | null = null;
 
-  constructor(parts: UpgradingParts) {
+  constructor(parts: HostUpgradeParts) {
     this.#parts = parts;
-    this.#places = upgradePlaces(parts.paths);
+    this.#upgradePaths = upgradePathsOf(parts.paths);
     this.#job = parts.jobs.add("upgrade", () => this.#recover());
   }
 
@@ -98,28 +98,28 @@ export class Upgrading {
    * times.
    */
   get lent(): DataDirectory | null {
-    return this.#lent;
+    return this.#dataBeforeUpgrade;
   }
 
   #recover(): void {
-    const kept = this.#job.stored;
-    if (kept?.switching !== undefined) this.#putInPlace(kept.switching);
-    if (kept?.report.state !== "working") return;
+    const record = this.#job.stored;
+    if (record?.switching !== undefined) this.#swapDirectories(record.switching);
+    if (record?.report.state !== "working") return;
     // A killed process holds its files for a moment, and must not be mistaken for this member's server.
-    while (killServersIn(this.#workedOn(kept.report))) Bun.sleepSync(1);
-    if (kept.report.step === "upgrade") setControlAside(this.#parts.paths.dataDirectory, false);
+    while (killServersIn(this.#serverDirectoriesOf(record.report))) Bun.sleepSync(1);
+    if (record.report.step === "upgrade") setControlFileAside(this.#parts.paths.dataDirectory, false);
     // An interrupted `complete` step is forgotten, so that the statistics are gathered again.
-    if (kept.report.step === "complete") this.#job.save(null);
+    if (record.report.step === "complete") this.#job.save(null);
     else
       this.#job.saveResult({
-        ...kept,
-        report: { ...kept.report, state: "failed", problem: "its supervisor was ended" },
+        ...record,
+        report: { ...record.report, state: "failed", problem: "its supervisor was ended" },
       });
   }
 
   /** @throws {RequestRefused} while the upgrade needs the old data to stay unchanged. */
-  requireFree(): void {
-    if (holdsData(this.report))
+  requireDataUnlocked(): void {
+    if (locksData(this.report))
       throw unavailable("the data is locked until the major version upgrade is committed or undone");
   }
 
@@ -129,68 +129,69 @@ export class Upgrading {
   async begin(request: SupervisorRequest<"begin-upgrade-step">): Promise<void> {
     const { operationId, epoch, step, to } = request;
     const { data, fencing, postmaster } = this.#parts;
-    const before = await data.inspect();
+    const inspected = await data.inspect();
     const { report } = this;
     if (!this.#job.admit(operationId, report?.operationId === operationId && report.step === step)) return;
-    this.requireFree();
+    this.requireDataUnlocked();
     if (report?.state === "working") throw unavailable(`the step '${report.step}' still runs`);
-    const begun: UpgradeReport = { operationId, epoch, step, state: "working" };
-    if (holdsData(begun)) {
+    const workingReport: UpgradeReport = { operationId, epoch, step, state: "working" };
+    if (locksData(workingReport)) {
       data.requireStopped();
       if (fencing.current.pledgedEpoch < epoch || fencing.current.newestEpoch > epoch)
         throw new RequestRefused("stale-epoch", "this member is not fenced for this upgrade");
     }
-    this.#job.save({ report: begun, to });
+    this.#job.save({ report: workingReport, to });
     if (step === "upgrade") {
-      this.#lent = before;
-      postmaster.isLent = true;
+      this.#dataBeforeUpgrade = inspected;
+      postmaster.isUsedByPgUpgrade = true;
     }
     this.#job.start(operationId, ({ signal }) =>
-      this.#carryOut({ ...this.#parts, request, signal, program: this.#job.program(signal) }, begun),
+      this.#carryOut({ ...this.#parts, request, signal, program: this.#job.program(signal) }, workingReport),
     );
   }
 
-  async #carryOut(job: UpgradeJob, begun: UpgradeReport): Promise<void> {
-    const { log, clock, paths, postmaster, data, onNews } = this.#parts;
-    const { step } = begun;
+  async #carryOut(job: UpgradeJob, workingReport: UpgradeReport): Promise<void> {
+    const { log, clock, paths, postmaster, data, onStepFinished } = this.#parts;
+    const { step } = workingReport;
     log.info("supervisor.upgrade.begun", { step, to: job.request.to });
     let result: UpgradeReport;
     try {
-      result = { ...begun, state: "done", ...(await this.#step(job)) };
+      result = { ...workingReport, state: "done", ...(await this.#runStep(job)) };
     } catch (error) {
-      result = { ...begun, state: "failed", problem: messageOf(error) };
+      result = { ...workingReport, state: "failed", problem: messageOf(error) };
     }
     try {
-      if (result.state === "failed") await endServersIn(this.#workedOn(begun), clock);
-      if (step === "upgrade") setControlAside(paths.dataDirectory, false);
+      if (result.state === "failed") await killAllServersIn(this.#serverDirectoriesOf(workingReport), clock);
+      if (step === "upgrade") setControlFileAside(paths.dataDirectory, false);
       removeConfigurations(paths.stateDirectory);
-      const linked = holdsData(begun) ? { controlHash: this.#controlHash() } : {};
-      if (this.report === begun) this.#job.save({ report: result, to: job.request.to, ...linked });
+      const controlHashField = locksData(workingReport) ? { controlHash: this.#controlHash() } : {};
+      if (this.report === workingReport)
+        this.#job.save({ report: result, to: job.request.to, ...controlHashField });
     } catch (error) {
       // The result could not be saved, for example on a full disk. The record on disk still says `working`,
       // which the next supervisor also treats as a failure.
-      result = { ...begun, state: "failed", problem: result.problem ?? messageOf(error) };
-      if (this.report === begun) this.#job.stored = { report: result, to: job.request.to };
+      result = { ...workingReport, state: "failed", problem: result.problem ?? messageOf(error) };
+      if (this.report === workingReport) this.#job.stored = { report: result, to: job.request.to };
     }
-    this.#lent = null;
-    postmaster.isLent = false;
-    data.forgetControl();
+    this.#dataBeforeUpgrade = null;
+    postmaster.isUsedByPgUpgrade = false;
+    data.invalidateControl();
     log.info("supervisor.upgrade.ended", { step, state: result.state, problem: result.problem ?? null });
-    onNews();
+    onStepFinished();
   }
 
-  async #step(job: UpgradeJob): Promise<StepResult> {
+  async #runStep(job: UpgradeJob): Promise<StepResult> {
     const { step } = job.request;
     switch (step) {
       case "check":
         await removeNewData(job.paths, null);
-        return check(job);
+        return checkHost(job);
       case "rehearse":
-        return rehearse(job);
+        return runTrialUpgrade(job);
       case "upgrade":
-        return upgrade(job);
+        return upgradePrimary(job);
       case "relink":
-        return relinkOwn(job, (path) => this.#pieces.read(path, job.signal));
+        return relinkStandby(job, (path) => this.#pieces.read(path, job.signal));
       case "complete":
         return complete(job);
       default:
@@ -199,21 +200,21 @@ export class Upgrading {
   }
 
   /** Returns the data directories in which this step starts servers. */
-  #workedOn({ step }: UpgradeReport): readonly string[] {
-    const own = step === "upgrade" ? [this.#parts.paths.dataDirectory] : [];
-    const { newDirectory, rehearsalDirectory } = this.#places;
-    const rehearsed = unlessMissingSync(() => readdirSync(rehearsalDirectory)) ?? [];
-    return [...own, newDirectory, ...rehearsed.map((name) => join(rehearsalDirectory, name))];
+  #serverDirectoriesOf({ step }: UpgradeReport): readonly string[] {
+    const memberDirectories = step === "upgrade" ? [this.#parts.paths.dataDirectory] : [];
+    const { newDirectory, rehearsalDirectory: standInDirectory } = this.#upgradePaths;
+    const standInNames = unlessMissingSync(() => readdirSync(standInDirectory)) ?? [];
+    return [...memberDirectories, newDirectory, ...standInNames.map((name) => join(standInDirectory, name))];
   }
 
   /**
    * Receives a piece of the primary's data on a standby's host.
    * @returns the position of the next piece that the step needs.
    */
-  takePiece({ operationId, piece }: SupervisorRequest<"take-piece">): Promise<PiecePlace | null> {
+  takePiece({ operationId, piece }: SupervisorRequest<"take-piece">): Promise<PiecePosition | null> {
     const isWorking = () => this.report?.operationId === operationId && this.report.state === "working";
-    if (piece !== undefined && isWorking()) this.#pieces.give(piece);
-    return this.#pieces.next(isWorking, this.#parts.clock);
+    if (piece !== undefined && isWorking()) this.#pieces.deliver(piece);
+    return this.#pieces.nextRequested(isWorking, this.#parts.clock);
   }
 
   /** Reads a piece of the upgraded data on the primary's host. @returns the piece in base64. */
@@ -221,7 +222,7 @@ export class Upgrading {
     const { report } = this;
     if (report?.operationId !== operationId || report.step !== "upgrade" || report.state !== "done")
       throw unavailable("this host has no data of that upgrade");
-    const file = path === "" ? this.#places.bundleFile : join(this.#places.newDirectory, path);
+    const file = path === "" ? this.#upgradePaths.bundleFile : join(this.#upgradePaths.newDirectory, path);
     return Buffer.from(
       await Bun.file(file)
         .slice(offset, offset + PIECE_BYTES)
@@ -235,15 +236,15 @@ export class Upgrading {
    * the background.
    */
   async discard({ operationId, isRollback }: SupervisorRequest<"discard-upgrade">): Promise<void> {
-    const kept = this.#job.stored;
-    if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
+    const record = this.#job.stored;
+    if (record?.report.operationId !== operationId || record.switching !== undefined) return;
     const { paths } = this.#parts;
     this.#job.abort(CANCELLED);
-    if (holdsData(kept.report)) {
+    if (locksData(record.report)) {
       await this.#job.ended();
       if (this.#job.stored?.report.operationId !== operationId) return;
       if (isRollback === true) removeSlots(paths.dataDirectory);
-      await removeNewData(paths, kept.to);
+      await removeNewData(paths, record.to);
       return this.#job.save(null);
     }
     this.#job.stored = null;
@@ -259,52 +260,59 @@ export class Upgrading {
    */
   async switch({ operationId, epoch }: SupervisorRequest<"switch-upgrade">): Promise<void> {
     const { data, paths, log } = this.#parts;
-    const kept = this.#job.stored;
-    if (kept?.report.operationId !== operationId) return;
-    let { switching } = kept;
+    const record = this.#job.stored;
+    if (record?.report.operationId !== operationId) return;
+    let { switching } = record;
     if (switching === undefined) {
-      const { newDirectory } = this.#places;
+      const { newDirectory } = this.#upgradePaths;
       data.requireStopped();
-      const isSound =
-        kept.report.state === "done" && existsSync(newDirectory) && kept.controlHash === this.#controlHash();
-      if (!isSound) {
+      const isNewDataIntact =
+        record.report.state === "done" &&
+        existsSync(newDirectory) &&
+        record.controlHash === this.#controlHash();
+      if (!isNewDataIntact) {
         const why = `${newDirectory} is gone, or a server was started on the old data, whose files it shares`;
         log.error("supervisor.upgrade.given-up", { why });
         await this.discard({ kind: "discard-upgrade", operationId });
         throw unavailable(why);
       }
       requireMovable(paths.dataDirectory);
-      removeLent(newDirectory);
+      removeCarriedOverLinks(newDirectory);
       // The old major version's binaries may be gone by now, as in a newer container image, so this code
       // needs none of them.
-      const old = data.contents();
-      const marker = old.kind === "foreign" && old.isOfOtherMajor ? readMarker(paths.dataDirectory) : null;
+      const oldData = data.contents();
+      const marker =
+        oldData.kind === "foreign" && oldData.isOfOtherMajor ? readMarker(paths.dataDirectory) : null;
       markDataDirectory(newDirectory, marker?.clusterId ?? data.requireOurs("replace"));
-      switching = { epoch, dataId: UPGRADED_DATA + randomUUID(), walDirectory: presentWalOf(paths) };
-      this.#job.save({ ...kept, switching });
+      switching = {
+        epoch,
+        dataId: UPGRADED_DATA_ID_PREFIX + randomUUID(),
+        walDirectory: separateWalDirectoryOf(paths),
+      };
+      this.#job.save({ ...record, switching });
     }
-    this.#putInPlace(switching);
+    this.#swapDirectories(switching);
   }
 
   /** Replaces the old data with the new data. After a crash, the replacement continues where it stopped. */
-  #putInPlace({ epoch, dataId, walDirectory }: NonNullable<Kept["switching"]>): void {
+  #swapDirectories({ epoch, dataId, walDirectory }: NonNullable<UpgradeRecord["switching"]>): void {
     const { paths, data, fencing, installation, inherited, log } = this.#parts;
     const { dataDirectory } = paths;
-    const { bundleFile } = this.#places;
+    const { bundleFile } = this.#upgradePaths;
     const beforeOldLeaves = () => {
       inherited.forget();
       // Without its control file no server can start on the old data, whose files another major version is
       // about to write.
-      setControlAside(dataDirectory, true);
+      setControlFileAside(dataDirectory, true);
     };
-    putInPlace(paths, walDirectory, beforeOldLeaves);
+    swapInNewData(paths, walDirectory, beforeOldLeaves);
     installation.follow(dataDirectory);
-    const begun = withPledge(
-      withWal(fencing.current, { epoch, timelines: [{ timeline: 1 as TimelineId, epoch }] }),
+    const fencingState = withPledge(
+      withWalEpoch(fencing.current, { epoch, timelines: [{ timeline: 1 as TimelineId, epoch }] }),
       epoch,
     );
-    fencing.keep(begun.dataId === dataId ? begun : withNewData(begun, dataId));
-    data.forgetControl();
+    fencing.save(fencingState.dataId === dataId ? fencingState : withNewData(fencingState, dataId));
+    data.invalidateControl();
     data.trust();
     rmSync(bundleFile, { force: true });
     this.#job.save(null);
@@ -341,9 +349,9 @@ async function analyze(job: UpgradeJob): Promise<string | null> {
     ...["--all", "--analyze-in-stages", `--jobs=${Math.min(JOBS_MAX, availableParallelism())}`],
     ...(job.installation.major >= KEEPS_STATISTICS_FROM ? ["--missing-stats-only"] : []),
   ];
-  const done = await runProgram({ command, environment: superuserAt(server), ...job.program });
-  if (!done.ok)
-    return `planner statistics are missing until this command succeeds: ${shellCommand(command)} (${done.error.message})`;
+  const result = await runProgram({ command, environment: superuserEnvironmentOf(server), ...job.program });
+  if (!result.ok)
+    return `planner statistics are missing until this command succeeds: ${shellCommand(command)} (${result.error.message})`;
   return analyzePartitioned(server).then(
     () => null,
     (error: unknown) =>

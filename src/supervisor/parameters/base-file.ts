@@ -13,14 +13,14 @@ import { messageOf } from "../../base/message-of.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { readFlatConfig } from "../../postgres/parameters/flat-config.ts";
-import { saidOf } from "../../postgres/parameters/try-config.ts";
+import { failureMessagesOf } from "../../postgres/parameters/try-config.ts";
 import { askProgram } from "../../system/program.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface BaseFileOptions {
   readonly paths: Pick<StatePaths, "dataDirectory" | "stateDirectory" | "acceptedBaseFile">;
   readonly binDirectory: () => string;
-  /** Called when `standIn` has changed. */
+  /** Called when `fallbackFile` has changed. */
   readonly onChange: () => void;
   readonly log: Log;
 }
@@ -32,10 +32,10 @@ export class BaseFile {
    * PostgreSQL accepts the base file, or has not been asked yet.
    */
   #rejected: { readonly text: string; readonly why: string; readonly hasCopy: boolean } | null = null;
-  #isChangeOwed = false;
-  #running: Promise<void> = Promise.resolve();
-  #next: Promise<void> | null = null;
-  #told = "";
+  #isOnChangePending = false;
+  #runningCheck: Promise<void> = Promise.resolve();
+  #queuedCheck: Promise<void> | null = null;
+  #lastLoggedError = "";
 
   constructor(options: BaseFileOptions) {
     this.#options = options;
@@ -45,7 +45,7 @@ export class BaseFile {
    * The accepted copy to include instead of the base file. Null if the base file is not rejected, or if there
    * is no copy.
    */
-  get standIn(): string | null {
+  get fallbackFile(): string | null {
     return this.#rejected?.hasCopy === true ? this.#options.paths.acceptedBaseFile : null;
   }
 
@@ -53,18 +53,18 @@ export class BaseFile {
   get problem(): string | null {
     if (this.#rejected === null) return null;
     const { why, hasCopy } = this.#rejected;
-    const result = hasCopy
+    const consequence = hasCopy
       ? "It uses the last version that it accepted"
       : "It may ignore reloads and would not start, so a failover may stall";
-    return `PostgreSQL rejects its postgresql.conf: ${why}. ${result}`;
+    return `PostgreSQL rejects its postgresql.conf: ${why}. ${consequence}`;
   }
 
   /**
    * Whether `check` must be called again. The repair of an included file is not noticed in any other way, so
    * a rejected configuration is read repeatedly.
    */
-  get needsLook(): boolean {
-    return this.#rejected !== null || this.#isChangeOwed;
+  get needsCheck(): boolean {
+    return this.#rejected !== null || this.#isOnChangePending;
   }
 
   /**
@@ -72,23 +72,23 @@ export class BaseFile {
    * promise never rejects, and a stalled disk blocks only these checks.
    */
   check(): Promise<void> {
-    this.#next ??= this.#running.then(() => {
-      this.#next = null;
-      this.#running = this.#check().catch((error: unknown) => this.#complain(error));
-      return this.#running;
+    this.#queuedCheck ??= this.#runningCheck.then(() => {
+      this.#queuedCheck = null;
+      this.#runningCheck = this.#check().catch((error: unknown) => this.#logErrorOnce(error));
+      return this.#runningCheck;
     });
-    return this.#next;
+    return this.#queuedCheck;
   }
 
   async #check(): Promise<void> {
-    const before = this.standIn;
-    await this.#judge();
-    this.#isChangeOwed ||= this.standIn !== before;
-    if (this.#isChangeOwed) this.#options.onChange();
-    this.#isChangeOwed = false;
+    const previousFallback = this.fallbackFile;
+    await this.#validate();
+    this.#isOnChangePending ||= this.fallbackFile !== previousFallback;
+    if (this.#isOnChangePending) this.#options.onChange();
+    this.#isOnChangePending = false;
   }
 
-  async #judge(): Promise<void> {
+  async #validate(): Promise<void> {
     const { paths, log } = this.#options;
     const file = join(paths.dataDirectory, "postgresql.conf");
     const text = await unlessMissing(readFlatConfig(file));
@@ -99,7 +99,7 @@ export class BaseFile {
     }
     const why = await this.#whyRejected(file);
     // If the files changed while PostgreSQL read them, its answer may be about a different text.
-    if (text !== (await unlessMissing(readFlatConfig(file)))) return this.#judge();
+    if (text !== (await unlessMissing(readFlatConfig(file)))) return this.#validate();
     this.#rejected = why === null ? null : { text, why, hasCopy: existsSync(paths.acceptedBaseFile) };
     if (why === null) writeDurably(paths.acceptedBaseFile, (write) => write(Buffer.from(text, "latin1")));
     else log.warn("supervisor.config.rejected", { why });
@@ -114,15 +114,15 @@ export class BaseFile {
     const settings = [`config_file=${file}`, `data_directory=${paths.stateDirectory}`, "lc_messages=C"];
     const options = [...settings, "log_min_messages=warning"].flatMap((setting) => ["-c", setting]);
     const program = join(binDirectory(), "postgres");
-    const asked = await askProgram([program, "-D", paths.stateDirectory, ...options, "-C", "port"]);
-    if (asked.ok) return null;
-    if (!asked.error.stderr.includes("contains errors")) throw new Error(asked.error.message);
-    return saidOf(asked.error.stderr);
+    const run = await askProgram([program, "-D", paths.stateDirectory, ...options, "-C", "port"]);
+    if (run.ok) return null;
+    if (!run.error.stderr.includes("contains errors")) throw new Error(run.error.message);
+    return failureMessagesOf(run.error.stderr);
   }
 
-  #complain(error: unknown): void {
-    if (messageOf(error) === this.#told) return;
-    this.#told = messageOf(error);
-    this.#options.log.warn("supervisor.config.not-checked", { error: this.#told });
+  #logErrorOnce(error: unknown): void {
+    if (messageOf(error) === this.#lastLoggedError) return;
+    this.#lastLoggedError = messageOf(error);
+    this.#options.log.warn("supervisor.config.not-checked", { error: this.#lastLoggedError });
   }
 }

@@ -8,23 +8,26 @@ import { dirname, join } from "node:path";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { hostTime } from "../process/host-time.ts";
 
-export interface MachinePlaces {
+export interface SystemPaths {
   /** The mount point of sysfs, normally `/sys`. */
   readonly sys: string;
   /** The file that lists this process's control groups, normally `/proc/self/cgroup`. */
   readonly cgroupFile: string;
 }
 
-const HERE: MachinePlaces = { sys: "/sys", cgroupFile: "/proc/self/cgroup" };
+const DEFAULT_SYSTEM_PATHS: SystemPaths = { sys: "/sys", cgroupFile: "/proc/self/cgroup" };
 
 /**
  * Returns the memory, cores and disk that PostgreSQL can use. An unknown value never makes it throw. If
  * `dataDirectory` does not exist, the disk of its nearest existing parent is reported.
  */
-export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE): MachineFacts {
-  const limit = memoryLimit(places);
-  const standing = nearestExisting(dataDirectory);
-  const { blocks, bsize } = statfsSync(standing);
+export function machineFacts(
+  dataDirectory: string,
+  systemPaths: SystemPaths = DEFAULT_SYSTEM_PATHS,
+): MachineFacts {
+  const limit = memoryLimit(systemPaths);
+  const existingPath = nearestExisting(dataDirectory);
+  const { blocks, bsize } = statfsSync(existingPath);
   return {
     memoryBytes: limit?.bytes ?? totalmem(),
     isMemoryLimited: limit !== null,
@@ -33,9 +36,9 @@ export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE
     memoryId: `${hostTime().bootId}/${limit === null ? "" : statSync(dirname(limit.file)).ino}`,
     cores: Math.max(
       1,
-      Math.floor(Math.min(availableParallelism(), coreLimit(places) ?? Number.POSITIVE_INFINITY)),
+      Math.floor(Math.min(availableParallelism(), coreLimit(systemPaths) ?? Number.POSITIVE_INFINITY)),
     ),
-    disk: diskKind(statSync(standing).dev, places.sys),
+    disk: diskKind(statSync(existingPath).dev, systemPaths.sys),
     diskBytes: blocks * bsize,
   };
 }
@@ -49,16 +52,22 @@ export function nearestExisting(path: string): string {
  * Returns the bytes of memory that the kernel's page cache has or could get: the free and cached memory of
  * the host, or that within the smallest control group limit if it is less.
  */
-export function cacheRoom(places: MachinePlaces = HERE): number {
-  const availableKb = /^MemAvailable: +(\d+)/m.exec(read("/proc/meminfo") ?? "")?.[1];
+export function pageCacheCapacityBytes(systemPaths: SystemPaths = DEFAULT_SYSTEM_PATHS): number {
+  const availableKb = /^MemAvailable: +(\d+)/m.exec(readTextOrNull("/proc/meminfo") ?? "")?.[1];
   const hostBytes = availableKb === undefined ? freemem() : 1_024 * Number(availableKb);
-  const limit = memoryLimit(places);
+  const limit = memoryLimit(systemPaths);
   if (limit === null) return hostBytes;
-  const [directory, isUnified] = [dirname(limit.file), limit.file.endsWith("memory.max")];
-  const usedBytes = Number(read(join(directory, isUnified ? "memory.current" : "memory.usage_in_bytes")));
-  const lists = isUnified ? /^(?:in)?active_file (\d+)/gm : /^total_(?:in)?active_file (\d+)/gm;
-  const counts = [...(read(join(directory, "memory.stat")) ?? "").matchAll(lists)];
-  const cachedBytes = counts.reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+  const [directory, isCgroupV2] = [dirname(limit.file), limit.file.endsWith("memory.max")];
+  const usedBytes = Number(
+    readTextOrNull(join(directory, isCgroupV2 ? "memory.current" : "memory.usage_in_bytes")),
+  );
+  const cacheCounterPattern = isCgroupV2
+    ? /^(?:in)?active_file (\d+)/gm
+    : /^total_(?:in)?active_file (\d+)/gm;
+  const cacheCounters = [
+    ...(readTextOrNull(join(directory, "memory.stat")) ?? "").matchAll(cacheCounterPattern),
+  ];
+  const cachedBytes = cacheCounters.reduce((sum, [, bytes]) => sum + Number(bytes), 0);
   return Math.min(hostBytes, limit.bytes - usedBytes + cachedBytes);
 }
 
@@ -66,14 +75,14 @@ export function cacheRoom(places: MachinePlaces = HERE): number {
  * Returns the smallest memory limit of this process's control group and its parents, or null if no limit is
  * below the host's memory.
  */
-function memoryLimit({ sys, cgroupFile }: MachinePlaces): { file: string; bytes: number } | null {
+function memoryLimit({ sys, cgroupFile }: SystemPaths): { file: string; bytes: number } | null {
   const { unified, memory } = cgroupsIn(cgroupFile);
   const files = [
-    ...upwards(unified).map((path) => join(sys, "fs/cgroup", path, "memory.max")),
-    ...upwards(memory).map((path) => join(sys, "fs/cgroup/memory", path, "memory.limit_in_bytes")),
+    ...pathAndParents(unified).map((path) => join(sys, "fs/cgroup", path, "memory.max")),
+    ...pathAndParents(memory).map((path) => join(sys, "fs/cgroup/memory", path, "memory.limit_in_bytes")),
   ];
   const limits = files
-    .map((file) => ({ file, bytes: Number(read(file)) }))
+    .map((file) => ({ file, bytes: Number(readTextOrNull(file)) }))
     .filter(({ bytes }) => bytes > 0 && bytes < totalmem());
   return limits.sort((a, b) => a.bytes - b.bytes)[0] ?? null;
 }
@@ -81,12 +90,12 @@ function memoryLimit({ sys, cgroupFile }: MachinePlaces): { file: string; bytes:
 /**
  * Returns the CPU quota of this process's control groups (cgroup v2) in cores, or null if there is no quota.
  */
-function coreLimit({ sys, cgroupFile }: MachinePlaces): number | null {
+function coreLimit({ sys, cgroupFile }: SystemPaths): number | null {
   const { unified } = cgroupsIn(cgroupFile);
-  const quotas = upwards(unified)
+  const quotas = pathAndParents(unified)
     .map(
       (path) =>
-        read(join(sys, "fs/cgroup", path, "cpu.max"))
+        readTextOrNull(join(sys, "fs/cgroup", path, "cpu.max"))
           ?.split(" ")
           .map(Number) ?? [],
     )
@@ -97,9 +106,9 @@ function coreLimit({ sys, cgroupFile }: MachinePlaces): number | null {
 }
 
 function cgroupsIn(file: string): { readonly unified: string | null; readonly memory: string | null } {
-  const lines = (read(file) ?? "").split("\n").map((line) => line.split(":"));
-  const pathOf = (isMeant: (controllers: string) => boolean) =>
-    lines.find(([, controllers = "-"]) => isMeant(controllers))?.[2] ?? null;
+  const lines = (readTextOrNull(file) ?? "").split("\n").map((line) => line.split(":"));
+  const pathOf = (matchesControllers: (controllers: string) => boolean) =>
+    lines.find(([, controllers = "-"]) => matchesControllers(controllers))?.[2] ?? null;
   return {
     unified: pathOf((controllers) => controllers === ""),
     memory: pathOf((controllers) => controllers.split(",").includes("memory")),
@@ -110,9 +119,9 @@ function cgroupsIn(file: string): { readonly unified: string | null; readonly me
  * Returns a control group's path and those of its parents. The list includes the root, where a container sees
  * its own control group.
  */
-function upwards(path: string | null): readonly string[] {
+function pathAndParents(path: string | null): readonly string[] {
   if (path === null) return [];
-  return path === "/" || path === "." ? ["/"] : [path, ...upwards(dirname(path))];
+  return path === "/" || path === "." ? ["/"] : [path, ...pathAndParents(dirname(path))];
 }
 
 /**
@@ -124,13 +133,15 @@ function diskKind(device: number, sys: string): MachineFacts["disk"] {
   const minor = (device & 0xff) | ((device >> 12) & 0xfff00);
   const link = join(sys, "dev/block", `${major}:${minor}`);
   if (!existsSync(link)) return "unknown";
-  const place = realpathSync(link);
-  const said = read(join(place, "queue/rotational")) ?? read(join(dirname(place), "queue/rotational"));
-  if (said === null) return "unknown";
-  return said === "0" ? "ssd" : "rotating";
+  const deviceDirectory = realpathSync(link);
+  const rotational =
+    readTextOrNull(join(deviceDirectory, "queue/rotational")) ??
+    readTextOrNull(join(dirname(deviceDirectory), "queue/rotational"));
+  if (rotational === null) return "unknown";
+  return rotational === "0" ? "ssd" : "rotating";
 }
 
-function read(file: string): string | null {
+function readTextOrNull(file: string): string | null {
   try {
     return readFileSync(file, "utf8").trim();
   } catch {

@@ -29,10 +29,10 @@ export function renderWalBuffers(sharedBlocks: number, segmentBytes: number): st
 export async function sizeWalBuffers({ data, paths, log }: Parts, command: readonly string[]): Promise<void> {
   try {
     const control = await data.readControl();
-    const asked = await askProgram([...command, "-C", "shared_buffers"]);
+    const showRun = await askProgram([...command, "-C", "shared_buffers"]);
     // If PostgreSQL's files cannot be read, the start itself reports the error.
-    if (control === null || !asked.ok) return;
-    const text = renderWalBuffers(Number(asked.value.stdout), control.walSegmentBytes);
+    if (control === null || !showRun.ok) return;
+    const text = renderWalBuffers(Number(showRun.value.stdout), control.walSegmentBytes);
     if (text !== readFileSync(paths.walBuffersFile, "utf8")) writeDurably(paths.walBuffersFile, text);
   } catch (error) {
     log.warn("supervisor.start.wal-buffers-not-sized", { error: String(error) });

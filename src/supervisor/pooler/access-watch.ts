@@ -3,8 +3,8 @@
  * disconnected after a change of their password.
  */
 import type { Pool } from "../../cluster/pooler/pooler.ts";
-import { PASSWORD_CHANGED, TURNED_AWAY_MS, type TurnedAway } from "../../cluster/pooler/refusals.ts";
-import type { Logins } from "./login-watch.ts";
+import { PASSWORD_CHANGED, REFUSAL_REPORTED_MS, type RefusedRole } from "../../cluster/pooler/refusals.ts";
+import type { RoleLogins } from "./login-watch.ts";
 
 /** A client that has logged in. */
 export interface PooledClient {
@@ -24,11 +24,11 @@ export interface PooledClient {
  * after a change of the password the pool can open no connection until a client has logged in with the new
  * one, which also rescues all other clients.
  */
-const GRACE_MS = 5_000;
-const REPORTED_MAX = 20;
+const PASSWORD_GRACE_MS = 5_000;
+const ROLES_REPORTED_MAX = 20;
 
 /** The clients that a pool had when a change of their password was detected. */
-interface Outdated {
+interface OutdatedClients {
   readonly ids: ReadonlySet<string>;
   readonly sinceMs: number;
 }
@@ -37,48 +37,57 @@ export class AccessWatch {
   /** The password hash of each role that had clients at the last check. */
   #passwords = new Map<string, string>();
   /** The clients with an outdated password in each pool, by `keyOf`. */
-  #outdated = new Map<string, Outdated>();
-  /** The roles whose password has changed since the last call of `clientsToEnd`. */
-  readonly #changed = new Set<string>();
+  #outdatedByPool = new Map<string, OutdatedClients>();
+  /** The roles whose password has changed since the last call of `clientsToDisconnect`. */
+  readonly #rolesWithNewPassword = new Set<string>();
   /**
    * The roles that are reported as refused, with the reason and the time of their last client or login
    * attempt.
    */
-  readonly #turnedAway = new Map<string, { readonly why: string; readonly atMs: number }>();
+  readonly #refusedRoles = new Map<string, { readonly why: string; readonly atMs: number }>();
 
-  get turnedAway(): readonly TurnedAway[] {
-    return [...this.#turnedAway].map(([role, { why }]) => ({ role, why }));
+  get turnedAway(): readonly RefusedRole[] {
+    return [...this.#refusedRoles].map(([role, { why }]) => ({ role, why }));
   }
 
-  /** Whether `clientsToEnd` has work to do. */
+  /** Whether `clientsToDisconnect` has work to do. */
   get isWatchingClients(): boolean {
-    return this.#changed.size + this.#outdated.size > 0;
+    return this.#rolesWithNewPassword.size + this.#outdatedByPool.size > 0;
   }
 
   /**
    * Records changed passwords, and updates the list of refused roles.
    *
-   * @param logins the primary's answer for the roles that are in `connected`, `tried` or `turnedAway`.
+   * @param logins the primary's answer for the roles that are in `connected`, `failedRoles` or `turnedAway`.
    * @param connected the roles that have clients.
-   * @param tried the roles that have had a failed login.
+   * @param failedRoles the roles that have had a failed login.
    */
-  note(logins: Logins, connected: readonly string[], tried: readonly string[], nowMs: number): void {
-    const before = this.#passwords;
+  update(
+    logins: RoleLogins,
+    connected: readonly string[],
+    failedRoles: readonly string[],
+    nowMs: number,
+  ): void {
+    const previousPasswords = this.#passwords;
     this.#passwords = new Map(connected.map((role) => [role, logins.get(role)?.password ?? ""]));
     for (const [role, password] of this.#passwords) {
-      const was = before.get(role) ?? password;
+      const previousPassword = previousPasswords.get(role) ?? password;
       // Prefixes are compared, because only the start of a refused role's hash is known.
-      if (!was.startsWith(password) && !password.startsWith(was)) this.#changed.add(role);
+      if (!previousPassword.startsWith(password) && !password.startsWith(previousPassword))
+        this.#rolesWithNewPassword.add(role);
     }
     for (const [role, { refusal }] of logins) {
-      const known = this.#turnedAway.get(role);
-      const isSeen = this.#passwords.has(role) || tried.includes(role);
-      if (refusal !== null && isSeen) this.#report(role, refusal, nowMs);
-      else if (known === undefined) continue;
-      else if (nowMs - known.atMs >= TURNED_AWAY_MS) this.#turnedAway.delete(role);
-      else if (refusal !== null) this.#report(role, refusal, known.atMs);
-      else if (known.why !== PASSWORD_CHANGED || (this.#passwords.has(role) && !before.has(role)))
-        this.#turnedAway.delete(role);
+      const reported = this.#refusedRoles.get(role);
+      const isActive = this.#passwords.has(role) || failedRoles.includes(role);
+      if (refusal !== null && isActive) this.#recordRefusal(role, refusal, nowMs);
+      else if (reported === undefined) continue;
+      else if (nowMs - reported.atMs >= REFUSAL_REPORTED_MS) this.#refusedRoles.delete(role);
+      else if (refusal !== null) this.#recordRefusal(role, refusal, reported.atMs);
+      else if (
+        reported.why !== PASSWORD_CHANGED ||
+        (this.#passwords.has(role) && !previousPasswords.has(role))
+      )
+        this.#refusedRoles.delete(role);
     }
   }
 
@@ -86,29 +95,35 @@ export class AccessWatch {
    * Returns the ids of the clients whose next transaction may find no server connection. No client is chosen
    * while it is in a transaction or has a pooled session.
    */
-  clientsToEnd(clients: readonly PooledClient[], pools: readonly Pool[], nowMs: number): readonly string[] {
-    const served = new Set(pools.filter((pool) => pool.activeServers + pool.idleServers > 0).map(keyOf));
-    const before = this.#outdated;
-    this.#outdated = new Map();
-    const ended: PooledClient[] = [];
-    for (const [key, present] of Map.groupBy(clients, keyOf)) {
-      const isNew = present.some(({ role }) => this.#changed.has(role));
-      const outdated = isNew
-        ? { ids: new Set(present.map(({ id }) => id)), sinceMs: nowMs }
-        : before.get(key);
-      if (outdated === undefined || present.some(({ id }) => !outdated.ids.has(id))) continue;
-      this.#outdated.set(key, outdated);
-      if (!served.has(key) || nowMs - outdated.sinceMs >= GRACE_MS)
-        ended.push(...present.filter(({ isLinked }) => !isLinked));
+  clientsToDisconnect(
+    clients: readonly PooledClient[],
+    pools: readonly Pool[],
+    nowMs: number,
+  ): readonly string[] {
+    const poolsWithServers = new Set(
+      pools.filter((pool) => pool.activeServers + pool.idleServers > 0).map(keyOf),
+    );
+    const previousOutdated = this.#outdatedByPool;
+    this.#outdatedByPool = new Map();
+    const toDisconnect: PooledClient[] = [];
+    for (const [key, poolClients] of Map.groupBy(clients, keyOf)) {
+      const hasNewPassword = poolClients.some(({ role }) => this.#rolesWithNewPassword.has(role));
+      const outdated = hasNewPassword
+        ? { ids: new Set(poolClients.map(({ id }) => id)), sinceMs: nowMs }
+        : previousOutdated.get(key);
+      if (outdated === undefined || poolClients.some(({ id }) => !outdated.ids.has(id))) continue;
+      this.#outdatedByPool.set(key, outdated);
+      if (!poolsWithServers.has(key) || nowMs - outdated.sinceMs >= PASSWORD_GRACE_MS)
+        toDisconnect.push(...poolClients.filter(({ isLinked }) => !isLinked));
     }
-    this.#changed.clear();
-    for (const { role } of ended) this.#report(role, PASSWORD_CHANGED, nowMs);
-    return ended.map(({ id }) => id);
+    this.#rolesWithNewPassword.clear();
+    for (const { role } of toDisconnect) this.#recordRefusal(role, PASSWORD_CHANGED, nowMs);
+    return toDisconnect.map(({ id }) => id);
   }
 
-  #report(role: string, why: string, atMs: number): void {
-    if (this.#turnedAway.has(role) || this.#turnedAway.size < REPORTED_MAX)
-      this.#turnedAway.set(role, { why, atMs });
+  #recordRefusal(role: string, why: string, atMs: number): void {
+    if (this.#refusedRoles.has(role) || this.#refusedRoles.size < ROLES_REPORTED_MAX)
+      this.#refusedRoles.set(role, { why, atMs });
   }
 }
 

@@ -1,31 +1,31 @@
 /**
  * Keeps PgBouncer's pools to the primary within the connection budget that all poolers share. It checks the
- * pools at each step of `PoolerSteering`, and more often while a pool may have to grow or shrink.
+ * pools at each step of `PoolerController`, and more often while a pool may have to grow or shrink.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { BudgetUse } from "../../cluster/pooler/budget.ts";
-import { othersOf, useOf } from "../../cluster/pooler/census.ts";
+import { budgetUseFromCensus, otherPoolsOf } from "../../cluster/pooler/census.ts";
 import type { Pool, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import {
+  type BudgetShare,
   type OwnPool,
   type ServerDemand,
-  type Share,
   shareBudget,
 } from "../../cluster/pooler/share-budget.ts";
 import {
-  GATE_OPEN,
   type PoolLimits,
   poolLimits,
-  sizeInFile,
+  poolSizeInFile,
+  RESERVE_POOL_OPEN,
   UNLIMITED,
 } from "../../postgres/pooler/pool-limits.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
-import { DeadMan } from "./dead-man.ts";
+import { WatchdogShell } from "./dead-man.ts";
 import type { PoolerConsole, PoolLoad } from "./pooler-console.ts";
-import { ServerCount } from "./server-count.ts";
+import { ConnectionCounter } from "./server-count.ts";
 
 export interface BudgetOptions {
   readonly process: StartedProcess;
@@ -38,7 +38,7 @@ export interface BudgetOptions {
   /** Returns the database names that are routed to the standby. */
   readonly readers: () => ReadonlyMap<string, string>;
   /** Returns a value that changes when the number of the primary's processes changes. */
-  readonly primarySign: () => string;
+  readonly primaryChangeKey: () => string;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -47,53 +47,53 @@ export interface BudgetOptions {
  * The interval between checks: just after a pool was allowed to grow (`growing`), while the pools could
  * outgrow the budget (`tight`), and while a pool is near its size (`near`).
  */
-const LOOK_MS = { growing: 10, tight: 50, near: 200 };
+const CHECK_INTERVAL_MS = { growing: 10, tight: 50, near: 200 };
 /**
  * How long the fastest checks continue after a pool has grown, so that they also serve an application that
  * opens its sessions one by one.
  */
-const GROWING_MS = 500;
+const FAST_CHECKS_MS = 500;
 /**
  * How long a check waits for a new count of the primary's connections. After that it uses the previous count.
  */
-const COUNT_MS = 100;
+const COUNT_WAIT_MS = 100;
 /**
  * Clients are reported as waiting for the budget only after this long. A shorter wait is a burst, or the time
  * in which other pools release connections.
  */
-const SHORT_MS = 3_000;
+const SHORTAGE_GRACE_MS = 3_000;
 
-export class BudgetKeeper {
+export class BudgetManager {
   /** The use of the budget, or null if the primary's connections have not been counted. */
   use: BudgetUse | null = null;
   readonly #options: BudgetOptions;
-  readonly #primary: ServerCount;
+  readonly #connectionCounter: ConnectionCounter;
   /**
    * The share of the budget that was last applied. Null while PgBouncer has the limits of its configuration
    * file.
    */
-  #share: Share | null = null;
+  #share: BudgetShare | null = null;
   #grownAtMs = Number.NEGATIVE_INFINITY;
-  #shortSinceMs: number | null = null;
+  #shortageSinceMs: number | null = null;
   #problem: string | null = null;
-  #isLooking = false;
+  #isChecking = false;
   #isClosed = false;
   #timer: Timer | undefined;
   /**
    * Restores the limits of the configuration file if this supervisor dies or hangs. Nobody else would open
    * the reserve pool for sessions, or raise a pool size that happens to be small.
    */
-  #deadMan: DeadMan | null = null;
-  #isBeatDue = false;
+  #watchdog: WatchdogShell | null = null;
+  #isHeartbeatDue = false;
 
   constructor(options: BudgetOptions) {
     const { socketPath, clock, log } = options;
     this.#options = options;
-    this.#primary = new ServerCount(socketPath, clock, log);
+    this.#connectionCounter = new ConnectionCounter(socketPath, clock, log);
   }
 
   /** Whether PgBouncer has other limits than those of its configuration file. */
-  get hasLimited(): boolean {
+  get hasSetLimits(): boolean {
     return this.#share !== null;
   }
 
@@ -107,45 +107,46 @@ export class BudgetKeeper {
         (pool) => pool.activeClients + pool.waitingClients + pool.activeServers + pool.idleServers > 0,
       ) ?? true;
     // The limits are sent again, because a SIGHUP from anybody undoes a `SET`.
-    if (isUsed) this.#options.console.doubtLimits();
-    this.#beat(isUsed);
-    this.#lookNow(isUsed);
+    if (isUsed) this.#options.console.forgetSentLimits();
+    this.#sendHeartbeat(isUsed);
+    this.#startCheck(isUsed);
   }
 
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    this.#primary.close();
-    this.#deadMan?.dismiss();
+    this.#connectionCounter.close();
+    this.#watchdog?.disarm();
   }
 
   /**
    * Sends heartbeats to the watchdog shell only while pools are in use, because each heartbeat makes the
    * shell start two programs.
    */
-  #beat(isUsed: boolean): void {
-    if (isUsed || this.#isBeatDue) this.#deadMan?.beat(isUsed ? 5 : 0);
-    this.#isBeatDue = isUsed;
-    if (isUsed && this.#deadMan?.isWatching === false) {
-      this.#deadMan.dismiss();
-      this.#deadMan = null;
+  #sendHeartbeat(isUsed: boolean): void {
+    if (isUsed || this.#isHeartbeatDue) this.#watchdog?.sendHeartbeat(isUsed ? 5 : 0);
+    this.#isHeartbeatDue = isUsed;
+    if (isUsed && this.#watchdog?.isArmed === false) {
+      this.#watchdog.disarm();
+      this.#watchdog = null;
     }
   }
 
-  #limit(limits: PoolLimits): Promise<void> {
-    if (this.#deadMan === null)
-      [this.#deadMan, this.#isBeatDue] = [new DeadMan("limits", this.#options.process), true];
-    return this.#options.console.limit(limits);
+  #setLimits(limits: PoolLimits): Promise<void> {
+    if (this.#watchdog === null)
+      [this.#watchdog, this.#isHeartbeatDue] = [new WatchdogShell("limits", this.#options.process), true];
+    return this.#options.console.setLimits(limits);
   }
 
-  #lookNow(isUsed: boolean): void {
-    if (this.#isLooking || this.#isClosed) return;
-    this.#isLooking = true;
+  #startCheck(isUsed: boolean): void {
+    if (this.#isChecking || this.#isClosed) return;
+    this.#isChecking = true;
     clearTimeout(this.#timer);
-    this.#look(isUsed)
+    this.#adjustLimits(isUsed)
       .then((nextMs) => {
         this.#problem = null;
-        if (nextMs !== null && !this.#isClosed) this.#timer = setTimeout(() => this.#lookNow(true), nextMs);
+        if (nextMs !== null && !this.#isClosed)
+          this.#timer = setTimeout(() => this.#startCheck(true), nextMs);
       })
       .catch((error: unknown) => {
         const problem = messageOf(error);
@@ -154,7 +155,7 @@ export class BudgetKeeper {
         this.#problem = problem;
       })
       .finally(() => {
-        this.#isLooking = false;
+        this.#isChecking = false;
       });
   }
 
@@ -162,61 +163,66 @@ export class BudgetKeeper {
    * Computes this host's share of the budget, and applies it to PgBouncer.
    * @returns the time until the next check, or null if the next step is soon enough.
    */
-  async #look(isUsed: boolean): Promise<number | null> {
+  async #adjustLimits(isUsed: boolean): Promise<number | null> {
     const { console, clock, isServing } = this.#options;
     const settings = this.#options.settings();
     // A supervisor that was killed together with its watchdog shell has left the reserve pool closed. This
     // supervisor opens it, because it has no budget until the member sends settings.
-    if (settings === null) return await console.limit(GATE_OPEN).then(() => null);
+    if (settings === null) return await console.setLimits(RESERVE_POOL_OPEN).then(() => null);
     const { spec, primary, standby } = settings;
-    const pools = isUsed && isServing() ? await console.loads() : [];
+    const pools = isUsed && isServing() ? await console.poolLoads() : [];
     const readers = this.#options.readers();
     const isAtStandby = ({ database }: Pool) => readers.has(database) && standby.member !== primary.member;
-    const used = pools.filter((pool) => pool.activeClients + pool.waitingClients + pool.servers > 0);
-    const atPrimary = used.filter((pool) => !isAtStandby(pool));
-    const server = isServing() ? await this.#count(settings, atPrimary) : null;
+    const usedPools = pools.filter((pool) => pool.activeClients + pool.waitingClients + pool.servers > 0);
+    const primaryPools = usedPools.filter((pool) => !isAtStandby(pool));
+    const demand = isServing() ? await this.#readDemand(settings, primaryPools) : null;
     if (this.#isClosed) return null;
-    if (server === null || !isServing()) return this.#rest();
-    const share = shareBudget(server, spec.poolSize);
+    if (demand === null || !isServing()) return this.#clearWaiting();
+    const share = shareBudget(demand, spec.poolSize);
     const nowMs = clock.nowMs();
-    this.#note(settings, share, nowMs);
-    const isWaiting = server.own.some(({ waiting }) => waiting > 0);
+    this.#recordUse(settings, share, nowMs);
+    const isWaiting = demand.own.some(({ waiting }) => waiting > 0);
     if (share.admitsSessions || (isWaiting && share.size > (this.#share?.size ?? 0))) this.#grownAtMs = nowMs;
     this.#share = share;
-    await this.#limit(poolLimits(share, settings.resets));
+    await this.#setLimits(poolLimits(share, settings.resets));
     // A line in `[databases]` has one pool size for the roles of both modes. So if any role has transaction
     // pooling, readers with session pooling need the reserve pool, too.
-    const [least, most] = [sizeInFile(spec), this.use?.connections ?? UNLIMITED];
-    const isAtGate = ({ role, waitingClients, servers }: PoolLoad) =>
-      modeOf(spec, role) === "session" && waitingClients > 0 && servers >= least && servers < most;
-    const hasReadersAtGate = used.filter(isAtStandby).some(isAtGate);
-    if (share.admitsSessions || (hasReadersAtGate && share.waiting === 0)) await console.admitSessions();
+    const [readerPoolSize, budgetSize] = [poolSizeInFile(spec), this.use?.connections ?? UNLIMITED];
+    const needsReservePool = ({ role, waitingClients, servers }: PoolLoad) =>
+      modeOf(spec, role) === "session" &&
+      waitingClients > 0 &&
+      servers >= readerPoolSize &&
+      servers < budgetSize;
+    const doReadersNeedReserve = usedPools.filter(isAtStandby).some(needsReservePool);
+    if (share.admitsSessions || (doReadersNeedReserve && share.waiting === 0)) await console.admitSessions();
     if (await console.passCancels()) this.#grownAtMs = nowMs;
-    if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
-    if (share.reason !== "roomy" || hasReadersAtGate) return LOOK_MS.tight;
-    const isNear = ({ isSession, busy, held }: OwnPool) =>
+    if (nowMs - this.#grownAtMs < FAST_CHECKS_MS) return CHECK_INTERVAL_MS.growing;
+    if (share.reason !== "roomy" || doReadersNeedReserve) return CHECK_INTERVAL_MS.tight;
+    const isNearSize = ({ isSession, busy, held }: OwnPool) =>
       held >= 2 * share.size || (2 * busy >= share.size && (isSession || share.size < spec.poolSize));
-    return isWaiting || server.own.some(isNear) ? LOOK_MS.near : null;
+    return isWaiting || demand.own.some(isNearSize) ? CHECK_INTERVAL_MS.near : null;
   }
 
   /**
    * Reports no client as waiting for the budget, because during a pause all clients wait for another reason.
    * The limits stay in place for the next primary.
    */
-  #rest(): null {
-    this.#shortSinceMs = null;
+  #clearWaiting(): null {
+    this.#shortageSinceMs = null;
     if (this.use !== null) this.use = { ...this.use, waiting: 0 };
     return null;
   }
 
   /** Updates `use`, and logs a warning when clients start to be reported as waiting for the budget. */
-  #note(settings: PoolerSettings, share: Share, nowMs: number): void {
-    this.#shortSinceMs = share.reason === "short" ? (this.#shortSinceMs ?? nowMs) : null;
-    const shortMs = nowMs - (this.#shortSinceMs ?? nowMs);
-    const waiting = shortMs < SHORT_MS ? 0 : share.waiting;
-    const census = this.#primary.last?.census;
+  #recordUse(settings: PoolerSettings, share: BudgetShare, nowMs: number): void {
+    this.#shortageSinceMs = share.reason === "short" ? (this.#shortageSinceMs ?? nowMs) : null;
+    const shortageMs = nowMs - (this.#shortageSinceMs ?? nowMs);
+    const waiting = shortageMs < SHORTAGE_GRACE_MS ? 0 : share.waiting;
+    const census = this.#connectionCounter.last?.census;
     const use =
-      census === undefined ? null : { ...useOf(census, poolersOf(settings), settings.spec.reserve), waiting };
+      census === undefined
+        ? null
+        : { ...budgetUseFromCensus(census, poolerCountOf(settings), settings.spec.reserve), waiting };
     if (use !== null && waiting > 0 && (this.use?.waiting ?? 0) === 0)
       this.#options.log.warn("supervisor.pooler.budget-used-up", { ...use });
     this.use = use;
@@ -226,22 +232,28 @@ export class BudgetKeeper {
    * Returns the demand on the primary. The primary's connections are counted only after a change, and
    * repeatedly while clients wait for one.
    */
-  async #count(settings: PoolerSettings, pools: readonly PoolLoad[]): Promise<ServerDemand> {
-    const { clock, primarySign } = this.#options;
+  async #readDemand(settings: PoolerSettings, pools: readonly PoolLoad[]): Promise<ServerDemand> {
+    const { clock, primaryChangeKey } = this.#options;
     const { spec, primary } = settings;
-    const own = new Map<string, number>();
-    for (const { role, servers, logins } of pools) own.set(role, (own.get(role) ?? 0) + servers - logins);
+    const connectionsByRole = new Map<string, number>();
+    for (const { role, servers, logins } of pools)
+      connectionsByRole.set(role, (connectionsByRole.get(role) ?? 0) + servers - logins);
     const isWaiting = pools.some(({ waitingClients }) => waitingClients > 0);
-    const period = isWaiting ? Math.floor(clock.nowMs() / LOOK_MS.near) : null;
-    const sign = [primary.member, primarySign(), [...own], period];
-    await Promise.race([this.#primary.count(own, JSON.stringify(sign)), clock.sleep(COUNT_MS)]);
-    const [{ last }, poolers] = [this.#primary, poolersOf(settings)];
+    const period = isWaiting ? Math.floor(clock.nowMs() / CHECK_INTERVAL_MS.near) : null;
+    const changeKey = [primary.member, primaryChangeKey(), [...connectionsByRole], period];
+    await Promise.race([
+      this.#connectionCounter.count(connectionsByRole, JSON.stringify(changeKey)),
+      clock.sleep(COUNT_WAIT_MS),
+    ]);
+    const [{ last }, poolers] = [this.#connectionCounter, poolerCountOf(settings)];
     return {
       poolers,
       // Without a count, only PostgreSQL's own `max_connections` limits the pools.
       available:
-        last === null ? Number.MAX_SAFE_INTEGER : useOf(last.census, poolers, spec.reserve).available,
-      others: last === null ? [] : othersOf(last.census, last.own, spec),
+        last === null
+          ? Number.MAX_SAFE_INTEGER
+          : budgetUseFromCensus(last.census, poolers, spec.reserve).available,
+      others: last === null ? [] : otherPoolsOf(last.census, last.own, spec),
       own: pools.map((pool) => ({
         isSession: modeOf(spec, pool.role) === "session",
         hasClients: pool.activeClients + pool.waitingClients > 0,
@@ -253,6 +265,6 @@ export class BudgetKeeper {
   }
 }
 
-function poolersOf({ peers }: PoolerSettings): number {
+function poolerCountOf({ peers }: PoolerSettings): number {
   return 1 + (peers?.others.length ?? 0);
 }

@@ -6,17 +6,17 @@
 import type { Clock } from "../../base/clock.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
-import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
 
-const ANSWER_MS = 3_000;
+const QUERY_DEADLINE_MS = 3_000;
 
 export class CrashWatch {
   readonly #session: PoolerSession;
   #state: "closed" | "opening" | "open" = "closed";
 
   constructor(socketPath: string, clock: Clock, onLost: () => void) {
-    const place = { socketPath, user: POOLER_ROLE, database: OWN_NAMES.watch };
-    this.#session = new PoolerSession(place, clock, () => {
+    const target = { socketPath, user: POOLER_ROLE, database: INTERNAL_NAMES.watch };
+    this.#session = new PoolerSession(target, clock, () => {
       if (this.#state !== "open") return;
       this.close();
       onLost();
@@ -33,7 +33,9 @@ export class CrashWatch {
     const settle = (state: "closed" | "open") => () => {
       if (this.#state === "opening") this.#state = state;
     };
-    this.#session.query("SET idle_session_timeout = 0", ANSWER_MS).then(settle("open"), settle("closed"));
+    this.#session
+      .query("SET idle_session_timeout = 0", QUERY_DEADLINE_MS)
+      .then(settle("open"), settle("closed"));
   }
 
   close(): void {

@@ -2,7 +2,7 @@
  * A dead man's switch: a watchdog shell that undoes the supervisor's pause or limits on PgBouncer if the
  * supervisor dies or hangs.
  */
-import { childOf, killGroup, type StartedProcess } from "../../system/own-processes.ts";
+import { killGroup, type StartedProcess, startedProcessOf } from "../../system/own-processes.ts";
 import { startDaemon } from "../../system/program.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
@@ -19,14 +19,14 @@ read -r stat < /proc/$pid/stat && set -- \${stat##*) } && [ "\${20}" = "$started
  * The signals that undo each kind of change. `HUP` makes PgBouncer reload its configuration file, which
  * undoes a `SET`. `USR2` makes it resume after a pause.
  */
-const SIGNALS = { pause: "HUP USR2", limits: "HUP" };
+const UNDO_SIGNALS = { pause: "HUP USR2", limits: "HUP" };
 
-export class DeadMan {
+export class WatchdogShell {
   readonly #shell: StartedProcess | null;
   readonly #input: Bun.FileSink;
-  #hasEnded = false;
+  #isInputClosed = false;
 
-  constructor(undoes: keyof typeof SIGNALS, { pid, startTicks }: StartedProcess) {
+  constructor(undoes: keyof typeof UNDO_SIGNALS, { pid, startTicks }: StartedProcess) {
     const command = [
       "/bin/sh",
       "-c",
@@ -34,7 +34,7 @@ export class DeadMan {
       `guacamole-${undoes}`,
       `${pid}`,
       `${startTicks}`,
-      SIGNALS[undoes],
+      UNDO_SIGNALS[undoes],
     ];
     const shell = startDaemon(command, {
       input: "pipe",
@@ -42,11 +42,13 @@ export class DeadMan {
       directory: "/",
       environment: { PATH: "/usr/bin:/bin" },
     });
-    [this.#shell, this.#input] = [childOf(shell.pid), shell.stdin];
+    [this.#shell, this.#input] = [startedProcessOf(shell.pid), shell.stdin];
   }
 
-  get isWatching(): boolean {
-    return !this.#hasEnded && this.#shell !== null && isSameProcess(this.#shell.pid, this.#shell.startTicks);
+  get isArmed(): boolean {
+    return (
+      !this.#isInputClosed && this.#shell !== null && isSameProcess(this.#shell.pid, this.#shell.startTicks)
+    );
   }
 
   /**
@@ -54,22 +56,22 @@ export class DeadMan {
    * @param withinSeconds when the next heartbeat is due. With 0 none is due, and the shell acts only if this
    * process exits.
    */
-  beat(withinSeconds: 0 | 5): void {
+  sendHeartbeat(withinSeconds: 0 | 5): void {
     this.#send(() => this.#input.write(String(withinSeconds)));
   }
 
   /** Kills the shell, so that it sends no signal. */
-  dismiss(): void {
+  disarm(): void {
     if (this.#shell !== null) killGroup(this.#shell);
     // Closing the input also stops `timeout`, which has its own process group and so survives the kill.
     this.#send(() => this.#input.end());
-    this.#hasEnded = true;
+    this.#isInputClosed = true;
   }
 
   #send(write: () => unknown): void {
-    if (this.#hasEnded) return;
+    if (this.#isInputClosed) return;
     Promise.try(write).catch(() => {
-      this.#hasEnded = true;
+      this.#isInputClosed = true;
     });
   }
 }

@@ -9,17 +9,18 @@ import type { Pool } from "../../cluster/pooler/pooler.ts";
  * The most bytes that one call reads, from the end of the log. Skipping the rest is harmless, because a
  * client that keeps trying shows up in one of the next calls.
  */
-const BYTES_MAX = 256 * 1024;
-const FAILED = / C-0x[0-9a-f]+: (.*)@[^@ ]+ pooler error: (?:SASL|password) authentication failed$/gm;
+const READ_BYTES_MAX = 256 * 1024;
+const FAILED_LOGIN_LINE =
+  / C-0x[0-9a-f]+: (.*)@[^@ ]+ pooler error: (?:SASL|password) authentication failed$/gm;
 
 export class FailedLogins {
   readonly #logFile: string;
-  #readTo = 0;
+  #readOffset = 0;
   /**
    * The pools (`database/role`) whose failures the previous call found. They are matched once more, because
    * that call's list of pools may have been older than the log.
    */
-  #before: readonly (string | undefined)[] = [];
+  #previousFailures: readonly (string | undefined)[] = [];
 
   constructor(logFile: string) {
     this.#logFile = logFile;
@@ -32,20 +33,22 @@ export class FailedLogins {
    */
   async rolesAmong(pools: readonly Pool[]): Promise<readonly string[]> {
     if (pools.length === 0) return [];
-    const found = [...(await this.#news()).matchAll(FAILED)].map(([, pool]) => pool);
-    const failed = new Set([...this.#before, ...found]);
-    this.#before = found;
-    return pools.filter(({ database, role }) => failed.has(`${database}/${role}`)).map(({ role }) => role);
+    const newFailures = [...(await this.#readNewText()).matchAll(FAILED_LOGIN_LINE)].map(([, pool]) => pool);
+    const failedPools = new Set([...this.#previousFailures, ...newFailures]);
+    this.#previousFailures = newFailures;
+    return pools
+      .filter(({ database, role }) => failedPools.has(`${database}/${role}`))
+      .map(({ role }) => role);
   }
 
-  async #news(): Promise<string> {
+  async #readNewText(): Promise<string> {
     const size = await stat(this.#logFile).then(
-      (found) => found.size,
+      (stats) => stats.size,
       (error: NodeJS.ErrnoException) => (error.code === "ENOENT" ? 0 : Promise.reject(error)),
     );
     // A log that has shrunk was rotated.
-    const from = Math.max(this.#readTo > size ? 0 : this.#readTo, size - BYTES_MAX);
-    this.#readTo = size;
+    const from = Math.max(this.#readOffset > size ? 0 : this.#readOffset, size - READ_BYTES_MAX);
+    this.#readOffset = size;
     if (from === size) return "";
     await using file = await open(this.#logFile);
     const { buffer, bytesRead } = await file.read(Buffer.alloc(size - from), 0, size - from, from);

@@ -10,46 +10,46 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { modeOf, ownModesOf, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
 import type { PoolerConsole } from "./pooler-console.ts";
 
-type EndClients = (ids: readonly string[], why: string) => Promise<void>;
+type DisconnectClients = (ids: readonly string[], why: string) => Promise<void>;
 
-const WHY = "their role's pool mode has changed";
+const DISCONNECT_REASON = "their role's pool mode has changed";
 
 export class ModeChange {
   readonly #console: PoolerConsole;
-  readonly #end: EndClients;
+  readonly #disconnect: DisconnectClients;
   /**
    * The modes for which `beforeReload` has already run, so that a reload that keeps failing disconnects
    * sessions only once.
    */
-  #preparedFor: unknown = null;
+  #handledModes: unknown = null;
 
-  constructor(poolerConsole: PoolerConsole, end: EndClients) {
+  constructor(poolerConsole: PoolerConsole, disconnect: DisconnectClients) {
     this.#console = poolerConsole;
-    this.#end = end;
+    this.#disconnect = disconnect;
   }
 
   /**
    * Disconnects the sessions of the roles that change to transaction pooling. Call it just before PgBouncer
    * loads `wanted`.
-   * @param read the spec's `pooler` section that PgBouncer has loaded so far, or undefined if that is not
+   * @param loaded the spec's `pooler` section that PgBouncer has loaded so far, or undefined if that is not
    * known.
    */
-  async beforeReload(read: PoolerSpec | undefined, wanted: PoolerSpec): Promise<void> {
-    if (hasSameModes(read, wanted) || isSameJson(this.#preparedFor, modesOf(wanted))) return;
-    const leaving = new Set(
+  async beforeReload(loaded: PoolerSpec | undefined, wanted: PoolerSpec): Promise<void> {
+    if (hasSameModes(loaded, wanted) || isSameJson(this.#handledModes, modesOf(wanted))) return;
+    const changingRoles = new Set(
       (await this.#console.sessionRoles()).filter((role) => modeOf(wanted, role) === "transaction"),
     );
-    if (leaving.size > 0) {
+    if (changingRoles.size > 0) {
       // Server connections are replaced, because with session pooling PgBouncer does not notice that a reset
       // drops the statements which it has prepared on a connection before.
       await this.#console.reconnect();
-      const links = await this.#console.links(() => true);
-      await this.#end(
-        links.filter(({ role }) => leaving.has(role)).map(({ clientId }) => clientId),
-        WHY,
+      const links = await this.#console.assignedServers(() => true);
+      await this.#disconnect(
+        links.filter(({ role }) => changingRoles.has(role)).map(({ clientId }) => clientId),
+        DISCONNECT_REASON,
       );
     }
-    this.#preparedFor = modesOf(wanted);
+    this.#handledModes = modesOf(wanted);
   }
 
   /**
@@ -57,14 +57,14 @@ export class ModeChange {
    * PgBouncer has loaded `wanted`. PgBouncer counts no prepared statements with session pooling, so any that
    * it shows date from before the change.
    */
-  async afterReload(read: PoolerSpec | undefined, wanted: PoolerSpec): Promise<void> {
-    this.#preparedFor = null;
-    if (hasSameModes(read, wanted)) return;
-    await this.#end(
+  async afterReload(loaded: PoolerSpec | undefined, wanted: PoolerSpec): Promise<void> {
+    this.#handledModes = null;
+    if (hasSameModes(loaded, wanted)) return;
+    await this.#disconnect(
       await this.#console.clientsWhere(
         (role, _, hasPrepared) => hasPrepared && modeOf(wanted, role) === "session",
       ),
-      WHY,
+      DISCONNECT_REASON,
     );
   }
 }
@@ -73,6 +73,6 @@ function modesOf(spec: PoolerSpec): unknown {
   return [spec.mode, ownModesOf(spec)];
 }
 
-function hasSameModes(read: PoolerSpec | undefined, wanted: PoolerSpec): boolean {
-  return read === wanted || (read !== undefined && isSameJson(modesOf(read), modesOf(wanted)));
+function hasSameModes(loaded: PoolerSpec | undefined, wanted: PoolerSpec): boolean {
+  return loaded === wanted || (loaded !== undefined && isSameJson(modesOf(loaded), modesOf(wanted)));
 }

@@ -10,103 +10,107 @@
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
-import { DeadMan } from "./dead-man.ts";
+import { WatchdogShell } from "./dead-man.ts";
 
-const REMEMBERED_MAX = 16;
+const PAUSES_REMEMBERED_MAX = 16;
 
 /** How long the supervisor's own pause lasts if the member is in contact and requests no pause. */
-const OWN_MS = 1_000;
-const BEAT_MS = 1_000;
+const OWN_PAUSE_MS = 1_000;
+const HEARTBEAT_INTERVAL_MS = 1_000;
 
 export class PauseClock {
   readonly #clock: Clock;
   /** The deadline of each recent pause, by the pause's id, oldest first. */
-  readonly #ends = new Map<string, number>();
-  #asked: PoolerPause | null = null;
+  readonly #deadlinesMs = new Map<string, number>();
+  #requested: PoolerPause | null = null;
   /** Whether the supervisor has paused by itself, and the member has not requested a pause since. */
-  #isOwn = false;
-  #ownSinceMs = 0;
-  #guard: { readonly shell: DeadMan; readonly timer: Timer } | null = null;
+  #isOwnPause = false;
+  #ownPauseSinceMs = 0;
+  #watchdog: { readonly shell: WatchdogShell; readonly timer: Timer } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** The requested pause, or null if there is none or its deadline has passed. */
-  get wanted(): PoolerPause | null {
-    return this.remainingMs > 0 ? this.#asked : null;
+  get activePause(): PoolerPause | null {
+    return this.remainingMs > 0 ? this.#requested : null;
   }
 
   /** Whether the member still requests a pause whose deadline has passed. */
   get isExpired(): boolean {
-    return this.#asked !== null && !this.#isOwn && this.remainingMs === 0;
+    return this.#requested !== null && !this.#isOwnPause && this.remainingMs === 0;
   }
 
   get remainingMs(): number {
-    const endsAtMs = this.#asked === null ? 0 : (this.#ends.get(this.#asked.id) ?? 0);
-    return this.#asked === null ? 0 : Math.max(0, endsAtMs - this.#clock.nowMs());
+    const endsAtMs = this.#requested === null ? 0 : (this.#deadlinesMs.get(this.#requested.id) ?? 0);
+    return this.#requested === null ? 0 : Math.max(0, endsAtMs - this.#clock.nowMs());
   }
 
   /** Records which pause the member requests, or with null that it requests none. */
-  ask(pause: PoolerPause | null): void {
-    if (pause === null && this.#isOwn && this.#asked !== null) {
-      const { id } = this.#asked;
-      this.#ends.set(id, Math.min(this.#ends.get(id) ?? 0, this.#ownSinceMs + OWN_MS));
+  request(pause: PoolerPause | null): void {
+    if (pause === null && this.#isOwnPause && this.#requested !== null) {
+      const { id } = this.#requested;
+      this.#deadlinesMs.set(
+        id,
+        Math.min(this.#deadlinesMs.get(id) ?? 0, this.#ownPauseSinceMs + OWN_PAUSE_MS),
+      );
       return;
     }
-    this.#isOwn = false;
-    this.#asked = pause;
-    if (pause === null || this.#ends.has(pause.id)) return;
-    this.#ends.set(pause.id, this.#clock.nowMs() + pause.ms);
-    const [oldest] = this.#ends.keys();
-    if (this.#ends.size > REMEMBERED_MAX && oldest !== undefined) this.#ends.delete(oldest);
+    this.#isOwnPause = false;
+    this.#requested = pause;
+    if (pause === null || this.#deadlinesMs.has(pause.id)) return;
+    this.#deadlinesMs.set(pause.id, this.#clock.nowMs() + pause.ms);
+    const [oldestId] = this.#deadlinesMs.keys();
+    if (this.#deadlinesMs.size > PAUSES_REMEMBERED_MAX && oldestId !== undefined)
+      this.#deadlinesMs.delete(oldestId);
   }
 
   /**
    * Starts the supervisor's own pause. That pause ends early if the member is in contact and requests no
    * pause. Without the member it lasts until a primary is found, or for `PAUSE_MS_MAX`.
    */
-  askOwn(): void {
-    this.#ownSinceMs = this.#clock.nowMs();
-    this.ask({ id: `own ${this.#ownSinceMs}`, ms: PAUSE_MS_MAX });
-    this.#isOwn = true;
+  startOwnPause(): void {
+    this.#ownPauseSinceMs = this.#clock.nowMs();
+    this.request({ id: `own ${this.#ownPauseSinceMs}`, ms: PAUSE_MS_MAX });
+    this.#isOwnPause = true;
   }
 
-  endOwn(): void {
-    if (this.#isOwn) this.expire();
+  endOwnPause(): void {
+    if (this.#isOwnPause) this.expire();
   }
 
   /** Ends the current pause before its deadline. */
   expire(): void {
-    if (this.#asked !== null) this.#ends.set(this.#asked.id, this.#clock.nowMs());
+    if (this.#requested !== null) this.#deadlinesMs.set(this.#requested.id, this.#clock.nowMs());
   }
 
   /**
    * Starts the watchdog shell for a pause. The shell resumes PgBouncer unless this process keeps confirming
    * that the pause is still wanted.
    */
-  guard(pooler: StartedProcess): void {
-    if (this.#guard?.shell.isWatching === true) return;
-    this.dismiss();
-    const shell = new DeadMan("pause", pooler);
+  armWatchdog(pooler: StartedProcess): void {
+    if (this.#watchdog?.shell.isArmed === true) return;
+    this.disarmWatchdog();
+    const shell = new WatchdogShell("pause", pooler);
     // If the watchdog shell has exited, it has resumed PgBouncer, which the next iteration of the supervisor
     // notices.
     const timer = setInterval(() => {
-      if (this.wanted !== null) shell.beat(5);
-    }, BEAT_MS);
-    this.#guard = { shell, timer };
+      if (this.activePause !== null) shell.sendHeartbeat(5);
+    }, HEARTBEAT_INTERVAL_MS);
+    this.#watchdog = { shell, timer };
   }
 
   /** Whether a watchdog shell was started for a pause, so that PgBouncer may be paused. */
   get isGuarded(): boolean {
-    return this.#guard !== null;
+    return this.#watchdog !== null;
   }
 
   /** Stops the watchdog shell after a pause. */
-  dismiss(): void {
-    if (this.#guard === null) return;
-    clearInterval(this.#guard.timer);
-    this.#guard.shell.dismiss();
-    this.#guard = null;
+  disarmWatchdog(): void {
+    if (this.#watchdog === null) return;
+    clearInterval(this.#watchdog.timer);
+    this.#watchdog.shell.disarm();
+    this.#watchdog = null;
   }
 }

@@ -8,20 +8,20 @@ import type { Pool } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import {
   changedLogins,
-  desertedNames,
-  ENDING_MS_MAX,
-  type Ended,
+  DISCONNECT_WAIT_MS_MAX,
+  type DisconnectResult,
   findUnused,
   hasClients,
   hasServers,
+  type IdleCounters,
   isAmong,
   type Login,
-  type Rests,
+  namesWithoutClients,
 } from "../../cluster/pooler/renewal.ts";
 import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
-import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
-import { factsQuery, readFacts, type ServerFacts } from "../../postgres/pooler/session-facts.ts";
-import { consoleWord, type PoolerConsole } from "./pooler-console.ts";
+import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { factsQuery, parseFacts, type ServerFacts } from "../../postgres/pooler/session-facts.ts";
+import { type PoolerConsole, quoteForConsole } from "./pooler-console.ts";
 
 export interface RenewalOptions {
   readonly socketPath: string;
@@ -29,8 +29,8 @@ export interface RenewalOptions {
   readonly askPrimary: (sql: string) => Promise<readonly Row[]>;
   /** Returns the names that are routed to the standby, each with its database. */
   readonly readers: () => ReadonlyMap<string, string>;
-  readonly endClients: (ids: readonly string[], why: string) => Promise<void>;
-  /** Asks for another step of `PoolerSteering` as soon as possible. */
+  readonly disconnectClients: (ids: readonly string[], why: string) => Promise<void>;
+  /** Asks for another step of `PoolerController` as soon as possible. */
   readonly wake: () => void;
   readonly clock: Clock;
 }
@@ -39,13 +39,13 @@ export interface RenewalOptions {
  * What the last check of one server has found. A change reaches a standby later than the primary, so each
  * server is asked separately about the pools that are routed to it.
  */
-interface Seen {
+interface ServerObservation {
   known: ServerFacts | null;
   refused: { readonly logins: readonly Login[]; readonly atMs: number };
   isAsked: boolean;
 }
 
-const ANSWER_MS = 3_000;
+const QUERY_DEADLINE_MS = 3_000;
 const POLL_MS = 50;
 /**
  * How long after an idle period the first check of a server waits. That check finds all changes of the idle
@@ -53,36 +53,36 @@ const POLL_MS = 50;
  * time to ask whose connections they are, because the log of an application's first failed `DEALLOCATE` names
  * only its process.
  */
-const AWAKE_MS = 2_500;
+const FIRST_CHECK_DELAY_MS = 2_500;
 /**
  * How long `CONNECT` must be missing before clients are disconnected. A script may revoke the privilege from
  * all roles, and then grant it to some.
  */
-const REFUSED_MS = 900;
+const CONNECT_GRACE_MS = 900;
 
 export class PoolRenewal {
   readonly #options: RenewalOptions;
   readonly #standbySession: PoolerSession;
-  readonly #primary: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
-  readonly #standby: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
+  readonly #primary: ServerObservation = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
+  readonly #standby: ServerObservation = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
   /** The database names whose server connections are to be replaced. */
-  readonly #due = new Set<string>();
-  /** The names that have had server connections since their last renewal (see `desertedNames`). */
-  #served: ReadonlySet<string> = new Set();
-  #rests: Rests = new Map();
+  readonly #dueNames = new Set<string>();
+  /** The names that have had server connections since their last renewal (see `namesWithoutClients`). */
+  #namesWithServers: ReadonlySet<string> = new Set();
+  #idleNames: IdleCounters = new Map();
   /** The last time at which no pool was in use. */
-  #restedAtMs = Number.NEGATIVE_INFINITY;
+  #lastIdleAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RenewalOptions) {
     const { socketPath, clock } = options;
     this.#options = options;
-    const place = { socketPath, user: POOLER_ROLE, database: OWN_NAMES.standby };
-    this.#standbySession = new PoolerSession(place, clock);
+    const target = { socketPath, user: POOLER_ROLE, database: INTERNAL_NAMES.standby };
+    this.#standbySession = new PoolerSession(target, clock);
   }
 
   /** Whether some names are waiting for `renewDue`. */
   get isDue(): boolean {
-    return this.#due.size > 0;
+    return this.#dueNames.size > 0;
   }
 
   close(): void {
@@ -94,12 +94,12 @@ export class PoolRenewal {
    * progress: see `PoolerConsole.finishLogins`.
    */
   async renewDue(): Promise<void> {
-    const names = [...this.#due];
+    const names = [...this.#dueNames];
     // The set is cleared first, because a change that is detected during the `RECONNECT` needs a renewal of
     // its own.
-    this.#due.clear();
+    this.#dueNames.clear();
     await this.#options.console.reconnect(names).catch((error: unknown) => {
-      for (const name of names) this.#due.add(name);
+      for (const name of names) this.#dueNames.add(name);
       throw error;
     });
   }
@@ -111,37 +111,42 @@ export class PoolRenewal {
    */
   async closeUnused(pools: readonly Pool[]): Promise<void> {
     const { console, clock } = this.#options;
-    const deserted = desertedNames(pools, this.#served);
-    const uses = deserted.length === 0 ? [] : [...(await console.uses())];
-    const counted = new Map(uses.filter(([name]) => deserted.includes(name)));
-    const { rests, unused } = findUnused(this.#rests, counted, clock.nowMs());
-    this.#rests = rests;
+    const deserted = namesWithoutClients(pools, this.#namesWithServers);
+    const uses = deserted.length === 0 ? [] : [...(await console.assignmentCounts())];
+    const desertedUses = new Map(uses.filter(([name]) => deserted.includes(name)));
+    const { rests, unused } = findUnused(this.#idleNames, desertedUses, clock.nowMs());
+    this.#idleNames = rests;
     // Names without clients have no server login in progress, so they can be renewed at once. A name that the
     // console does not accept can only be renewed together with all others, which may have logins in
     // progress.
-    await console.reconnect(unused.filter((name) => consoleWord(name) !== null));
-    for (const name of unused) if (consoleWord(name) === null) this.#due.add(name);
-    const served = pools.filter((pool) => hasServers(pool) || this.#served.has(pool.database));
-    this.#served = new Set(served.map(({ database }) => database).filter((name) => !unused.includes(name)));
+    await console.reconnect(unused.filter((name) => quoteForConsole(name) !== null));
+    for (const name of unused) if (quoteForConsole(name) === null) this.#dueNames.add(name);
+    const servedPools = pools.filter((pool) => hasServers(pool) || this.#namesWithServers.has(pool.database));
+    this.#namesWithServers = new Set(
+      servedPools.map(({ database }) => database).filter((name) => !unused.includes(name)),
+    );
   }
 
   /**
    * Checks the servers for changes of roles and databases. The primary is asked once at the start. After that
    * a server is asked only while applications use it.
    */
-  async watchServers(pools: readonly Pool[]): Promise<void> {
+  async checkServers(pools: readonly Pool[]): Promise<void> {
     const readers = this.#options.readers();
-    const reading = pools.filter(({ database }) => readers.has(database));
-    const writing = pools.filter(({ database }) => !readers.has(database));
+    const readerPools = pools.filter(({ database }) => readers.has(database));
+    const writerPools = pools.filter(({ database }) => !readers.has(database));
     const isInUse = (pool: Pool) => hasClients(pool) || hasServers(pool);
     const nowMs = this.#options.clock.nowMs();
-    if (!pools.some(isInUse)) this.#restedAtMs = nowMs;
-    const needsLook = (some: readonly Pool[]) => nowMs - this.#restedAtMs > AWAKE_MS && some.some(isInUse);
-    if (this.#primary.known === null || needsLook(writing))
-      await this.#watch(this.#primary, writing, this.#options.askPrimary);
+    if (!pools.some(isInUse)) this.#lastIdleAtMs = nowMs;
+    const needsCheck = (serverPools: readonly Pool[]) =>
+      nowMs - this.#lastIdleAtMs > FIRST_CHECK_DELAY_MS && serverPools.some(isInUse);
+    if (this.#primary.known === null || needsCheck(writerPools))
+      await this.#checkServer(this.#primary, writerPools, this.#options.askPrimary);
     this.#standby.known ??= this.#primary.known;
-    if (needsLook(reading))
-      await this.#watch(this.#standby, reading, (sql) => this.#standbySession.query(sql, ANSWER_MS));
+    if (needsCheck(readerPools))
+      await this.#checkServer(this.#standby, readerPools, (sql) =>
+        this.#standbySession.query(sql, QUERY_DEADLINE_MS),
+      );
     else if (!this.#standby.isAsked) this.#standbySession.close();
   }
 
@@ -152,55 +157,68 @@ export class PoolRenewal {
    * @param database null for all databases.
    * @throws {Error} if PgBouncer could still reuse one of the old connections.
    */
-  async reconnect(database: string | null): Promise<Ended> {
+  async reconnect(database: string | null): Promise<DisconnectResult> {
     const { console, clock, wake, readers } = this.#options;
-    const all = (await console.pools()).map((pool) => pool.database);
-    const names = all.filter((name) => database === null || [name, readers().get(name)].includes(database));
-    const before = (await console.servers()).filter((server) => names.includes(server.database));
-    const ids = new Set(before.map(({ id }) => id));
-    for (const name of names) this.#due.add(name);
+    const allNames = (await console.pools()).map((pool) => pool.database);
+    const names = allNames.filter(
+      (name) => database === null || [name, readers().get(name)].includes(database),
+    );
+    const oldServers = (await console.servers()).filter((server) => names.includes(server.database));
+    const ids = new Set(oldServers.map(({ id }) => id));
+    for (const name of names) this.#dueNames.add(name);
     wake();
-    for (const untilMs = clock.nowMs() + ENDING_MS_MAX; clock.nowMs() < untilMs; await clock.sleep(POLL_MS)) {
-      const left = (await console.servers()).filter(({ id }) => ids.has(id));
-      if (!this.isDue && left.every(({ isClosing, isLinked }) => isClosing && isLinked))
-        return { ended: ids.size - left.length, left: left.length };
+    for (
+      const untilMs = clock.nowMs() + DISCONNECT_WAIT_MS_MAX;
+      clock.nowMs() < untilMs;
+      await clock.sleep(POLL_MS)
+    ) {
+      const remaining = (await console.servers()).filter(({ id }) => ids.has(id));
+      if (!this.isDue && remaining.every(({ isClosing, isLinked }) => isClosing && isLinked))
+        return { ended: ids.size - remaining.length, left: remaining.length };
     }
     throw new Error("PgBouncer has not closed its server connections yet: it may be paused");
   }
 
   /** Disconnects the clients of these roles, for `guacamole role disconnect`. */
-  async disconnect(roles: readonly string[]): Promise<Ended> {
-    const { console, endClients } = this.#options;
+  async disconnect(roles: readonly string[]): Promise<DisconnectResult> {
+    const { console, disconnectClients } = this.#options;
     const clients = () => console.clientsWhere((role) => roles.includes(role));
     const ids = new Set(await clients());
-    await endClients([...ids], "their role is disconnected on request");
-    const left = (await clients()).filter((id) => ids.has(id)).length;
-    return { ended: ids.size - left, left };
+    await disconnectClients([...ids], "their role is disconnected on request");
+    const remaining = (await clients()).filter((id) => ids.has(id)).length;
+    return { ended: ids.size - remaining, left: remaining };
   }
 
   /**
    * Asks one server for changes, marks the affected names as due, and disconnects the clients that have lost
    * `CONNECT`.
    */
-  async #watch(seen: Seen, pools: readonly Pool[], ask: RenewalOptions["askPrimary"]): Promise<void> {
-    const { console, endClients, wake, clock } = this.#options;
+  async #checkServer(
+    observed: ServerObservation,
+    pools: readonly Pool[],
+    ask: RenewalOptions["askPrimary"],
+  ): Promise<void> {
+    const { console, disconnectClients, wake, clock } = this.#options;
     const readers = this.#options.readers();
     const loginOf = ({ role, database }: Login) => ({ role, database: readers.get(database) ?? database });
-    if (seen.isAsked) return;
-    seen.isAsked = true;
-    const rows = await ask(factsQuery(seen.known, pools.filter(hasClients).map(loginOf))).finally(() => {
-      seen.isAsked = false;
+    if (observed.isAsked) return;
+    observed.isAsked = true;
+    const rows = await ask(factsQuery(observed.known, pools.filter(hasClients).map(loginOf))).finally(() => {
+      observed.isAsked = false;
     });
-    const { changed, refused } = readFacts(rows);
-    const logins = changed === null ? [] : changedLogins(seen.known?.facts ?? changed.facts, changed.facts);
-    for (const pool of pools) if (isAmong(logins, loginOf(pool))) this.#due.add(pool.database);
-    seen.known = changed ?? seen.known;
+    const { changed, refused } = parseFacts(rows);
+    const logins =
+      changed === null ? [] : changedLogins(observed.known?.facts ?? changed.facts, changed.facts);
+    for (const pool of pools) if (isAmong(logins, loginOf(pool))) this.#dueNames.add(pool.database);
+    observed.known = changed ?? observed.known;
     if (this.isDue) wake();
-    if (clock.nowMs() - seen.refused.atMs < REFUSED_MS) return;
-    const closed = refused.filter((login) => isAmong(seen.refused.logins, login));
-    seen.refused = { logins: refused, atMs: clock.nowMs() };
-    if (closed.length === 0) return;
-    const ids = await console.clientsWhere((role, database) => isAmong(closed, loginOf({ role, database })));
-    await endClients(ids, "their role may not connect to the database");
+    if (clock.nowMs() - observed.refused.atMs < CONNECT_GRACE_MS) return;
+    const stillRefused = refused.filter((login) => isAmong(observed.refused.logins, login));
+    observed.refused = { logins: refused, atMs: clock.nowMs() };
+    if (stillRefused.length === 0) return;
+    const ids = await console.clientsWhere((role, database) =>
+      isAmong(stillRefused, loginOf({ role, database })),
+    );
+    await disconnectClients(ids, "their role may not connect to the database");
   }
 }

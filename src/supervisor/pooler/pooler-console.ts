@@ -8,26 +8,26 @@ import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import {
-  GATE_OPEN,
-  GATE_SHUT,
   NO_GROWTH,
   type PoolLimits,
-  sizeForCancel,
+  poolSizeForCancel,
+  RESERVE_POOL_CLOSED,
+  RESERVE_POOL_OPEN,
 } from "../../postgres/pooler/pool-limits.ts";
-import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
-import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { PoolerSession, type PoolerSessionTarget, type Row } from "../../postgres/pooler/pooler-session.ts";
+import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { identifier } from "../../postgres/quote-sql.ts";
 import type { PooledClient } from "./access-watch.ts";
 
-const ANSWER_MS = 2_000;
+const COMMAND_DEADLINE_MS = 2_000;
 /** The shortest deadline for a command that was queued behind a command that got no answer. */
-const QUEUED_MS_MIN = 100;
-const LOGINS_MS_MAX = 1_000;
-const POLL_MS = 2;
+const QUEUED_DEADLINE_MS_MIN = 100;
+const LOGIN_WAIT_MS_MAX = 1_000;
+const LOGIN_POLL_MS = 2;
 const UNUSED_POLL_MS = 100;
 
 /** A server connection that is assigned to a client. */
-export interface Link {
+export interface AssignedServer {
   readonly role: string;
   readonly clientId: string;
   /** The server's address, as host:port. */
@@ -36,7 +36,7 @@ export interface Link {
 }
 
 /** Selects server connections by the server's host:port and by the database name of their pool. */
-export type IsAt = (server: string, database: string) => boolean;
+export type ServerFilter = (server: string, database: string) => boolean;
 
 interface ServerConnection {
   readonly id: string;
@@ -57,22 +57,22 @@ export interface PoolLoad extends Pool {
 }
 
 export class PoolerConsole {
-  readonly #place: SessionPlace;
+  readonly #target: PoolerSessionTarget;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   /** The limits that were last requested. */
   #limits: PoolLimits = {};
   /** The settings that PgBouncer is believed to have, because they were sent with `SET`. */
-  readonly #told = new Map<string, string>();
+  readonly #sentLimits = new Map<string, string>();
   #isFinishingLogins = false;
-  /** The rows of `SHOW POOLS` that `loads` has last read. `passCancels` consumes them. */
-  #pools: readonly Row[] = [];
+  /** The rows of `SHOW POOLS` that `poolLoads` has last read. `passCancels` consumes them. */
+  #lastPoolRows: readonly Row[] = [];
   #lastAnswer: Promise<unknown> = Promise.resolve();
 
   constructor(socketPath: string, clock: Clock) {
     // PgBouncer admits its own system user to the console under this name.
-    this.#place = { socketPath, user: "pgbouncer", database: "pgbouncer" };
-    this.#session = new PoolerSession(this.#place, clock);
+    this.#target = { socketPath, user: "pgbouncer", database: "pgbouncer" };
+    this.#session = new PoolerSession(this.#target, clock);
     this.#clock = clock;
   }
 
@@ -81,12 +81,12 @@ export class PoolerConsole {
   }
 
   async version(): Promise<string> {
-    const [row] = await this.#ask("SHOW VERSION");
+    const [row] = await this.#send("SHOW VERSION");
     return row?.["version"]?.replace("PgBouncer ", "") ?? "";
   }
 
   async isPaused(): Promise<boolean> {
-    const rows = await this.#ask("SHOW STATE");
+    const rows = await this.#send("SHOW STATE");
     return rows.some(({ key, value }) => key === "paused" && value === "yes");
   }
 
@@ -95,30 +95,32 @@ export class PoolerConsole {
    * of a global pause.
    */
   async pauseName(name: string): Promise<void> {
-    await this.#ask(`PAUSE ${name}`);
+    await this.#send(`PAUSE ${name}`);
   }
 
   /** Reloads the configuration files, and then sets the requested limits again. */
   async reload(): Promise<void> {
-    await this.#ask("RELOAD");
+    await this.#send("RELOAD");
     this.#isFinishingLogins = false;
-    this.doubtLimits();
-    await this.limit(this.#limits);
+    this.forgetSentLimits();
+    await this.setLimits(this.#limits);
   }
 
   /**
    * Sets the limits that PgBouncer does not have yet. After `finishLogins`, the limits take effect only with
    * the next reload.
    */
-  async limit(limits: PoolLimits): Promise<void> {
+  async setLimits(limits: PoolLimits): Promise<void> {
     this.#limits = limits;
-    const others = Object.entries(limits).filter(([name, value]) => this.#told.get(name) !== value);
-    if (!this.#isFinishingLogins) await this.#set(Object.fromEntries(others));
+    const changedLimits = Object.entries(limits).filter(
+      ([name, value]) => this.#sentLimits.get(name) !== value,
+    );
+    if (!this.#isFinishingLogins) await this.#set(Object.fromEntries(changedLimits));
   }
 
-  /** Forgets which limits PgBouncer has, so that the next call of `limit` sets all of them. */
-  doubtLimits(): void {
-    this.#told.clear();
+  /** Forgets which limits PgBouncer has, so that the next call of `setLimits` sets all of them. */
+  forgetSentLimits(): void {
+    this.#sentLimits.clear();
   }
 
   /**
@@ -126,7 +128,8 @@ export class PoolerConsole {
    * for each session pool with waiting clients.
    */
   async admitSessions(): Promise<void> {
-    if (!this.#isFinishingLogins) await Promise.all([this.#set(GATE_OPEN), this.#set(GATE_SHUT)]);
+    if (!this.#isFinishingLogins)
+      await Promise.all([this.#set(RESERVE_POOL_OPEN), this.#set(RESERVE_POOL_CLOSED)]);
   }
 
   /**
@@ -138,14 +141,14 @@ export class PoolerConsole {
   async passCancels(): Promise<boolean> {
     const { default_pool_size: size } = this.#limits;
     if (this.#isFinishingLogins || size === undefined) return false;
-    const needs = this.#pools
+    const neededSizes = this.#lastPoolRows
       .filter((row) => Number(row["cl_waiting_cancel_req"]) > 0)
-      .map((row) => sizeForCancel(serversOf(row) + Number(row["sv_active_cancel"])));
-    this.#pools = [];
-    const needed = Math.max(0, ...needs);
-    if (needed <= Number(size)) return false;
+      .map((row) => poolSizeForCancel(serverCountOf(row) + Number(row["sv_active_cancel"])));
+    this.#lastPoolRows = [];
+    const neededSize = Math.max(0, ...neededSizes);
+    if (neededSize <= Number(size)) return false;
     await Promise.all([
-      this.#set({ default_pool_size: String(needed) }),
+      this.#set({ default_pool_size: String(neededSize) }),
       this.#set({ default_pool_size: size }),
     ]);
     return true;
@@ -158,8 +161,9 @@ export class PoolerConsole {
    * @param names the database names to reconnect. If absent, all are reconnected.
    */
   async reconnect(names?: readonly string[]): Promise<void> {
-    const words = names?.map(consoleWord) ?? [null];
-    for (const word of words.includes(null) ? [""] : words) await this.#ask(`RECONNECT ${word}`);
+    const quotedNames = names?.map(quoteForConsole) ?? [null];
+    for (const quotedName of quotedNames.includes(null) ? [""] : quotedNames)
+      await this.#send(`RECONNECT ${quotedName}`);
   }
 
   /**
@@ -180,18 +184,19 @@ export class PoolerConsole {
     // The second `RECONNECT` covers a session that has connected just before the signal.
     await this.reconnect();
     const untilMs = this.#clock.nowMs() + withinMs;
-    const isUsed = async () => (await this.links(() => true)).some(({ role }) => role !== POOLER_ROLE);
+    const isUsed = async () =>
+      (await this.assignedServers(() => true)).some(({ role }) => role !== POOLER_ROLE);
     while (this.#clock.nowMs() < untilMs && (await isUsed())) await this.#clock.sleep(UNUSED_POLL_MS);
   }
 
   /** Returns, for each database name, how often its clients have been assigned a server connection. */
-  async uses(): Promise<ReadonlyMap<string, string>> {
-    const rows = await this.#ask("SHOW STATS_TOTALS");
+  async assignmentCounts(): Promise<ReadonlyMap<string, string>> {
+    const rows = await this.#send("SHOW STATS_TOTALS");
     return new Map(rows.map((row) => [row["database"] ?? "", row["server_assignment_count"] ?? ""]));
   }
 
   async servers(): Promise<readonly ServerConnection[]> {
-    return (await this.#ask("SHOW SERVERS")).map(({ id = "", database = "", link = "", close_needed }) => ({
+    return (await this.#send("SHOW SERVERS")).map(({ id = "", database = "", link = "", close_needed }) => ({
       ...{ id, database },
       ...{ isLinked: link !== "", isClosing: close_needed === "1" },
     }));
@@ -199,18 +204,18 @@ export class PoolerConsole {
 
   /** Returns the fingerprint of the files that PgBouncer has loaded (see `renderPooler`). */
   async mark(): Promise<string | undefined> {
-    const rows = await this.#ask("SHOW DATABASES");
-    return rows.find(({ name }) => name === OWN_NAMES.mark)?.["database"];
+    const rows = await this.#send("SHOW DATABASES");
+    return rows.find(({ name }) => name === INTERNAL_NAMES.mark)?.["database"];
   }
 
   /** Returns the applications' pools, without those of the console and of the pooler's own role. */
   async pools(): Promise<readonly Pool[]> {
-    return (await this.loads()).map(({ servers, logins, ...pool }) => pool);
+    return (await this.poolLoads()).map(({ servers, logins, ...pool }) => pool);
   }
 
-  async loads(): Promise<readonly PoolLoad[]> {
-    const rows = await this.#ask("SHOW POOLS");
-    this.#pools = rows;
+  async poolLoads(): Promise<readonly PoolLoad[]> {
+    const rows = await this.#send("SHOW POOLS");
+    this.#lastPoolRows = rows;
     return rows
       .filter(({ database, user }) => database !== "pgbouncer" && user !== POOLER_ROLE)
       .map((row) => ({
@@ -221,14 +226,14 @@ export class PoolerConsole {
         activeServers: Number(row["sv_active"]),
         idleServers: Number(row["sv_idle"]) + Number(row["sv_used"]),
         longestWaitMs: longestWaitOf(row),
-        servers: serversOf(row),
+        servers: serverCountOf(row),
         logins: Number(row["sv_login"]),
       }));
   }
 
   /** Returns the applications' roles for which PgBouncer currently uses session pooling. */
   async sessionRoles(): Promise<readonly string[]> {
-    const rows = await this.#ask("SHOW POOLS");
+    const rows = await this.#send("SHOW POOLS");
     return rows.flatMap(({ user = "", pool_mode: mode }) =>
       mode === "session" && user !== POOLER_ROLE ? [user] : [],
     );
@@ -243,20 +248,20 @@ export class PoolerConsole {
   async finishLogins(): Promise<void> {
     this.#isFinishingLogins = true;
     await this.#set(NO_GROWTH);
-    const untilMs = this.#clock.nowMs() + LOGINS_MS_MAX;
-    while ((await this.#ask("SHOW POOLS")).some((row) => row["sv_login"] !== "0")) {
+    const untilMs = this.#clock.nowMs() + LOGIN_WAIT_MS_MAX;
+    while ((await this.#send("SHOW POOLS")).some((row) => row["sv_login"] !== "0")) {
       if (this.#clock.nowMs() >= untilMs) return;
-      await this.#clock.sleep(POLL_MS);
+      await this.#clock.sleep(LOGIN_POLL_MS);
     }
   }
 
-  async links(isAt: IsAt): Promise<readonly Link[]> {
+  async assignedServers(filter: ServerFilter): Promise<readonly AssignedServer[]> {
     const serverOf = ({ addr, port }: Row) => `${addr}:${port}`;
-    const servers = (await this.#ask("SHOW SERVERS")).filter(
-      (row) => row["state"] === "active" && isAt(serverOf(row), row["database"] ?? ""),
+    const servers = (await this.#send("SHOW SERVERS")).filter(
+      (row) => row["state"] === "active" && filter(serverOf(row), row["database"] ?? ""),
     );
     if (servers.length === 0) return [];
-    const clients = new Map((await this.#ask("SHOW CLIENTS")).map((row) => [row["ptr"], row]));
+    const clients = new Map((await this.#send("SHOW CLIENTS")).map((row) => [row["ptr"], row]));
     return servers.map((row) => {
       const { id = "", addr = "", application_name: application = "" } = clients.get(row["link"]) ?? {};
       const { user: role = "", database = "", remote_pid: pid } = row;
@@ -271,7 +276,7 @@ export class PoolerConsole {
 
   /** Returns all clients, except for connections that carry a cancel request. */
   async clients(): Promise<readonly PooledClient[]> {
-    const rows = await this.#ask("SHOW CLIENTS");
+    const rows = await this.#send("SHOW CLIENTS");
     return rows
       .filter(({ state = "" }) => !state.includes("cancel"))
       .map(({ id = "", user = "", database = "", link = "" }) => ({
@@ -287,14 +292,14 @@ export class PoolerConsole {
    * connected or last sent a request, with a precision of one second.
    */
   async clientsWhere(
-    isMeant: (
+    matches: (
       role: string,
       database: string,
       hasPrepared: boolean,
       agoMs: (event: "connect" | "request") => number,
     ) => boolean,
   ): Promise<readonly string[]> {
-    const rows = await this.#ask("SHOW CLIENTS");
+    const rows = await this.#send("SHOW CLIENTS");
     // The times are in PgBouncer's time zone, so the latest request time, which is that of this query, serves
     // as the current time.
     const msOf = (time = "") => Date.parse(`${time.slice(0, 19).replace(" ", "T")}Z`);
@@ -303,7 +308,7 @@ export class PoolerConsole {
       .filter(
         ({ user = "", database = "", prepared_statements: count, ...row }) =>
           database !== "pgbouncer" &&
-          isMeant(user, database, Number(count) > 0, (event) => nowMs - msOf(row[`${event}_time`])),
+          matches(user, database, Number(count) > 0, (event) => nowMs - msOf(row[`${event}_time`])),
       )
       .map(({ id = "" }) => id);
   }
@@ -312,10 +317,10 @@ export class PoolerConsole {
    * Checks whether PgBouncer tracks this boolean setting for each client. The test works with every release
    * and build, because PgBouncer refuses a login with a startup parameter that it does not track.
    */
-  async keepsForClients(setting: string): Promise<boolean> {
-    const session = new PoolerSession({ ...this.#place, settings: { [setting]: "off" } }, this.#clock);
+  async tracksPerClient(setting: string): Promise<boolean> {
+    const session = new PoolerSession({ ...this.#target, settings: { [setting]: "off" } }, this.#clock);
     try {
-      await session.query("SHOW VERSION", ANSWER_MS);
+      await session.query("SHOW VERSION", COMMAND_DEADLINE_MS);
       return true;
     } catch (error) {
       if (String(error).includes("unsupported startup parameter")) return false;
@@ -326,30 +331,30 @@ export class PoolerConsole {
   }
 
   /** Disconnects a client. It is no error if the client is already gone. */
-  async endClient(clientId: string): Promise<void> {
+  async disconnectClient(clientId: string): Promise<void> {
     if (clientId === "") return;
-    await this.#ask(`KILL_CLIENT ${clientId}`).catch((error: unknown) => {
+    await this.#send(`KILL_CLIENT ${clientId}`).catch((error: unknown) => {
       if (!String(error).includes("client not found")) throw error;
     });
   }
 
   async #set(limits: PoolLimits): Promise<void> {
     const entries = Object.entries(limits);
-    for (const [name, value] of entries) this.#told.set(name, value);
-    await Promise.all(entries.map(([name, value]) => this.#ask(`SET ${name} = '${value}'`)));
+    for (const [name, value] of entries) this.#sentLimits.set(name, value);
+    await Promise.all(entries.map(([name, value]) => this.#send(`SET ${name} = '${value}'`)));
   }
 
   /**
    * Sends commands one at a time, in the order of the calls, because PgBouncer may start a response before it
    * has sent all of a long previous one.
    */
-  #ask(command: string): Promise<readonly Row[]> {
-    const untilMs = this.#clock.nowMs() + ANSWER_MS;
-    const leftMs = () => Math.max(QUEUED_MS_MIN, untilMs - this.#clock.nowMs());
-    const answer = this.#lastAnswer.then(() => this.#session.query(command, leftMs()));
+  #send(command: string): Promise<readonly Row[]> {
+    const untilMs = this.#clock.nowMs() + COMMAND_DEADLINE_MS;
+    const remainingMs = () => Math.max(QUEUED_DEADLINE_MS_MIN, untilMs - this.#clock.nowMs());
+    const answer = this.#lastAnswer.then(() => this.#session.query(command, remainingMs()));
     // The error is passed to the caller through `answer`. After a failure it is not known which limits
     // PgBouncer has.
-    this.#lastAnswer = answer.catch(() => this.doubtLimits());
+    this.#lastAnswer = answer.catch(() => this.forgetSentLimits());
     return answer;
   }
 }
@@ -358,11 +363,11 @@ export class PoolerConsole {
  * Returns a path to PgBouncer's socket through `/proc`. That path is short whatever the directory is called,
  * and cannot lead to another process's socket.
  */
-export function socketOf({ pid }: { readonly pid: number }, port: number): string {
+export function poolerSocketOf({ pid }: { readonly pid: number }, port: number): string {
   return `/proc/${pid}/cwd/.s.PGSQL.${port}`;
 }
 
-function serversOf(pool: Row): number {
+function serverCountOf(pool: Row): number {
   const states = ["sv_active", "sv_idle", "sv_used", "sv_tested", "sv_being_canceled", "sv_login"];
   return states.reduce((sum, state) => sum + Number(pool[state]), 0);
 }
@@ -375,26 +380,32 @@ function longestWaitOf(pool: Row): number {
  * Quotes a name as the argument of a console command. Returns null if the result exceeds the console's limit
  * of 63 bytes, quotes included, or if the name was not UTF-8.
  */
-export function consoleWord(name: string): string | null {
-  const word = /^[0-9a-z_]+$/.test(name) ? name : identifier(name);
-  return Buffer.byteLength(word) <= 63 && !name.includes("\ufffd") ? word : null;
+export function quoteForConsole(name: string): string | null {
+  const quotedName = /^[0-9a-z_]+$/.test(name) ? name : identifier(name);
+  return Buffer.byteLength(quotedName) <= 63 && !name.includes("\ufffd") ? quotedName : null;
 }
 
 /**
  * Returns a predicate that checks whether a host:port, as PgBouncer shows it, is this server. The server's
  * host may be a name, which is then resolved.
  */
-export async function leadsTo({ host, port, addresses }: Upstream): Promise<(server: string) => boolean> {
+export async function addressMatcherOf({
+  host,
+  port,
+  addresses,
+}: Upstream): Promise<(server: string) => boolean> {
   const hosts = addresses ?? (await lookup(host, { all: true })).map(({ address }) => address);
   return (server) => hosts.some((address) => isSameAddress(`${address}:${port}`, server));
 }
 
 /** Checks whether a server, given as host:port as PgBouncer shows it, accepts a TCP connection. */
-export async function takesConnections(server: string, clock: Clock): Promise<boolean> {
-  const at = server.lastIndexOf(":");
-  const place = { hostname: server.slice(0, at), port: Number(server.slice(at + 1)) };
-  const tried = Bun.connect({ ...place, socket: { data: () => undefined } }).then((socket) => socket.end());
-  return within(tried, ANSWER_MS, { clock, what: server }).then(
+export async function acceptsConnections(server: string, clock: Clock): Promise<boolean> {
+  const colonIndex = server.lastIndexOf(":");
+  const endpoint = { hostname: server.slice(0, colonIndex), port: Number(server.slice(colonIndex + 1)) };
+  const attempt = Bun.connect({ ...endpoint, socket: { data: () => undefined } }).then((socket) =>
+    socket.end(),
+  );
+  return within(attempt, COMMAND_DEADLINE_MS, { clock, what: server }).then(
     () => true,
     () => false,
   );

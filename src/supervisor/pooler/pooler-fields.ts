@@ -5,8 +5,8 @@
 
 import {
   flag,
-  lines,
   listOf,
+  multilineText,
   nullable,
   object,
   oneOf,
@@ -15,7 +15,7 @@ import {
   text,
   texts,
   upstream,
-  whole,
+  wholeNumber,
 } from "../../cluster/messages/fields.ts";
 import type { PooledServer, PoolerPause, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLED_METHODS, POOLED_TYPES } from "../../cluster/pooler/pooler-access.ts";
@@ -28,7 +28,7 @@ export function pooledServer(value: unknown, name: string): PooledServer {
 
 export const poolerPause: (value: unknown, name: string) => PoolerPause = object({
   id: text,
-  ms: whole,
+  ms: wholeNumber,
   isPlanned: flag,
 });
 
@@ -53,14 +53,18 @@ function pooledRoles(value: unknown, name: string): Readonly<Record<string, Pool
 }
 
 export const poolerSettings: (value: unknown, name: string) => PoolerSettings = object({
-  host: object({ program: nullable(text), listen: object({ host: text, port: whole }), advertise: text }),
+  host: object({
+    program: nullable(text),
+    listen: object({ host: text, port: wholeNumber }),
+    advertise: text,
+  }),
   spec: object({
     mode: oneOf(POOL_MODES),
     roles: optional(pooledRoles),
-    poolSize: whole,
-    reserve: optional(whole),
-    maxClients: whole,
-    pauseTimeoutMs: whole,
+    poolSize: wholeNumber,
+    reserve: optional(wholeNumber),
+    maxClients: wholeNumber,
+    pauseTimeoutMs: wholeNumber,
     reset: (value) => (typeof value === "boolean" ? value : undefined),
     readFallback: optional(oneOf(["none"])),
   }),
@@ -70,20 +74,25 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   isReadOnly: flag,
   marksFence: flag,
   avoidsNames: flag,
-  patienceMs: optional(whole),
+  patienceMs: optional(wholeNumber),
   servers: listOf(pooledServer),
-  peers: optional(object({ ownId: whole, others: listOf(object({ id: whole, host: text, port: whole })) })),
-  rulesRevision: nullable(whole),
-  generation: optional(whole),
+  peers: optional(
+    object({
+      ownId: wholeNumber,
+      others: listOf(object({ id: wholeNumber, host: text, port: wholeNumber })),
+    }),
+  ),
+  rulesRevision: nullable(wholeNumber),
+  generation: optional(wholeNumber),
   clusterId: optional(text),
   hasLaterPooler: flag,
   othersHaveNoReaders: flag,
   access: object({
     password: text,
-    certificatePem: lines,
-    privateKeyPem: lines,
-    caPem: nullable(lines),
-    namelessCaPem: optional(lines),
+    certificatePem: multilineText,
+    privateKeyPem: multilineText,
+    caPem: nullable(multilineText),
+    namelessCaPem: optional(multilineText),
     shownId: text,
     needsTls13: flag,
     primaryRules: pooledRules,

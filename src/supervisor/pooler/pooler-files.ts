@@ -11,24 +11,24 @@ import { accessWithMembers, type GroupMembers } from "../../cluster/pooler/group
 import type { PooledDatabase, PoolerHost, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import {
   type PooledName,
-  type PoolerPlaces,
+  type PoolerPaths,
   pooledNames,
   renderPooler,
 } from "../../postgres/pooler/render-pooler.ts";
 import { rolesWithLines } from "../../postgres/pooler/render-pooler-users.ts";
 import { readJson } from "../json-file.ts";
 
-const NOTE_FILE = "note.json";
+const RECORD_FILE = "note.json";
 
 /** The options with which PgBouncer was started. A reload cannot change them. */
-export interface Start extends Pick<PoolerHost, "program" | "listen"> {
+export interface PoolerStartOptions extends Pick<PoolerHost, "program" | "listen"> {
   /** If true, PgBouncer has only its Unix socket. If absent, it also listens on its TCP port. */
   readonly isClosed?: true;
 }
 
 /** The state that is stored in `note.json` for the next supervisor. */
-interface Note {
-  readonly start: Start | null;
+interface PoolerRecord {
+  readonly start: PoolerStartOptions | null;
   readonly names: readonly PooledName[];
   /**
    * The members of the groups that rules name. Absent or null if no rule names a group, or if the members
@@ -50,22 +50,26 @@ interface Note {
 
 export class PoolerFiles {
   readonly directory: string;
-  readonly #places: PoolerPlaces;
-  #note: Note;
-  #written: { readonly settings: PoolerSettings; readonly note: Note; readonly mark: string } | null = null;
+  readonly #paths: PoolerPaths;
+  #record: PoolerRecord;
+  #lastWritten: {
+    readonly settings: PoolerSettings;
+    readonly note: PoolerRecord;
+    readonly mark: string;
+  } | null = null;
 
-  constructor(places: PoolerPlaces) {
-    this.#places = places;
-    this.directory = places.poolerDirectory;
-    const kept = readJson(join(this.directory, NOTE_FILE));
+  constructor(paths: PoolerPaths) {
+    this.#paths = paths;
+    this.directory = paths.poolerDirectory;
+    const stored = readJson(join(this.directory, RECORD_FILE));
     // The file is not validated, because only this class writes it. A damaged file only costs a restart of
     // PgBouncer.
-    this.#note = (kept.ok ? (kept.value as Note | null) : null) ?? { start: null, names: [] };
+    this.#record = (stored.ok ? (stored.value as PoolerRecord | null) : null) ?? { start: null, names: [] };
   }
 
   /** The options with which PgBouncer was last started, or null if they are not known. */
-  get start(): Start | null {
-    return this.#note.start;
+  get start(): PoolerStartOptions | null {
+    return this.#record.start;
   }
 
   /**
@@ -73,7 +77,7 @@ export class PoolerFiles {
    * PgBouncer disconnects the clients of a name that is removed.
    */
   get names(): readonly PooledName[] {
-    return this.#note.names;
+    return this.#record.names;
   }
 
   /**
@@ -82,51 +86,51 @@ export class PoolerFiles {
    *
    * @returns whether the names have changed.
    */
-  noteDatabases(databases: readonly PooledDatabase[]): boolean {
-    const before = new Map(this.#note.names.map(({ name, database }) => [name, database]));
+  recordDatabases(databases: readonly PooledDatabase[]): boolean {
+    const previousByName = new Map(this.#record.names.map(({ name, database }) => [name, database]));
     const names = pooledNames(databases).filter(({ name, database }) => {
-      const was = before.get(name) ?? database;
+      const previous = previousByName.get(name) ?? database;
       // Only a reader's name needs the same oid. The primary drops or renames a database only if it has no
       // sessions, so no writer is still connected to the old one.
-      return was.name === database.name && (name === database.name || was.oid === database.oid);
+      return previous.name === database.name && (name === database.name || previous.oid === database.oid);
     });
-    if (isSameJson(names, this.#note.names)) return false;
-    this.#note = { ...this.#note, names };
+    if (isSameJson(names, this.#record.names)) return false;
+    this.#record = { ...this.#record, names };
     return true;
   }
 
   get groups(): GroupMembers | null {
-    return this.#note.groups ?? null;
+    return this.#record.groups ?? null;
   }
 
   /** Records the members of the groups. @returns whether they have changed. */
-  noteGroups(groups: GroupMembers | null): boolean {
+  recordGroups(groups: GroupMembers | null): boolean {
     if (isSameJson(groups, this.groups)) return false;
-    this.#note = { ...this.#note, groups };
+    this.#record = { ...this.#record, groups };
     return true;
   }
 
   get holdsWriters(): boolean {
-    return this.#note.holdsWriters === true;
+    return this.#record.holdsWriters === true;
   }
 
   /** Records whether writers' logins are made to wait. @returns whether that has changed. */
-  noteHold(holdsWriters: boolean): boolean {
+  recordWriterHold(holdsWriters: boolean): boolean {
     if (holdsWriters === this.holdsWriters) return false;
-    this.#note = { ...this.#note, holdsWriters };
+    this.#record = { ...this.#record, holdsWriters };
     return true;
   }
 
-  noteBudget(budget: number | undefined): void {
-    if (budget !== undefined && budget !== this.#note.budget) this.#note = { ...this.#note, budget };
+  recordBudget(budget: number | undefined): void {
+    if (budget !== undefined && budget !== this.#record.budget) this.#record = { ...this.#record, budget };
   }
 
   /**
    * Records a new start of PgBouncer, and keeps only the database names of the previous record. The next
    * `write` compares every file again.
    */
-  noteStart(start: Start, { peers }: PoolerSettings): void {
-    this.#note = { names: this.#note.names, start, peerId: peers?.ownId ?? 0 };
+  recordStart(start: PoolerStartOptions, { peers }: PoolerSettings): void {
+    this.#record = { names: this.#record.names, start, peerId: peers?.ownId ?? 0 };
   }
 
   /**
@@ -135,25 +139,32 @@ export class PoolerFiles {
    * @returns the fingerprint of the files.
    */
   async write(settings: PoolerSettings): Promise<string> {
-    if (this.#written?.settings === settings && this.#written.note === this.#note) return this.#written.mark;
-    const roles = [...new Set([...(this.#note.roles ?? []), ...rolesWithLines(settings)])];
-    if (roles.length > 0) this.#note = { ...this.#note, roles };
-    const note = this.#note;
-    const peers = { ownId: note.peerId ?? 0, others: settings.peers?.others ?? [] };
+    if (this.#lastWritten?.settings === settings && this.#lastWritten.note === this.#record)
+      return this.#lastWritten.mark;
+    const roles = [...new Set([...(this.#record.roles ?? []), ...rolesWithLines(settings)])];
+    if (roles.length > 0) this.#record = { ...this.#record, roles };
+    const record = this.#record;
+    const peers = { ownId: record.peerId ?? 0, others: settings.peers?.others ?? [] };
     const access = accessWithMembers(settings.access, this.groups);
-    const started = note.start?.isClosed === true ? asClosed(settings) : settings;
-    const rendered = { ...started, peers, access, holdsWriters: this.holdsWriters, budget: note.budget };
-    const { files, mark } = renderPooler(rendered, note.names, this.#places, roles);
+    const effectiveSettings = record.start?.isClosed === true ? withClosedPort(settings) : settings;
+    const rendered = {
+      ...effectiveSettings,
+      peers,
+      access,
+      holdsWriters: this.holdsWriters,
+      budget: record.budget,
+    };
+    const { files, mark } = renderPooler(rendered, record.names, this.#paths, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
-    const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
-    await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));
-    this.#written = { settings, note, mark };
+    const allFiles = [...files, [RECORD_FILE, JSON.stringify(record)] as const];
+    await Promise.all(allFiles.map(([name, text]) => overwrite(join(this.directory, name), text)));
+    this.#lastWritten = { settings, note: record, mark };
     return mark;
   }
 
   /** Removes the directory, including the keys in it. */
   remove(): Promise<void> {
-    this.#note = { start: null, names: [] };
+    this.#record = { start: null, names: [] };
     return rm(this.directory, { recursive: true, force: true });
   }
 }
@@ -163,7 +174,7 @@ export class PoolerFiles {
  * would protect. It gets short ones, because a new connection attempt finds a recovered server sooner than
  * TCP's next retry.
  */
-function asClosed(settings: PoolerSettings): PoolerSettings {
+function withClosedPort(settings: PoolerSettings): PoolerSettings {
   const { host } = settings;
   return { ...settings, host: { ...host, listen: { ...host.listen, host: "" } }, patienceMs: 0 };
 }

@@ -3,7 +3,7 @@
  * (`roadmap/0023-pooler.md`). On a host without a pooler it is idle.
  *
  * A loop runs each second, and at once after a change. Each iteration starts PgBouncer if necessary, lets
- * `PoolerSteering` bring it into the requested state, and decides whether its port stays open.
+ * `PoolerController` bring it into the requested state, and decides whether its port stays open.
  *
  * PgBouncer outlives the member and the supervisor. If the member is unresponsive, this class ends a pause as
  * soon as exactly one server accepts writes, and routes clients to that server. It never chooses a primary.
@@ -30,35 +30,35 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
 import type { PoolRenewal } from "./pool-renewal.ts";
-import { type PoolerLogin, tryServer } from "./pooler-check.ts";
-import { PoolerConsole, socketOf } from "./pooler-console.ts";
-import { PoolerFiles, type Start } from "./pooler-files.ts";
+import { type PoolerLogin, probeServer } from "./pooler-check.ts";
+import { PoolerConsole, poolerSocketOf } from "./pooler-console.ts";
+import { PoolerFiles, type PoolerStartOptions } from "./pooler-files.ts";
 import { PoolerPort } from "./pooler-port.ts";
 import { PoolerProcess } from "./pooler-process.ts";
-import { PoolerSteering } from "./pooler-steering.ts";
+import { PoolerController } from "./pooler-steering.ts";
 import { ALL_LOGINS } from "./read-only-watch.ts";
 
-export interface PoolerKeeperOptions {
+export interface PoolerManagerOptions {
   readonly paths: StatePaths;
   readonly installation: { readonly binDirectory: string };
   readonly clock: Clock;
   readonly log: Log;
 }
 
-const READERS_ONLY =
+const READERS_ONLY_PROBLEM =
   "it serves only read-only clients, and does not respond to the others, so that they try another pooler";
 
-const TURN_MS = 1_000;
+const LOOP_INTERVAL_MS = 1_000;
 /**
  * The backoff for restarts. A PgBouncer that keeps exiting is restarted after twice the previous delay, from
  * `first` up to `last`. The delay starts over after `forgottenAfter` without a failure.
  */
-const RESTART_MS = { first: 100, last: 10_000, forgottenAfter: 60_000 };
+const RESTART_BACKOFF_MS = { first: 100, last: 10_000, forgottenAfter: 60_000 };
 /** The member is considered gone if it has sent nothing for the pause timeout plus this time. */
-const MEMBER_SILENT_MS = 2_000;
+const MEMBER_TIMEOUT_MARGIN_MS = 2_000;
 
-export class PoolerKeeper {
-  readonly #options: PoolerKeeperOptions;
+export class PoolerManager {
+  readonly #options: PoolerManagerOptions;
   readonly #files: PoolerFiles;
   readonly #process: PoolerProcess;
   readonly #pause: PauseClock;
@@ -66,30 +66,30 @@ export class PoolerKeeper {
   readonly #counts = { pauses: 0, expiredPauses: 0, crashes: 0 };
   #settings: PoolerSettings | null = null;
   #settingsId: string | null = null;
-  #toldAtMs = 0;
+  #memberContactAtMs = 0;
   /** The state of the other poolers, as the member last reported it. */
-  #others: OtherPoolers = "fail";
+  #otherPoolers: OtherPoolers = "fail";
   #isFenced = false;
   /** Null while PgBouncer does not run or the loop is suspended. */
-  #steering: PoolerSteering | null = null;
+  #controller: PoolerController | null = null;
   /** Why the last iteration has failed, or null if it has not. */
   #problem: string | null = null;
   /** Why PgBouncer failed to start or has exited. Null once it runs as requested. */
   #startProblem: string | null = null;
   #failedStarts = { count: 0, atMs: 0, retryAtMs: 0 };
-  #turning: Promise<void> | null = null;
-  #isTurnOwed = false;
+  #runningLoop: Promise<void> | null = null;
+  #isIterationPending = false;
   #timer: Timer | undefined;
-  #isSearching = false;
-  #isResting = false;
+  #isSearchingPrimary = false;
+  #isSuspended = false;
   #isWithdrawn = false;
-  #finishing: Promise<void> | null = null;
+  #gracefulStop: Promise<void> | null = null;
 
   /**
    * Adopts the PgBouncer of an earlier supervisor. That PgBouncer's configuration is not changed until the
    * member sends settings, but a pause is ended.
    */
-  constructor(options: PoolerKeeperOptions) {
+  constructor(options: PoolerManagerOptions) {
     const { paths, clock } = options;
     const { poolerDirectory: directory, poolerLogFile: logFile } = paths;
     this.#options = options;
@@ -98,7 +98,7 @@ export class PoolerKeeper {
       directory,
       logFile,
       clock,
-      onCrash: (words) => this.#crashed(words),
+      onCrash: (lastErrors) => this.#onCrash(lastErrors),
     });
     this.#pause = new PauseClock(clock);
     this.#process.adopt();
@@ -110,28 +110,34 @@ export class PoolerKeeper {
   }
 
   get report(): PoolerReport {
-    const { pools = [], version = null, leads = null, isPaused = false, check } = this.#steering ?? {};
-    const budget = this.#steering?.budget.use ?? null;
-    const sum = (of: (pool: Pool) => number) => pools.reduce((total, pool) => total + of(pool), 0);
+    const {
+      pools = [],
+      version = null,
+      loadedSettings = null,
+      isPaused = false,
+      check,
+    } = this.#controller ?? {};
+    const budget = this.#controller?.budget.use ?? null;
+    const sum = (countOf: (pool: Pool) => number) => pools.reduce((total, pool) => total + countOf(pool), 0);
     const problem = this.#problem ?? this.#startProblem;
-    const turnedAway = this.#steering?.access.turnedAway ?? [];
+    const turnedAway = this.#controller?.access.turnedAway ?? [];
     const verdict = check?.verdict ?? { state: problem === null ? "starting" : "down" };
     return {
       ...(isPaused ? { state: "paused" } : verdict),
       ...(problem === null ? {} : { problem }),
-      ...this.#closure(problem),
+      ...this.#closedPortReport(problem),
       ...(check?.hasFailed === true ? { hasFailed: true } : {}),
       ...(this.#port.hasNoReaders ? { hasNoReaders: true } : {}),
       ...(version === null ? {} : { version }),
       ...(turnedAway.length === 0 ? {} : { turnedAway }),
-      ...(leads === null
+      ...(loadedSettings === null
         ? {}
         : {
-            primary: leads.primary.member,
-            standby: leads.standby.member,
-            spec: leads.spec,
-            rulesRevision: leads.rulesRevision,
-            trustId: trustIdOf(leads.access),
+            primary: loadedSettings.primary.member,
+            standby: loadedSettings.standby.member,
+            spec: loadedSettings.spec,
+            rulesRevision: loadedSettings.rulesRevision,
+            trustId: trustIdOf(loadedSettings.access),
           }),
       clients: sum((pool) => pool.activeClients + pool.waitingClients),
       waiting: sum((pool) => pool.waitingClients),
@@ -146,12 +152,12 @@ export class PoolerKeeper {
    * Returns the fields that override the report while the pooler is withdrawn, or its port is closed or open
    * only for readers.
    */
-  #closure(problem: string | null): Partial<PoolerReport> {
+  #closedPortReport(problem: string | null): Partial<PoolerReport> {
     if (this.#isWithdrawn) return { state: "closed", closedFor: "ending", problem: WHY_CLOSED.ending };
     const withCause = (why: string) =>
-      [why, problem ?? this.#steering?.check.whyFailed].filter((each) => each != null).join("; ");
-    if (this.#port.holdsWriters && this.#steering?.isPaused === false)
-      return { state: "failing", problem: withCause(READERS_ONLY) };
+      [why, problem ?? this.#controller?.check.whyFailed].filter((each) => each != null).join("; ");
+    if (this.#port.holdsWriters && this.#controller?.isPaused === false)
+      return { state: "failing", problem: withCause(READERS_ONLY_PROBLEM) };
     const isDown = this.#process.running === null && problem !== null;
     if (this.#files.start?.isClosed !== true || isDown) return {};
     const { closedFor } = this.#port;
@@ -164,29 +170,36 @@ export class PoolerKeeper {
    * @throws {Error} if PgBouncer runs, but this supervisor does not control it at the moment.
    */
   get renewal(): PoolRenewal | null {
-    if (this.#steering === null && this.#process.running !== null)
+    if (this.#controller === null && this.#process.running !== null)
       throw new Error("PgBouncer runs, but the supervisor does not control it yet");
-    return this.#steering?.renewal ?? null;
+    return this.#controller?.renewal ?? null;
   }
 
   /**
    * Stores the settings and the pause that the member requests, and returns at once. Later reports show the
    * result.
    */
-  keep({ settings, settingsId, pause, others = "fail", isFenced }: SupervisorRequest<"keep-pooler">): void {
+  applyRequest({
+    settings,
+    settingsId,
+    pause,
+    others = "fail",
+    isFenced,
+  }: SupervisorRequest<"keep-pooler">): void {
     if (settings === undefined && settingsId !== this.#settingsId) return;
-    const before = this.#pause.wanted;
+    const previousPause = this.#pause.activePause;
     if (settings !== undefined) this.#settings = settings;
     this.#settingsId = settingsId;
-    this.#toldAtMs = this.#options.clock.nowMs();
+    this.#memberContactAtMs = this.#options.clock.nowMs();
     if (isFenced === true && !this.#isFenced)
-      this.#steering?.check.readOnly.note([ALL_LOGINS], this.#toldAtMs);
-    [this.#others, this.#isFenced] = [others, isFenced === true];
-    this.#pause.ask(pause);
-    const { wanted } = this.#pause;
-    if (before === null && wanted !== null && wanted.isPlanned !== true) this.#steering?.pauseAtOnce();
+      this.#controller?.check.readOnly.record([ALL_LOGINS], this.#memberContactAtMs);
+    [this.#otherPoolers, this.#isFenced] = [others, isFenced === true];
+    this.#pause.request(pause);
+    const { activePause } = this.#pause;
+    if (previousPause === null && activePause !== null && activePause.isPlanned !== true)
+      this.#controller?.pauseAtOnce();
     // The loop is also woken for an ongoing pause, whose deadline may have changed.
-    if (settings !== undefined || wanted !== null || before !== null) this.#wake();
+    if (settings !== undefined || activePause !== null || previousPause !== null) this.#wake();
   }
 
   /**
@@ -194,20 +207,20 @@ export class PoolerKeeper {
    * iteration.
    */
   async readPools(): Promise<void> {
-    await this.#steering?.readPools();
+    await this.#controller?.readPools();
   }
 
-  /** Drains the pooler as `PoolerSteering.drain` does. A PgBouncer that does not run has no transactions. */
-  async drain(question: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
-    return (await this.#steering?.drain(question)) ?? [];
+  /** Drains the pooler as `PoolerController.drain` does. A PgBouncer that does not run has no transactions. */
+  async drain(request: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
+    return (await this.#controller?.drain(request)) ?? [];
   }
 
   /** Stops PgBouncer and removes its files, because the host is not to have a pooler any more. */
-  async end(): Promise<void> {
+  async remove(): Promise<void> {
     await this.stop();
     await this.#files.remove();
     [this.#settings, this.#settingsId, this.#problem, this.#startProblem] = [null, null, null, null];
-    this.#isResting = false;
+    this.#isSuspended = false;
   }
 
   /**
@@ -219,10 +232,10 @@ export class PoolerKeeper {
    */
   withdraw(isWithdrawn: boolean): boolean {
     this.#isWithdrawn = isWithdrawn;
-    // The loop resumes only after `finish` has completed, because the next PgBouncer needs the files and the
+    // The loop resumes only after `stopGracefully` has completed, because the next PgBouncer needs the files and the
     // port of the one that is stopping.
-    const goOn = () => this.#isWithdrawn || this.goOn();
-    if (!isWithdrawn) void Promise.allSettled([this.#finishing]).then(goOn);
+    const resumeLoop = () => this.#isWithdrawn || this.resumeLoop();
+    if (!isWithdrawn) void Promise.allSettled([this.#gracefulStop]).then(resumeLoop);
     return this.#process.running !== null;
   }
 
@@ -230,152 +243,167 @@ export class PoolerKeeper {
    * Stops PgBouncer like `stop`, but disconnects each session as soon as its transaction has ended.
    * @throws {Error} if the sessions had to be cut off instead.
    */
-  finish(withinMs: number): Promise<void> {
-    this.#finishing = this.#finish(withinMs);
-    return this.#finishing;
+  stopGracefully(withinMs: number): Promise<void> {
+    this.#gracefulStop = this.#stopGracefully(withinMs);
+    return this.#gracefulStop;
   }
 
-  async #finish(withinMs: number): Promise<void> {
-    await this.rest();
+  async #stopGracefully(withinMs: number): Promise<void> {
+    await this.suspendLoop();
     const [{ running }, { start }] = [this.#process, this.#files];
     if (running === null || start === null) return;
-    const admin = new PoolerConsole(socketOf(running, start.listen.port), this.#options.clock);
-    const problem = await admin.closeBetweenTransactions().then(() => null, messageOf);
+    const adminConsole = new PoolerConsole(poolerSocketOf(running, start.listen.port), this.#options.clock);
+    const problem = await adminConsole.closeBetweenTransactions().then(() => null, messageOf);
     const stopped = this.#process.stop(problem === null ? withinMs : undefined);
     // An error is ignored, because the console fails when PgBouncer has exited. If the console fails earlier,
     // the stop still has its own timeout.
-    await Promise.allSettled([admin.untilUnused(withinMs).then(() => signalProcess(running, "SIGQUIT"))]);
-    admin.close();
+    await Promise.allSettled([
+      adminConsole.untilUnused(withinMs).then(() => signalProcess(running, "SIGQUIT")),
+    ]);
+    adminConsole.close();
     await stopped;
     if (problem !== null) throw new Error(problem);
   }
 
-  /** Suspends the loop as `rest` does, and stops PgBouncer. */
+  /** Suspends the loop as `suspendLoop` does, and stops PgBouncer. */
   async stop(): Promise<void> {
-    await this.rest();
+    await this.suspendLoop();
     await this.#process.stop();
   }
 
   /**
-   * Suspends the loop until `goOn` is called, so that another supervisor can take over. PgBouncer keeps
+   * Suspends the loop until `resumeLoop` is called, so that another supervisor can take over. PgBouncer keeps
    * running, and is resumed if it was paused.
    */
-  async rest(): Promise<void> {
-    this.#isResting = true;
+  async suspendLoop(): Promise<void> {
+    this.#isSuspended = true;
     clearTimeout(this.#timer);
-    await this.#turning;
-    this.#letGo();
+    await this.#runningLoop;
+    this.#closeController();
   }
 
-  goOn(): void {
-    this.#isResting = false;
+  resumeLoop(): void {
+    this.#isSuspended = false;
     this.#wake();
   }
 
   /** Releases PgBouncer, which keeps running, before this process exits. */
   async close(): Promise<void> {
-    await this.rest();
+    await this.suspendLoop();
     this.#process.release();
   }
 
   #wake(): void {
-    this.#isTurnOwed = true;
-    if (this.#turning !== null || this.#isResting) return;
+    this.#isIterationPending = true;
+    if (this.#runningLoop !== null || this.#isSuspended) return;
     clearTimeout(this.#timer);
-    this.#turning = this.#turns();
+    this.#runningLoop = this.#runLoop();
   }
 
-  async #turns(): Promise<void> {
+  async #runLoop(): Promise<void> {
     const { clock, log } = this.#options;
     do {
-      this.#isTurnOwed = false;
-      const problem = await this.#turn().then(() => null, messageOf);
+      this.#isIterationPending = false;
+      const problem = await this.#iterate().then(() => null, messageOf);
       if (problem !== null && problem !== this.#problem) log.warn("supervisor.pooler.problem", { problem });
       this.#problem = problem;
-    } while (this.#isTurnOwed && !this.#isResting);
-    this.#turning = null;
-    if (this.#isResting || (this.#settings === null && this.#process.running === null)) return;
-    const due = [this.#failedStarts.retryAtMs, this.#steering?.strandedAtMs ?? 0];
-    const delays = [...due.map((atMs) => atMs - clock.nowMs()), this.#pause.remainingMs];
+    } while (this.#isIterationPending && !this.#isSuspended);
+    this.#runningLoop = null;
+    if (this.#isSuspended || (this.#settings === null && this.#process.running === null)) return;
+    const dueTimesMs = [this.#failedStarts.retryAtMs, this.#controller?.strandedCleanupAtMs ?? 0];
+    const delays = [...dueTimesMs.map((atMs) => atMs - clock.nowMs()), this.#pause.remainingMs];
     // The extra millisecond allows for a timer that fires a little early.
-    this.#timer = setTimeout(() => this.#wake(), 1 + Math.min(TURN_MS, ...delays.filter((ms) => ms > 0)));
+    this.#timer = setTimeout(
+      () => this.#wake(),
+      1 + Math.min(LOOP_INTERVAL_MS, ...delays.filter((ms) => ms > 0)),
+    );
   }
 
-  async #turn(): Promise<void> {
-    if (this.#settings !== null) await this.#run(this.#settings);
+  async #iterate(): Promise<void> {
+    if (this.#settings !== null) await this.#ensureRunning(this.#settings);
     const [{ running }, { start }] = [this.#process, this.#files];
     if (running === null || start === null) return;
     const { clock, log, paths } = this.#options;
-    this.#steering ??= new PoolerSteering({
+    this.#controller ??= new PoolerController({
       ...{ process: running, port: start.listen.port, logFile: paths.poolerLogFile, clock, log },
       ...{ pause: this.#pause, files: this.#files, counts: this.#counts },
       settings: () => this.#settings,
-      onPrimaryLost: () => this.#primaryLost(),
+      onPrimaryLost: () => this.#onPrimaryLost(),
       wake: () => this.#wake(),
     });
-    const steering = this.#steering;
-    await steering.step();
-    if (steering === this.#steering && this.#runsAsWanted) this.#startProblem = null;
-    if (this.#settings === null || steering !== this.#steering) return;
-    this.#followAlone(steering, this.#settings);
-    await this.#keepPort(steering, this.#settings);
+    const controller = this.#controller;
+    await controller.step();
+    if (controller === this.#controller && this.#isRunningAsRequested) this.#startProblem = null;
+    if (this.#settings === null || controller !== this.#controller) return;
+    this.#followPrimaryWithoutMember(controller, this.#settings);
+    await this.#updatePort(controller, this.#settings);
   }
 
   /**
    * Decides whether the port is open, closed, or open only for readers. The next iteration applies a change.
    */
-  async #keepPort(steering: PoolerSteering, settings: PoolerSettings): Promise<void> {
-    const { check } = steering;
-    if (check.hasFailed) void check.explain(this.#login(settings, settings.primary));
-    const isPaused = steering.isPaused || this.#pause.wanted !== null;
-    const others = this.#isAlone(settings) ? null : this.#others;
+  async #updatePort(controller: PoolerController, settings: PoolerSettings): Promise<void> {
+    const { check } = controller;
+    if (check.hasFailed) void check.diagnoseFailure(this.#login(settings, settings.primary));
+    const isPaused = controller.isPaused || this.#pause.activePause !== null;
+    const others = this.#isMemberGone(settings) ? null : this.#otherPoolers;
     const wasClosed = this.#port.closedFor !== null;
-    const decided = this.#port.decide({
+    const decision = this.#port.decide({
       settings,
       check,
       isPaused,
       others,
-      hasReaders: steering.hasHadReaders,
+      hasReaders: controller.hasHadReaders,
     });
-    if (this.#files.noteHold(this.#port.holdsWriters) || decided?.listens === wasClosed) this.#wake();
+    if (this.#files.recordWriterHold(this.#port.holdsWriters) || decision?.listens === wasClosed)
+      this.#wake();
     // Writers are disconnected, because an error from a read-only server closes no connection, whereas a new
     // connection tries the other poolers first.
-    if (decided?.reason === "last" && typeof check.outcome === "object" && check.outcome.kind === "read-only")
-      await steering.endWriters("their server is read-only, and another pooler may serve");
+    if (
+      decision?.reason === "last" &&
+      typeof check.outcome === "object" &&
+      check.outcome.kind === "read-only"
+    )
+      await controller.disconnectWriters("their server is read-only, and another pooler may serve");
   }
 
-  #isAlone({ spec }: PoolerSettings): boolean {
-    return this.#options.clock.nowMs() - this.#toldAtMs > spec.pauseTimeoutMs + MEMBER_SILENT_MS;
+  #isMemberGone({ spec }: PoolerSettings): boolean {
+    return (
+      this.#options.clock.nowMs() - this.#memberContactAtMs > spec.pauseTimeoutMs + MEMBER_TIMEOUT_MARGIN_MS
+    );
   }
 
-  #startFor({ host: { program, listen } }: PoolerSettings): Start {
+  #startOptionsFor({ host: { program, listen } }: PoolerSettings): PoolerStartOptions {
     return { program, listen, ...(this.#port.closedFor === null ? {} : { isClosed: true }) };
   }
 
-  get #runsAsWanted(): boolean {
-    const wanted = this.#settings === null ? this.#files.start : this.#startFor(this.#settings);
-    return this.#process.running !== null && wanted !== null && isSameJson(wanted, this.#files.start);
+  get #isRunningAsRequested(): boolean {
+    const wantedOptions = this.#settings === null ? this.#files.start : this.#startOptionsFor(this.#settings);
+    return (
+      this.#process.running !== null && wantedOptions !== null && isSameJson(wantedOptions, this.#files.start)
+    );
   }
 
   /**
    * Starts PgBouncer if it does not run. Restarts it if its program or its address has changed, or if its
    * port is to be opened or closed.
    */
-  async #run(settings: PoolerSettings): Promise<void> {
+  async #ensureRunning(settings: PoolerSettings): Promise<void> {
     const { clock, log } = this.#options;
     const { program, listen } = settings.host;
-    if (this.#runsAsWanted || this.#isWithdrawn || clock.nowMs() < this.#failedStarts.retryAtMs) return;
+    if (this.#isRunningAsRequested || this.#isWithdrawn || clock.nowMs() < this.#failedStarts.retryAtMs)
+      return;
     try {
-      const found = await findPgBouncer(program, process.env["PATH"] ?? "");
-      if (!found.ok) throw new Error(found.error);
-      this.#letGo();
+      const pgBouncer = await findPgBouncer(program, process.env["PATH"] ?? "");
+      if (!pgBouncer.ok) throw new Error(pgBouncer.error);
+      this.#closeController();
       const hasClients = this.#files.start?.isClosed !== true;
-      this.#files.noteStart(this.#startFor(settings), settings);
-      this.#files.noteHold(this.#port.holdsWriters);
+      this.#files.recordStart(this.#startOptionsFor(settings), settings);
+      this.#files.recordWriterHold(this.#port.holdsWriters);
       await (hasClients ? this.#process.stop() : this.#process.stop(0));
       await this.#files.write(this.#settings ?? settings);
-      this.#process.start(found.value.program, listen);
-      log.info("supervisor.pooler.started", { ...found.value });
+      this.#process.start(pgBouncer.value.program, listen);
+      log.info("supervisor.pooler.started", { ...pgBouncer.value });
     } catch (error) {
       this.#delayStart();
       const problem = messageOf(error);
@@ -389,18 +417,19 @@ export class PoolerKeeper {
    * a switchover or failover is over, or where the primary is. The supervisor chooses no primary: it only
    * finds the one server that accepts writes.
    */
-  #followAlone(steering: PoolerSteering, settings: PoolerSettings): void {
+  #followPrimaryWithoutMember(controller: PoolerController, settings: PoolerSettings): void {
     const { log } = this.#options;
-    const isAlone = () => this.#isAlone(settings);
-    if (this.#isSearching || !isAlone() || !(steering.isPaused || steering.check.hasFailed)) return;
-    this.#isSearching = true;
+    const isMemberGone = () => this.#isMemberGone(settings);
+    if (this.#isSearchingPrimary || !isMemberGone() || !(controller.isPaused || controller.check.hasFailed))
+      return;
+    this.#isSearchingPrimary = true;
     void this.#findPrimary(settings).then((primary) => {
-      this.#isSearching = false;
-      if (primary === null || !isAlone() || settings !== this.#settings) return;
+      this.#isSearchingPrimary = false;
+      if (primary === null || !isMemberGone() || settings !== this.#settings) return;
       if (primary.member !== settings.primary.member) {
         log.warn("supervisor.pooler.follows-alone", { primary: primary.member });
         [this.#settings, this.#settingsId] = [{ ...settings, primary }, null];
-      } else if (!steering.isPaused) return;
+      } else if (!controller.isPaused) return;
       this.#pause.expire();
       this.#wake();
     });
@@ -410,19 +439,19 @@ export class PoolerKeeper {
    * Pauses the pooler at once when its idle session to the primary is closed, because the primary may have
    * crashed.
    */
-  #primaryLost(): void {
+  #onPrimaryLost(): void {
     const settings = this.#settings;
-    if (settings === null || this.#isResting || this.#pause.wanted !== null) return;
+    if (settings === null || this.#isSuspended || this.#pause.activePause !== null) return;
     // A pooler that serves only readers lost the primary long ago. A pause would stop the writers' logins
     // from being held, and writers would get errors again.
     if (this.#port.holdsWriters) return;
-    this.#pause.askOwn();
-    this.#steering?.pauseAtOnce();
+    this.#pause.startOwnPause();
+    this.#controller?.pauseAtOnce();
     this.#wake();
     // Somebody may have terminated only the idle session. So the pause ends if the primary still answers.
-    void tryServer(settings, this.#login(settings, settings.primary)).then((found) => {
-      if (found === "other") return;
-      this.#pause.endOwn();
+    void probeServer(settings, this.#login(settings, settings.primary)).then((probeResult) => {
+      if (probeResult === "other") return;
+      this.#pause.endOwnPause();
       this.#wake();
     });
   }
@@ -433,9 +462,11 @@ export class PoolerKeeper {
    */
   async #findPrimary(settings: PoolerSettings): Promise<PooledServer | null> {
     const logins = settings.servers.map((server) => this.#login(settings, server));
-    const answers = await Promise.all(logins.map((login) => tryServer(settings, login)));
-    const [found = null, second] = settings.servers.filter((_server, at) => answers[at] === "writable");
-    return second === undefined ? found : null;
+    const answers = await Promise.all(logins.map((login) => probeServer(settings, login)));
+    const [writable = null, second] = settings.servers.filter(
+      (_server, index) => answers[index] === "writable",
+    );
+    return second === undefined ? writable : null;
   }
 
   #login(settings: PoolerSettings, server: PooledServer): PoolerLogin {
@@ -443,25 +474,25 @@ export class PoolerKeeper {
     return { binDirectory: this.#options.installation.binDirectory, session: { kind: "pooler", login } };
   }
 
-  #crashed(lastWords: string): void {
+  #onCrash(lastWords: string): void {
     this.#counts.crashes += 1;
     this.#startProblem = `PgBouncer has exited, and is being restarted: ${lastWords}`;
     this.#options.log.warn("supervisor.pooler.ended", { lastWords });
-    this.#letGo();
+    this.#closeController();
     this.#delayStart();
     this.#wake();
   }
 
   #delayStart(): void {
     const atMs = this.#options.clock.nowMs();
-    const before = this.#failedStarts;
-    const count = atMs - before.atMs < RESTART_MS.forgottenAfter ? before.count + 1 : 1;
-    const retryAtMs = atMs + Math.min(RESTART_MS.first * 2 ** (count - 1), RESTART_MS.last);
+    const previous = this.#failedStarts;
+    const count = atMs - previous.atMs < RESTART_BACKOFF_MS.forgottenAfter ? previous.count + 1 : 1;
+    const retryAtMs = atMs + Math.min(RESTART_BACKOFF_MS.first * 2 ** (count - 1), RESTART_BACKOFF_MS.last);
     this.#failedStarts = { count, atMs, retryAtMs };
   }
 
-  #letGo(): void {
-    this.#steering?.close();
-    this.#steering = null;
+  #closeController(): void {
+    this.#controller?.close();
+    this.#controller = null;
   }
 }

@@ -32,15 +32,15 @@ export interface PortFacts {
 export class PoolerPort {
   readonly #clock: Clock;
   readonly #log: Log;
-  #decided: Listening;
+  #decision: Listening;
   /**
    * The revision of the rules that the primary has last shown. It is retained across restarts of PgBouncer,
    * because the next process may reach no primary.
    */
   #shownRules = "";
-  #staleSinceMs: number | null = null;
+  #rulesStaleSinceMs: number | null = null;
   #othersFailedAtMs = Number.NEGATIVE_INFINITY;
-  #others: OtherPoolers | null = null;
+  #otherPoolers: OtherPoolers | null = null;
   /**
    * Whether the pooler has ever had a reader, or null if that is not known yet. This field and the next are
    * retained across restarts of PgBouncer, too.
@@ -52,16 +52,16 @@ export class PoolerPort {
   constructor(isClosed: boolean, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.#clock = clock;
     this.#log = log;
-    this.#decided = isClosed ? { listens: false, reason: "cut-off" } : { listens: true, reason: "borne" };
+    this.#decision = isClosed ? { listens: false, reason: "cut-off" } : { listens: true, reason: "borne" };
   }
 
   /** Why the port is to be closed, or null if PgBouncer is to listen. */
   get closedFor(): ClosedFor | null {
-    return this.#decided.listens ? null : this.#decided.reason;
+    return this.#decision.listens ? null : this.#decision.reason;
   }
 
   get holdsWriters(): boolean {
-    return this.#decided.reason === "readers";
+    return this.#decision.reason === "readers";
   }
 
   get hasNoReaders(): boolean {
@@ -75,42 +75,42 @@ export class PoolerPort {
   decide({ settings, check, isPaused, others, hasReaders }: PortFacts): Listening | null {
     const nowMs = this.#clock.nowMs();
     this.#shownRules = check.shownRules ?? this.#shownRules;
-    this.#staleSinceMs = areRulesStale(this.#shownRules, settings, others === null)
-      ? (this.#staleSinceMs ?? nowMs)
+    this.#rulesStaleSinceMs = areRulesStale(this.#shownRules, settings, others === null)
+      ? (this.#rulesStaleSinceMs ?? nowMs)
       : null;
     // The grace period also restarts when another pooler is first reported as serving. After a network
     // partition, the member reaches the other members before this pooler is routed to their primary.
-    const isNews = others === "serve" && this.#others !== "serve";
-    if (others === "fail" || others === "wait" || isNews) this.#othersFailedAtMs = nowMs;
-    this.#others = others;
+    const haveOthersRecovered = others === "serve" && this.#otherPoolers !== "serve";
+    if (others === "fail" || others === "wait" || haveOthersRecovered) this.#othersFailedAtMs = nowMs;
+    this.#otherPoolers = others;
     this.#hasHadReaders ||= hasReaders;
     this.#servedReadersAtMs = check.servedReadersAtMs ?? this.#servedReadersAtMs;
-    const isRead =
+    const mayHaveReaders =
       (this.#hasHadReaders || settings.othersHaveNoReaders !== true) && !withholdsReaders(settings);
-    const before = this.#decided;
-    const decided = decideListening({
+    const previous = this.#decision;
+    const decision = decideListening({
       closedFor: this.closedFor,
       holdsWriters: this.holdsWriters,
-      servedReadersAtMs: isRead ? this.#servedReadersAtMs : null,
+      servedReadersAtMs: mayHaveReaders ? this.#servedReadersAtMs : null,
       isPaused,
       check: check.outcome,
       others: others ?? (settings.hasLaterPooler === true ? "unheard" : "unheard-before"),
       othersFailedAtMs: this.#othersFailedAtMs,
-      staleSinceMs: this.#staleSinceMs,
+      staleSinceMs: this.#rulesStaleSinceMs,
       patienceMs: settings.patienceMs ?? 0,
       nowMs,
     });
-    this.#decided = decided;
-    if (decided.reason === before.reason) return null;
-    if (!decided.listens)
+    this.#decision = decision;
+    if (decision.reason === previous.reason) return null;
+    if (!decision.listens)
       this.#log.warn("supervisor.pooler.port-closed", {
-        why: WHY_CLOSED[decided.reason],
+        why: WHY_CLOSED[decision.reason],
         problem: check.whyFailed,
       });
     else if (this.holdsWriters)
       this.#log.warn("supervisor.pooler.readers-only", { problem: check.whyFailed });
-    else if (!before.listens || before.reason === "readers")
-      this.#log.info("supervisor.pooler.port-opened", { reason: decided.reason });
-    return decided;
+    else if (!previous.listens || previous.reason === "readers")
+      this.#log.info("supervisor.pooler.port-opened", { reason: decision.reason });
+    return decision;
   }
 }

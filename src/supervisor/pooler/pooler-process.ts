@@ -8,15 +8,15 @@ import { messageOf } from "../../base/message-of.ts";
 import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import {
-  childOf,
   directoryId,
   processIn,
   readProcess,
   type StartedProcess,
   signalProcess,
+  startedProcessOf,
 } from "../../system/own-processes.ts";
 import { giveOrdinaryPriority, programEnvironment, startDaemon } from "../../system/program.ts";
-import { onProcessEnd } from "../process/process-end.ts";
+import { onProcessExit } from "../process/process-end.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
 export interface PoolerProcessOptions {
@@ -24,15 +24,15 @@ export interface PoolerProcessOptions {
   readonly logFile: string;
   readonly clock: Clock;
   /** Called with PgBouncer's last error messages when it has exited without a call of `stop`. */
-  readonly onCrash: (lastWords: string) => void;
+  readonly onCrash: (lastErrors: string) => void;
 }
 
 /**
  * How long running transactions get at a stop. The time is short because idle clients cannot start a
  * transaction meanwhile, and a pooled session keeps its server connection for all of it.
  */
-const FINISH_MS = 5_000;
-const STOP_MS = 1_000;
+const TRANSACTION_GRACE_MS = 5_000;
+const EXIT_WAIT_MS = 1_000;
 const POLL_MS = 5;
 
 export class PoolerProcess {
@@ -63,14 +63,14 @@ export class PoolerProcess {
     const { directory, logFile } = this.#options;
     const output = openSync(logFile, "a", 0o600);
     try {
-      const logFrom = fstatSync(output).size;
+      const logOffset = fstatSync(output).size;
       const environment = programEnvironment(process.env);
       const child = startDaemon([program, `./${INI_FILE}`], { output, directory, environment });
       giveOrdinaryPriority(child.pid);
-      const started = childOf(child.pid);
+      const started = startedProcessOf(child.pid);
       if (started === null)
-        throw new Error(`PgBouncer exited right after its start: ${this.#lastWords(logFrom)}`);
-      this.#watch(started, logFrom);
+        throw new Error(`PgBouncer exited right after its start: ${this.#lastErrors(logOffset)}`);
+      this.#watch(started, logOffset);
     } finally {
       closeSync(output);
     }
@@ -80,14 +80,14 @@ export class PoolerProcess {
    * Stops PgBouncer. It stops listening at once, and running transactions get `withinMs` to complete. Then it
    * exits, which closes its clients' connections.
    */
-  async stop(withinMs = FINISH_MS): Promise<void> {
+  async stop(withinMs = TRANSACTION_GRACE_MS): Promise<void> {
     const running = this.#running;
     if (running === null) return;
     this.release();
     const { clock } = this.#options;
     for (const signal of ["SIGINT", "SIGQUIT", "SIGKILL"] as const) {
       signalProcess(running, signal);
-      const untilMs = clock.nowMs() + (signal === "SIGINT" ? withinMs : STOP_MS);
+      const untilMs = clock.nowMs() + (signal === "SIGINT" ? withinMs : EXIT_WAIT_MS);
       while (isSameProcess(running.pid, running.startTicks) && clock.nowMs() < untilMs)
         await clock.sleep(POLL_MS);
     }
@@ -99,10 +99,10 @@ export class PoolerProcess {
     this.#running = null;
   }
 
-  #watch({ pid, startTicks }: StartedProcess, logFrom: number): void {
-    const forget = onProcessEnd({ pid, startTicks }, () => {
+  #watch({ pid, startTicks }: StartedProcess, logOffset: number): void {
+    const forget = onProcessExit({ pid, startTicks }, () => {
       this.#running = null;
-      this.#options.onCrash(this.#lastWords(logFrom));
+      this.#options.onCrash(this.#lastErrors(logOffset));
     });
     this.#running = { pid, startTicks, forget };
   }
@@ -111,12 +111,12 @@ export class PoolerProcess {
    * Returns PgBouncer's last errors from its log. Messages about single connections are omitted, because they
    * name clients.
    */
-  #lastWords(logFrom: number): string {
+  #lastErrors(logOffset: number): string {
     const { logFile } = this.#options;
     try {
-      const end = readFileSync(logFile).subarray(logFrom).subarray(-4_096).toString();
-      const said = [...end.matchAll(/\] (?:FATAL|ERROR) (?![CS]-0x)(.*)/g)].map(([, line]) => line);
-      return said.length === 0 ? `see ${logFile}` : said.slice(-2).join("; ");
+      const logTail = readFileSync(logFile).subarray(logOffset).subarray(-4_096).toString();
+      const errors = [...logTail.matchAll(/\] (?:FATAL|ERROR) (?![CS]-0x)(.*)/g)].map(([, line]) => line);
+      return errors.length === 0 ? `see ${logFile}` : errors.slice(-2).join("; ");
     } catch (error) {
       return `its log cannot be read (${messageOf(error)})`;
     }
@@ -144,10 +144,10 @@ function requireFreePort({ host, port }: PoolerHost["listen"]): void {
     Bun.listen({ hostname, port, exclusive: true, socket: { data: () => undefined } }).stop(true);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : messageOf(error);
-    const other =
+    const hint =
       code === "EADDRINUSE"
         ? "Debian's package starts a PgBouncer of its own there: 'systemctl disable --now pgbouncer'. Or set"
         : "Set";
-    throw new Error(`it cannot listen on port ${port} of ${host} (${code}). ${other} pooler.listen`);
+    throw new Error(`it cannot listen on port ${port} of ${host} (${code}). ${hint} pooler.listen`);
   }
 }

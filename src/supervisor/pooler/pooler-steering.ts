@@ -14,7 +14,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { groupsOfAccess } from "../../cluster/pooler/group-members.ts";
 import {
-  LEAVE_MS_MIN,
+  DRAIN_MS_MIN,
   type Pool,
   type PooledTransaction,
   type PoolerSettings,
@@ -23,24 +23,30 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import { isAmong } from "../../cluster/pooler/renewal.ts";
 import { READ_ONLY } from "../../cluster/status/read-only.ts";
-import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
+import { INTERNAL_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import { type StartedProcess, signalProcess } from "../../system/own-processes.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { AccessWatch } from "./access-watch.ts";
-import { BudgetKeeper } from "./budget-keeper.ts";
+import { BudgetManager } from "./budget-keeper.ts";
 import { CrashWatch } from "./crash-watch.ts";
 import { FailedLogins } from "./failed-logins.ts";
-import { canBeAskedFor, LoginWatch } from "./login-watch.ts";
+import { canBeLookedUp, LoginWatch } from "./login-watch.ts";
 import { ModeChange } from "./mode-change.ts";
 import type { PauseClock } from "./pause-clock.ts";
 import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
-import { type IsAt, leadsTo, PoolerConsole, socketOf, takesConnections } from "./pooler-console.ts";
+import {
+  acceptsConnections,
+  addressMatcherOf,
+  PoolerConsole,
+  poolerSocketOf,
+  type ServerFilter,
+} from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
 import { ALL_LOGINS } from "./read-only-watch.ts";
 import { WriterHold } from "./writer-hold.ts";
 
-export interface SteeringOptions {
+export interface PoolerControllerOptions {
   readonly process: StartedProcess;
   readonly port: number;
   readonly logFile: string;
@@ -57,7 +63,7 @@ export interface SteeringOptions {
 }
 
 const POLL_MS = 3;
-const CONFIRM_MS = 2_000;
+const CONFIRM_TIMEOUT_MS = 2_000;
 /**
  * A PgBouncer whose console has not answered this many times in a row is killed and replaced. The limit is a
  * count and not a time, because it may be this process that was stalled.
@@ -68,68 +74,68 @@ const UNANSWERED_MAX = 4;
  * time to connect to the new primary. Until it has, its connections that hang on the old primary keep it from
  * refusing queries.
  */
-const STRANDED_MS = 500;
+const STRANDED_GRACE_MS = 500;
 /** The precision of the times on PgBouncer's console, which shows whole seconds. */
-const CONSOLE_TICK_MS = 1_000;
+const CONSOLE_PRECISION_MS = 1_000;
 
-export class PoolerSteering {
+export class PoolerController {
   readonly check: PoolerCheck;
   readonly access = new AccessWatch();
   readonly renewal: PoolRenewal;
-  readonly budget: BudgetKeeper;
+  readonly budget: BudgetManager;
   /** PgBouncer's version, or null if its console has not answered yet. */
   version: string | null = null;
   /** Whether PgBouncer has confirmed a pause, and has not been signalled to resume since. */
   isPaused = false;
   /** The settings that PgBouncer has loaded, or null if they are not known yet. */
-  leads: PoolerSettings | null = null;
+  loadedSettings: PoolerSettings | null = null;
   pools: readonly Pool[] = [];
   /**
    * When the clients that still hang on a former server are to be disconnected, or null if no such cleanup is
    * pending.
    */
-  strandedAtMs: number | null = null;
-  readonly #options: SteeringOptions;
+  strandedCleanupAtMs: number | null = null;
+  readonly #options: PoolerControllerOptions;
   readonly #console: PoolerConsole;
-  readonly #watch: CrashWatch;
-  readonly #modes: ModeChange;
-  readonly #writers: WriterHold;
-  readonly #logins = new LoginWatch();
+  readonly #crashWatch: CrashWatch;
+  readonly #modeChange: ModeChange;
+  readonly #writerHold: WriterHold;
+  readonly #loginWatch = new LoginWatch();
   readonly #failedLogins: FailedLogins;
-  #unanswered = 0;
+  #unansweredCount = 0;
   /** The database names that PgBouncer has loaded. */
-  #names: readonly PooledName[] | null = null;
+  #loadedNames: readonly PooledName[] | null = null;
   /** The fingerprint of the files that PgBouncer has loaded. */
-  #mark: string | undefined;
+  #loadedFingerprint: string | undefined;
   /**
    * Whether PgBouncer needs a reload even with unchanged files, because a `SET` may have changed its
    * settings.
    */
-  #isReloadOwed = true;
+  #isReloadPending = true;
   #isClosed = false;
 
-  constructor(options: SteeringOptions) {
+  constructor(options: PoolerControllerOptions) {
     const { process, port, clock } = options;
-    const socketPath = socketOf(process, port);
+    const socketPath = poolerSocketOf(process, port);
     this.#options = options;
     this.#console = new PoolerConsole(socketPath, clock);
-    this.#modes = new ModeChange(this.#console, (ids, why) => this.#endClients(ids, why));
-    this.#writers = new WriterHold(this.#console, clock);
-    this.#watch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
+    this.#modeChange = new ModeChange(this.#console, (ids, why) => this.#disconnectClients(ids, why));
+    this.#writerHold = new WriterHold(this.#console, clock);
+    this.#crashWatch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
     this.check = new PoolerCheck(socketPath, clock);
     this.#failedLogins = new FailedLogins(options.logFile);
     this.renewal = new PoolRenewal({
       ...{ socketPath, clock, console: this.#console, wake: options.wake },
-      askPrimary: (sql) => this.check.ask(sql),
+      askPrimary: (sql) => this.check.query(sql),
       readers: () => readersOf(options.files.names),
-      endClients: (ids, why) => this.#endClients(ids, why),
+      disconnectClients: (ids, why) => this.#disconnectClients(ids, why),
     });
-    this.budget = new BudgetKeeper({
+    this.budget = new BudgetManager({
       ...{ process, socketPath, console: this.#console, clock, log: options.log },
-      settings: () => this.leads,
-      isServing: () => !this.isPaused && options.pause.wanted === null,
+      settings: () => this.loadedSettings,
+      isServing: () => !this.isPaused && options.pause.activePause === null,
       readers: () => readersOf(options.files.names),
-      primarySign: () => this.check.processes,
+      primaryChangeKey: () => this.check.processCount,
     });
   }
 
@@ -141,28 +147,28 @@ export class PoolerSteering {
   async step(): Promise<void> {
     const { pause } = this.#options;
     try {
-      await this.#look();
-      const [settings, wanted] = [this.#options.settings(), pause.wanted];
-      if (wanted !== null && !this.isPaused) await this.#hold(wanted.isPlanned === true);
-      if (settings !== null) await this.#lead(settings);
+      await this.#readPauseState();
+      const [settings, activePause] = [this.#options.settings(), pause.activePause];
+      if (activePause !== null && !this.isPaused) await this.#pause(activePause.isPlanned === true);
+      if (settings !== null) await this.#loadSettings(settings);
       // If newer settings have arrived meanwhile, PgBouncer stays paused until the next step has loaded them.
-      if (pause.wanted === null && this.isPaused && settings === this.#options.settings())
+      if (pause.activePause === null && this.isPaused && settings === this.#options.settings())
         await this.#resume();
-      if (pause.wanted === null && !this.isPaused) {
-        pause.dismiss();
-        this.#watch.open();
+      if (pause.activePause === null && !this.isPaused) {
+        pause.disarmWatchdog();
+        this.#crashWatch.open();
         this.#inBackground(this.#runCheck());
-        if (this.check.hasFailed) this.#inBackground(this.check.tryReaders());
-        await this.#endStranded();
+        if (this.check.hasFailed) this.#inBackground(this.check.probeReaders());
+        await this.#disconnectStranded();
         await this.#undoReadOnly();
       }
       await this.readPools();
       this.budget.follow(this.pools);
       // No renewal runs during a pause, which closes all server connections anyway and must not be delayed.
-      if (pause.wanted === null) await this.#renew();
+      if (pause.activePause === null) await this.#renew();
     } catch (error) {
       if (this.#isClosed) return;
-      if (pause.wanted === null) this.#resumeBlindly();
+      if (pause.activePause === null) this.#resumeBySignal();
       // The budget is still checked, so that sessions do not wait for a connection only because a file cannot
       // be written.
       this.budget.follow(null);
@@ -180,7 +186,7 @@ export class PoolerSteering {
    */
   pauseAtOnce(): void {
     this.#signal("SIGUSR1");
-    this.#options.pause.guard(this.#options.process);
+    this.#options.pause.armWatchdog(this.#options.process);
   }
 
   /**
@@ -195,24 +201,25 @@ export class PoolerSteering {
     withinMs,
   }: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
     const { clock, pause } = this.#options;
-    const beganAtMs = clock.nowMs();
-    const isAt = await leadsTo(server);
-    const isThere = (address: string, name: string) => name !== OWN_NAMES.watch && isAt(address);
+    const startedAtMs = clock.nowMs();
+    const isServerAddress = await addressMatcherOf(server);
+    const isOnServer = (address: string, name: string) =>
+      name !== INTERNAL_NAMES.watch && isServerAddress(address);
     while (!this.#isClosed) {
-      const hasLeft =
+      const takesNoNewWork =
         pauseId === undefined
-          ? this.leads !== null && this.leads.standby.member !== server.member
-          : this.isPaused && pause.wanted?.id === pauseId;
-      const { spec } = this.leads ?? {};
+          ? this.loadedSettings !== null && this.loadedSettings.standby.member !== server.member
+          : this.isPaused && pause.activePause?.id === pauseId;
+      const { spec } = this.loadedSettings ?? {};
       // Clients with session pooling are not waited for, because they keep their server connection until they
       // disconnect.
-      const links = (hasLeft ? await this.#console.links(isThere) : []).filter(
+      const busyServers = (takesNoNewWork ? await this.#console.assignedServers(isOnServer) : []).filter(
         ({ role }) => role === POOLER_ROLE || spec === undefined || modeOf(spec, role) !== "session",
       );
-      const waitedMs = clock.nowMs() - beganAtMs;
-      if (hasLeft && (links.length === 0 || waitedMs >= withinMs))
-        return links.filter(({ role }) => role !== POOLER_ROLE).map(({ transaction }) => transaction);
-      if (waitedMs >= Math.max(withinMs, LEAVE_MS_MIN))
+      const waitedMs = clock.nowMs() - startedAtMs;
+      if (takesNoNewWork && (busyServers.length === 0 || waitedMs >= withinMs))
+        return busyServers.filter(({ role }) => role !== POOLER_ROLE).map(({ transaction }) => transaction);
+      if (waitedMs >= Math.max(withinMs, DRAIN_MS_MIN))
         throw new Error("PgBouncer still routes clients to that server");
       await clock.sleep(Math.max(POLL_MS, waitedMs / 50));
     }
@@ -229,35 +236,35 @@ export class PoolerSteering {
     return this.pools.some(({ database }) => readers.has(database));
   }
 
-  async endWriters(why: string): Promise<void> {
+  async disconnectWriters(why: string): Promise<void> {
     const readers = readersOf(this.#options.files.names);
     const isWriter = (role: string, name: string) => role !== POOLER_ROLE && !readers.has(name);
-    await this.#endClients(await this.#console.clientsWhere(isWriter), why);
+    await this.#disconnectClients(await this.#console.clientsWhere(isWriter), why);
   }
 
   /** Stops controlling PgBouncer, which may keep running and is resumed if it was paused. */
   close(): void {
     this.#isClosed = true;
-    this.#options.pause.endOwn();
-    this.#resumeBlindly();
+    this.#options.pause.endOwnPause();
+    this.#resumeBySignal();
     // The reload restores the limits of the configuration file. Nobody else would open the reserve pool for
     // sessions, or raise a pool size that happens to be small.
-    if (this.budget.hasLimited) this.#signal("SIGHUP");
-    for (const session of [this.budget, this.#console, this.check, this.#watch, this.renewal])
+    if (this.budget.hasSetLimits) this.#signal("SIGHUP");
+    for (const session of [this.budget, this.#console, this.check, this.#crashWatch, this.renewal])
       session.close();
   }
 
-  async #look(): Promise<void> {
+  async #readPauseState(): Promise<void> {
     try {
       this.version ??= await this.#awaitConsole();
       const isPaused = await this.#console.isPaused();
-      // After `pauseAtOnce`, PgBouncer is paused but `#hold` has not run yet. `isPaused` stays false in that
+      // After `pauseAtOnce`, PgBouncer is paused but `#pause` has not run yet. `isPaused` stays false in that
       // case, so that the step does the rest.
-      this.isPaused = isPaused && (this.isPaused || this.#options.pause.wanted === null);
-      this.#unanswered = 0;
+      this.isPaused = isPaused && (this.isPaused || this.#options.pause.activePause === null);
+      this.#unansweredCount = 0;
     } catch (error) {
-      this.#unanswered += 1;
-      if (this.#unanswered >= UNANSWERED_MAX) this.#signal("SIGKILL");
+      this.#unansweredCount += 1;
+      if (this.#unansweredCount >= UNANSWERED_MAX) this.#signal("SIGKILL");
       throw error;
     }
   }
@@ -268,7 +275,7 @@ export class PoolerSteering {
    */
   async #awaitConsole(): Promise<string> {
     const { clock } = this.#options;
-    for (const untilMs = clock.nowMs() + CONFIRM_MS; ; await clock.sleep(10 * POLL_MS)) {
+    for (const untilMs = clock.nowMs() + CONFIRM_TIMEOUT_MS; ; await clock.sleep(10 * POLL_MS)) {
       try {
         return await this.#console.version();
       } catch (error) {
@@ -277,13 +284,13 @@ export class PoolerSteering {
     }
   }
 
-  async #hold(isPlanned: boolean): Promise<void> {
+  async #pause(isPlanned: boolean): Promise<void> {
     const { pause, process, counts } = this.#options;
-    pause.guard(process);
+    pause.armWatchdog(process);
     if (isPlanned) await this.#finishLogins();
-    this.check.beginAnew();
+    this.check.reset();
     await this.#setPaused(true);
-    this.#watch.close();
+    this.#crashWatch.close();
     counts.pauses += 1;
   }
 
@@ -294,8 +301,8 @@ export class PoolerSteering {
       log.warn("supervisor.pooler.pause-expired", {});
     }
     await this.#setPaused(false);
-    this.check.beginAnew();
-    if (this.strandedAtMs !== null) this.strandedAtMs = clock.nowMs() + STRANDED_MS;
+    this.check.reset();
+    if (this.strandedCleanupAtMs !== null) this.strandedCleanupAtMs = clock.nowMs() + STRANDED_GRACE_MS;
   }
 
   /**
@@ -304,12 +311,12 @@ export class PoolerSteering {
    */
   async #setPaused(isPaused: boolean): Promise<void> {
     const { clock, log, pause } = this.#options;
-    const untilMs = clock.nowMs() + CONFIRM_MS;
+    const untilMs = clock.nowMs() + CONFIRM_TIMEOUT_MS;
     this.isPaused = false;
     this.#signal(isPaused ? "SIGUSR1" : "SIGUSR2");
     while ((await this.#console.isPaused()) !== isPaused) {
       // `pauseAtOnce` has paused PgBouncer again in the meantime.
-      if (!isPaused && pause.wanted !== null) return;
+      if (!isPaused && pause.activePause !== null) return;
       if (clock.nowMs() >= untilMs) throw new Error(`PgBouncer does not ${isPaused ? "pause" : "resume"}`);
     }
     this.isPaused = isPaused;
@@ -320,15 +327,15 @@ export class PoolerSteering {
    * Resumes PgBouncer by signals, without confirmation. This also works if its console does not answer or its
    * files cannot be written. The reload undoes any `SET`.
    */
-  #resumeBlindly(): void {
+  #resumeBySignal(): void {
     if (!this.#options.pause.isGuarded) return;
     this.#signal("SIGHUP");
     this.#signal("SIGUSR2");
-    this.#options.pause.dismiss();
+    this.#options.pause.disarmWatchdog();
   }
 
   #finishLogins(): Promise<void> {
-    this.#isReloadOwed = true;
+    this.#isReloadPending = true;
     return this.#console.finishLogins();
   }
 
@@ -338,63 +345,70 @@ export class PoolerSteering {
     await this.#finishLogins();
     await this.renewal.renewDue();
     await this.#console.reload();
-    this.#isReloadOwed = false;
+    this.#isReloadPending = false;
   }
 
   /**
    * Writes the files for these settings, makes PgBouncer load them, and disconnects the clients that the
    * change affects.
    */
-  async #lead(settings: PoolerSettings): Promise<void> {
+  async #loadSettings(settings: PoolerSettings): Promise<void> {
     const { files, pause, clock, logFile } = this.#options;
     const { names } = files;
     await this.#readNewGroups(settings);
     const { holdsWriters } = files;
-    if (holdsWriters && !this.isPaused) await this.#writers.prepare();
-    files.noteBudget(this.budget.use?.connections);
-    const mark = await files.write(settings);
-    this.#mark ??= await this.#console.mark();
-    if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();
-    if (this.#mark !== mark || this.#isReloadOwed) {
-      await this.#modes.beforeReload(this.leads?.spec, settings.spec);
+    if (holdsWriters && !this.isPaused) await this.#writerHold.prepare();
+    files.recordBudget(this.budget.use?.connections);
+    const fingerprint = await files.write(settings);
+    this.#loadedFingerprint ??= await this.#console.mark();
+    if (this.#loadedFingerprint !== fingerprint && !this.isPaused) await this.#finishLogins();
+    if (this.#loadedFingerprint !== fingerprint || this.#isReloadPending) {
+      await this.#modeChange.beforeReload(this.loadedSettings?.spec, settings.spec);
       await this.#console.reload();
-      this.#isReloadOwed = false;
+      this.#isReloadPending = false;
       // The fingerprint is read back, because before 1.25 PgBouncer answers a failed reload like a successful
       // one.
-      this.#mark = await this.#console.mark();
+      this.#loadedFingerprint = await this.#console.mark();
     }
-    if (this.#mark !== mark) throw new Error(`PgBouncer has not loaded its new settings: see ${logFile}`);
-    await this.#modes.afterReload(this.leads?.spec, settings.spec);
-    if (this.leads?.primary.member !== settings.primary.member) {
-      pause.endOwn();
-      this.#watch.close();
-      this.check.beginAnew();
-      if (settings.isReadOnly !== true) this.#inBackground(this.#endPromotedReaders(settings));
+    if (this.#loadedFingerprint !== fingerprint)
+      throw new Error(`PgBouncer has not loaded its new settings: see ${logFile}`);
+    await this.#modeChange.afterReload(this.loadedSettings?.spec, settings.spec);
+    if (this.loadedSettings?.primary.member !== settings.primary.member) {
+      pause.endOwnPause();
+      this.#crashWatch.close();
+      this.check.reset();
+      if (settings.isReadOnly !== true) this.#inBackground(this.#disconnectPromotedReaders(settings));
     }
-    const { primary, standby } = this.leads ?? {};
+    const { primary, standby } = this.loadedSettings ?? {};
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
-      this.strandedAtMs = clock.nowMs() + STRANDED_MS;
+      this.strandedCleanupAtMs = clock.nowMs() + STRANDED_GRACE_MS;
     // This site has become a standby cluster. Writers would get errors for as long as they stay connected,
     // but they find the other site when they reconnect.
-    if (this.leads !== null && this.leads.isReadOnly !== true && settings.isReadOnly === true)
-      await this.endWriters("this site has no primary any more");
-    await this.#writers.follow(holdsWriters, () => this.endWriters("this pooler serves only readers"));
-    this.leads = settings;
-    this.#names = names;
+    if (
+      this.loadedSettings !== null &&
+      this.loadedSettings.isReadOnly !== true &&
+      settings.isReadOnly === true
+    )
+      await this.disconnectWriters("this site has no primary any more");
+    await this.#writerHold.follow(holdsWriters, () =>
+      this.disconnectWriters("this pooler serves only readers"),
+    );
+    this.loadedSettings = settings;
+    this.#loadedNames = names;
   }
 
   /**
    * Disconnects readers from a standby that has become the primary. Their sessions would otherwise stay
    * there, and use up the connections that writers need.
    */
-  async #endPromotedReaders({ primary, spec }: PoolerSettings): Promise<void> {
+  async #disconnectPromotedReaders({ primary, spec }: PoolerSettings): Promise<void> {
     // A new supervisor does not know whether readers are on the primary because they fell back to it for lack
     // of a standby, so it leaves them alone.
-    if (this.leads === null && spec.readFallback !== "none") return;
-    const [isPrimary, readers] = [await leadsTo(primary), readersOf(this.#options.files.names)];
+    if (this.loadedSettings === null && spec.readFallback !== "none") return;
+    const [isPrimary, readers] = [await addressMatcherOf(primary), readersOf(this.#options.files.names)];
     const mustLeave = (role: string) => spec.readFallback === "none" || modeOf(spec, role) === "session";
-    const isPromoted = (at: string, name: string) => readers.has(name) && isPrimary(at);
-    await this.#endLinks(isPromoted, "their standby has become the primary", mustLeave);
+    const isPromoted = (address: string, name: string) => readers.has(name) && isPrimary(address);
+    await this.#disconnectAtServers(isPromoted, "their standby has become the primary", mustLeave);
   }
 
   /**
@@ -405,13 +419,13 @@ export class PoolerSteering {
   async #runCheck(): Promise<void> {
     const { files, wake } = this.#options;
     const { names } = files;
-    const databases = await this.check.run(this.leads ?? {});
+    const databases = await this.check.run(this.loadedSettings ?? {});
     if (databases === null) return;
-    if (this.check.readOnly.ended.length > 0) wake();
-    if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
-    await this.#followRoles();
+    if (this.check.readOnly.endedWindows.length > 0) wake();
+    if (names === this.#loadedNames && names === files.names && files.recordDatabases(databases)) wake();
+    await this.#checkRoles();
     if (await this.#readGroups()) wake();
-    await this.renewal.watchServers(this.pools);
+    await this.renewal.checkServers(this.pools);
   }
 
   /**
@@ -421,8 +435,13 @@ export class PoolerSteering {
    */
   async #readNewGroups({ access, primary }: PoolerSettings): Promise<void> {
     const { files, pause, log } = this.#options;
-    const isCalm = pause.wanted === null && !this.isPaused && !this.check.hasFailed;
-    if (!isCalm || this.leads?.primary.member !== primary.member || this.leads.access === access) return;
+    const isSteady = pause.activePause === null && !this.isPaused && !this.check.hasFailed;
+    if (
+      !isSteady ||
+      this.loadedSettings?.primary.member !== primary.member ||
+      this.loadedSettings.access === access
+    )
+      return;
     if (isSameJson(groupsOfAccess(access), files.groups?.asked ?? null)) return;
     await this.#readGroups().catch((error: unknown) =>
       log.warn("supervisor.pooler.problem", { problem: messageOf(error) }),
@@ -437,32 +456,36 @@ export class PoolerSteering {
     const { settings, files } = this.#options;
     const access = settings()?.access;
     if (access === undefined) return false;
-    const asked = groupsOfAccess(access);
-    const groups = asked === null ? null : await this.check.groups(asked);
-    return access === settings()?.access && files.noteGroups(groups);
+    const neededGroups = groupsOfAccess(access);
+    const groups = neededGroups === null ? null : await this.check.readGroups(neededGroups);
+    return access === settings()?.access && files.recordGroups(groups);
   }
 
   /**
    * Asks the primary about the roles that use the pooler, and disconnects clients whose role is locked out or
    * whose password is outdated.
    */
-  async #followRoles(): Promise<void> {
+  async #checkRoles(): Promise<void> {
     const { access, pools } = this;
     const { clock } = this.#options;
-    const connected = this.#logins.rolesOf(pools);
-    const tried = (await this.#failedLogins.rolesAmong(pools)).filter(canBeAskedFor);
-    const asked = new Set([...connected, ...tried, ...access.turnedAway.map(({ role }) => role)]);
-    const logins = await this.check.logins([...asked]);
-    access.note(logins, connected, tried, clock.nowMs());
-    const outdated = this.#logins.note(logins, connected);
-    if (connected.some((role) => outdated.has(role)))
-      await this.#endClients(
-        await this.#console.clientsWhere((role) => outdated.has(role)),
+    const connected = this.#loginWatch.connectedRolesOf(pools);
+    const failedRoles = (await this.#failedLogins.rolesAmong(pools)).filter(canBeLookedUp);
+    const rolesToCheck = new Set([
+      ...connected,
+      ...failedRoles,
+      ...access.turnedAway.map(({ role }) => role),
+    ]);
+    const logins = await this.check.logins([...rolesToCheck]);
+    access.update(logins, connected, failedRoles, clock.nowMs());
+    const lockedOutRoles = this.#loginWatch.update(logins, connected);
+    if (connected.some((role) => lockedOutRoles.has(role)))
+      await this.#disconnectClients(
+        await this.#console.clientsWhere((role) => lockedOutRoles.has(role)),
         "their role may not log in",
       );
     if (access.isWatchingClients)
-      await this.#endClients(
-        access.clientsToEnd(await this.#console.clients(), pools, clock.nowMs()),
+      await this.#disconnectClients(
+        access.clientsToDisconnect(await this.#console.clients(), pools, clock.nowMs()),
         "their password has changed",
       );
   }
@@ -472,22 +495,36 @@ export class PoolerSteering {
    * answers, and its connections would fill the pools for minutes. Readers may finish on a former standby
    * that still accepts connections.
    */
-  async #endStranded(): Promise<void> {
+  async #disconnectStranded(): Promise<void> {
     const { clock, files } = this.#options;
-    if (this.leads === null || this.strandedAtMs === null || clock.nowMs() < this.strandedAtMs) return;
-    const [isPrimary, isStandby] = [await leadsTo(this.leads.primary), await leadsTo(this.leads.standby)];
+    if (
+      this.loadedSettings === null ||
+      this.strandedCleanupAtMs === null ||
+      clock.nowMs() < this.strandedCleanupAtMs
+    )
+      return;
+    const [isPrimary, isStandby] = [
+      await addressMatcherOf(this.loadedSettings.primary),
+      await addressMatcherOf(this.loadedSettings.standby),
+    ];
     const readers = readersOf(files.names);
-    await this.#endLinks(
-      (at, name) => !readers.has(name) && !isPrimary(at),
+    await this.#disconnectAtServers(
+      (address, name) => !readers.has(name) && !isPrimary(address),
       "their server is not the primary",
     );
-    const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
-    const endIfDead = async (server: string): Promise<void> => {
-      if (await takesConnections(server, clock)) return;
-      await this.#endLinks((at, name) => readers.has(name) && at === server, "their server is unreachable");
+    const onFormerStandbys = await this.#console.assignedServers(
+      (address, name) => readers.has(name) && !isStandby(address),
+    );
+    const disconnectIfDead = async (server: string): Promise<void> => {
+      if (await acceptsConnections(server, clock)) return;
+      await this.#disconnectAtServers(
+        (address, name) => readers.has(name) && address === server,
+        "their server is unreachable",
+      );
     };
-    for (const server of new Set(former.map((link) => link.server))) this.#inBackground(endIfDead(server));
-    this.strandedAtMs = null;
+    for (const server of new Set(onFormerStandbys.map((assigned) => assigned.server)))
+      this.#inBackground(disconnectIfDead(server));
+    this.strandedCleanupAtMs = null;
   }
 
   /**
@@ -497,41 +534,47 @@ export class PoolerSteering {
    */
   async #undoReadOnly(): Promise<void> {
     const { clock, wake, files } = this.#options;
-    const { ended } = this.check.readOnly;
-    if (ended.length === 0) return;
-    const [spec, readers] = [this.leads?.spec, readersOf(files.names)];
-    const pools = (await this.#console.pools()).filter((pool) => isAmong(ended, pool));
+    const { endedWindows } = this.check.readOnly;
+    if (endedWindows.length === 0) return;
+    const [spec, readers] = [this.loadedSettings?.spec, readersOf(files.names)];
+    const pools = (await this.#console.pools()).filter((pool) => isAmong(endedWindows, pool));
     await this.#finishLogins();
     await this.#console.reconnect(
-      isAmong(ended, ALL_LOGINS) ? undefined : pools.map(({ database }) => database),
+      isAmong(endedWindows, ALL_LOGINS) ? undefined : pools.map(({ database }) => database),
     );
-    if (await this.#console.keepsForClients(READ_ONLY)) {
+    if (await this.#console.tracksPerClient(READ_ONLY)) {
       const ids = await this.#console.clientsWhere((role, database, _, agoMs) => {
         // A pooled session keeps its server connection, so it can have got the read-only default only when it
         // connected. Other clients can have got it with any request.
-        const metAtMs =
+        const exposedAtMs =
           clock.nowMs() - agoMs(spec && modeOf(spec, role) === "session" ? "connect" : "request");
-        const met = ended.filter(({ sinceMs }) => !(metAtMs + CONSOLE_TICK_MS < sinceMs));
-        return role !== POOLER_ROLE && !readers.has(database) && isAmong(met, { role, database });
+        const exposedWindows = endedWindows.filter(
+          ({ sinceMs }) => !(exposedAtMs + CONSOLE_PRECISION_MS < sinceMs),
+        );
+        return role !== POOLER_ROLE && !readers.has(database) && isAmong(exposedWindows, { role, database });
       });
-      await this.#endClients(ids, "PgBouncer would keep them read-only");
+      await this.#disconnectClients(ids, "PgBouncer would keep them read-only");
     }
-    this.check.readOnly.forget(ended);
+    this.check.readOnly.forget(endedWindows);
     // The next step does the reload that lets pools grow again.
     wake();
   }
 
   /** Disconnects the applications' clients that have a connection to the selected servers. */
-  async #endLinks(isAt: IsAt, why: string, isMeant = (_role: string) => true): Promise<void> {
-    const links = await this.#console.links(isAt);
-    const ids = links.flatMap(({ role, clientId }) =>
-      role !== POOLER_ROLE && isMeant(role) ? clientId : [],
+  async #disconnectAtServers(
+    filter: ServerFilter,
+    why: string,
+    matchesRole = (_role: string) => true,
+  ): Promise<void> {
+    const busyServers = await this.#console.assignedServers(filter);
+    const ids = busyServers.flatMap(({ role, clientId }) =>
+      role !== POOLER_ROLE && matchesRole(role) ? clientId : [],
     );
-    await this.#endClients(ids, why);
+    await this.#disconnectClients(ids, why);
   }
 
-  async #endClients(ids: readonly string[], why: string): Promise<void> {
-    for (const id of ids) await this.#console.endClient(id);
+  async #disconnectClients(ids: readonly string[], why: string): Promise<void> {
+    for (const id of ids) await this.#console.disconnectClient(id);
     if (ids.length > 0) this.#options.log.warn("supervisor.pooler.clients-ended", { count: ids.length, why });
   }
 

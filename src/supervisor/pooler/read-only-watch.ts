@@ -23,7 +23,7 @@ export class ReadOnlyWatch {
   readonly #windows = new Map<string, ReadOnlyWindow>();
 
   /** The periods that have ended, and whose traces in PgBouncer still have to be removed. */
-  get ended(): readonly ReadOnlyWindow[] {
+  get endedWindows(): readonly ReadOnlyWindow[] {
     return [...this.#windows.values()].filter(({ seenAtMs }) => seenAtMs < this.#checkedAtMs);
   }
 
@@ -32,7 +32,7 @@ export class ReadOnlyWatch {
    * @param checkedAtMs when the check started. It is omitted when the primary's member reports a fence, which
    * the member does because a short fence can fall between two checks.
    */
-  note(readOnly: readonly Login[], nowMs: number, checkedAtMs = this.#checkedAtMs): void {
+  record(readOnly: readonly Login[], nowMs: number, checkedAtMs = this.#checkedAtMs): void {
     for (const login of readOnly) {
       const key = `${login.role}\0${login.database}`;
       const sinceMs = this.#windows.get(key)?.sinceMs ?? this.#checkedAtMs;
@@ -44,7 +44,7 @@ export class ReadOnlyWatch {
   /**
    * Forgets the periods whose traces were removed. A period that has resumed in the meantime stays recorded.
    */
-  forget(undone: readonly ReadOnlyWindow[]): void {
-    for (const [key, window] of this.#windows) if (undone.includes(window)) this.#windows.delete(key);
+  forget(cleanedWindows: readonly ReadOnlyWindow[]): void {
+    for (const [key, window] of this.#windows) if (cleanedWindows.includes(window)) this.#windows.delete(key);
   }
 }

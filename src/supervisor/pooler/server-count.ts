@@ -7,64 +7,67 @@ import type { Census } from "../../cluster/pooler/census.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { CENSUS_SIGNATURE } from "../../postgres/pooler/census-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
-import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
 
-const ANSWER_MS = 3_000;
+const QUERY_DEADLINE_MS = 3_000;
 const RETRY_MS = 1_000;
 
-export interface Counted {
+export interface ConnectionCount {
   readonly census: Census;
   /** The number of connections that this host's pools had at the time of the count, by role. */
   readonly own: ReadonlyMap<string, number>;
 }
 
-export class ServerCount {
+export class ConnectionCounter {
   /**
    * The last count. It is retained if the server does not answer, because the server may be overloaded. Null
    * if there is no count yet, or if the primary runs an older release without the census function.
    */
-  last: Counted | null = null;
+  last: ConnectionCount | null = null;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   readonly #log: Log;
   /** The change key of the last successful count. */
-  #sign: string | null = null;
-  #isUnderWay = false;
-  #hasFunction = false;
+  #changeKey: string | null = null;
+  #isCounting = false;
+  #hasCensusFunction = false;
   #retryAtMs = 0;
   #problem: string | null = null;
 
   constructor(socketPath: string, clock: Clock, log: Log) {
-    this.#session = new PoolerSession({ socketPath, user: POOLER_ROLE, database: OWN_NAMES.primary }, clock);
+    this.#session = new PoolerSession(
+      { socketPath, user: POOLER_ROLE, database: INTERNAL_NAMES.primary },
+      clock,
+    );
     this.#clock = clock;
     this.#log = log;
   }
 
   /**
    * Counts the primary's connections. Never rejects.
-   * @param sign summarizes the state that affects the count. The primary is not asked again while this value
+   * @param changeKey summarizes the state that affects the count. The primary is not asked again while this value
    * stays the same.
    */
-  async count(own: Counted["own"], sign: string): Promise<void> {
-    if (this.#isUnderWay || sign === this.#sign || this.#clock.nowMs() < this.#retryAtMs) return;
-    this.#isUnderWay = true;
+  async count(own: ConnectionCount["own"], changeKey: string): Promise<void> {
+    if (this.#isCounting || changeKey === this.#changeKey || this.#clock.nowMs() < this.#retryAtMs) return;
+    this.#isCounting = true;
     try {
       // The function is looked up first, because calls of a missing function would fill the server's log.
-      this.#hasFunction ||= (await this.#ask(`to_regprocedure('${CENSUS_SIGNATURE}')`)) !== "";
+      this.#hasCensusFunction ||= (await this.#selectValue(`to_regprocedure('${CENSUS_SIGNATURE}')`)) !== "";
       // The JSON is not validated, because only guacamole's own function produces it.
-      this.last = this.#hasFunction
-        ? { own, census: parseJson(await this.#ask(CENSUS_SIGNATURE)) as Census }
+      this.last = this.#hasCensusFunction
+        ? { own, census: parseJson(await this.#selectValue(CENSUS_SIGNATURE)) as Census }
         : null;
-      if (this.#hasFunction) this.#sign = sign;
+      if (this.#hasCensusFunction) this.#changeKey = changeKey;
       else this.#retryAtMs = this.#clock.nowMs() + RETRY_MS;
       this.#problem = null;
     } catch (error) {
       const problem = messageOf(error);
       if (problem !== this.#problem) this.#log.info("supervisor.pooler.not-counted", { problem });
-      [this.#problem, this.#sign, this.#hasFunction] = [problem, null, false];
+      [this.#problem, this.#changeKey, this.#hasCensusFunction] = [problem, null, false];
       this.#retryAtMs = this.#clock.nowMs() + RETRY_MS;
     } finally {
-      this.#isUnderWay = false;
+      this.#isCounting = false;
     }
   }
 
@@ -72,8 +75,8 @@ export class ServerCount {
     this.#session.close();
   }
 
-  async #ask(value: string): Promise<string> {
-    const [row] = await this.#session.query(`SELECT ${value} AS value`, ANSWER_MS);
+  async #selectValue(expression: string): Promise<string> {
+    const [row] = await this.#session.query(`SELECT ${expression} AS value`, QUERY_DEADLINE_MS);
     return row?.["value"] ?? "";
   }
 }

@@ -4,7 +4,7 @@
  * logins get no answer: they wait for a paused database name until the driver's connect timeout expires.
  */
 import type { Clock } from "../../base/clock.ts";
-import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import type { PoolerConsole } from "./pooler-console.ts";
 
 /**
@@ -12,7 +12,7 @@ import type { PoolerConsole } from "./pooler-console.ts";
  * strings of `guacamole dsn`. PgBouncer does not notice that a waiting client has gone, and pgJDBC tries its
  * next host only after an error.
  */
-const HELD_MS = 5_500;
+const HOLD_MS_MAX = 5_500;
 
 export class WriterHold {
   readonly #console: PoolerConsole;
@@ -20,7 +20,7 @@ export class WriterHold {
   #isPrepared = false;
   #isHolding = false;
   /** When each waiting login was first seen, by its client id. */
-  #seenAtMs = new Map<string, number>();
+  #firstSeenAtMs = new Map<string, number>();
 
   constructor(console: PoolerConsole, clock: Clock) {
     this.#console = console;
@@ -32,7 +32,7 @@ export class WriterHold {
    * writers. The name serves nobody, so it can stay paused.
    */
   async prepare(): Promise<void> {
-    if (!this.#isPrepared) await this.#console.pauseName(OWN_NAMES.mark);
+    if (!this.#isPrepared) await this.#console.pauseName(INTERNAL_NAMES.mark);
     this.#isPrepared = true;
   }
 
@@ -40,16 +40,19 @@ export class WriterHold {
    * Disconnects the logins that have waited long enough.
    *
    * @param isHolding whether the files that PgBouncer has loaded hold writers.
-   * @param endWriters disconnects the writers that are connected when the hold starts, so that their new
+   * @param disconnectWriters disconnects the writers that are connected when the hold starts, so that their new
    * connections try the other poolers.
    */
-  async follow(isHolding: boolean, endWriters: () => Promise<void>): Promise<void> {
-    if (!isHolding && !this.#isHolding && this.#seenAtMs.size === 0) return;
-    if (isHolding && !this.#isHolding) await endWriters();
+  async follow(isHolding: boolean, disconnectWriters: () => Promise<void>): Promise<void> {
+    if (!isHolding && !this.#isHolding && this.#firstSeenAtMs.size === 0) return;
+    if (isHolding && !this.#isHolding) await disconnectWriters();
     const nowMs = this.#clock.nowMs();
-    const held = (await this.#console.clients()).filter(({ database }) => database === OWN_NAMES.mark);
-    this.#seenAtMs = new Map(held.map(({ id }) => [id, this.#seenAtMs.get(id) ?? nowMs]));
+    const heldClients = (await this.#console.clients()).filter(
+      ({ database }) => database === INTERNAL_NAMES.mark,
+    );
+    this.#firstSeenAtMs = new Map(heldClients.map(({ id }) => [id, this.#firstSeenAtMs.get(id) ?? nowMs]));
     this.#isHolding = isHolding;
-    for (const [id, atMs] of this.#seenAtMs) if (nowMs - atMs >= HELD_MS) await this.#console.endClient(id);
+    for (const [id, atMs] of this.#firstSeenAtMs)
+      if (nowMs - atMs >= HOLD_MS_MAX) await this.#console.disconnectClient(id);
   }
 }

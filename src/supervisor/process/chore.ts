@@ -1,29 +1,29 @@
 import type { Clock } from "../../base/clock.ts";
 
 /**
- * The fraction of the interval after which `offer` runs the task. It is well below 1, so that a call that
+ * The fraction of the interval after which `runIfDue` runs the task. It is well below 1, so that a call that
  * comes a little early does not leave the task to the next call.
  */
-const DUE_SHARE = 0.55;
+const DUE_INTERVAL_FRACTION = 0.55;
 /** The multiple of the interval after which the task's own timer runs it. */
-const OVERDUE_SHARE = 1.25;
+const OVERDUE_INTERVAL_FACTOR = 1.25;
 
 /**
  * A periodic task that runs when the thread is awake anyway, to save wake-ups. The member's regular checks
- * wake the thread, and the task's owner then calls `offer`. The task's own timer fires only if those calls
+ * wake the thread, and the task's owner then calls `runIfDue`. The task's own timer fires only if those calls
  * fail to come.
  */
-export class Chore {
+export class PeriodicTask {
   /** The interval of the task. The task's owner may change it. */
   everyMs: number;
   readonly #work: () => void;
   readonly #clock: Pick<Clock, "nowMs">;
-  #doneAtMs = 0;
+  #lastRunAtMs = 0;
   /** Null before the task is started, and after it is stopped. */
   #timer: Timer | null = null;
 
-  constructor(everyMs: number, clock: Pick<Clock, "nowMs">, work: () => void) {
-    this.everyMs = everyMs;
+  constructor(intervalMs: number, clock: Pick<Clock, "nowMs">, work: () => void) {
+    this.everyMs = intervalMs;
     this.#clock = clock;
     this.#work = work;
   }
@@ -31,14 +31,17 @@ export class Chore {
   /** Runs the task now, and periodically from now on. */
   start(): void {
     this.stop();
-    this.#doneAtMs = this.#clock.nowMs();
-    this.#timer = setTimeout(() => this.start(), this.everyMs * OVERDUE_SHARE);
+    this.#lastRunAtMs = this.#clock.nowMs();
+    this.#timer = setTimeout(() => this.start(), this.everyMs * OVERDUE_INTERVAL_FACTOR);
     this.#work();
   }
 
   /** Runs the task if it is started and due. */
-  offer(): void {
-    if (this.#timer !== null && this.#clock.nowMs() - this.#doneAtMs >= this.everyMs * DUE_SHARE)
+  runIfDue(): void {
+    if (
+      this.#timer !== null &&
+      this.#clock.nowMs() - this.#lastRunAtMs >= this.everyMs * DUE_INTERVAL_FRACTION
+    )
       this.start();
   }
 

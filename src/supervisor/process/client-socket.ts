@@ -4,13 +4,13 @@
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { isGoneOrHidden } from "../../system/own-processes.ts";
-import { endConnectionOf, keepOpen } from "./libc.ts";
+import { keepSocketOpen, shutDownConnectionOf } from "./libc.ts";
 
 export interface ClientSocket {
   /** The number of queued bytes that the other host has not acknowledged. */
   readonly unsentBytes: number;
   /** Roughly how long the other host has not answered any packet. */
-  readonly muteMs: number;
+  readonly unresponsiveMs: number;
 }
 
 const TICK_MS = 10;
@@ -18,7 +18,7 @@ const TICK_MS = 10;
  * The time between two TCP keepalive probes. It equals `tcp_keepalives_interval` of a member's replication
  * connection.
  */
-const PROBE_MS = 1_000;
+const KEEPALIVE_INTERVAL_MS = 1_000;
 
 /**
  * Returns the state of the process's TCP connection. Returns null if the process has exited, or has no TCP
@@ -28,7 +28,7 @@ export function clientSocketOf(pid: number): ClientSocket | null {
   const inodes = new Set(socketsOf(pid).map(({ inode }) => inode));
   for (const table of ["tcp", "tcp6"]) {
     const found = findSocket(
-      orNothing(() => readFileSync(`/proc/${pid}/net/${table}`, "latin1"), ""),
+      readOr(() => readFileSync(`/proc/${pid}/net/${table}`, "latin1"), ""),
       inodes,
     );
     if (found !== null) return found;
@@ -44,7 +44,7 @@ export function clientSocketOf(pid: number): ClientSocket | null {
  * descriptors.
  */
 export function closeConnectionsOf(pid: number): boolean {
-  return socketsOf(pid).filter(({ descriptor }) => endConnectionOf(pid, descriptor)).length > 0;
+  return socketsOf(pid).filter(({ descriptor }) => shutDownConnectionOf(pid, descriptor)).length > 0;
 }
 
 /**
@@ -53,14 +53,14 @@ export function closeConnectionsOf(pid: number): boolean {
  */
 export function keepConnectionsOf(pid: number, durationMs: number): boolean {
   const sockets = socketsOf(pid);
-  return sockets.length > 0 && sockets.every(({ descriptor }) => keepOpen(pid, descriptor, durationMs));
+  return sockets.length > 0 && sockets.every(({ descriptor }) => keepSocketOpen(pid, descriptor, durationMs));
 }
 
 /** The files that a process has open, each with its path. */
 export function openFilesOf(pid: number): readonly { readonly descriptor: number; readonly path: string }[] {
-  return orNothing(() => readdirSync(`/proc/${pid}/fd`), []).map((name) => ({
+  return readOr(() => readdirSync(`/proc/${pid}/fd`), []).map((name) => ({
     descriptor: Number(name),
-    path: orNothing(() => readlinkSync(`/proc/${pid}/fd/${name}`), ""),
+    path: readOr(() => readlinkSync(`/proc/${pid}/fd/${name}`), ""),
   }));
 }
 
@@ -83,24 +83,28 @@ export function findSocket(table: string, inodes: ReadonlySet<string>): ClientSo
       .trim()
       .split(/\s+/);
     if (!inodes.has(inode)) continue;
-    const dueMs = Number.parseInt(timer.slice(3), 16) * TICK_MS;
+    const timerRemainingMs = Number.parseInt(timer.slice(3), 16) * TICK_MS;
     // Each retransmission waits twice as long as the one before, so all earlier ones together took about as
     // long as the current timeout (`rto`).
-    const triedMs = Number.parseInt(retransmits, 16) > 0 ? 2 * Number(rto) * TICK_MS - dueMs : 0;
-    return { unsentBytes: Number.parseInt(queues, 16), muteMs: Math.max(triedMs, Number(probes) * PROBE_MS) };
+    const retransmittingMs =
+      Number.parseInt(retransmits, 16) > 0 ? 2 * Number(rto) * TICK_MS - timerRemainingMs : 0;
+    return {
+      unsentBytes: Number.parseInt(queues, 16),
+      unresponsiveMs: Math.max(retransmittingMs, Number(probes) * KEEPALIVE_INTERVAL_MS),
+    };
   }
   return null;
 }
 
 /**
- * Returns `nothing` if the file in `/proc` is gone or hidden. A process may exit or close a file at any
+ * Returns `fallback` if the file in `/proc` is gone or hidden. A process may exit or close a file at any
  * moment, and not every kernel has IPv6.
  */
-function orNothing<T>(read: () => T, nothing: T): T {
+function readOr<T>(read: () => T, fallback: T): T {
   try {
     return read();
   } catch (error) {
-    if (isGoneOrHidden(error)) return nothing;
+    if (isGoneOrHidden(error)) return fallback;
     throw error;
   }
 }

@@ -21,7 +21,7 @@ import {
   signalOwn,
 } from "../../system/own-processes.ts";
 import { clientSocketOf, keepConnectionsOf, openFilesOf } from "./client-socket.ts";
-import { bytesMovedBy, counter, type HeadwayWatch, WORKER_TITLES } from "./headway-watch.ts";
+import { bytesMovedBy, type ProgressWatch, procCounterOf, WORKER_TITLES } from "./headway-watch.ts";
 import { processTitle } from "./process-table.ts";
 
 const WAL_SEGMENT = /\/[0-9A-F]{24}$/;
@@ -35,10 +35,10 @@ const CATALOG_BYTES_MAX = 64 * 1024 * 1024;
  * How long a logical consumer's connection stays open when its WAL sender is terminated, so that the consumer
  * can read what was sent. A shutdown that waits for the consumer gives it less time.
  */
-const READING_MS = 10_000;
+const CONSUMER_READ_GRACE_MS = 10_000;
 
 /** A WAL sender's counters of bytes read and of read calls, with the WAL segment that it had open. */
-interface Reading {
+interface ReadCounters {
   readonly segment: string;
   readonly bytes: number;
   readonly calls: number;
@@ -71,7 +71,7 @@ export interface StopLimit {
 }
 
 export interface FastStopOptions extends StopLimit {
-  readonly headway: HeadwayWatch | null;
+  readonly headway: ProgressWatch | null;
   /** Null if the postmaster exited before it could be identified. */
   readonly postmaster: OwnProcess | null;
   readonly hasShutDown: () => boolean;
@@ -91,45 +91,45 @@ const FULL_SOCKET_BYTES_MIN = 16 * 1024;
 /**
  * The extra time for the shutdown checkpoint to start, after the WAL senders that held it up were terminated.
  */
-const RELEASED_MS = 1_000;
+const CHECKPOINT_START_GRACE_MS = 1_000;
 /**
  * The longest wait for sessions to exit, which is also how long `pg_ctl` waits. A query may ignore signals
  * for hours.
  */
-const SESSIONS_MS_MAX = 60_000;
+const SESSIONS_EXIT_MS_MAX = 60_000;
 /** Matches the titles of the processes that keep running after the sessions have exited. */
-const LATE_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
+const OUTLIVES_SESSIONS_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
 
-interface Sender extends OwnProcess {
+interface TitledProcess extends OwnProcess {
   readonly title: string;
 }
 
 /**
- * The state of one fast shutdown. Its owner calls `glance` and `look` until the postmaster has exited or
+ * The state of one fast shutdown. Its owner calls `pollCheckpoint` and `sampleWorker` until the postmaster has exited or
  * `untilMs` has passed.
  */
 export class FastStop {
   readonly #options: FastStopOptions;
-  readonly #beganAtMs: number;
+  readonly #startedAtMs: number;
   #untilMs: number;
-  #writtenAtMs: number | null = null;
+  #checkpointWrittenAtMs: number | null = null;
   /**
    * The process ids of the sessions that the first check found, and that have not exited. Later processes are
    * ignored, because they only refuse new connections.
    */
-  #sessions: ReadonlySet<number> | null = null;
-  readonly #sent = new Map<number, { readonly sign: string; readonly sinceMs: number }>();
-  readonly #consumers = new Map<number, ConsumerWatch>();
+  #sessionPids: ReadonlySet<number> | null = null;
+  readonly #senderProgress = new Map<number, { readonly fingerprint: string; readonly sinceMs: number }>();
+  readonly #consumerWatches = new Map<number, ConsumerWatch>();
   /** The process ids of the members' WAL senders that the last check left running. */
-  #spared: readonly number[];
+  #memberSenderPids: readonly number[];
   #hasStandbyConfirmed = false;
   #hasSentAll = false;
-  #commitsNoMore = false;
+  #hasStoppedCommitting = false;
   /**
-   * The process ids of the consumers' WAL senders that `#release` has terminated. Null while the consumers
+   * The process ids of the consumers' WAL senders that `#terminateAllConsumers` has terminated. Null while the consumers
    * may still finish by themselves.
    */
-  #released: ReadonlySet<number> | null = null;
+  #terminatedConsumerPids: ReadonlySet<number> | null = null;
 
   /**
    * Must be called before the postmaster is signalled, because a standby may have confirmed everything, and
@@ -138,16 +138,20 @@ export class FastStop {
   constructor(options: FastStopOptions, nowMs: number) {
     const { postmaster, whileAdvancing } = options;
     const pids = postmaster !== null && whileAdvancing ? (childIdsOf(postmaster.pid) ?? []) : [];
-    this.#spared = pids.filter((pid) => isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE));
+    this.#memberSenderPids = pids.filter((pid) =>
+      isSenderOfRole({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE),
+    );
     this.#options = options;
-    this.#beganAtMs = nowMs;
+    this.#startedAtMs = nowMs;
     this.#untilMs = nowMs + options.deadlineMs;
   }
 
   /** The time at which the fast shutdown is given up, unless it makes progress before then. */
   get untilMs(): number {
     const { cleanWithinMs = 0 } = this.#options;
-    return this.isWritten ? this.#untilMs : Math.max(this.#untilMs, this.#beganAtMs + cleanWithinMs);
+    return this.isCheckpointWritten
+      ? this.#untilMs
+      : Math.max(this.#untilMs, this.#startedAtMs + cleanWithinMs);
   }
 
   /**
@@ -155,7 +159,7 @@ export class FastStop {
    * determined only for the shutdown of a host.
    */
   get commitsNoMore(): boolean {
-    return this.#commitsNoMore;
+    return this.#hasStoppedCommitting;
   }
 
   /**
@@ -166,8 +170,8 @@ export class FastStop {
     return this.#hasSentAll;
   }
 
-  get isWritten(): boolean {
-    return this.#writtenAtMs !== null;
+  get isCheckpointWritten(): boolean {
+    return this.#checkpointWrittenAtMs !== null;
   }
 
   /**
@@ -176,26 +180,29 @@ export class FastStop {
    * Up to PostgreSQL 17, the postmaster sends that signal only after the checkpointer has unmapped all the
    * buffers that it wrote.
    */
-  glance(nowMs: number): void {
+  pollCheckpoint(nowMs: number): void {
     const { postmaster, hasShutDown, cleanWithinMs, deadlineMs } = this.#options;
-    if (this.isWritten) this.#seeSenders();
-    if (this.isWritten || !hasShutDown()) return;
-    this.#writtenAtMs = nowMs;
+    if (this.isCheckpointWritten) this.#checkMemberSendersExited();
+    if (this.isCheckpointWritten || !hasShutDown()) return;
+    this.#checkpointWrittenAtMs = nowMs;
     if (cleanWithinMs !== undefined) this.#untilMs = nowMs + deadlineMs;
-    for (const pid of this.#spared) {
+    for (const pid of this.#memberSenderPids) {
       const sender = postmaster === null ? null : postgresIn(postmaster.directory, pid);
-      if (sender !== null && isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE))
+      if (sender !== null && isSenderOfRole({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE))
         signalOwn(sender, "SIGUSR2");
     }
   }
 
-  #seeSenders(): void {
+  #checkMemberSendersExited(): void {
     const { postmaster, whileAdvancing, onSentAll } = this.#options;
     if (this.#hasSentAll || whileAdvancing !== true || postmaster === null) return;
-    const isSender = (pid: number) => isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE);
+    const isSender = (pid: number) => isSenderOfRole({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE);
     // The kernel's list of children may miss a process while others exit, so the known WAL senders are
     // checked as well.
-    if (this.#spared.some(isSender) || postgresChildrenOf(postmaster).some(({ pid }) => isSender(pid)))
+    if (
+      this.#memberSenderPids.some(isSender) ||
+      postgresChildrenOf(postmaster).some(({ pid }) => isSender(pid))
+    )
       return;
     this.#hasSentAll = true;
     onSentAll?.();
@@ -205,36 +212,48 @@ export class FastStop {
    * Checks the progress of the shutdown, and terminates the WAL senders that hold it up.
    * @returns whether the time limit was extended.
    */
-  look(nowMs: number): boolean {
-    const { postmaster, headway, whileAdvancing, awaitsSessions, hasRowsAtStake, deadlineMs } = this.#options;
-    this.glance(nowMs);
-    const all = postmaster === null ? [] : allPostgresIn(postmaster.directory);
-    const titled = all
+  checkProgress(nowMs: number): boolean {
+    const {
+      postmaster,
+      headway: progressWatch,
+      whileAdvancing,
+      awaitsSessions,
+      hasRowsAtStake,
+      deadlineMs,
+    } = this.#options;
+    this.pollCheckpoint(nowMs);
+    const processes = postmaster === null ? [] : allPostgresIn(postmaster.directory);
+    const children = processes
       .filter(({ pid }) => pid !== postmaster?.pid)
-      .map((own) => ({ ...own, title: processTitle(own.pid) ?? "" }));
-    const senders = titled.filter(({ title }) => title.includes(": walsender "));
-    const isSending = this.#endSenders(senders, nowMs);
+      .map((child) => ({ ...child, title: processTitle(child.pid) ?? "" }));
+    const senders = children.filter(({ title }) => title.includes(": walsender "));
+    const isSending = this.#terminateStuckSenders(senders, nowMs);
     const awaitsConsumers =
       this.#options.awaitsConsumers === true || this.#options.cleanWithinMs !== undefined;
-    if (!this.isWritten && !awaitsConsumers) this.#endServedConsumers(senders);
-    if (whileAdvancing !== true || headway === null) return false;
-    this.#commitsNoMore ||= this.#options.cleanWithinMs !== undefined && isPastCommits(titled);
-    const sessions = titled.filter(
-      ({ pid, title }) => isSession(title) && this.#sessions?.has(pid) !== false,
+    if (!this.isCheckpointWritten && !awaitsConsumers) this.#terminateServedConsumers(senders);
+    if (whileAdvancing !== true || progressWatch === null) return false;
+    this.#hasStoppedCommitting ||=
+      this.#options.cleanWithinMs !== undefined && hasStoppedCommitting(children);
+    const sessions = children.filter(
+      ({ pid, title }) => isSession(title) && this.#sessionPids?.has(pid) !== false,
     );
-    const isPatient = awaitsSessions === true && nowMs - this.#beganAtMs < SESSIONS_MS_MAX;
-    const isWorthWaiting = isPatient && sessions.length > 0 && hasRowsAtStake?.() === true;
-    if (isSending || isWorthWaiting || sessions.length < (this.#sessions?.size ?? 0)) headway.note(nowMs);
-    else if (isPatient)
-      headway.lookAtEnding([...sessions, ...senders.filter(({ pid }) => this.#released?.has(pid))], nowMs);
-    this.#sessions = new Set(sessions.map(({ pid }) => pid));
+    const mayAwaitSessions = awaitsSessions === true && nowMs - this.#startedAtMs < SESSIONS_EXIT_MS_MAX;
+    const isWorthWaiting = mayAwaitSessions && sessions.length > 0 && hasRowsAtStake?.() === true;
+    if (isSending || isWorthWaiting || sessions.length < (this.#sessionPids?.size ?? 0))
+      progressWatch.recordProgress(nowMs);
+    else if (mayAwaitSessions)
+      progressWatch.sampleExiting(
+        [...sessions, ...senders.filter(({ pid }) => this.#terminatedConsumerPids?.has(pid))],
+        nowMs,
+      );
+    this.#sessionPids = new Set(sessions.map(({ pid }) => pid));
     // While sessions remain, the checkpointer's work is not the shutdown's progress: it may be busy with a
     // timed checkpoint for minutes.
-    if (sessions.length === 0 && !this.isWritten) headway.look("checkpoint", nowMs);
+    if (sessions.length === 0 && !this.isCheckpointWritten) progressWatch.sampleWorker("checkpoint", nowMs);
     const before = this.#untilMs;
-    this.#untilMs = Math.max(before, (headway.advancedAtMs ?? Number.NEGATIVE_INFINITY) + deadlineMs);
-    if (nowMs >= this.#untilMs && sessions.length === 0 && this.#release(senders))
-      this.#untilMs = nowMs + RELEASED_MS;
+    this.#untilMs = Math.max(before, (progressWatch.advancedAtMs ?? Number.NEGATIVE_INFINITY) + deadlineMs);
+    if (nowMs >= this.#untilMs && sessions.length === 0 && this.#terminateAllConsumers(senders))
+      this.#untilMs = nowMs + CHECKPOINT_START_GRACE_MS;
     return this.#untilMs > before;
   }
 
@@ -247,26 +266,27 @@ export class FastStop {
    * @returns true if the grace period is over and no standby has the checkpoint yet, but one is still
    * receiving WAL. That standby's sender keeps running.
    */
-  #endSenders(senders: readonly Sender[], nowMs: number): boolean {
-    const hasEnded = (pid: number) => !senders.some((each) => each.pid === pid);
-    this.#hasStandbyConfirmed ||= this.isWritten && this.#spared.some(hasEnded);
-    const isOver = nowMs - (this.#writtenAtMs ?? Number.POSITIVE_INFINITY) >= SENDERS_GRACE_MS;
-    const isAwaited = this.#options.whileAdvancing === true && !this.#hasStandbyConfirmed;
-    const spared = senders.filter((sender) => {
-      const { unsentBytes = 0, muteMs = 0 } = clientSocketOf(sender.pid) ?? {};
+  #terminateStuckSenders(senders: readonly TitledProcess[], nowMs: number): boolean {
+    const hasExited = (pid: number) => !senders.some((each) => each.pid === pid);
+    this.#hasStandbyConfirmed ||= this.isCheckpointWritten && this.#memberSenderPids.some(hasExited);
+    const isGraceOver = nowMs - (this.#checkpointWrittenAtMs ?? Number.POSITIVE_INFINITY) >= SENDERS_GRACE_MS;
+    const isStandbyAwaited = this.#options.whileAdvancing === true && !this.#hasStandbyConfirmed;
+    const runningMemberSenders = senders.filter((sender) => {
+      const { unsentBytes = 0, unresponsiveMs = 0 } = clientSocketOf(sender.pid) ?? {};
       const isFull = unsentBytes >= FULL_SOCKET_BYTES_MIN;
-      const stillMs = Math.max(muteMs, this.#stillMs(sender.pid, unsentBytes, nowMs));
-      const isOfMember = isOf(sender, REPLICATION_ROLE);
-      const isNeeded = isAwaited && isOfMember && stillMs < SENDERS_GRACE_MS;
+      const noProgressMs = Math.max(unresponsiveMs, this.#noProgressMsOf(sender.pid, unsentBytes, nowMs));
+      const isOfMember = isSenderOfRole(sender, REPLICATION_ROLE);
+      const isNeeded = isStandbyAwaited && isOfMember && noProgressMs < SENDERS_GRACE_MS;
       // No data leaves a logical consumer's socket while the consumer works through its own buffer. So a full
-      // socket does not terminate its sender, which has time until `#release`.
-      const mayBeReading = this.#options.whileAdvancing === true && isForeign(sender);
-      const isToEnd = (isOver && !isNeeded) || (isFull && !mayBeReading && stillMs >= SENDER_STUCK_MS);
-      if (isToEnd) signalOwn(sender, "SIGTERM");
-      return isOfMember && !isToEnd;
+      // socket does not terminate its sender, which has time until `#terminateAllConsumers`.
+      const mayBeReading = this.#options.whileAdvancing === true && isConsumerSender(sender);
+      const shouldTerminate =
+        (isGraceOver && !isNeeded) || (isFull && !mayBeReading && noProgressMs >= SENDER_STUCK_MS);
+      if (shouldTerminate) signalOwn(sender, "SIGTERM");
+      return isOfMember && !shouldTerminate;
     });
-    this.#spared = spared.map(({ pid }) => pid);
-    return isOver && spared.length > 0;
+    this.#memberSenderPids = runningMemberSenders.map(({ pid }) => pid);
+    return isGraceOver && runningMemberSenders.length > 0;
   }
 
   /**
@@ -274,20 +294,21 @@ export class FastStop {
    * shutdown checkpoint only when each consumer has confirmed its last change, and many consumers confirm
    * only every few seconds.
    */
-  #endServedConsumers(senders: readonly Sender[]): void {
-    for (const sender of senders.filter(isForeign)) {
-      const watch = this.#consumers.get(sender.pid) ?? new ConsumerWatch(sender.pid);
-      this.#consumers.set(sender.pid, watch);
-      if (watch.release()) signalOwn(sender, "SIGTERM");
+  #terminateServedConsumers(senders: readonly TitledProcess[]): void {
+    for (const sender of senders.filter(isConsumerSender)) {
+      const watch = this.#consumerWatches.get(sender.pid) ?? new ConsumerWatch(sender.pid);
+      this.#consumerWatches.set(sender.pid, watch);
+      if (watch.prepareTermination()) signalOwn(sender, "SIGTERM");
     }
   }
 
   /** Returns how long a WAL sender has read no WAL, while no data has left its socket. */
-  #stillMs(pid: number, unsentBytes: number, nowMs: number): number {
+  #noProgressMsOf(pid: number, unsentBytes: number, nowMs: number): number {
     // Each signal that wakes the sender causes a small read, so the count of bytes is rounded down.
-    const sign = `${unsentBytes} ${Math.floor(bytesMovedBy(pid) / FULL_SOCKET_BYTES_MIN)}`;
-    if (this.#sent.get(pid)?.sign !== sign) this.#sent.set(pid, { sign, sinceMs: nowMs });
-    return nowMs - (this.#sent.get(pid)?.sinceMs ?? nowMs);
+    const fingerprint = `${unsentBytes} ${Math.floor(bytesMovedBy(pid) / FULL_SOCKET_BYTES_MIN)}`;
+    if (this.#senderProgress.get(pid)?.fingerprint !== fingerprint)
+      this.#senderProgress.set(pid, { fingerprint, sinceMs: nowMs });
+    return nowMs - (this.#senderProgress.get(pid)?.sinceMs ?? nowMs);
   }
 
   /**
@@ -296,31 +317,31 @@ export class FastStop {
    * shutdown would terminate these senders too, and would cost a crash recovery.
    * @returns whether any sender was terminated.
    */
-  #release(senders: readonly Sender[]): boolean {
-    if (this.#released !== null || this.isWritten) return false;
-    const others = senders.filter(isForeign);
-    this.#released = new Set(others.map(({ pid }) => pid));
-    for (const sender of others) signalOwn(sender, "SIGTERM");
-    return others.length > 0;
+  #terminateAllConsumers(senders: readonly TitledProcess[]): boolean {
+    if (this.#terminatedConsumerPids !== null || this.isCheckpointWritten) return false;
+    const consumerSenders = senders.filter(isConsumerSender);
+    this.#terminatedConsumerPids = new Set(consumerSenders.map(({ pid }) => pid));
+    for (const sender of consumerSenders) signalOwn(sender, "SIGTERM");
+    return consumerSenders.length > 0;
   }
 }
 
-function isOf({ title }: Pick<Sender, "title">, role: string): boolean {
+function isSenderOfRole({ title }: Pick<TitledProcess, "title">, role: string): boolean {
   return title.includes(`: walsender ${role} `);
 }
 
 /** Checks whether a WAL sender serves an outside consumer, and neither a member nor the other site. */
-function isForeign(sender: Sender): boolean {
-  return !isOf(sender, REPLICATION_ROLE) && !isOf(sender, LINK_ROLE);
+function isConsumerSender(sender: TitledProcess): boolean {
+  return !isSenderOfRole(sender, REPLICATION_ROLE) && !isSenderOfRole(sender, LINK_ROLE);
 }
 
 /**
  * Checks whether no remaining process can commit. The background writer is treated as a session, and exits
  * only when the sessions do. The WAL sender of an outside consumer may run SQL, and so may commit.
  */
-function isPastCommits(processes: readonly Sender[]): boolean {
-  const mayCommit = (each: Sender) =>
-    each.title.includes(": walsender ") ? isForeign(each) : isSession(each.title);
+function hasStoppedCommitting(processes: readonly TitledProcess[]): boolean {
+  const mayCommit = (each: TitledProcess) =>
+    each.title.includes(": walsender ") ? isConsumerSender(each) : isSession(each.title);
   return processes.some(({ title }) => WORKER_TITLES.checkpoint.test(title)) && !processes.some(mayCommit);
 }
 
@@ -329,7 +350,7 @@ function isPastCommits(processes: readonly Sender[]): boolean {
  * checkpoint starts.
  */
 function isSession(title: string): boolean {
-  return !LATE_TITLE.test(title) && !WORKER_TITLES.checkpoint.test(title);
+  return !OUTLIVES_SESSIONS_TITLE.test(title) && !WORKER_TITLES.checkpoint.test(title);
 }
 
 // During a shutdown no SQL session can ask for a logical consumer's position. So the behaviour of its WAL
@@ -345,7 +366,7 @@ function isSession(title: string): boolean {
  */
 class ConsumerWatch {
   readonly #pid: number;
-  #since: Reading | null = null;
+  #baseline: ReadCounters | null = null;
   #hasSentAll = false;
 
   constructor(pid: number) {
@@ -359,10 +380,10 @@ class ConsumerWatch {
    *
    * @returns true at most once, when the sender may be terminated.
    */
-  release(): boolean {
+  prepareTermination(): boolean {
     if (this.#hasSentAll) return false;
     this.#hasSentAll = this.#isRereading();
-    return this.#hasSentAll && keepConnectionsOf(this.#pid, READING_MS);
+    return this.#hasSentAll && keepConnectionsOf(this.#pid, CONSUMER_READ_GRACE_MS);
   }
 
   /**
@@ -371,13 +392,13 @@ class ConsumerWatch {
    */
   #isRereading(): boolean {
     const io = readProcess(this.#pid, "io") ?? "";
-    const segment = this.#openSegment();
+    const segment = this.#findOpenSegment();
     if (segment === undefined) return false;
-    const now = { segment, bytes: counter(io, "rchar"), calls: counter(io, "syscr") };
-    const since = this.#since?.segment === segment ? this.#since : now;
-    const [bytes, calls] = [now.bytes - since.bytes, now.calls - since.calls];
+    const now = { segment, bytes: procCounterOf(io, "rchar"), calls: procCounterOf(io, "syscr") };
+    const baseline = this.#baseline?.segment === segment ? this.#baseline : now;
+    const [bytes, calls] = [now.bytes - baseline.bytes, now.calls - baseline.calls];
     const isInPages = Math.abs(bytes - calls * PAGE_BYTES) <= bytes / 100;
-    this.#since = isInPages ? since : now;
+    this.#baseline = isInPages ? baseline : now;
     const segmentBytes = statSync(segment, { throwIfNoEntry: false })?.size ?? Number.POSITIVE_INFINITY;
     return isInPages && bytes > segmentBytes + CATALOG_BYTES_MAX;
   }
@@ -386,8 +407,8 @@ class ConsumerWatch {
    * Returns the path of the WAL segment that the sender has open. The sender closes the segment between two
    * reads, so finding it takes a few attempts.
    */
-  #openSegment(): string | undefined {
-    for (let tries = 0; tries < 10; tries += 1) {
+  #findOpenSegment(): string | undefined {
+    for (let attempts = 0; attempts < 10; attempts += 1) {
       const segment = openFilesOf(this.#pid).find(({ path }) => WAL_SEGMENT.test(path))?.path;
       if (segment !== undefined) return segment;
     }

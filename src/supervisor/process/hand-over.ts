@@ -8,7 +8,7 @@ import { whyBusy } from "./successor.ts";
  * How long the next supervisor may take to acquire the released lock, before this supervisor takes the lock
  * back.
  */
-const TAKES_MS_MAX = 5_000;
+const TAKE_LOCK_MS_MAX = 5_000;
 const POLL_MS = 10;
 
 /**
@@ -19,10 +19,10 @@ const POLL_MS = 10;
  * handover is granted only while no work runs, and from then on this supervisor starts no work (invariant F3
  * in `roadmap/0002-failover.md`).
  */
-export class HandOver {
+export class SupervisorHandover {
   readonly #lock: StateLock;
   readonly #clock: Clock;
-  #underWay = 0;
+  #runningRequestCount = 0;
   #granted = Promise.withResolvers<"granted">();
   #isGranted = false;
 
@@ -40,34 +40,37 @@ export class HandOver {
    * Carries out a request, or refuses it if the handover is already granted. No handover is granted while a
    * request runs, unless the request is interruptible.
    */
-  async during(
+  async runRequest(
     { kind }: SupervisorRequest,
     carryOut: () => Promise<SupervisorResponse>,
   ): Promise<SupervisorResponse> {
-    if (this.#isGranted) return refused("a new supervisor is replacing this one");
+    if (this.#isGranted) return unavailableResponse("a new supervisor is replacing this one");
     if (MESSAGES[kind].lane === "interruptible") return carryOut();
-    this.#underWay += 1;
+    this.#runningRequestCount += 1;
     try {
       return await carryOut();
     } finally {
-      this.#underWay -= 1;
+      this.#runningRequestCount -= 1;
     }
   }
 
   /**
    * Answers the next supervisor's `hand-over` request, and grants the handover if no work runs.
-   * @param seen the response with this supervisor's current report.
+   * @param response the response with this supervisor's current report.
    */
-  answer(seen: SupervisorResponse): SupervisorResponse {
-    if (!seen.ok) return seen;
-    const why = this.#underWay > 0 ? "it is replaced once its current requests are done" : whyBusy(seen.look);
-    if (why !== null) return refused(why);
+  answer(response: SupervisorResponse): SupervisorResponse {
+    if (!response.ok) return response;
+    const why =
+      this.#runningRequestCount > 0
+        ? "it is replaced once its current requests are done"
+        : whyBusy(response.look);
+    if (why !== null) return unavailableResponse(why);
     this.#isGranted = true;
-    return seen;
+    return response;
   }
 
   /** Must be called after the answer to the `hand-over` request has been sent. */
-  answered(): void {
+  onAnswerSent(): void {
     if (this.#isGranted) this.#granted.resolve("granted");
   }
 
@@ -76,15 +79,15 @@ export class HandOver {
    * requests itself. The promise resolves only if the next supervisor crashed before that, or never took the
    * lock. This process then has the lock again, and all files are unchanged.
    *
-   * @param meanwhile is called at each poll of the lock.
+   * @param onPoll is called at each poll of the lock.
    */
-  async untilNeeded(meanwhile: () => void): Promise<void> {
-    const untilMs = this.#clock.nowMs() + TAKES_MS_MAX;
+  async standByUntilNeeded(onPoll: () => void): Promise<void> {
+    const untilMs = this.#clock.nowMs() + TAKE_LOCK_MS_MAX;
     let wasTaken = false;
     this.#lock.release();
     for (;;) {
       await this.#clock.sleep(POLL_MS);
-      meanwhile();
+      onPoll();
       if (!this.#lock.take()) wasTaken = true;
       else if (wasTaken || this.#clock.nowMs() > untilMs) break;
       else this.#lock.release();
@@ -94,6 +97,6 @@ export class HandOver {
   }
 }
 
-function refused(message: string): SupervisorResponse {
+function unavailableResponse(message: string): SupervisorResponse {
   return { ok: false, code: "unavailable", message };
 }

@@ -20,7 +20,7 @@ export const WORKER_TITLES: Readonly<Record<WatchedWork, RegExp>> = {
 };
 
 /** The kernel's state and counters of a process at one moment. */
-export interface Sample {
+export interface ProcessSample {
   readonly atMs: number;
   /**
    * The kernel's letter for the process's state: `R` if it runs or is ready to run, `S` if it sleeps, and `D`
@@ -43,44 +43,49 @@ const BYTES_PER_MS_MIN = 1_000;
  * may sync a file of 1 GB, or sort all buffers. The limit catches a process that spins, and a hanging disk
  * that the supervisor does not test, such as a tablespace's.
  */
-const ONE_STEP_MS_MAX = 60_000;
+const UNCHANGED_COUNTERS_MS_MAX = 60_000;
 /**
  * A disk is treated as stalled once the supervisor's test of it has been pending for this long. A process's
  * unchanged wait for a disk is then no progress.
  */
-const STALLED_MS = 1_000;
+const DISK_STALLED_MS = 1_000;
 /**
  * The least time between two samples. With closer samples, a process that polls would seem never to sleep.
  */
-const SAMPLE_MS_MIN = 100;
+const SAMPLE_INTERVAL_MS_MIN = 100;
 
 /**
  * Checks whether a process has made progress between two samples.
- * @param stepMs how long no counter of the process has changed.
- * @param doDisksWork whether the disks respond, so that a wait for a disk that has lasted since `before` may
+ * @param unchangedMs how long no counter of the process has changed.
+ * @param areDisksResponding whether the disks respond, so that a wait for a disk that has lasted since `before` may
  * be work.
  */
-export function hasAdvanced(before: Sample, now: Sample, stepMs: number, doDisksWork: boolean): boolean {
-  if (stepMs >= ONE_STEP_MS_MAX) return false;
+export function hasAdvanced(
+  before: ProcessSample,
+  now: ProcessSample,
+  unchangedMs: number,
+  areDisksResponding: boolean,
+): boolean {
+  if (unchangedMs >= UNCHANGED_COUNTERS_MS_MAX) return false;
   if (now.bytes - before.bytes >= BYTES_PER_MS_MIN * (now.atMs - before.atMs)) return true;
   const hasWaitedAnew = now.waits !== before.waits;
   if (now.state === "S") return false;
   if (now.state === "R") return before.state === "R" ? !hasWaitedAnew : before.state === "D";
   // A process that syncs many files shows that only by a growing number of waits.
-  return hasWaitedAnew || (now.state === "D" && doDisksWork);
+  return hasWaitedAnew || (now.state === "D" && areDisksResponding);
 }
 
 /** Watches the progress of one PostgreSQL server. It has no timer, so it costs nothing between two calls. */
-export class HeadwayWatch {
+export class ProgressWatch {
   readonly #postmaster: OwnProcess;
   readonly #disks: () => readonly DiskStatus[];
-  #last: {
+  #lastWorkerSample: {
     readonly work: WatchedWork;
     readonly worker: OwnProcess;
-    readonly sample: Sample;
-    readonly stepSinceMs: number;
+    readonly sample: ProcessSample;
+    readonly unchangedSinceMs: number;
   } | null = null;
-  #ending = new Map<number, Sample | null>();
+  #exitingSamples = new Map<number, ProcessSample | null>();
   #advancedAtMs: number | null = null;
 
   constructor(postmaster: OwnProcess, disks: () => readonly DiskStatus[]) {
@@ -94,7 +99,7 @@ export class HeadwayWatch {
   }
 
   /** Records progress. Callers use this for progress that no counter shows, such as the exit of a session. */
-  note(nowMs: number): void {
+  recordProgress(nowMs: number): void {
     this.#advancedAtMs = nowMs;
   }
 
@@ -102,40 +107,42 @@ export class HeadwayWatch {
    * Samples the process that does this kind of work, and records progress if it has made any since the
    * previous sample.
    */
-  look(work: WatchedWork, nowMs: number): void {
-    const known = this.#last;
+  sampleWorker(work: WatchedWork, nowMs: number): void {
+    const known = this.#lastWorkerSample;
     const last =
       known?.work === work && isSameProcess(known.worker.pid, known.worker.startTicks) ? known : null;
-    if (last !== null && nowMs - last.sample.atMs < SAMPLE_MS_MIN) return;
-    const worker = last?.worker ?? this.#find(work);
+    if (last !== null && nowMs - last.sample.atMs < SAMPLE_INTERVAL_MS_MIN) return;
+    const worker = last?.worker ?? this.#findWorker(work);
     const sample = worker === undefined ? null : sampleOf(worker.pid, nowMs);
     if (worker === undefined || sample === null) return;
-    const isSameStep = last?.sample.waits === sample.waits && last.sample.bytes === sample.bytes;
-    const stepSinceMs = isSameStep ? last.stepSinceMs : nowMs;
-    this.#last = { work, worker, sample, stepSinceMs };
-    if (last !== null && hasAdvanced(last.sample, sample, nowMs - stepSinceMs, this.#doDisksWork))
-      this.note(nowMs);
+    const areCountersUnchanged = last?.sample.waits === sample.waits && last.sample.bytes === sample.bytes;
+    const unchangedSinceMs = areCountersUnchanged ? last.unchangedSinceMs : nowMs;
+    this.#lastWorkerSample = { work, worker, sample, unchangedSinceMs };
+    if (last !== null && hasAdvanced(last.sample, sample, nowMs - unchangedSinceMs, this.#areDisksResponding))
+      this.recordProgress(nowMs);
   }
 
   /**
    * Samples processes that were signalled to exit, and records their progress. They may first have to finish
    * a computation, or remove their files. The caller limits the time for that.
    */
-  lookAtEnding(processes: readonly OwnProcess[], nowMs: number): void {
-    const earlier = this.#ending;
-    this.#ending = new Map(processes.map(({ pid }) => [pid, sampleOf(pid, nowMs)]));
-    for (const [pid, sample] of this.#ending) {
+  sampleExiting(processes: readonly OwnProcess[], nowMs: number): void {
+    const earlier = this.#exitingSamples;
+    this.#exitingSamples = new Map(processes.map(({ pid }) => [pid, sampleOf(pid, nowMs)]));
+    for (const [pid, sample] of this.#exitingSamples) {
       const before = earlier.get(pid);
-      if (before != null && sample !== null && hasAdvanced(before, sample, 0, this.#doDisksWork))
-        this.note(nowMs);
+      if (before != null && sample !== null && hasAdvanced(before, sample, 0, this.#areDisksResponding))
+        this.recordProgress(nowMs);
     }
   }
 
-  get #doDisksWork(): boolean {
-    return !this.#disks().some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= STALLED_MS);
+  get #areDisksResponding(): boolean {
+    return !this.#disks().some(
+      ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= DISK_STALLED_MS,
+    );
   }
 
-  #find(work: WatchedWork): OwnProcess | undefined {
+  #findWorker(work: WatchedWork): OwnProcess | undefined {
     return postgresChildrenOf(this.#postmaster).find(({ pid }) =>
       WORKER_TITLES[work].test(processTitle(pid) ?? ""),
     );
@@ -143,11 +150,11 @@ export class HeadwayWatch {
 }
 
 /** Returns null if the process has exited. */
-function sampleOf(pid: number, atMs: number): Sample | null {
+function sampleOf(pid: number, atMs: number): ProcessSample | null {
   const status = readProcess(pid, "status");
   const state = /^State:\s*(\S)/m.exec(status ?? "")?.[1];
   if (status === null || state === undefined) return null;
-  return { atMs, state, bytes: bytesMovedBy(pid), waits: counter(status, "voluntary_ctxt_switches") };
+  return { atMs, state, bytes: bytesMovedBy(pid), waits: procCounterOf(status, "voluntary_ctxt_switches") };
 }
 
 /**
@@ -157,10 +164,10 @@ function sampleOf(pid: number, atMs: number): Sample | null {
  */
 export function bytesMovedBy(pid: number): number {
   const io = readProcess(pid, `task/${pid}/io`) ?? "";
-  return counter(io, "rchar") + counter(io, "wchar");
+  return procCounterOf(io, "rchar") + procCounterOf(io, "wchar");
 }
 
 /** Returns a number from a `/proc` file that has lines like `name: 12`, or 0 if the line is missing. */
-export function counter(text: string, name: string): number {
+export function procCounterOf(text: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(text)?.[1] ?? 0);
 }

@@ -19,7 +19,7 @@ const BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id";
  * points, every time is still a safe integer.
  */
 const BOOT_SPACING_MS = 2 ** 33;
-const BOOT_PLACES = 2 ** 18;
+const BOOT_OFFSET_COUNT = 2 ** 18;
 
 /**
  * Returns the clock of this boot. A timestamp of another boot lies far in the past or the future, so it
@@ -34,6 +34,6 @@ export function hostTime(): HostTime {
 
 /** Returns the value at which a boot's time starts, which is derived from a hash of the boot's id. */
 export function bootOffsetMs(bootId: string): number {
-  const place = createHash("sha256").update(bootId).digest().readUInt32BE(0) % BOOT_PLACES;
-  return place * BOOT_SPACING_MS;
+  const offsetIndex = createHash("sha256").update(bootId).digest().readUInt32BE(0) % BOOT_OFFSET_COUNT;
+  return offsetIndex * BOOT_SPACING_MS;
 }

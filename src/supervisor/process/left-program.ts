@@ -7,15 +7,15 @@ import { rmSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeAtomically } from "../../disk/durable-file.ts";
 import {
   allPostgresIn,
-  childOf,
   directoryId,
   hasGroupIn,
   killGroup,
   type StartedProcess,
   signalOwn,
+  startedProcessOf,
 } from "../../system/own-processes.ts";
 import type { JobProgram } from "../../system/program.ts";
 import { readJsonOrWarn } from "../json-file.ts";
@@ -25,15 +25,15 @@ import { readJsonOrWarn } from "../json-file.ts";
  * process is recorded in that file.
  */
 export function jobProgram(file: string, signal: AbortSignal, log: Log): JobProgram {
-  return { directory: dirname(file), signal, onStarted: (pid) => noteProgram(file, pid, log) };
+  return { directory: dirname(file), signal, onStarted: (pid) => recordProgram(file, pid, log) };
 }
 
 /**
  * Records the process of a program that has just started, and replaces the record of the previous program.
  */
-export function noteProgram(file: string, pid: number, log: Log): void {
+export function recordProgram(file: string, pid: number, log: Log): void {
   try {
-    writeWhole(file, JSON.stringify(childOf(pid)), 0o600);
+    writeAtomically(file, JSON.stringify(startedProcessOf(pid)), 0o600);
   } catch (error) {
     // A failed record is only logged, because the program is already running. And a program that removes
     // files is needed most when the disk is full.
@@ -42,7 +42,7 @@ export function noteProgram(file: string, pid: number, log: Log): void {
 }
 
 /** Returns the process that the file records, if that process or one of its children still runs. */
-export function notedProgram(file: string, log: Log): StartedProcess | null {
+export function recordedProgramOf(file: string, log: Log): StartedProcess | null {
   // The file is written atomically. Only a crash of the host can damage it, and such a crash also ends all
   // programs.
   const { pid, startTicks } =
@@ -56,8 +56,8 @@ export function notedProgram(file: string, log: Log): StartedProcess | null {
  * Kills the program that the file records, together with its children, and removes the file. `pg_basebackup`
  * would otherwise leave a child that receives WAL for ever.
  */
-export function endLeftProgram(file: string, log: Log): void {
-  const program = notedProgram(file, log);
+export function killLeftoverProgram(file: string, log: Log): void {
+  const program = recordedProgramOf(file, log);
   if (program !== null) killGroup(program);
   rmSync(file, { force: true });
 }

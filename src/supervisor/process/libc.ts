@@ -54,9 +54,9 @@ const WNOHANG = 1;
 const WNOTHREAD = 0x2000_0000;
 const CLOCK_BOOTTIME = 7;
 
-const libc = load();
+const libc = loadLibc();
 
-function load(): ReturnType<typeof dlopen<typeof SYMBOLS>> {
+function loadLibc(): ReturnType<typeof dlopen<typeof SYMBOLS>> {
   const failures: string[] = [];
   for (const library of LIBRARIES) {
     try {
@@ -205,7 +205,7 @@ const siginfo = new Int32Array(32);
  * Checks whether this thread has a child that `buryChild` could reap. The check reaps nothing, and saves a
  * scan of the whole process table.
  */
-export function hasDeadChild(): boolean {
+export function hasZombieChild(): boolean {
   const found = libc.symbols.waitid(P_ALL, 0, ptr(siginfo.fill(0)), WEXITED | WNOHANG | WNOWAIT | WNOTHREAD);
   return found === 0 && siginfo[0] !== 0;
 }
@@ -223,7 +223,7 @@ const ENOBUFS = 105;
 const ECONNREFUSED = 111;
 const EMSGSIZE = 90;
 const EPROTOTYPE = 91;
-const WHY: Readonly<Record<number, string>> = {
+const ERRNO_TEXTS: Readonly<Record<number, string>> = {
   [ENOENT]: "the socket does not exist",
   [EACCES]: "this user may not write to it",
   [EMSGSIZE]: "the message is too long for it",
@@ -237,13 +237,13 @@ const WHY: Readonly<Record<number, string>> = {
  */
 export function openDatagram(path: string): number | string {
   const file = libc.symbols.socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (file < 0) return whyNot();
+  if (file < 0) return formatErrno();
   const name = Buffer.from(path.startsWith("@") ? `\0${path.slice(1)}` : `${path}\0`);
   const address = Buffer.alloc(2 + name.byteLength);
   address.writeUInt16LE(AF_UNIX, 0);
   name.copy(address, 2);
   if (libc.symbols.connect(file, ptr(address), address.byteLength) === 0) return file;
-  const why = whyNot();
+  const why = formatErrno();
   closeSync(file);
   return why;
 }
@@ -258,19 +258,19 @@ export function sendDatagram(fileDescriptor: number, bytes: Uint8Array): "sent" 
   const sent = libc.symbols.send(fileDescriptor, ptr(bytes), BigInt(bytes.byteLength), flags);
   if (Number(sent) === bytes.byteLength) return "sent";
   const code = errorNumber();
-  return code === EAGAIN || code === ENOBUFS ? "full" : whyNot(code);
+  return code === EAGAIN || code === ENOBUFS ? "full" : formatErrno(code);
 }
 
 /**
- * Runs `make` so that the files that it creates on this thread belong to another system user. Only root may
+ * Runs `create` so that the files that it creates on this thread belong to another system user. Only root may
  * do this.
  *
  * @see https://man7.org/linux/man-pages/man2/setfsuid.2.html
  */
-export function createAs<Made>(userId: number, make: () => Made): Made {
+export function createAs<Created>(userId: number, create: () => Created): Created {
   const before = libc.symbols.setfsuid(userId);
   try {
-    return make();
+    return create();
   } finally {
     libc.symbols.setfsuid(before);
   }
@@ -291,7 +291,7 @@ const BPF_RET_K = 0x06;
  *
  * @see https://man7.org/linux/man-pages/man7/socket.7.html (`SO_ATTACH_REUSEPORT_CBPF`)
  */
-export function steerConnections(index: number): void {
+export function routeConnectionsToListener(index: number): void {
   const instruction = Buffer.alloc(8);
   instruction.writeUInt16LE(BPF_RET_K, 0);
   instruction.writeUInt32LE(index, 4);
@@ -332,17 +332,17 @@ export interface TcpConnection {
 
 /** Returns the TCP connection behind a descriptor, or null if the descriptor is no TCP connection. */
 export function tcpConnection(file: number): TcpConnection | null {
-  if (!readName("getsockname", file)) return null;
+  if (!readSocketAddress("getsockname", file)) return null;
   const localPort = socketAddress.readUInt16BE(2);
-  if (!readName("getpeername", file)) return null;
+  if (!readSocketAddress("getpeername", file)) return null;
   const isIpv4 = socketAddress.readUInt16LE(0) === AF_INET;
   const address = isIpv4 ? socketAddress.subarray(4, 8) : socketAddress.subarray(8, 24);
   const isMapped = !isIpv4 && address.readBigUInt64BE(0) === 0n && address.readUInt32BE(8) === 0xffff;
-  const own = isMapped ? address.subarray(12) : address.subarray(0, 8);
-  return { localPort, client: own.toString("hex") };
+  const hostPart = isMapped ? address.subarray(12) : address.subarray(0, 8);
+  return { localPort, client: hostPart.toString("hex") };
 }
 
-function readName(name: "getsockname" | "getpeername", file: number): boolean {
+function readSocketAddress(name: "getsockname" | "getpeername", file: number): boolean {
   socketAddressLength[0] = socketAddress.byteLength;
   if (libc.symbols[name](file, ptr(socketAddress), ptr(socketAddressLength)) !== 0) return false;
   const family = socketAddress.readUInt16LE(0);
@@ -361,8 +361,8 @@ export function endConnection(file: number): void {
  * Shuts down a TCP connection of another process. Returns false if the descriptor is no TCP connection, or
  * cannot be copied.
  */
-export function endConnectionOf(pid: number, theirs: number): boolean {
-  const copy = copyDescriptor(pid, theirs);
+export function shutDownConnectionOf(pid: number, theirDescriptor: number): boolean {
+  const copy = copyDescriptor(pid, theirDescriptor);
   if (copy === null) return false;
   const isTcp = tcpConnection(copy) !== null;
   if (isTcp) endConnection(copy);
@@ -370,7 +370,7 @@ export function endConnectionOf(pid: number, theirs: number): boolean {
   return isTcp;
 }
 
-const KEPT_LOOK_MS = 50;
+const DRAIN_INTERVAL_MS = 50;
 const MSG_TRUNC_DONTWAIT = 0x20 | 0x40;
 
 /**
@@ -378,17 +378,17 @@ const MSG_TRUNC_DONTWAIT = 0x20 | 0x40;
  * connection gets an end of file, and whatever the peer still sends is discarded, so that it never blocks.
  * Returns false if the descriptor cannot be copied.
  */
-export function keepOpen(pid: number, theirs: number, durationMs: number): boolean {
-  const copy = copyDescriptor(pid, theirs);
+export function keepSocketOpen(pid: number, theirDescriptor: number, durationMs: number): boolean {
+  const copy = copyDescriptor(pid, theirDescriptor);
   if (copy === null) return false;
   const [isTcp, owner] = [tcpConnection(copy) !== null, openProcess(pid)];
-  const looks = setInterval(() => {
+  const drainTimer = setInterval(() => {
     if (!isTcp || (owner !== null && !hasProcessEnded(owner))) return;
     libc.symbols.shutdown(copy, SHUT_WR);
     libc.symbols.recv(copy, null, 1n << 30n, MSG_TRUNC_DONTWAIT);
-  }, KEPT_LOOK_MS).unref();
+  }, DRAIN_INTERVAL_MS).unref();
   setTimeout(() => {
-    clearInterval(looks);
+    clearInterval(drainTimer);
     closeSync(copy);
     if (owner !== null) closeSync(owner);
   }, durationMs).unref();
@@ -400,10 +400,12 @@ export function keepOpen(pid: number, theirs: number, durationMs: number): boole
  * older than 5.6, or does not let this process trace the other, as under the default seccomp profile of
  * containers.
  */
-function copyDescriptor(pid: number, theirs: number): number | null {
+function copyDescriptor(pid: number, theirDescriptor: number): number | null {
   const handle = openProcess(pid);
   if (handle === null) return null;
-  const copy = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_GETFD), BigInt(handle), BigInt(theirs), 0n));
+  const copy = Number(
+    libc.symbols.syscall(BigInt(SYS_PIDFD_GETFD), BigInt(handle), BigInt(theirDescriptor), 0n),
+  );
   closeSync(handle);
   return copy < 0 ? null : copy;
 }
@@ -426,9 +428,9 @@ export function areCached(file: number, offset: number, blockCount: number, bloc
   const code = libc.symbols.mincore(address, bytes, ptr(pages)) === 0 ? 0 : errorNumber();
   libc.symbols.munmap(address, bytes);
   if (code !== 0) throw new Error(`the kernel does not tell what it has cached: system error ${code}`);
-  const has = (byte: number) => ((pages[Math.floor(byte / pageBytes)] ?? 0) & 1) === 1;
+  const isByteCached = (byte: number) => ((pages[Math.floor(byte / pageBytes)] ?? 0) & 1) === 1;
   const starts = Array.from({ length: blockCount }, (_, block) => block * blockBytes);
-  return starts.map((start) => has(start) && has(start + blockBytes - 1));
+  return starts.map((start) => isByteCached(start) && isByteCached(start + blockBytes - 1));
 }
 
 /** Advises the kernel not to read ahead for this descriptor. A file system may ignore the advice. */
@@ -436,8 +438,8 @@ export function stopReadAhead(file: number): void {
   libc.symbols.posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM);
 }
 
-function whyNot(code = errorNumber()): string {
-  return WHY[code] ?? `system error ${code}`;
+function formatErrno(code = errorNumber()): string {
+  return ERRNO_TEXTS[code] ?? `system error ${code}`;
 }
 
 function errorNumber(): number {

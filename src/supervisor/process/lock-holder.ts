@@ -25,7 +25,7 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const startTicks = processStartTicks(Number(pid));
     const isVisible = () => uid === 0 || statSync(`/proc/${pid}`).uid === uid;
-    if (startTicks === null || !seen(() => isVisible() && hasLocked(pid, lockFile))) continue;
+    if (startTicks === null || !falseOnError(() => isVisible() && hasLocked(pid, lockFile))) continue;
     return { pid: Number(pid), startTicks, isOfMember: isWritingInto(pid, paths.supervisorLogFile) };
   }
   return null;
@@ -38,7 +38,7 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
  */
 function hasLocked(pid: string, lockFile: string): boolean {
   return readdirSync(`/proc/${pid}/fd`).some((file) =>
-    seen(
+    falseOnError(
       () =>
         readlinkSync(`/proc/${pid}/fd/${file}`) === lockFile &&
         isSameFile(`/proc/${pid}/fd/${file}`, lockFile) &&
@@ -59,14 +59,15 @@ function isSameFile(one: string, other: string): boolean {
  */
 function isWritingInto(pid: string, logFile: string): boolean {
   return (
-    existsSync(logFile) && seen(() => readlinkSync(`/proc/${pid}/fd/1`).startsWith(realpathSync(logFile)))
+    existsSync(logFile) &&
+    falseOnError(() => readlinkSync(`/proc/${pid}/fd/1`).startsWith(realpathSync(logFile)))
   );
 }
 
 /** Runs a check on `/proc`, and returns false if the process has exited meanwhile or cannot be inspected. */
-function seen(look: () => boolean): boolean {
+function falseOnError(check: () => boolean): boolean {
   try {
-    return look();
+    return check();
   } catch {
     return false;
   }

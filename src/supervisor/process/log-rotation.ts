@@ -2,11 +2,11 @@ import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, trunca
 import { copyFile } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { Chore } from "./chore.ts";
+import { PeriodicTask } from "./chore.ts";
 
 /** The size above which a log file is rotated. */
 export const LOG_BYTES_MAX = 16 * 1024 * 1024;
-const LOOK_EVERY_MS = 10_000;
+const CHECK_INTERVAL_MS = 10_000;
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
@@ -18,8 +18,8 @@ export class LogRotation {
   readonly #paths: readonly string[];
   readonly #maxBytes: number;
   readonly #log: Log;
-  #chore: Chore | null = null;
-  #under: Promise<void> = Promise.resolve();
+  #periodicTask: PeriodicTask | null = null;
+  #currentRotation: Promise<void> = Promise.resolve();
 
   constructor(paths: readonly string[], maxBytes: number, log: Log) {
     this.#paths = paths;
@@ -28,20 +28,20 @@ export class LogRotation {
   }
 
   start(clock: Clock): void {
-    this.#chore ??= new Chore(LOOK_EVERY_MS, clock, () => {
-      this.#under = this.#under.then(() => this.rotate());
+    this.#periodicTask ??= new PeriodicTask(CHECK_INTERVAL_MS, clock, () => {
+      this.#currentRotation = this.#currentRotation.then(() => this.rotate());
     });
-    this.#chore.start();
+    this.#periodicTask.start();
   }
 
-  /** Checks the sizes of the log files if that is due. See `Chore`. */
-  offer(): void {
-    this.#chore?.offer();
+  /** Checks the sizes of the log files if that is due. See `PeriodicTask`. */
+  runIfDue(): void {
+    this.#periodicTask?.runIfDue();
   }
 
   async stop(): Promise<void> {
-    this.#chore?.stop();
-    await this.#under;
+    this.#periodicTask?.stop();
+    await this.#currentRotation;
   }
 
   /**
@@ -51,7 +51,8 @@ export class LogRotation {
   async rotate(): Promise<void> {
     for (const path of this.#paths) {
       try {
-        if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > this.#maxBytes) await empty(path);
+        if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > this.#maxBytes)
+          await copyAndTruncate(path);
       } catch (error) {
         rmSync(`${path}.1`, { force: true });
         this.#log.warn("supervisor.log.not-rotated", { path, error: String(error) });
@@ -60,7 +61,7 @@ export class LogRotation {
   }
 }
 
-async function empty(path: string): Promise<void> {
+async function copyAndTruncate(path: string): Promise<void> {
   const copy = `${path}.1`;
   // The previous copy is removed first, to free the disk space that the new copy needs.
   rmSync(copy, { force: true });
@@ -74,11 +75,11 @@ function appendRest(path: string, copy: string): void {
   const file = openSync(path, "r");
   try {
     const chunk = Buffer.alloc(CHUNK_BYTES);
-    for (let at = statSync(copy).size; ; ) {
-      const count = readSync(file, chunk, 0, chunk.length, at);
+    for (let offset = statSync(copy).size; ; ) {
+      const count = readSync(file, chunk, 0, chunk.length, offset);
       if (count === 0) return;
       appendFileSync(copy, chunk.subarray(0, count));
-      at += count;
+      offset += count;
     }
   } finally {
     closeSync(file);

@@ -1,10 +1,10 @@
 import { readFileSync, readlinkSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import type { Clock } from "../../base/clock.ts";
-import { LENT_KEY_VARIABLE } from "../../base/lent-key.ts";
+import { STORE_KEY_VARIABLE } from "../../base/lent-key.ts";
 import type { Log } from "../../base/log.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
-import { onProcessEnd } from "./process-end.ts";
+import { onProcessExit } from "./process-end.ts";
 import { isSameProcess, killProcess, mainThreadOf } from "./process-table.ts";
 
 export interface MemberGuardOptions {
@@ -35,15 +35,15 @@ export interface StartedMember extends StartedProcess {
  * The fraction of a lease's duration after which a hanging member is replaced. The rest of the lease must be
  * enough for the next member process to renew it.
  */
-const SILENCE_SHARE = 1 / 5;
+const SILENCE_LEASE_FRACTION = 1 / 5;
 /** If the supervisor itself was paused for longer than this, it cannot know whether the member was silent. */
-const OWN_PAUSE_MS = 200;
+const SUPERVISOR_PAUSE_MS_MAX = 200;
 /**
  * The fraction of a lease's duration that a service manager gets to start the next member process, before the
  * supervisor starts one.
  */
-const OTHERS_START_SHARE = 1 / 16;
-const OTHERS_START_MS_MAX = 500;
+const RESTART_GRACE_LEASE_FRACTION = 1 / 16;
+const RESTART_GRACE_MS_MAX = 500;
 
 /**
  * Replaces a frozen or missing member process before the primary's lease runs out. While PostgreSQL is
@@ -62,15 +62,15 @@ export class MemberGuard {
    * The processor time that the member's main thread had used at the last check. Null if there was no check
    * since the member identified itself.
    */
-  #usedMs: number | null = null;
+  #cpuTimeMs: number | null = null;
   /**
    * The time at which the member's process was first found missing. Null if the member has been in contact
    * since.
    */
   #goneAtMs: number | null = null;
-  #isGivenUp = false;
-  #consideredAtMs = Number.NEGATIVE_INFINITY;
-  #heardAtMs = Number.NEGATIVE_INFINITY;
+  #hasGivenUp = false;
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #lastContactAtMs = Number.NEGATIVE_INFINITY;
   #unwatch: (() => void) | null = null;
 
   constructor(options: MemberGuardOptions) {
@@ -80,23 +80,23 @@ export class MemberGuard {
   /**
    * Registers a member process that has identified itself. If that process cannot be inspected, it is never
    * replaced.
-   * @param onEnded is called as soon as the process exits.
+   * @param onExit is called as soon as the process exits.
    */
-  introduce(
+  register(
     { pid, startTicks, storeKey }: StartedProcess & { readonly storeKey?: string },
-    onEnded?: () => void,
+    onExit?: () => void,
   ): void {
     if (this.#member?.pid === pid && this.#member.startTicks === startTicks) return;
-    this.#isGivenUp = false;
-    this.#usedMs = null;
+    this.#hasGivenUp = false;
+    this.#cpuTimeMs = null;
     this.#unwatch?.();
     try {
       if (!isSameProcess(pid, startTicks)) throw new Error("that process is not visible from here");
       if (statSync(`/proc/${pid}`).uid !== userInfo().uid) throw new Error("it runs as another system user");
       const started = readHowStarted(pid, startTicks);
-      const lent = storeKey === undefined ? {} : { [LENT_KEY_VARIABLE]: storeKey };
-      this.#member = { ...started, environment: { ...started.environment, ...lent } };
-      if (onEnded !== undefined) this.#unwatch = onProcessEnd(started, onEnded);
+      const storeKeyVariable = storeKey === undefined ? {} : { [STORE_KEY_VARIABLE]: storeKey };
+      this.#member = { ...started, environment: { ...started.environment, ...storeKeyVariable } };
+      if (onExit !== undefined) this.#unwatch = onProcessExit(started, onExit);
     } catch (error) {
       this.#member = null;
       // The supervisor cannot replace this member. Only its service manager can start it again.
@@ -105,8 +105,8 @@ export class MemberGuard {
   }
 
   /** Records that data has arrived from a member. */
-  heard(): void {
-    this.#heardAtMs = this.#options.clock.nowMs();
+  recordContact(): void {
+    this.#lastContactAtMs = this.#options.clock.nowMs();
     this.#silentMs = 0;
     this.#goneAtMs = null;
   }
@@ -115,37 +115,37 @@ export class MemberGuard {
    * Kills a silent member process, and starts the next one. It must be called frequently while a lease of
    * `leaseMs` lasts.
    *
-   * @param restedMs the part of the time since the last call in which no call was planned, and which is
+   * @param idleMs the part of the time since the last call in which no call was planned, and which is
    * therefore no pause of this process.
    */
-  consider(leaseMs: number, restedMs = 0): void {
+  check(leaseMs: number, idleMs = 0): void {
     const { clock, log } = this.#options;
     const member = this.#member;
-    if (member === null || this.#isGivenUp) return;
+    if (member === null || this.#hasGivenUp) return;
     const nowMs = clock.nowMs();
-    const passedMs = nowMs - this.#consideredAtMs;
-    const unheardMs = Math.min(passedMs, nowMs - this.#heardAtMs);
-    this.#consideredAtMs = nowMs;
+    const passedMs = nowMs - this.#checkedAtMs;
+    const noContactMs = Math.min(passedMs, nowMs - this.#lastContactAtMs);
+    this.#checkedAtMs = nowMs;
     const { pid, startTicks } = member;
     if (isSameProcess(pid, startTicks)) {
       // The member's processor time is sampled at every call, also at an extension of the lease, so that the
       // idle period that follows is measured from this moment.
-      const ownMs = this.#ownShare(pid, unheardMs);
+      const attributableMs = this.#attributableMsOf(pid, noContactMs);
       // If the supervisor itself was paused, it has not read the member's requests yet, so the member's
       // silence is counted from zero again.
-      const silentMs = passedMs - restedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + ownMs;
+      const silentMs = passedMs - idleMs > SUPERVISOR_PAUSE_MS_MAX ? 0 : this.#silentMs + attributableMs;
       this.#silentMs = silentMs;
-      if (silentMs < leaseMs * SILENCE_SHARE) return;
-      this.#isGivenUp = !killProcess(member);
-      log.warn("supervisor.member.hung", { pid, silentMs: Math.round(silentMs), killed: !this.#isGivenUp });
+      if (silentMs < leaseMs * SILENCE_LEASE_FRACTION) return;
+      this.#hasGivenUp = !killProcess(member);
+      log.warn("supervisor.member.hung", { pid, silentMs: Math.round(silentMs), killed: !this.#hasGivenUp });
       return;
     }
     this.#goneAtMs ??= nowMs;
-    const graceMs = Math.min(OTHERS_START_MS_MAX, leaseMs * OTHERS_START_SHARE);
+    const graceMs = Math.min(RESTART_GRACE_MS_MAX, leaseMs * RESTART_GRACE_LEASE_FRACTION);
     if (nowMs - this.#goneAtMs < graceMs) return;
     // A member is started only once. The new process identifies itself, which arms the guard again. If it
     // fails to do that, no second one is started.
-    this.#isGivenUp = true;
+    this.#hasGivenUp = true;
     log.warn("supervisor.member.started", { after: pid, command: member.command.join(" ") });
     try {
       this.#options.start(member);
@@ -159,22 +159,22 @@ export class MemberGuard {
    * Returns the part of `passedMs` for which the member is to blame, because it slept, was stopped, or ran on
    * a processor. Time spent waiting for a processor or a disk is left out.
    */
-  #ownShare(pid: number, passedMs: number): number {
+  #attributableMsOf(pid: number, passedMs: number): number {
     const thread = (this.#options.mainThreadOf ?? mainThreadOf)(pid);
-    const beforeMs = this.#usedMs;
-    this.#usedMs = thread?.usedMs ?? null;
+    const previousCpuTimeMs = this.#cpuTimeMs;
+    this.#cpuTimeMs = thread?.usedMs ?? null;
     if (thread?.wantsToRun !== true) return passedMs;
-    return Math.min(passedMs, thread.usedMs - (beforeMs ?? thread.usedMs));
+    return Math.min(passedMs, thread.usedMs - (previousCpuTimeMs ?? thread.usedMs));
   }
 }
 
 function readHowStarted(pid: number, startTicks: number): StartedMember {
-  const parts = (name: string): readonly string[] =>
+  const readNulSeparated = (name: string): readonly string[] =>
     readFileSync(`/proc/${pid}/${name}`, "utf8")
       .split("\0")
       .filter((part) => part !== "");
   const [, ...parameters] = readFileSync(`/proc/${pid}/cmdline`, "utf8").replace(/\0$/, "").split("\0");
-  const environment = parts("environ").map((part) => {
+  const environment = readNulSeparated("environ").map((part) => {
     const at = part.indexOf("=");
     return [part.slice(0, at), part.slice(at + 1)] as const;
   });

@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
  * The first release, which needs its ports for itself. In every later release the member shares its ports
  * with its supervisor.
  */
-const SHARES_NO_PORTS = "0.2.0";
+const RELEASE_WITHOUT_SHARED_PORTS = "0.2.0";
 /** How long the executable may take to print its version. A member that is stopping waits for the answer. */
 const VERSION_MS_MAX = 10_000;
 
@@ -18,22 +18,22 @@ export class NextRelease {
    * The identity of the executable that was checked last. At first this is the file that this process runs
    * from, the only one that is known to share ports. That file's path may already name another file.
    */
-  #seen = keyOf("/proc/self/exe");
+  #checkedFileId = fileIdOf("/proc/self/exe");
   sharesPorts = true;
 
   /**
    * Asks the executable for its version and updates `sharesPorts`, if the file is not the one that was
    * checked last.
    */
-  async look(program: string): Promise<void> {
-    const key = keyOf(program);
-    if (key === this.#seen || key === null) return;
-    this.#seen = key;
+  async check(program: string): Promise<void> {
+    const fileId = fileIdOf(program);
+    if (fileId === this.#checkedFileId || fileId === null) return;
+    this.#checkedFileId = fileId;
     this.sharesPorts = true;
     const output = await versionOutputOf(program);
-    if (this.#seen !== key) return;
-    if (output === null) this.#seen = null;
-    else this.sharesPorts = /\d+\.\d+\.\d+/.exec(output)?.[0] !== SHARES_NO_PORTS;
+    if (this.#checkedFileId !== fileId) return;
+    if (output === null) this.#checkedFileId = null;
+    else this.sharesPorts = /\d+\.\d+\.\d+/.exec(output)?.[0] !== RELEASE_WITHOUT_SHARED_PORTS;
   }
 }
 
@@ -41,7 +41,7 @@ export class NextRelease {
  * Returns a text that changes when the file is replaced. Returns null if the file is missing, or if this user
  * cannot reach it.
  */
-function keyOf(program: string): string | null {
+function fileIdOf(program: string): string | null {
   try {
     const { ino, size, mtimeMs } = statSync(program);
     return `${ino} ${size} ${mtimeMs}`;

@@ -9,14 +9,14 @@
  * zombie at two checks in a row is an orphan.
  */
 import type { Log } from "../../base/log.ts";
-import { buryChild, hasDeadChild } from "./libc.ts";
+import { buryChild, hasZombieChild } from "./libc.ts";
 import { zombiesOf } from "./process-table.ts";
 
 /** Reaps the orphans that the current process has inherited. */
-export class OrphanUndertaker {
+export class OrphanReaper {
   readonly #pid: number;
   readonly #log: Log;
-  #seen: ReadonlySet<number> = new Set();
+  #previousZombies: ReadonlySet<number> = new Set();
 
   constructor(pid: number, log: Log) {
     this.#pid = pid;
@@ -27,11 +27,11 @@ export class OrphanUndertaker {
    * Reaps the children that are zombies now, and were zombies at the previous call.
    * @returns their process ids.
    */
-  look(): readonly number[] {
-    const dead = hasDeadChild() ? zombiesOf(this.#pid) : [];
-    const buried = dead.filter((pid) => this.#seen.has(pid) && buryChild(pid));
-    this.#seen = new Set(dead.filter((pid) => !buried.includes(pid)));
-    if (buried.length > 0) this.#log.debug("supervisor.orphans.buried", { count: buried.length });
-    return buried;
+  reap(): readonly number[] {
+    const zombies = hasZombieChild() ? zombiesOf(this.#pid) : [];
+    const reaped = zombies.filter((pid) => this.#previousZombies.has(pid) && buryChild(pid));
+    this.#previousZombies = new Set(zombies.filter((pid) => !reaped.includes(pid)));
+    if (reaped.length > 0) this.#log.debug("supervisor.orphans.buried", { count: reaped.length });
+    return reaped;
   }
 }

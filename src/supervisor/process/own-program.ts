@@ -11,22 +11,24 @@ import { mkdirSync, readFileSync, readlinkSync, renameSync, rmSync, symlinkSync 
 import { dirname, join } from "node:path";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
-import { SHELL_PROGRAM } from "../../postgres/backup/shell-archive.ts";
+import { FALLBACK_WAL_SCRIPT } from "../../postgres/backup/shell-archive.ts";
 
 /** The directories that a shell searches if `PATH` is not set. */
-export const SHELL_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+export const DEFAULT_SHELL_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-const SPARE = "spare";
+const FALLBACK_DIRECTORY = "spare";
 
 /**
  * Returns `PATH` with the link's directory first and the fallback script's directory last. No disk is
  * accessed.
  * @param dataDirectory the path as it is configured.
  */
-export function pathWithOwnProgram(path: string | undefined, dataDirectory: string): string {
-  const place = placeOf(dataDirectory);
+export function pathWithGuacamole(path: string | undefined, dataDirectory: string): string {
+  const linkDirectory = linkDirectoryOf(dataDirectory);
   // A directory with a colon in its path cannot be added, because `PATH` would read it as two directories.
-  return place.includes(":") ? (path ?? SHELL_PATH) : `${place}:${path ?? SHELL_PATH}:${join(place, SPARE)}`;
+  return linkDirectory.includes(":")
+    ? (path ?? DEFAULT_SHELL_PATH)
+    : `${linkDirectory}:${path ?? DEFAULT_SHELL_PATH}:${join(linkDirectory, FALLBACK_DIRECTORY)}`;
 }
 
 /**
@@ -34,9 +36,9 @@ export function pathWithOwnProgram(path: string | undefined, dataDirectory: stri
  * on a disk that is mounted with `noexec`.
  * @throws {Error} if either cannot be written.
  */
-export function linkOwnProgram(dataDirectory: string, executable: string): void {
-  const link = join(placeOf(dataDirectory), "guacamole");
-  const script = join(placeOf(dataDirectory), SPARE, "guacamole");
+export function linkGuacamoleExecutable(dataDirectory: string, executable: string): void {
+  const link = join(linkDirectoryOf(dataDirectory), "guacamole");
+  const script = join(linkDirectoryOf(dataDirectory), FALLBACK_DIRECTORY, "guacamole");
   mkdirSync(dirname(script), { recursive: true });
   if (unlessMissingSync(() => readlinkSync(link)) !== executable) {
     rmSync(`${link}.new`, { force: true });
@@ -44,10 +46,10 @@ export function linkOwnProgram(dataDirectory: string, executable: string): void 
     renameSync(`${link}.new`, link);
   }
   // The script is synced to disk, because a shell treats an empty script as one that has succeeded.
-  if (unlessMissingSync(() => readFileSync(script, "utf8")) !== SHELL_PROGRAM)
-    writeDurably(script, SHELL_PROGRAM, 0o700);
+  if (unlessMissingSync(() => readFileSync(script, "utf8")) !== FALLBACK_WAL_SCRIPT)
+    writeDurably(script, FALLBACK_WAL_SCRIPT, 0o700);
 }
 
-function placeOf(dataDirectory: string): string {
+function linkDirectoryOf(dataDirectory: string): string {
   return `${dataDirectory}.guacamole/bin`;
 }

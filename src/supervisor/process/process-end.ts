@@ -4,10 +4,10 @@ import { openProcess } from "./libc.ts";
 import { isSameProcess } from "./process-table.ts";
 
 /** How often the process table is polled if no descriptor reports the process's exit. */
-const LOOK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 
 /**
- * Calls `onEnded` once when the process has exited, but never before this function returns.
+ * Calls `onExit` once when the process has exited, but never before this function returns.
  *
  * The runtime can wait only on sockets, so it is given the process's descriptor (a pidfd) as a socket. The
  * descriptor becomes readable when the process exits, the read fails, and the runtime closes the descriptor.
@@ -16,35 +16,35 @@ const LOOK_MS = 20;
  *
  * @returns a function that cancels the wait.
  */
-export function onProcessEnd({ pid, startTicks }: StartedProcess, onEnded: () => void): () => void {
-  let isOver = false;
+export function onProcessExit({ pid, startTicks }: StartedProcess, onExit: () => void): () => void {
+  let isStopped = false;
   let timer: Timer | undefined;
   let socket: Bun.Socket | undefined;
   const stop = (): void => {
-    isOver = true;
+    isStopped = true;
     clearTimeout(timer);
     socket?.close();
   };
-  const look = (): void => {
-    if (isOver) return;
+  const poll = (): void => {
+    if (isStopped) return;
     clearTimeout(timer);
     if (isSameProcess(pid, startTicks)) {
-      timer = setTimeout(look, LOOK_MS);
+      timer = setTimeout(poll, POLL_INTERVAL_MS);
       return;
     }
     stop();
-    onEnded();
+    onExit();
   };
-  const wait = async (): Promise<void> => {
+  const awaitDescriptorClose = async (): Promise<void> => {
     const fd = openProcess(pid);
     if (fd === null) return;
     const closed = Promise.withResolvers<void>();
     const options = { fd, socket: { data: () => undefined, close: () => closed.resolve() } };
     socket = await Bun.connect(options as unknown as Bun.UnixSocketOptions);
     // The process id may have been reused by another process before the descriptor was opened.
-    if (isOver || !isSameProcess(pid, startTicks)) socket.close();
+    if (isStopped || !isSameProcess(pid, startTicks)) socket.close();
     await closed.promise;
   };
-  wait().then(look, look);
+  awaitDescriptorClose().then(poll, poll);
   return stop;
 }

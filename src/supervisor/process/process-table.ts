@@ -35,8 +35,8 @@ export function processTitle(pid: number): string | null {
 export function isSameProcess(pid: number, startTicks: number | null): boolean {
   const fields = processStat(pid);
   const state = fields?.[0];
-  const isThere = state !== undefined && state !== "Z" && state !== "X";
-  return isThere && startTicksIn(fields ?? []) === startTicks;
+  const isAlive = state !== undefined && state !== "Z" && state !== "X";
+  return isAlive && startTicksIn(fields ?? []) === startTicks;
 }
 
 /** Returns the kernel's state of a process, or null if the process does not exist or has exited. */

@@ -7,17 +7,17 @@ import { dirname } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { IO_THREADS } from "../../disk/io-threads.ts";
-import { makeOwned, openOwned } from "../../disk/owned-file.ts";
+import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
+import { createOwnedDirectory, openOwned } from "../../disk/owned-file.ts";
 import {
-  BRIEF_MS_MAX,
   type Environment,
   isLibpqVariable,
   runBlocking,
+  SHORT_PROGRAM_MS_MAX,
   startDaemon,
   variablesOf,
 } from "../../system/program.ts";
-import { type SystemUser, systemUser, withRights } from "../../system/system-user.ts";
+import { type SystemUser, systemUser, withSetpriv } from "../../system/system-user.ts";
 import { connectSupervisor } from "../socket/client.ts";
 import { statePaths } from "../state-directory.ts";
 import { ENVIRONMENT_ID_VARIABLE, environmentId } from "./started-with.ts";
@@ -41,14 +41,14 @@ export interface StartSupervisorOptions {
 
 const POLL_MS = 10;
 /** The poll interval during a replacement, while the old supervisor still serves the member. */
-const REPLACED_POLL_MS = 50;
+const REPLACEMENT_POLL_MS = 50;
 const LOG_ROTATE_BYTES = 8 * 1024 * 1024;
 
 /**
  * Matches the environment variables that the supervisor does not inherit: secrets, and variables that change
  * how programs work.
  */
-const WITHHELD =
+const WITHHELD_VARIABLES =
   /^(GUACAMOLE_(TOKEN|STORE_KEY)|BUN_.*|NODE_OPTIONS|NOTIFY_SOCKET|WATCHDOG_(USEC|PID)|LISTEN_(FDS|PID|FDNAMES))$/;
 
 /**
@@ -59,11 +59,13 @@ const WITHHELD =
  */
 export async function startSupervisorProcess(options: StartSupervisorOptions): Promise<number> {
   const started = launch(options);
-  if (await isUp(started, options, POLL_MS, answers)) return started.pid;
-  const { exitCode, said, logFile } = started;
-  const what =
+  if (await awaitAnswer(started, options, POLL_MS, isAnySupervisorAnswering)) return started.pid;
+  const { exitCode, recentOutput, logFile } = started;
+  const failure =
     exitCode() === null ? `does not answer on ${options.socketPath}` : `ended with exit code ${exitCode()}`;
-  throw new Error(`the supervisor of ${options.dataDirectory} ${what}: ${said() || `see ${logFile}`}`);
+  throw new Error(
+    `the supervisor of ${options.dataDirectory} ${failure}: ${recentOutput() || `see ${logFile}`}`,
+  );
 }
 
 /**
@@ -75,31 +77,31 @@ export async function replaceSupervisorProcess(
 ): Promise<Result<number, string>> {
   try {
     const started = launch({ ...options, command: [...options.command, "--replace"] });
-    const isIt = async (socketPath: string, clock: Clock) =>
-      (await answeringProcess(socketPath, clock)) === started.pid;
-    if (await isUp(started, options, REPLACED_POLL_MS, isIt)) return ok(started.pid);
-    const { exitCode, said, logFile } = started;
+    const isAnswering = async (socketPath: string, clock: Clock) =>
+      (await answeringPidOf(socketPath, clock)) === started.pid;
+    if (await awaitAnswer(started, options, REPLACEMENT_POLL_MS, isAnswering)) return ok(started.pid);
+    const { exitCode, recentOutput, logFile } = started;
     if (exitCode() === null) return err(`process ${started.pid} does not come up, see ${logFile}`);
     // The old supervisor writes to the same log file, but only JSON. So the last other line is the new
     // supervisor's error.
-    const words = said().split("\n");
-    const why = words.findLast((line) => line !== "" && !line.startsWith("{"));
+    const outputLines = recentOutput().split("\n");
+    const why = outputLines.findLast((line) => line !== "" && !line.startsWith("{"));
     return err(why?.replace(/^guacamole: /, "") ?? `the next one ended with exit code ${exitCode()}`);
   } catch (error) {
     return err(messageOf(error));
   }
 }
 
-interface Launched {
+interface LaunchedSupervisor {
   readonly pid: number;
   /** Returns null while the supervisor runs. */
   readonly exitCode: () => number | null;
   readonly logFile: string;
   /** Returns the last part of what was written to the log file since the supervisor was started. */
-  readonly said: () => string;
+  readonly recentOutput: () => string;
 }
 
-function launch(options: StartSupervisorOptions): Launched {
+function launch(options: StartSupervisorOptions): LaunchedSupervisor {
   const identity = process.getuid?.() === 0 ? systemUser(options.user) : null;
   const log = openLog(options.dataDirectory, identity);
   const child = spawn(options, identity, log.fileDescriptor);
@@ -112,26 +114,26 @@ function launch(options: StartSupervisorOptions): Launched {
     pid: child.pid,
     exitCode: () => exitCode,
     logFile: log.path,
-    said: () => readFileSync(log.path).subarray(log.offset).toString("utf8").trim().slice(-1500),
+    recentOutput: () => readFileSync(log.path).subarray(log.offset).toString("utf8").trim().slice(-1500),
   };
 }
 
 /** Waits until the new supervisor answers. Returns false if it has exited, or if the deadline has passed. */
-async function isUp(
-  { exitCode }: Launched,
+async function awaitAnswer(
+  { exitCode }: LaunchedSupervisor,
   { socketPath, clock, deadlineMs }: StartSupervisorOptions,
   pollMs: number,
-  isIt: (socketPath: string, clock: Clock) => Promise<boolean>,
+  isAnswering: (socketPath: string, clock: Clock) => Promise<boolean>,
 ): Promise<boolean> {
   const untilMs = clock.nowMs() + deadlineMs;
   while (clock.nowMs() < untilMs && exitCode() === null) {
-    if (existsSync(socketPath) && (await isIt(socketPath, clock))) return true;
+    if (existsSync(socketPath) && (await isAnswering(socketPath, clock))) return true;
     await clock.sleep(pollMs);
   }
   return false;
 }
 
-async function answers(socketPath: string, clock: Clock): Promise<boolean> {
+async function isAnySupervisorAnswering(socketPath: string, clock: Clock): Promise<boolean> {
   const client = await connectSupervisor({ socketPath, clock });
   if (client.ok) client.value.close();
   return client.ok;
@@ -141,13 +143,13 @@ async function answers(socketPath: string, clock: Clock): Promise<boolean> {
  * Returns the process id of the supervisor that answers on the socket. Returns null if none answers, or if
  * the supervisor does not report its id.
  */
-async function answeringProcess(socketPath: string, clock: Clock): Promise<number | null> {
+async function answeringPidOf(socketPath: string, clock: Clock): Promise<number | null> {
   const connected = await connectSupervisor({ socketPath, clock });
   if (!connected.ok) return null;
   const client = connected.value;
   try {
-    const seen = await client.request({ kind: "look" });
-    return seen.ok ? (seen.look.supervisor?.pid ?? null) : null;
+    const response = await client.request({ kind: "look" });
+    return response.ok ? (response.look.supervisor?.pid ?? null) : null;
   } catch {
     // The connection was closed, because the old supervisor has just handed over.
     return null;
@@ -160,25 +162,27 @@ async function answeringProcess(socketPath: string, clock: Clock): Promise<numbe
  * Returns the environment for a supervisor: the given one without the withheld variables and without libpq's.
  */
 export function supervisorEnvironment(environment: Environment): Record<string, string> {
-  return variablesOf(environment, (name) => !WITHHELD.test(name) && !isLibpqVariable(name));
+  return variablesOf(environment, (name) => !WITHHELD_VARIABLES.test(name) && !isLibpqVariable(name));
 }
 
 /**
  * Wraps the command so that PostgreSQL does not inherit the capabilities that the service has for its hooks
  * (`AmbientCapabilities=`).
  */
-function withoutAmbient(command: readonly string[]): readonly string[] {
-  const hasAny = /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync("/proc/self/status", "utf8"));
-  return hasAny ? ["setpriv", "--inh-caps=-all", "--ambient-caps=-all", "--", ...command] : command;
+function withoutAmbientCapabilities(command: readonly string[]): readonly string[] {
+  const hasAmbientCapabilities = /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync("/proc/self/status", "utf8"));
+  return hasAmbientCapabilities
+    ? ["setpriv", "--inh-caps=-all", "--ambient-caps=-all", "--", ...command]
+    : command;
 }
 
 /**
  * Returns `HOME`, `USER` and `LOGNAME` for the system user, so that programs do not read root's home
  * directory. The result is empty if the user does not change, or if the user's home directory is unknown.
  */
-function homeOf(identity: SystemUser | null): Record<string, string> {
+function userVariablesOf(identity: SystemUser | null): Record<string, string> {
   if (identity === null || Bun.which("getent") === null) return {};
-  const entry = runBlocking(["getent", "passwd", identity.name], { deadlineMs: BRIEF_MS_MAX });
+  const entry = runBlocking(["getent", "passwd", identity.name], { deadlineMs: SHORT_PROGRAM_MS_MAX });
   const home = entry.ok ? (entry.value.stdout.split(":")[5] ?? "") : "";
   return home === "" ? {} : { HOME: home, USER: identity.name, LOGNAME: identity.name };
 }
@@ -194,14 +198,21 @@ function spawn(options: StartSupervisorOptions, identity: SystemUser | null, out
     options.binDirectory,
   ];
   const setpriv = identity === null ? null : Bun.which("setpriv");
-  const withIdentity =
-    identity === null || setpriv === null ? withoutAmbient(command) : withRights(setpriv, identity, command);
+  const wrappedCommand =
+    identity === null || setpriv === null
+      ? withoutAmbientCapabilities(command)
+      : withSetpriv(setpriv, identity, command);
   const environment = supervisorEnvironment(options.environment);
-  const id = { [ENVIRONMENT_ID_VARIABLE]: environmentId(environment) };
-  return startDaemon(withIdentity, {
+  const environmentIdVariable = { [ENVIRONMENT_ID_VARIABLE]: environmentId(environment) };
+  return startDaemon(wrappedCommand, {
     output,
     directory: "/",
-    environment: { ...environment, ...id, ...homeOf(identity), ...IO_THREADS },
+    environment: {
+      ...environment,
+      ...environmentIdVariable,
+      ...userVariablesOf(identity),
+      ...IO_THREAD_POOL_ENV,
+    },
     ...(identity !== null && setpriv === null ? { user: identity } : {}),
   });
 }
@@ -211,8 +222,8 @@ function openLog(
   identity: SystemUser | null,
 ): { readonly fileDescriptor: number; readonly path: string; readonly offset: number } {
   const paths = statePaths(dataDirectory);
-  makeMissing(dirname(dataDirectory), identity, 0o755);
-  makeMissing(paths.stateDirectory, identity, 0o700);
+  createDirectoryIfMissing(dirname(dataDirectory), identity, 0o755);
+  createDirectoryIfMissing(paths.stateDirectory, identity, 0o700);
   const path = paths.supervisorLogFile;
   if (existsSync(path) && statSync(path).size > LOG_ROTATE_BYTES) renameSync(path, `${path}.1`);
   const fileDescriptor = openOwned(path, identity);
@@ -223,10 +234,10 @@ function openLog(
  * Creates a directory that belongs to the system user, if it is missing. An existing directory keeps its
  * owner.
  */
-function makeMissing(directory: string, identity: SystemUser | null, mode: number): void {
+function createDirectoryIfMissing(directory: string, identity: SystemUser | null, mode: number): void {
   if (existsSync(directory)) return;
   try {
-    makeOwned(directory, identity, mode);
+    createOwnedDirectory(directory, identity, mode);
   } catch (error) {
     throw new Error(
       `${directory} cannot be made: ${messageOf(error)}; ` +

@@ -11,12 +11,12 @@ import { processTitle, TICK_MS } from "./process-table.ts";
  * The age from which an unfinished login is treated as stalled. A younger login may be a healthy one, such as
  * that of the standby that is locked out.
  */
-const STALLED_MS = 1_000;
+const LOGIN_STALLED_MS = 1_000;
 /**
  * Matches the title of a process whose client has not sent its password yet. With `update_process_title =
  * off` such a process is not recognized, and keeps running.
  */
-const AUTHENTICATING = /^postgres: (?!(?:\S+: )?walsender ).*\(\d+\) authentication$/;
+const AUTHENTICATING_TITLE = /^postgres: (?!(?:\S+: )?walsender ).*\(\d+\) authentication$/;
 const SIGHUP_BIT = 1n << 0n;
 const SIGTERM_BIT = 1n << 14n;
 
@@ -25,16 +25,16 @@ const SIGTERM_BIT = 1n << 14n;
  * no other process is affected.
  * @returns how many processes were signalled.
  */
-export function endStalledLogins(postmaster: OwnProcess): number {
-  const stalledBeforeMs = hostUptimeMs() - STALLED_MS;
-  let ended = 0;
+export function terminateStalledLogins(postmaster: OwnProcess): number {
+  const stalledBeforeMs = hostUptimeMs() - LOGIN_STALLED_MS;
+  let terminatedCount = 0;
   for (const child of postgresChildrenOf(postmaster)) {
     // Each process is signalled right after it is checked, because its login may finish at any moment.
     if (child.startTicks * TICK_MS > stalledBeforeMs || !isLoggingIn(child.pid)) continue;
     signalOwn(child, "SIGTERM");
-    ended += 1;
+    terminatedCount += 1;
   }
-  return ended;
+  return terminatedCount;
 }
 
 /**
@@ -44,7 +44,7 @@ export function endStalledLogins(postmaster: OwnProcess): number {
  */
 function isLoggingIn(pid: number): boolean {
   const title = processTitle(pid) ?? "";
-  if (title.startsWith("postgres: ")) return AUTHENTICATING.test(title);
-  const blocked = /^SigBlk:\s*([0-9a-f]+)$/m.exec(readProcess(pid, "status") ?? "")?.[1] ?? "0";
-  return (BigInt(`0x${blocked}`) & (SIGHUP_BIT | SIGTERM_BIT)) === SIGHUP_BIT;
+  if (title.startsWith("postgres: ")) return AUTHENTICATING_TITLE.test(title);
+  const blockedSignals = /^SigBlk:\s*([0-9a-f]+)$/m.exec(readProcess(pid, "status") ?? "")?.[1] ?? "0";
+  return (BigInt(`0x${blockedSignals}`) & (SIGHUP_BIT | SIGTERM_BIT)) === SIGHUP_BIT;
 }

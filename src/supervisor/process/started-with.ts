@@ -22,7 +22,7 @@ export interface StartedWith {
 }
 
 /** The settings with which the member would start its supervisor. */
-export interface Wanted extends StartedWith {
+export interface DesiredStartSettings extends StartedWith {
   /**
    * True if the member's configuration names the directory of PostgreSQL's programs. False if the member has
    * found the programs by itself.
@@ -40,12 +40,12 @@ export const ENVIRONMENT_ID_VARIABLE = "GUACAMOLE_ENVIRONMENT_ID";
  * Matches the variables that have no effect on a supervisor. They differ at each start by systemd or a shell,
  * or they are the member's own settings.
  */
-const WITHOUT_EFFECT =
+const IRRELEVANT_VARIABLES =
   /^(INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_.*|MEMORY_PRESSURE_.*|(MANAGER|MAIN)PID.*|_|SHLVL|(OLD)?PWD|GUACAMOLE_(?!LOG_).*)$/;
 
 /** Returns a hash of the environment variables that have an effect on a supervisor and its programs. */
 export function environmentId(environment: Environment): string {
-  const lines = Object.entries(environment).filter(([name]) => !WITHOUT_EFFECT.test(name));
+  const lines = Object.entries(environment).filter(([name]) => !IRRELEVANT_VARIABLES.test(name));
   return createHash("sha256").update(JSON.stringify(lines.sort())).digest("hex").slice(0, 16);
 }
 
@@ -55,21 +55,29 @@ export function watchdogInUse(watchdog: NonNullable<StartedWith["watchdog"]>): S
 }
 
 /**
- * Returns the names of the settings in which the running supervisor differs from `wanted`. A supervisor that
+ * Returns the names of the settings in which the running supervisor differs from `desired`. A supervisor that
  * no member has started has settings of its own, so it is compared only in the settings that the member's
  * configuration names.
  *
  * @param binDirectory the directory of the programs that the supervisor uses now.
  */
-export function settingsLacking(has: StartedWith, binDirectory: string, wanted: Wanted): string[] {
-  const isOfMember = has.environment !== null;
-  const [its, ours] = [has.watchdog, wanted.watchdog];
+export function differingSettingsOf(
+  current: StartedWith,
+  binDirectory: string,
+  desired: DesiredStartSettings,
+): string[] {
+  const isStartedByMember = current.environment !== null;
+  const [currentWatchdog, desiredWatchdog] = [current.watchdog, desired.watchdog];
   const differs = {
     "[postgres] bin-dir":
-      (isOfMember || wanted.namesPrograms) &&
-      ![null, has.binDirectory, binDirectory].includes(wanted.binDirectory),
-    "[watchdog]": (isOfMember || ours !== null) && (its?.mode !== ours?.mode || its?.device !== ours?.device),
-    "the environment": isOfMember && wanted.environment !== null && has.environment !== wanted.environment,
+      (isStartedByMember || desired.namesPrograms) &&
+      ![null, current.binDirectory, binDirectory].includes(desired.binDirectory),
+    "[watchdog]":
+      (isStartedByMember || desiredWatchdog !== null) &&
+      (currentWatchdog?.mode !== desiredWatchdog?.mode ||
+        currentWatchdog?.device !== desiredWatchdog?.device),
+    "the environment":
+      isStartedByMember && desired.environment !== null && current.environment !== desired.environment,
   };
-  return Object.entries(differs).flatMap(([name, isOther]) => (isOther ? [name] : []));
+  return Object.entries(differs).flatMap(([name, isDifferent]) => (isDifferent ? [name] : []));
 }

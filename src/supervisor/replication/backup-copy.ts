@@ -10,16 +10,16 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
+import { BACKUP_PHASE_PREFIX, type BackupToClone } from "../../cluster/replication/backup-clone.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { bytesIn } from "../../disk/room.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
-import { controlOf } from "../../postgres/control-data.ts";
+import { requireControlData } from "../../postgres/control-data.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
-import { makeDataDirectory } from "../../postgres/data-files.ts";
+import { createDataDirectory } from "../../postgres/data-files.ts";
 import type { PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { type CopyProgress, parseCopyProgress } from "../../postgres/replication/clone.ts";
 import { tablespacesOf } from "../../postgres/tablespaces.ts";
@@ -30,11 +30,11 @@ import {
   type CopyOptions,
   copyBackup,
   removeCopy,
-  requireFit,
-  requireOfCluster,
+  requireRestorable,
+  requireSameCluster,
 } from "../backup/restore-copy.ts";
 import { removeDroppedTablespaces } from "../backup/restore-tablespaces.ts";
-import { endLeftProgram, killServersIn } from "../process/left-program.ts";
+import { killLeftoverProgram, killServersIn } from "../process/left-program.ts";
 import { Programs } from "../programs.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
@@ -64,20 +64,20 @@ export interface BackupCopyRun {
 }
 
 /** The primary cannot be reached. This failure is no evidence against the backup. */
-export class PrimaryAway extends RequestRefused {}
+export class PrimaryUnreachable extends RequestRefused {}
 
 const MEASURE_EVERY_MS = 1_000;
-const ENDING_MS_MAX = 3_000;
-const REMOVING_MS_MAX = 10_000;
+const EXIT_WAIT_MS_MAX = 3_000;
+const REMOVAL_WAIT_MS_MAX = 10_000;
 
-function ownPaths(paths: StatePaths): StatePaths {
+function backupCopyPaths(paths: StatePaths): StatePaths {
   return pathsForCopy(paths, `${paths.dataDirectory}.from-backup`, join(paths.stateDirectory, "clone"));
 }
 
 /** Kills the programs and servers that an attempt has left running, and removes the attempt's files. */
 async function removeBackupCopy(options: CopyOptions): Promise<void> {
-  const paths = ownPaths(options.paths);
-  endLeftProgram(paths.restoreProgramFile, options.log);
+  const paths = backupCopyPaths(options.paths);
+  killLeftoverProgram(paths.restoreProgramFile, options.log);
   killServersIn([paths.restoreDirectory]);
   await removeCopy({ ...options, paths });
   await rm(paths.stateDirectory, { recursive: true, force: true });
@@ -90,7 +90,7 @@ async function removeBackupCopy(options: CopyOptions): Promise<void> {
 export class BackupCopies {
   readonly #options: CopyOptions & { readonly clock: Clock };
   /** Resolves when nothing of the last attempt is running, and its cleanup is over. */
-  #cleared: Promise<void> = Promise.resolve();
+  #lastCleanup: Promise<void> = Promise.resolve();
   #isRemoving = false;
 
   constructor(options: CopyOptions & { readonly clock: Clock }) {
@@ -104,8 +104,8 @@ export class BackupCopies {
 
   /** Removes the remains of an attempt by an earlier supervisor. */
   async recover(): Promise<void> {
-    const { stateDirectory, restoreDirectory } = ownPaths(this.#options.paths);
-    if (existsSync(stateDirectory) || existsSync(restoreDirectory)) await this.#clear(Promise.resolve());
+    const { stateDirectory, restoreDirectory } = backupCopyPaths(this.#options.paths);
+    if (existsSync(stateDirectory) || existsSync(restoreDirectory)) await this.#cleanUp(Promise.resolve());
   }
 
   /**
@@ -116,59 +116,63 @@ export class BackupCopies {
    */
   async copy(run: BackupCopyRun): Promise<void> {
     const { backup, walDirectory, signal } = run;
-    const paths = ownPaths(this.#options.paths);
+    const paths = backupCopyPaths(this.#options.paths);
     const copy = paths.restoreDirectory;
-    const cancelled = unavailable("the clone was cancelled");
+    const cancellationError = unavailable("the clone was cancelled");
     const aborted = signal.aborted ? Promise.resolve() : once(signal, "abort");
-    await Promise.race([this.#cleared, aborted]);
-    if (signal.aborted) throw cancelled;
-    const onProgress: BackupCopyRun["onProgress"] = (doing, progress) => {
-      if (!signal.aborted) run.onProgress(`${FROM_BACKUP}${backup.name}: ${doing}`, progress);
+    await Promise.race([this.#lastCleanup, aborted]);
+    if (signal.aborted) throw cancellationError;
+    const onProgress: BackupCopyRun["onProgress"] = (phase, progress) => {
+      if (!signal.aborted) run.onProgress(`${BACKUP_PHASE_PREFIX}${backup.name}: ${phase}`, progress);
     };
     const options = { ...this.#options, paths, installation: new Programs(run.programs) };
-    const building = removeBackupCopy(this.#options).then(() => build(options, { ...run, onProgress }));
+    const building = removeBackupCopy(this.#options).then(() => buildCopy(options, { ...run, onProgress }));
     try {
       await Promise.race([building, aborted]);
       signal.throwIfAborted();
-      const places = [...locationsOf(copy).values()];
-      if (places.length > 0) writeDurably(paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
+      const tablespacePaths = [...locationsOf(copy).values()];
+      if (tablespacePaths.length > 0)
+        writeDurably(paths.clonePlacesFile, `${JSON.stringify(tablespacePaths)}\n`);
       await rm(paths.cloneWorkDirectory, { recursive: true, force: true });
       renameDurably(copy, paths.cloneWorkDirectory);
     } catch (error) {
       const isCancelled = signal.aborted;
-      await this.#clear(building);
+      await this.#cleanUp(building);
       // The WAL directory is never removed in the background, because the next clone uses the same directory.
       if (walDirectory !== null) await rm(walDirectory, { recursive: true, force: true });
-      if (isCancelled) throw cancelled;
-      if (error instanceof PrimaryAway) throw error;
+      if (isCancelled) throw cancellationError;
+      if (error instanceof PrimaryUnreachable) throw error;
       throw new RequestRefused(
         "program-failed",
-        `backup ${backup.name}: ${explain(error, this.#options.paths)}`,
+        `backup ${backup.name}: ${describeCopyError(error, this.#options.paths)}`,
       );
     }
-    await this.#clear(building);
+    await this.#cleanUp(building);
   }
 
   /**
    * Cleans up after an attempt. The call waits only for a limited time, and the rest of the cleanup continues
    * in the background.
    */
-  async #clear(building: Promise<void>): Promise<void> {
+  async #cleanUp(building: Promise<void>): Promise<void> {
     const { clock, log } = this.#options;
     // A failure of `building` is ignored, because `copy` reports it as the failure of the clone.
-    const ended = Promise.allSettled([building]);
-    const isLate = (await Promise.race([ended, clock.sleep(ENDING_MS_MAX)])) === undefined;
-    if (isLate) log.warn("supervisor.clone.not-removed", { problem: "a program of the clone does not end" });
+    const settled = Promise.allSettled([building]);
+    const isStillRunning = (await Promise.race([settled, clock.sleep(EXIT_WAIT_MS_MAX)])) === undefined;
+    if (isStillRunning)
+      log.warn("supervisor.clone.not-removed", { problem: "a program of the clone does not end" });
     this.#isRemoving = true;
-    const removed = removeBackupCopy(this.#options).finally(() => {
+    const removal = removeBackupCopy(this.#options).finally(() => {
       this.#isRemoving = false;
     });
     // A program that exits late may have written more files, so the removal is repeated after its exit.
-    const cleared = isLate ? removed.then(() => ended).then(() => removeBackupCopy(this.#options)) : removed;
-    this.#cleared = cleared.catch((error: unknown) =>
+    const cleanup = isStillRunning
+      ? removal.then(() => settled).then(() => removeBackupCopy(this.#options))
+      : removal;
+    this.#lastCleanup = cleanup.catch((error: unknown) =>
       log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }),
     );
-    await Promise.race([Promise.allSettled([removed]), clock.sleep(REMOVING_MS_MAX)]);
+    await Promise.race([Promise.allSettled([removal]), clock.sleep(REMOVAL_WAIT_MS_MAX)]);
   }
 }
 
@@ -177,52 +181,53 @@ export class BackupCopies {
  * reinit` could not identify the data to replace, only replaced data beside a copy shows that the copy is new
  * (`isToBeReplaced`). Without this empty directory, another clone would follow, from the primary.
  */
-export function leaveEmptyAside(paths: StatePaths, clusterId: ClusterId): void {
-  const { restoreDirectory: made } = ownPaths(paths);
-  mkdirSync(made, { mode: 0o700 });
-  markDataDirectory(made, clusterId);
-  renameDurably(made, paths.asideDirectory);
+export function createEmptyReplacedData(paths: StatePaths, clusterId: ClusterId): void {
+  const { restoreDirectory: emptyDirectory } = backupCopyPaths(paths);
+  mkdirSync(emptyDirectory, { mode: 0o700 });
+  markDataDirectory(emptyDirectory, clusterId);
+  renameDurably(emptyDirectory, paths.asideDirectory);
 }
 
 /**
  * Returns the message for an error. The output of a failed command may contain a secret key, so it is written
  * to a file and stays out of the member's status.
  */
-function explain(error: unknown, { stateDirectory }: StatePaths): string {
+function describeCopyError(error: unknown, { stateDirectory }: StatePaths): string {
   if (!(error instanceof CommandFailed)) return messageOf(error);
   const file = join(stateDirectory, "clone.log");
   writeFileSync(file, `${error.output}\n`, { mode: 0o600 });
   return `${error.message}. Its output is in ${file}`;
 }
 
-async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
+async function buildCopy(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   const { backup, programs, signal, onProgress } = run;
   const { restoreDirectory: copy, stateDirectory: workDirectory, dataDirectory } = options.paths;
   const { binDirectory } = programs;
   signal.throwIfAborted();
   mkdirSync(workDirectory, { mode: 0o700 });
   onProgress("copying", null);
-  const { tablespaces: homes } = await run.askPrimary();
+  const { tablespaces: tablespaceLocations } = await run.askPrimary();
   const requireTablespaces = (directory: string): void => {
-    const present = readdirSync(join(directory, "pg_tblspc"));
-    const [, newer] = [...homes].find(([oid]) => !present.includes(oid)) ?? [];
-    if (newer !== undefined) throw new Error(`the tablespace in ${newer} was created after the backup`);
+    const copiedOids = readdirSync(join(directory, "pg_tblspc"));
+    const [, missingLocation] = [...tablespaceLocations].find(([oid]) => !copiedOids.includes(oid)) ?? [];
+    if (missingLocation !== undefined)
+      throw new Error(`the tablespace in ${missingLocation} was created after the backup`);
   };
   // A tablespace that the primary has dropped is placed in the work directory. Replay will drop it too, and
   // its original directory may be gone.
-  const copying = { ...options, homeFor: (oid: string) => homes.get(oid) ?? workDirectory };
-  await requireFit(copying, backup);
+  const copyOptions = { ...options, homeFor: (oid: string) => tablespaceLocations.get(oid) ?? workDirectory };
+  await requireRestorable(copyOptions, backup);
   if (backup.source.kind === "directory") requireTablespaces(backup.source.value);
   const sizes = () => [copy, ...tablespacesOf(copy)].map(bytesIn);
-  await measuring(run, "copying", sizes, copyBackup(copying, backup.source, signal));
+  await withMeasuredProgress(run, "copying", sizes, copyBackup(copyOptions, backup.source, signal));
   requireTablespaces(copy);
   // Only a backup in a directory needs verifying, because pgBackRest compares checksums while it restores.
   if (backup.source.kind === "directory") await verify(copy, run);
-  const control = await controlOf(programs, copy);
-  requireOfCluster(control, backup.systemIdentifier);
+  const control = await requireControlData(programs, copy);
+  requireSameCluster(control, backup.systemIdentifier);
   await rm(join(copy, "pg_wal"), { recursive: true, force: true });
   await cutLinks(copy, dataDirectory);
-  await makeWalDirectory(copy, run);
+  await createWalDirectory(copy, run);
   await catchUp({ ...run, binDirectory, dataDirectory: copy, workDirectory, control });
   signal.throwIfAborted();
   removeDroppedTablespaces(options);
@@ -240,18 +245,18 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
  * Waits for `work`, and meanwhile reports the bytes that `measure` finds as its progress. This is for
  * programs that report no progress themselves.
  */
-async function measuring<T>(
+async function withMeasuredProgress<T>(
   run: BackupCopyRun,
-  doing: string,
+  phase: string,
   measure: () => readonly Promise<number>[],
   work: Promise<T>,
 ): Promise<T> {
-  const ended = work.then(() => true);
-  while ((await Promise.race([ended, run.clock.sleep(MEASURE_EVERY_MS)])) !== true && !run.signal.aborted) {
+  const settled = work.then(() => true);
+  while ((await Promise.race([settled, run.clock.sleep(MEASURE_EVERY_MS)])) !== true && !run.signal.aborted) {
     // A measurement fails if a file is missing or being moved. It is then skipped until the next iteration.
     const sizes = await Promise.allSettled(measure());
     const doneBytes = sizes.reduce((sum, size) => sum + (size.status === "fulfilled" ? size.value : 0), 0);
-    run.onProgress(doing, { doneBytes, totalBytes: Math.max(doneBytes, run.backup.bytes) });
+    run.onProgress(phase, { doneBytes, totalBytes: Math.max(doneBytes, run.backup.bytes) });
   }
   return work;
 }
@@ -267,13 +272,13 @@ async function bytesReadBy(pid: number): Promise<number> {
  */
 async function verify(copy: string, run: BackupCopyRun): Promise<void> {
   const { programs, signal, onProgress } = run;
-  const tellsProgress = programs.major >= 16;
+  const canReportProgress = programs.major >= 16;
   const pids: number[] = [];
   onProgress("verifying", null);
   const verifying = verifyFiles({
     binDirectory: programs.binDirectory,
     copy,
-    options: ["--no-parse-wal", "--exit-on-error", tellsProgress ? "--progress" : "--quiet"],
+    options: ["--no-parse-wal", "--exit-on-error", canReportProgress ? "--progress" : "--quiet"],
     signal,
     onStarted: (pid) => pids.push(pid),
     onErrorLine: (line) => {
@@ -281,23 +286,25 @@ async function verify(copy: string, run: BackupCopyRun): Promise<void> {
       if (progress !== null) onProgress("verifying", progress);
     },
   });
-  const read = () => pids.map(bytesReadBy);
-  const damage = await (tellsProgress ? verifying : measuring(run, "verifying", read, verifying));
+  const measureBytesRead = () => pids.map(bytesReadBy);
+  const damage = await (canReportProgress
+    ? verifying
+    : withMeasuredProgress(run, "verifying", measureBytesRead, verifying));
   if (damage !== null) throw new Error(`its verification failed: ${damage}`);
   rmSync(join(copy, "backup_manifest"));
 }
 
-async function makeWalDirectory(
+async function createWalDirectory(
   copy: string,
-  { walDirectory: separate, signal }: BackupCopyRun,
+  { walDirectory: separateDirectory, signal }: BackupCopyRun,
 ): Promise<void> {
   // After a cancellation, the separate WAL directory may already belong to the next clone, and must not be
   // touched.
   signal.throwIfAborted();
   const wal = join(copy, "pg_wal");
-  if (separate !== null) await rm(separate, { recursive: true, force: true });
+  if (separateDirectory !== null) await rm(separateDirectory, { recursive: true, force: true });
   signal.throwIfAborted();
-  makeDataDirectory(separate ?? wal, copy);
-  if (separate !== null) symlinkSync(separate, wal);
-  makeDataDirectory(join(wal, "archive_status"), copy);
+  createDataDirectory(separateDirectory ?? wal, copy);
+  if (separateDirectory !== null) symlinkSync(separateDirectory, wal);
+  createDataDirectory(join(wal, "archive_status"), copy);
 }

@@ -18,9 +18,9 @@ import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-w
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
-import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
-import { askHistory, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
+import { fetchTimelineHistory, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import type { CopyProgress } from "../../postgres/replication/clone.ts";
 import {
   INBOX,
@@ -28,11 +28,11 @@ import {
   type SealedStandbyOptions,
 } from "../../postgres/replication/sealed-standby.ts";
 import { isPlaceholder, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
-import { readTimelineMark } from "../../postgres/wal/timeline-mark.ts";
+import { readTimelineFingerprint } from "../../postgres/wal/timeline-mark.ts";
 import { backupStart } from "../../postgres/wal/wal-held.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 
-export interface CatchUp {
+export interface CatchUpRun {
   readonly binDirectory: string;
   /**
    * The copy's data directory. Its `pg_wal` must be empty, because the WAL in the backup may continue past
@@ -52,8 +52,8 @@ export interface CatchUp {
 /**
  * The directory into which WAL files are fetched, and where they are checked before they move to the inbox.
  */
-const UNCHECKED = "pg_wal/guacamole-unchecked";
-const REPLAYING = "replaying the archive";
+const UNCHECKED_DIRECTORY = "pg_wal/guacamole-unchecked";
+const REPLAYING_PHASE = "replaying the archive";
 const INBOX_FILES_MAX = 8;
 /**
  * Replay is treated as stuck when the server has requested the same missing segment more often than this
@@ -64,28 +64,28 @@ const STREAM_MISSES_MAX = 10;
 const ROUNDS_MAX = 10;
 const POLL_MS = 20;
 const FETCHES_MAX = 3;
-const FETCH_AGAIN_MS = 1_000;
+const FETCH_RETRY_MS = 1_000;
 
 /**
  * Replays WAL on the copy until it has caught up with the primary.
  * @throws {Error} with the reason if the copy cannot catch up.
  */
-export async function catchUp(run: CatchUp): Promise<void> {
+export async function catchUp(run: CatchUpRun): Promise<void> {
   const { dataDirectory } = run;
-  const places = [INBOX, UNCHECKED].map((each) => join(dataDirectory, each));
-  for (const place of places) mkdirSync(place, { mode: 0o700 });
-  run.onProgress(REPLAYING, null);
-  await bringHistories(run);
+  const walDirectories = [INBOX, UNCHECKED_DIRECTORY].map((each) => join(dataDirectory, each));
+  for (const directory of walDirectories) mkdirSync(directory, { mode: 0o700 });
+  run.onProgress(REPLAYING_PHASE, null);
+  await fetchHistoryFiles(run);
   // A WAL record that creates a tablespace contains its path, and the member's present data may be at that
   // path. With `pg_tblspc` read-only, replay cannot create the link, and stops before it writes there.
-  const links = join(dataDirectory, "pg_tblspc");
-  chmodSync(links, 0o500);
+  const tablespaceLinks = join(dataDirectory, "pg_tblspc");
+  chmodSync(tablespaceLinks, 0o500);
   try {
     await replay(run, readLabel(dataDirectory));
   } finally {
-    chmodSync(links, 0o700);
+    chmodSync(tablespaceLinks, 0o700);
   }
-  for (const place of places) rmSync(place, { recursive: true });
+  for (const directory of walDirectories) rmSync(directory, { recursive: true });
 }
 
 /**
@@ -93,18 +93,18 @@ export async function catchUp(run: CatchUp): Promise<void> {
  * primary may remove a segment after the archive was asked for it, and cannot send all WAL of its earlier
  * timelines. In both cases the next round asks the archive again.
  */
-async function replay(run: CatchUp, label: Label): Promise<void> {
+async function replay(run: CatchUpRun, label: BackupLabel): Promise<void> {
   let nextLsn = label.fromLsn;
   for (let round = 1; ; round += 1) {
     const endLsn = await replayArchive(run, label, nextLsn);
     const stuck = await streamRest(run);
     if (stuck === null) return;
     if (round === ROUNDS_MAX) throw new Error(`its WAL replay is stuck: ${stuck.problem}`);
-    const wanted = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
+    const missingSegment = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
     // While `backup_label` exists, the missing segment does not show where to continue. At its first start
     // the server requests the checkpoint record first, and then the WAL before it.
-    const hasBegun = !existsSync(join(run.dataDirectory, "backup_label"));
-    nextLsn = hasBegun && wanted !== null ? wanted.startLsn : endLsn;
+    const hasReplayStarted = !existsSync(join(run.dataDirectory, "backup_label"));
+    nextLsn = hasReplayStarted && missingSegment !== null ? missingSegment.startLsn : endLsn;
   }
 }
 
@@ -113,7 +113,7 @@ async function replay(run: CatchUp, label: Label): Promise<void> {
  * different history under the same file name, the archive's WAL of that timeline comes from another server,
  * and the catch-up fails.
  */
-async function bringHistories(run: CatchUp): Promise<void> {
+async function fetchHistoryFiles(run: CatchUpRun): Promise<void> {
   const { binDirectory, dataDirectory, backup, control, primary, signal } = run;
   const timelines: readonly TimelineId[] = [
     ...backup.ancestors.map((each) => each.timeline),
@@ -124,27 +124,32 @@ async function bringHistories(run: CatchUp): Promise<void> {
     const name = historyFileName(timeline);
     const isExpected = (text: string) =>
       Bun.deepEquals(parseTimelineHistory(text), backup.ancestors.slice(0, index));
-    const archived = await fetchFile(run, name);
-    if (archived !== null && !isPlaceholder(archived) && !isExpected(readFileSync(archived, "utf8")))
+    const archivedFile = await fetchFile(run, name);
+    if (
+      archivedFile !== null &&
+      !isPlaceholder(archivedFile) &&
+      !isExpected(readFileSync(archivedFile, "utf8"))
+    )
       throw new Error(`the archive contains timeline ${timeline} from another server`);
-    const asked = await askHistory(binDirectory, primary, timeline, signal);
-    if (asked.ok && isExpected(asked.value)) writeDataFile(join(dataDirectory, "pg_wal", name), asked.value);
+    const answer = await fetchTimelineHistory(binDirectory, primary, timeline, signal);
+    if (answer.ok && isExpected(answer.value))
+      writeDataFile(join(dataDirectory, "pg_wal", name), answer.value);
     // Only the current timeline's history is required, because a server need not have the history files of
     // its earlier timelines.
     else if (timeline === backup.timeline)
       throw new Error(
-        `the primary cannot provide ${name}: ${asked.ok ? "its timeline history is different" : asked.error}`,
+        `the primary cannot provide ${name}: ${answer.ok ? "its timeline history is different" : answer.error}`,
       );
   }
 }
 
 /** The positions in `backup_label`: the LSN at which replay starts, and the LSN of the checkpoint record. */
-interface Label {
+interface BackupLabel {
   readonly fromLsn: Lsn;
   readonly checkpointLsn: Lsn;
 }
 
-function readLabel(dataDirectory: string): Label {
+function readLabel(dataDirectory: string): BackupLabel {
   const fromLsn = backupStart(dataDirectory);
   const text = fromLsn === null ? "" : readFileSync(join(dataDirectory, "backup_label"), "utf8");
   const checkpoint = parseLsn(/^CHECKPOINT LOCATION: (\S+)$/m.exec(text)?.[1] ?? "");
@@ -156,39 +161,48 @@ function readLabel(dataDirectory: string): Label {
  * Replays WAL from the archive, from the segment of `nextLsn` on.
  * @returns the start of the first segment that was not fetched from the archive.
  */
-async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, nextLsn: Lsn): Promise<Lsn> {
+async function replayArchive(
+  run: CatchUpRun,
+  { fromLsn, checkpointLsn }: BackupLabel,
+  nextLsn: Lsn,
+): Promise<Lsn> {
   const { dataDirectory, backup, control, onProgress } = run;
-  const { walSegmentBytes: bytes } = control;
-  let at = nextLsn - (nextLsn % bytes);
+  const { walSegmentBytes: segmentBytes } = control;
+  let segmentLsn = nextLsn - (nextLsn % segmentBytes);
   const inbox = join(dataDirectory, INBOX);
   let { flushedLsn } = await run.askPrimary();
   let standby: SealedStandby | null = null;
-  let last: string | null = null;
+  let lastSegmentName: string | null = null;
   try {
-    for (; ; at += bytes) {
-      if (at + bytes > flushedLsn) ({ flushedLsn } = await run.askPrimary());
-      const [segment] = segmentsBetween(backup, at as Lsn, (at + 1) as Lsn, bytes);
-      const doneBytes = Math.max(0, at - fromLsn);
-      onProgress(REPLAYING, {
+    for (; ; segmentLsn += segmentBytes) {
+      if (segmentLsn + segmentBytes > flushedLsn) ({ flushedLsn } = await run.askPrimary());
+      const [segment] = segmentsBetween(backup, segmentLsn as Lsn, (segmentLsn + 1) as Lsn, segmentBytes);
+      const doneBytes = Math.max(0, segmentLsn - fromLsn);
+      onProgress(REPLAYING_PHASE, {
         doneBytes,
         totalBytes: Math.max(doneBytes, flushedLsn - fromLsn),
       });
       // A segment that ends after `flushedLsn` cannot be in the archive, because the primary is still writing
       // it.
-      if (segment === undefined || at + bytes > flushedLsn || !(await bringSegment(run, segment))) break;
-      last = segment.name;
+      if (
+        segment === undefined ||
+        segmentLsn + segmentBytes > flushedLsn ||
+        !(await fetchSegmentToInbox(run, segment))
+      )
+        break;
+      lastSegmentName = segment.name;
       // The server is started only once the inbox has the checkpoint record. The server reads that record
       // first, however far it is from the start of replay.
-      if (at <= checkpointLsn) continue;
-      standby ??= new SealedStandby(serverOf(run, null));
-      await until(run, standby, () => readdirSync(inbox).length < INBOX_FILES_MAX);
+      if (segmentLsn <= checkpointLsn) continue;
+      standby ??= new SealedStandby(standbyOptionsOf(run, null));
+      await awaitReplay(run, standby, () => readdirSync(inbox).length < INBOX_FILES_MAX);
     }
     // If no server was started, the fetched files stay in the inbox for the next server.
-    if (standby === null || last === null) return at as Lsn;
-    const taken = join(dataDirectory, "pg_wal", last);
-    await until(run, standby, () => existsSync(taken));
+    if (standby === null || lastSegmentName === null) return segmentLsn as Lsn;
+    const lastSegmentPath = join(dataDirectory, "pg_wal", lastSegmentName);
+    await awaitReplay(run, standby, () => existsSync(lastSegmentPath));
     if (!(await standby.stop("fast"))) throw new Error(`its WAL replay failed: ${standby.problem}`);
-    return at as Lsn;
+    return segmentLsn as Lsn;
   } finally {
     await standby?.[Symbol.asyncDispose]();
   }
@@ -198,23 +212,23 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
  * Fetches a segment from the archive, checks it, and moves it into the inbox.
  * @returns false if the archive does not provide a valid segment, but the primary still has that segment.
  */
-async function bringSegment(run: CatchUp, segment: WalSegment): Promise<boolean> {
+async function fetchSegmentToInbox(run: CatchUpRun, segment: WalSegment): Promise<boolean> {
   const { dataDirectory, backup, control, clock } = run;
   for (let fetches = 1; ; fetches += 1) {
     const file = await fetchFile(run, segment.name);
     const why =
       file === null
         ? "restore_command cannot fetch it"
-        : whyNotSegment(file, segment, backup.systemIdentifier, null, formOf(control));
+        : whyNotSegment(file, segment, backup.systemIdentifier, null, walSizesOf(control));
     if (file !== null && why === null) {
-      requireOwnTimeline(run);
+      requirePrimaryTimeline(run);
       renameSync(file, join(dataDirectory, INBOX, segment.name));
       return true;
     }
-    const oldest = parseWalSegment((await run.askPrimary()).oldestWal, control.walSegmentBytes);
-    if (oldest !== null && oldest.startLsn <= segment.startLsn) return false;
+    const oldestOnPrimary = parseWalSegment((await run.askPrimary()).oldestWal, control.walSegmentBytes);
+    if (oldestOnPrimary !== null && oldestOnPrimary.startLsn <= segment.startLsn) return false;
     if (fetches === FETCHES_MAX) throw new Error(`the archive has a gap at ${segment.name}: ${why}`);
-    await clock.sleep(FETCH_AGAIN_MS);
+    await clock.sleep(FETCH_RETRY_MS);
   }
 }
 
@@ -222,11 +236,16 @@ async function bringSegment(run: CatchUp, segment: WalSegment): Promise<boolean>
  * Throws if the archive's WAL of the primary's timeline was written by another server. Two servers may branch
  * off a timeline at the same LSN, and choose the same number for their new timelines.
  */
-function requireOwnTimeline({ dataDirectory, backup, control }: CatchUp): void {
-  const beganAt = backup.ancestors.at(-1)?.endLsn;
-  if (beganAt === undefined || backup.timelineMark === undefined) return;
-  const mark = readTimelineMark(join(dataDirectory, UNCHECKED), backup.timeline, beganAt, formOf(control));
-  if (mark !== null && mark !== backup.timelineMark)
+function requirePrimaryTimeline({ dataDirectory, backup, control }: CatchUpRun): void {
+  const timelineStartLsn = backup.ancestors.at(-1)?.endLsn;
+  if (timelineStartLsn === undefined || backup.timelineMark === undefined) return;
+  const timelineFingerprint = readTimelineFingerprint(
+    join(dataDirectory, UNCHECKED_DIRECTORY),
+    backup.timeline,
+    timelineStartLsn,
+    walSizesOf(control),
+  );
+  if (timelineFingerprint !== null && timelineFingerprint !== backup.timelineMark)
     throw new Error(`the archive contains timeline ${backup.timeline} from another server`);
 }
 
@@ -234,8 +253,8 @@ function requireOwnTimeline({ dataDirectory, backup, control }: CatchUp): void {
  * Fetches one file from the archive.
  * @returns the file's path, or null if the archive does not provide the file.
  */
-async function fetchFile({ dataDirectory, backup, signal }: CatchUp, wal: string): Promise<string | null> {
-  const path = `${UNCHECKED}/${wal}`;
+async function fetchFile({ dataDirectory, backup, signal }: CatchUpRun, wal: string): Promise<string | null> {
+  const path = `${UNCHECKED_DIRECTORY}/${wal}`;
   const file = join(dataDirectory, path);
   rmSync(file, { force: true });
   const restoreCommand = withAbsolutePath(backup.restoreCommand, dataDirectory);
@@ -263,23 +282,23 @@ async function fetchFile({ dataDirectory, backup, signal }: CatchUp, wal: string
  * @returns the segment that the server does not get from the primary, with the reason. Null if the copy has
  * reached the LSN.
  */
-async function streamRest(run: CatchUp): Promise<Pick<SealedStandby, "wantedWal" | "problem"> | null> {
+async function streamRest(run: CatchUpRun): Promise<Pick<SealedStandby, "wantedWal" | "problem"> | null> {
   run.onProgress("streaming the rest from the primary", null);
   const { flushedLsn } = await run.askPrimary();
   // Replay stops only when it sees the next record after that LSN. On an idle primary, guacamole's write test
   // produces such a record.
-  await using standby = new SealedStandby(serverOf(run, { primary: run.primary, lsn: flushedLsn }));
-  await until(run, standby, () => standby.hasReachedGoal || standby.misses > STREAM_MISSES_MAX);
+  await using standby = new SealedStandby(standbyOptionsOf(run, { primary: run.primary, lsn: flushedLsn }));
+  await awaitReplay(run, standby, () => standby.hasReachedGoal || standby.misses > STREAM_MISSES_MAX);
   const { hasReachedGoal, wantedWal, problem } = standby;
-  const isClean = await (hasReachedGoal ? standby.ended : standby.stop("fast"));
+  const isClean = await (hasReachedGoal ? standby.exited : standby.stop("fast"));
   if (!hasReachedGoal) return { wantedWal, problem };
   if (!isClean) throw new Error(`its WAL replay failed: ${standby.problem}`);
   return null;
 }
 
-function serverOf(run: CatchUp, goal: SealedStandbyOptions["goal"]): SealedStandbyOptions {
+function standbyOptionsOf(run: CatchUpRun, goal: SealedStandbyOptions["goal"]): SealedStandbyOptions {
   const { parameters, timeline } = run.backup;
-  const prepared = Math.max(
+  const maxPreparedTransactions = Math.max(
     run.control.limits.max_prepared_transactions,
     Number(parameters["max_prepared_transactions"]) || 0,
   );
@@ -287,13 +306,17 @@ function serverOf(run: CatchUp, goal: SealedStandbyOptions["goal"]): SealedStand
     ...run,
     timeline,
     goal,
-    parameters: { ...parameters, max_prepared_transactions: String(prepared) },
+    parameters: { ...parameters, max_prepared_transactions: String(maxPreparedTransactions) },
   };
 }
 
-async function until({ clock, signal }: CatchUp, standby: SealedStandby, isSo: () => boolean): Promise<void> {
+async function awaitReplay(
+  { clock, signal }: CatchUpRun,
+  standby: SealedStandby,
+  isDone: () => boolean,
+): Promise<void> {
   standby.expectProgress();
-  while (!isSo()) {
+  while (!isDone()) {
     signal.throwIfAborted();
     if (!standby.isRunning) throw new Error(`its WAL replay failed: ${standby.problem}`);
     if (standby.misses > MISSES_MAX) throw new Error(`its WAL replay is stuck: ${standby.problem}`);

@@ -8,19 +8,19 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
-import { bytesIn, firstLack, type Need } from "../../disk/room.ts";
-import { MARKER } from "../../postgres/data-conventions.ts";
+import { bytesIn, firstSpaceShortage, type SpaceNeed } from "../../disk/room.ts";
+import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { removeTablespaces, tablespacesOf } from "../../postgres/tablespaces.ts";
 import { removeSeparateWal } from "./separate-wal.ts";
 
 /**
  * The extra space for the WAL that a copy includes, which makes the copy a little larger than the original.
  */
-const WAL_BYTES = 128 * 1024 * 1024;
+const EXTRA_WAL_BYTES = 128 * 1024 * 1024;
 const MEGABYTE = 1024 * 1024;
 const CONNECT_MS_MAX = 3_000;
 /** The files that identify a data directory as guacamole's. `removeData` does not remove them. */
-const KEPT: ReadonlySet<string> = new Set(["PG_VERSION", MARKER]);
+const IDENTITY_FILES: ReadonlySet<string> = new Set(["PG_VERSION", DATA_MARKER_FILE]);
 
 /**
  * Checks whether a second copy of a data directory fits beside it, judged by its present size. Each disk that
@@ -28,17 +28,17 @@ const KEPT: ReadonlySet<string> = new Set(["PG_VERSION", MARKER]);
  *
  * @returns null if the copy fits, and otherwise a sentence with the needed and the free space.
  */
-export async function whyNoRoomBeside(dataDirectory: string): Promise<string | null> {
+export async function whyNoSpaceForCopy(dataDirectory: string): Promise<string | null> {
   const wal = join(dataDirectory, "pg_wal");
   const isSeparate = (await lstat(wal)).isSymbolicLink();
-  const walPlace = realpathSync(isSeparate ? wal : dataDirectory);
-  const needs: Need[] = [];
-  for (const place of new Set([realpathSync(dataDirectory), walPlace, ...tablespacesOf(dataDirectory)]))
-    needs.push({ place, bytes: (await bytesIn(place)) + (place === walPlace ? WAL_BYTES : 0) });
-  const lack = await firstLack(needs);
-  if (lack === null) return null;
+  const walLocation = realpathSync(isSeparate ? wal : dataDirectory);
+  const needs: SpaceNeed[] = [];
+  for (const place of new Set([realpathSync(dataDirectory), walLocation, ...tablespacesOf(dataDirectory)]))
+    needs.push({ place, bytes: (await bytesIn(place)) + (place === walLocation ? EXTRA_WAL_BYTES : 0) });
+  const shortage = await firstSpaceShortage(needs);
+  if (shortage === null) return null;
   const megabytes = (count: number) => `${Math.ceil(count / MEGABYTE)} MB`;
-  return `a new clone next to ${lack.place} needs about ${megabytes(lack.bytes)}, but only ${megabytes(lack.freeBytes)} are free`;
+  return `a new clone next to ${shortage.place} needs about ${megabytes(shortage.bytes)}, but only ${megabytes(shortage.freeBytes)} are free`;
 }
 
 /**
@@ -63,14 +63,14 @@ export async function isReachable(
 /**
  * Removes a data directory's contents on all its disks, except the files that identify the directory.
  *
- * @param other the other data directory of this member. Its WAL and tablespaces stay, even if both
+ * @param otherDataDirectory the other data directory of this member. Its WAL and tablespaces stay, even if both
  * directories have links to them.
  */
-export async function removeData(dataDirectory: string, other: string): Promise<void> {
+export async function removeData(dataDirectory: string, otherDataDirectory: string): Promise<void> {
   // The tablespaces and the separate WAL are removed before the links to them, so that an interrupted removal
   // can continue.
-  await removeTablespaces(dataDirectory, [other]);
-  await removeSeparateWal(dataDirectory, other);
-  const names = (await readdir(dataDirectory)).filter((name) => !KEPT.has(name));
+  await removeTablespaces(dataDirectory, [otherDataDirectory]);
+  await removeSeparateWal(dataDirectory, otherDataDirectory);
+  const names = (await readdir(dataDirectory)).filter((name) => !IDENTITY_FILES.has(name));
   for (const name of names) await rm(join(dataDirectory, name), { recursive: true, force: true });
 }

@@ -11,21 +11,26 @@ import { rm } from "node:fs/promises";
 import type { Epoch } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
-import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
-import { AWAITS_CHECKPOINT } from "../../cluster/replication/copies.ts";
+import { BACKUP_PHASE_PREFIX, type BackupToClone } from "../../cluster/replication/backup-clone.ts";
+import { PHASE_AWAITING_CHECKPOINT } from "../../cluster/replication/copies.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
-import { ownDirectory } from "../../postgres/data-directory.ts";
+import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
 import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { askSource } from "../../postgres/replication/ask-source.ts";
-import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/replication/clone.ts";
+import { type CloneRun, runBaseBackup, testBaseBackup } from "../../postgres/replication/clone.ts";
 import { inMemberDatabase } from "../../postgres/site/guest-psql.ts";
 import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
-import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
+import {
+  chooseTablespaceCopyPaths,
+  originalLocationOf,
+  removeTablespaceCopies,
+  tablespacesOf,
+} from "../../postgres/tablespaces.ts";
 import type { JobProgram } from "../../system/program.ts";
 import { requireSuccess } from "../current-task.ts";
-import { refusePledged, withNewData, withNewest, withWal } from "../failover/fencing-state.ts";
+import { refusePledged, withNewData, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
 import type { HostJob } from "../host-jobs.ts";
 import { readJson } from "../json-file.ts";
 import type { Parts } from "../parts.ts";
@@ -34,24 +39,29 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
-import { BackupCopies, type BackupCopyRun, leaveEmptyAside, PrimaryAway } from "./backup-copy.ts";
-import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
-import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
-import { keptWalOf, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
+import {
+  BackupCopies,
+  type BackupCopyRun,
+  createEmptyReplacedData,
+  PrimaryUnreachable,
+} from "./backup-copy.ts";
+import { isReachable, removeData, whyNoSpaceForCopy } from "./clone-room.ts";
+import { dropCopiedLogs, logDirectoryOf, putLogsBack } from "./own-logs.ts";
+import { separateWalOf, usableSeparateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
 /**
  * How often the primary is queried before a clone from a backup fails. A primary that is unreachable for a
  * moment must not waste hours of replay.
  */
-const ASKS_MAX = 10;
-const ASK_AGAIN_MS = 1_000;
+const PRIMARY_QUERY_ATTEMPTS_MAX = 10;
+const PRIMARY_QUERY_RETRY_MS = 1_000;
 
 /** Creates the member's data, with `initdb`, or as a clone of a running server or of a backup. */
 export class Cloning {
   readonly #parts: Parts;
   readonly #paths: StatePaths;
   readonly #backupCopies: BackupCopies;
-  readonly #job: HostJob<CloneMark>;
+  readonly #job: HostJob<CloneRecord>;
   readonly #onReplaced: () => void;
 
   /**
@@ -69,8 +79,8 @@ export class Cloning {
   /** Completes or undoes interrupted work of an earlier supervisor. */
   #recover(): void {
     const { stored, damage } = this.#job;
-    if (stored !== null) this.#putInPlace(stored);
-    if (damage !== null) this.#distrust(damage);
+    if (stored !== null) this.#installClone(stored);
+    if (damage !== null) this.#handleDamagedRecord(damage);
     rmSync(initdbWorkDirectory(this.#paths.dataDirectory), { recursive: true, force: true });
     rmSync(this.#paths.cloneWorkDirectory, { recursive: true, force: true });
     const wal = separateWalOf(this.#paths.dataDirectory);
@@ -82,7 +92,7 @@ export class Cloning {
       .catch((error: unknown) => log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }));
   }
 
-  get #inUse(): readonly string[] {
+  get #dataDirectoriesInUse(): readonly string[] {
     return [this.#paths.dataDirectory, this.#paths.asideDirectory];
   }
 
@@ -91,20 +101,20 @@ export class Cloning {
    * because a directory's name does not prove that it is such a copy.
    */
   #removeUnfinishedCopies(): void {
-    const read = readJson(this.#paths.clonePlacesFile);
-    if (!read.ok)
+    const recordedPaths = readJson(this.#paths.clonePlacesFile);
+    if (!recordedPaths.ok)
       this.#parts.log.warn("supervisor.file.damaged", {
-        message: read.error,
+        message: recordedPaths.error,
         taken: "copies of tablespaces stay",
       });
-    else if (read.value === null) return;
-    else removeCopies(read.value as readonly string[], this.#inUse);
+    else if (recordedPaths.value === null) return;
+    else removeTablespaceCopies(recordedPaths.value as readonly string[], this.#dataDirectoriesInUse);
     removeDurably(this.#paths.clonePlacesFile);
   }
 
   /** Removes the replaced data that an earlier clone has set aside. The present data must be complete. */
   async discardAside(): Promise<void> {
-    this.#requireAsideOurs();
+    this.#requireReplacedDataIsOurs();
     const { asideDirectory, dataDirectory } = this.#paths;
     if (!existsSync(asideDirectory)) return;
     await removeData(asideDirectory, dataDirectory);
@@ -115,9 +125,9 @@ export class Cloning {
    * Throws if the directory for replaced data is not guacamole's. Somebody may have put other data under that
    * name.
    */
-  #requireAsideOurs(): void {
+  #requireReplacedDataIsOurs(): void {
     const { asideDirectory } = this.#paths;
-    if (!existsSync(asideDirectory) || ownDirectory(asideDirectory) !== null) return;
+    if (!existsSync(asideDirectory) || managedDirectoryId(asideDirectory) !== null) return;
     throw new RequestRefused(
       "not-empty",
       `${asideDirectory} is reserved for replaced data, but has other contents; nothing was touched. Rename it`,
@@ -131,14 +141,14 @@ export class Cloning {
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
     task.begin("initdb", "running initdb");
     await task.run(null, async (program) => {
-      const made = await runInitdb({
+      const result = await runInitdb({
         binDirectory: installation.binDirectory,
         dataDirectory: this.#paths.dataDirectory,
         clusterId: request.clusterId,
         options: request.options,
         program,
       });
-      requireSuccess(made);
+      requireSuccess(result);
     });
   }
 
@@ -150,7 +160,7 @@ export class Cloning {
   async clone(request: CloneRequest): Promise<void> {
     const { fencing, task, log } = this.#parts;
     this.#requireReplaceable(request);
-    fencing.keep(withNewest(fencing.current, request.epoch));
+    fencing.save(withNewestEpoch(fencing.current, request.epoch));
     log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });
     await task.run(request.epoch, (program) => this.#clone(request, program), this.#job);
   }
@@ -158,61 +168,66 @@ export class Cloning {
   async #clone(request: CloneRequest, program: JobProgram): Promise<void> {
     const { signal } = program;
     const { data, task, log, endStandby } = this.#parts;
-    const walDirectory = keptWalOf(this.#paths.dataDirectory, log);
-    const workWal = walDirectory === null ? null : walWorkDirectory(walDirectory);
+    const walDirectory = usableSeparateWalOf(this.#paths.dataDirectory, log);
+    const walWorkPath = walDirectory === null ? null : walWorkDirectory(walDirectory);
     // While the standby still runs, the clone is not reported as work in progress, so that the server is
     // reported as a standby.
     if (!data.isRunning) task.begin("clone", "connecting to the source server");
-    const requireWanted = (): void => {
+    const requireNotCancelled = (): void => {
       if (signal.aborted) throw unavailable("the clone was cancelled");
     };
-    let places: readonly string[] = [];
+    let tablespacePaths: readonly string[] = [];
     try {
       this.#removeUnfinishedCopies();
       const { backup } = request;
       await prepareMajor(this.#parts, request, signal);
       const run =
         backup === undefined
-          ? await this.#howToCopy(request, workWal, program)
-          : await this.#howToCopyBackup(request, backup, workWal, signal);
-      places = "backup" in run ? [] : run.tablespaces.map(([, place]) => place);
-      if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
+          ? await this.#prepareServerCopy(request, walWorkPath, program)
+          : await this.#prepareBackupCopy(request, backup, walWorkPath, signal);
+      tablespacePaths = "backup" in run ? [] : run.tablespaces.map(([, localPath]) => localPath);
+      if (tablespacePaths.length > 0)
+        writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(tablespacePaths)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
       if (data.isRunning) {
         // The test is skipped if the present data must be removed first, because there may be no space even
         // for the first bytes.
-        if (!mustRemoveFirst && !("backup" in run)) requireSuccess(await tryBaseBackup(run));
-        requireWanted();
+        if (!mustRemoveFirst && !("backup" in run)) requireSuccess(await testBaseBackup(run));
+        requireNotCancelled();
         await endStandby();
       }
       data.requireStopped();
-      task.begin("clone", backup === undefined ? AWAITS_CHECKPOINT : `${FROM_BACKUP}${backup.name}`);
-      data.markOther();
-      if (request.fork !== undefined) await data.keepFork(request.fork, request.forkCare);
-      if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
+      task.begin(
+        "clone",
+        backup === undefined ? PHASE_AWAITING_CHECKPOINT : `${BACKUP_PHASE_PREFIX}${backup.name}`,
+      );
+      data.recordUnexpectedInMarker();
+      if (request.fork !== undefined) await data.saveDivergedWal(request.fork, request.forkCare);
+      if (mustRemoveFirst) await this.#removeFirst(request, requireNotCancelled);
       if ("backup" in run) await this.#backupCopies.copy(run);
       else requireSuccess(await runBaseBackup(run));
       if (!("backup" in run) && request.source.outside !== undefined) await replaceSourceFiles(run, log);
       dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
       await this.discardAside();
       // A pledge or a stop may have cancelled the clone while the earlier replaced data was being removed.
-      requireWanted();
+      requireNotCancelled();
       if (backup !== undefined && data.contents().kind === "absent")
-        leaveEmptyAside(this.#paths, request.clusterId);
+        createEmptyReplacedData(this.#paths, request.clusterId);
       const { epoch, timelines, formerDataId } = request;
-      const mark = {
+      const cloneRecord = {
         epoch,
         timelines,
         dataId: randomUUID(),
         formerDataId,
         ...(walDirectory === null ? {} : { walDirectory }),
       };
-      this.#job.save(mark);
-      this.#putInPlace(mark);
+      this.#job.save(cloneRecord);
+      this.#installClone(cloneRecord);
     } finally {
       // Once none of the recorded tablespace paths exists, the record is removed. Whatever appears at those
       // paths later does not belong to this copy.
-      if (places.length > 0 && !places.some(existsSync)) removeDurably(this.#paths.clonePlacesFile);
+      if (tablespacePaths.length > 0 && !tablespacePaths.some(existsSync))
+        removeDurably(this.#paths.clonePlacesFile);
     }
   }
 
@@ -220,7 +235,7 @@ export class Cloning {
   #requireReplaceable({ epoch, replace }: CloneRequest): void {
     const { fencing, configuration, data } = this.#parts;
     refuseIf(refusePledged(fencing.current, epoch));
-    this.#requireAsideOurs();
+    this.#requireReplacedDataIsOurs();
     configuration.requireCertificates();
     const contents = data.contents();
     if (contents.kind !== "absent" && replace === null)
@@ -230,36 +245,36 @@ export class Cloning {
     data.requireRenamable();
   }
 
-  async #howToCopy(
+  async #prepareServerCopy(
     { clusterId, source, epoch, rateMax }: CloneRequest,
     walDirectory: string | null,
     program: JobProgram,
   ): Promise<CloneRun> {
     const { installation, task, log } = this.#parts;
     const { dataDirectory, cloneWorkDirectory } = this.#paths;
-    const asked = await inMemberDatabase((database) =>
+    const answer = await inMemberDatabase((database) =>
       askSource(installation.binDirectory, this.#connection(source, database), program.signal),
     );
-    if (!asked.ok) log.warn("supervisor.clone.source-not-asked", { epoch, why: asked.error });
-    const { major, tablespaces } = asked.ok
-      ? asked.value
-      : { major: installation.major, tablespaces: tablespacesOf(dataDirectory).map(homeOf) };
+    if (!answer.ok) log.warn("supervisor.clone.source-not-asked", { epoch, why: answer.error });
+    const { major, tablespaces } = answer.ok
+      ? answer.value
+      : { major: installation.major, tablespaces: tablespacesOf(dataDirectory).map(originalLocationOf) };
     const programs = installation.ofMajor(major);
     if (!programs.ok) throw unavailable(programs.error);
     return {
       binDirectory: programs.value.binDirectory,
       workDirectory: cloneWorkDirectory,
       walDirectory,
-      tablespaces: placesForCopies(tablespaces, this.#inUse),
+      tablespaces: chooseTablespaceCopyPaths(tablespaces, this.#dataDirectoriesInUse),
       clusterId,
       source: this.#connection(source, null),
       rateMax: rateMax ?? null,
       program,
-      onProgress: (progress, phase) => task.progressed("clone", phase, progress),
+      onProgress: (progress, phase) => task.reportProgress("clone", phase, progress),
     };
   }
 
-  async #howToCopyBackup(
+  async #prepareBackupCopy(
     { clusterId, source }: CloneRequest,
     backup: BackupToClone,
     walDirectory: string | null,
@@ -268,19 +283,19 @@ export class Cloning {
     const { installation, task, clock } = this.#parts;
     const ask = (database: string) =>
       askPrimary(installation.binDirectory, this.#connection(source, database), signal);
-    const askAgain = async (tries = ASKS_MAX): Promise<PrimaryFacts> => {
-      const asked = await inMemberDatabase(ask);
-      if (asked.ok) return asked.value;
-      if (signal.aborted || (tries === 1 && !(await isReachable(source, clock))))
-        throw new PrimaryAway("unavailable", asked.error);
+    const askWithRetries = async (remainingAttempts = PRIMARY_QUERY_ATTEMPTS_MAX): Promise<PrimaryFacts> => {
+      const answer = await inMemberDatabase(ask);
+      if (answer.ok) return answer.value;
+      if (signal.aborted || (remainingAttempts === 1 && !(await isReachable(source, clock))))
+        throw new PrimaryUnreachable("unavailable", answer.error);
       // The primary is reachable but cannot be queried, so this attempt fails. `pg_basebackup` needs no
       // database, and may still be able to connect.
-      if (tries === 1)
-        throw new RequestRefused("program-failed", `the primary cannot be queried: ${asked.error}`);
-      await clock.sleep(ASK_AGAIN_MS);
-      return askAgain(tries - 1);
+      if (remainingAttempts === 1)
+        throw new RequestRefused("program-failed", `the primary cannot be queried: ${answer.error}`);
+      await clock.sleep(PRIMARY_QUERY_RETRY_MS);
+      return askWithRetries(remainingAttempts - 1);
     };
-    const programs = installation.ofMajor((await askAgain()).major);
+    const programs = installation.ofMajor((await askWithRetries()).major);
     if (!programs.ok) throw unavailable(programs.error);
     return {
       backup,
@@ -288,11 +303,11 @@ export class Cloning {
       programs: programs.value,
       walDirectory,
       primary: this.#connection(source, null),
-      askPrimary: () => askAgain(),
+      askPrimary: () => askWithRetries(),
       clock,
       signal,
       onSyncing: (pid) => task.follow(pid),
-      onProgress: (phase, progress) => task.progressed("clone", phase, progress),
+      onProgress: (phase, progress) => task.reportProgress("clone", phase, progress),
     };
   }
 
@@ -308,37 +323,41 @@ export class Cloning {
   async #mustRemoveFirst({ replace, mayRemoveFirst, source }: CloneRequest): Promise<boolean> {
     const { clock, data } = this.#parts;
     if (replace === null || data.contents().kind !== "ours") return false;
-    const lack = await whyNoRoomBeside(this.#paths.dataDirectory);
-    if (lack === null) return false;
-    const isKept = `${lack}; the old data is not deleted to make room, because`;
-    if (mayRemoveFirst !== true) throw unavailable(`${isKept} it may be needed for acknowledged commits`);
+    const whyNoSpace = await whyNoSpaceForCopy(this.#paths.dataDirectory);
+    if (whyNoSpace === null) return false;
+    const refusalPrefix = `${whyNoSpace}; the old data is not deleted to make room, because`;
+    if (mayRemoveFirst !== true)
+      throw unavailable(`${refusalPrefix} it may be needed for acknowledged commits`);
     if (this.#backupCopies.isRemoving)
-      throw unavailable(`${isKept} the copy of a backup is still being removed`);
+      throw unavailable(`${refusalPrefix} the copy of a backup is still being removed`);
     if (!(await isReachable(source, clock)))
-      throw unavailable(`${isKept} ${source.host}:${source.port} cannot be reached`);
+      throw unavailable(`${refusalPrefix} ${source.host}:${source.port} cannot be reached`);
     return true;
   }
 
-  async #removeFirst({ replace }: CloneRequest, requireWanted: () => void): Promise<void> {
+  async #removeFirst({ replace }: CloneRequest, requireNotCancelled: () => void): Promise<void> {
     const { data, log } = this.#parts;
     const { dataDirectory, asideDirectory } = this.#paths;
     const directory = await data.inspect();
-    requireWanted();
+    requireNotCancelled();
     log.warn("supervisor.clone.removes-first", { replace });
-    data.giveUpOn(replace ?? "", directory);
+    data.distrustNow(replace ?? "", directory);
     await removeData(dataDirectory, asideDirectory);
-    data.forgetControl();
+    data.invalidateControl();
   }
 
   /**
    * Handles a damaged clone record. The data directory may already contain the copy, from an unknown epoch,
    * so it is flagged as needing a new clone.
    */
-  #distrust(damage: string): void {
+  #handleDamagedRecord(damage: string): void {
     removeDurably(this.#paths.clonePlacesFile);
-    const half = { kind: "foreign", detail: "an incomplete clone" } as const;
+    const incompleteClone = { kind: "foreign", detail: "an incomplete clone" } as const;
     if (existsSync(this.#paths.dataDirectory))
-      this.#parts.data.giveUpOn(`${damage}: a clone was about to replace the data directory`, half);
+      this.#parts.data.distrustNow(
+        `${damage}: a clone was about to replace the data directory`,
+        incompleteClone,
+      );
     this.#job.save(null);
   }
 
@@ -346,7 +365,7 @@ export class Cloning {
    * Makes a complete clone the data directory, and sets the old data aside. After a crash, another call
    * continues where the first one stopped.
    */
-  #putInPlace(reign: CloneMark): void {
+  #installClone(cloneRecord: CloneRecord): void {
     const { fencing, data, installation, log } = this.#parts;
     const { dataDirectory, asideDirectory: keepOldAt, cloneWorkDirectory: incoming } = this.#paths;
     // The copy is complete, so its tablespaces must not be removed as those of an unfinished clone.
@@ -357,8 +376,8 @@ export class Cloning {
         dataDirectory,
         incoming,
         keepOldAt,
-        walDirectory: reign.walDirectory ?? null,
-        beforeOldLeaves,
+        walDirectory: cloneRecord.walDirectory ?? null,
+        beforeOldDataMoves: beforeOldLeaves,
       });
     } catch (error) {
       // If the copy was not moved, the clone record is deleted. The old data may be started again, and the
@@ -366,14 +385,16 @@ export class Cloning {
       if (existsSync(incoming)) this.#job.save(null);
       throw error;
     }
-    for (const logs of [logsOf(keepOldAt), this.#paths.keptLogsDirectory])
+    for (const logs of [logDirectoryOf(keepOldAt), this.#paths.keptLogsDirectory])
       putLogsBack(logs, dataDirectory, log);
     installation.follow(dataDirectory);
     this.#onReplaced();
-    const following = withWal(fencing.current, reign);
-    const isNew = reign.dataId !== undefined && reign.dataId !== following.dataId;
-    fencing.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);
-    data.forgetControl();
+    const fencingState = withWalEpoch(fencing.current, cloneRecord);
+    const isNewData = cloneRecord.dataId !== undefined && cloneRecord.dataId !== fencingState.dataId;
+    fencing.save(
+      isNewData ? withNewData(fencingState, cloneRecord.dataId, cloneRecord.formerDataId) : fencingState,
+    );
+    data.invalidateControl();
     data.trust();
     this.#job.save(null);
   }
@@ -382,7 +403,7 @@ export class Cloning {
 type CloneRequest = SupervisorRequest<"clone">;
 
 /** The record on disk of a complete copy that is about to become the data directory. */
-interface CloneMark {
+interface CloneRecord {
   readonly epoch: Epoch;
   readonly timelines: readonly TimelineEpoch[];
   /** The random ID of the new data. Absent if a supervisor of an older release made the copy. */

@@ -5,7 +5,12 @@
  */
 import { constants, type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
-import { type FilePart, PART_BLOCKS, type Run, type SeenPart } from "../../cluster/replication/hot-blocks.ts";
+import {
+  BLOCKS_PER_PART,
+  type BlockRun,
+  type FilePart,
+  type ObservedFilePart,
+} from "../../cluster/replication/hot-blocks.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { areCached, stopReadAhead } from "../process/libc.ts";
 
@@ -19,24 +24,34 @@ function openRelation(dataDirectory: string, path: string): Promise<FileHandle |
 }
 
 /** Returns which blocks of each file part are in the page cache, in the order of `parts`. */
-export async function findCached(dataDirectory: string, parts: readonly FilePart[]): Promise<SeenPart[]> {
-  const found: SeenPart[] = [];
+export async function findCached(
+  dataDirectory: string,
+  parts: readonly FilePart[],
+): Promise<ObservedFilePart[]> {
+  const cachedParts: ObservedFilePart[] = [];
   for (const { path, offset, blockBytes } of parts) {
     await using file = await openRelation(dataDirectory, path);
     const bytes = Math.max(0, ((await file?.stat())?.size ?? 0) - offset);
-    const blockCount = Math.min(PART_BLOCKS, Math.floor(bytes / blockBytes));
+    const blockCount = Math.min(BLOCKS_PER_PART, Math.floor(bytes / blockBytes));
     const cached =
       file === null || blockCount === 0 ? [] : areCached(file.fd, offset, blockCount, blockBytes);
-    found.push({ blockCount, cached: BigInt(`0b0${cached.map(Number).reverse().join("")}`).toString(16) });
+    cachedParts.push({
+      blockCount,
+      cached: BigInt(`0b0${cached.map(Number).reverse().join("")}`).toString(16),
+    });
   }
-  return found;
+  return cachedParts;
 }
 
 /**
  * Reads runs of adjacent blocks of one file into the page cache. A run beyond the end of a truncated file
  * reads nothing.
  */
-export async function readRuns(dataDirectory: string, path: string, runs: readonly Run[]): Promise<void> {
+export async function readRuns(
+  dataDirectory: string,
+  path: string,
+  runs: readonly BlockRun[],
+): Promise<void> {
   await using file = await openRelation(dataDirectory, path);
   if (file === null) return;
   stopReadAhead(file.fd);

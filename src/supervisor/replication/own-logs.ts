@@ -13,20 +13,20 @@ import { messageOf } from "../../base/message-of.ts";
  * Matches the file names of the default `log_filename` and of its usual variants. Any other file is the
  * operator's, and is not touched.
  */
-const COLLECTED = /^postgresql.*\.(?:log|csv|json)$/;
+const LOG_FILE_NAME = /^postgresql.*\.(?:log|csv|json)$/;
 
 /** Returns the default `log_directory` of a data directory. */
-export const logsOf = (dataDirectory: string): string => join(dataDirectory, "log");
+export const logDirectoryOf = (dataDirectory: string): string => join(dataDirectory, "log");
 
 /**
  * Moves the log files out of the data directory before a rewind.
  * @returns true if no log file remains in the data directory.
  */
-export function putLogsAside(dataDirectory: string, aside: string, log: Log): boolean {
-  return tolerating(log, () => {
-    if (collectedIn(logsOf(dataDirectory)).length === 0) return;
-    mkdirSync(aside, { recursive: true, mode: 0o700 });
-    move(logsOf(dataDirectory), aside);
+export function putLogsAside(dataDirectory: string, asideDirectory: string, log: Log): boolean {
+  return warnOnFailure(log, () => {
+    if (logFilesIn(logDirectoryOf(dataDirectory)).length === 0) return;
+    mkdirSync(asideDirectory, { recursive: true, mode: 0o700 });
+    moveLogFiles(logDirectoryOf(dataDirectory), asideDirectory);
   });
 }
 
@@ -34,17 +34,18 @@ export function putLogsAside(dataDirectory: string, aside: string, log: Log): bo
  * Moves preserved log files back into the data directory. They stay where they are if the data directory has
  * no log directory.
  */
-export function putLogsBack(aside: string, dataDirectory: string, log: Log): void {
-  tolerating(log, () => {
-    if (isDirectory(logsOf(dataDirectory))) move(aside, logsOf(dataDirectory));
+export function putLogsBack(asideDirectory: string, dataDirectory: string, log: Log): void {
+  warnOnFailure(log, () => {
+    if (isDirectory(logDirectoryOf(dataDirectory)))
+      moveLogFiles(asideDirectory, logDirectoryOf(dataDirectory));
   });
 }
 
 /** Removes the log files of a data directory. Call it only if all of them were copied from the source. */
 export function dropCopiedLogs(dataDirectory: string, log: Log): void {
-  const logs = logsOf(dataDirectory);
-  tolerating(log, () => {
-    for (const name of collectedIn(logs)) unlinkSync(join(logs, name));
+  const logs = logDirectoryOf(dataDirectory);
+  warnOnFailure(log, () => {
+    for (const name of logFilesIn(logs)) unlinkSync(join(logs, name));
   });
 }
 
@@ -52,17 +53,18 @@ export function dropCopiedLogs(dataDirectory: string, log: Log): void {
  * Moves log files between directories. A file whose name exists in the target stays, and the function throws
  * after it has moved the others.
  */
-function move(from: string, to: string): void {
-  const taken = collectedIn(from).filter((name) => existsSync(join(to, name)));
-  for (const name of collectedIn(from))
-    if (!taken.includes(name)) renameSync(join(from, name), join(to, name));
-  if (taken.length > 0) throw new Error(`${to} has ${taken.join(", ")} already, so they stay in ${from}`);
+function moveLogFiles(from: string, to: string): void {
+  const conflictingNames = logFilesIn(from).filter((name) => existsSync(join(to, name)));
+  for (const name of logFilesIn(from))
+    if (!conflictingNames.includes(name)) renameSync(join(from, name), join(to, name));
+  if (conflictingNames.length > 0)
+    throw new Error(`${to} has ${conflictingNames.join(", ")} already, so they stay in ${from}`);
 }
 
-function collectedIn(directory: string): readonly string[] {
+function logFilesIn(directory: string): readonly string[] {
   if (!isDirectory(directory)) return [];
   const files = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
-  return files.map(({ name }) => name).filter((name) => COLLECTED.test(name));
+  return files.map(({ name }) => name).filter((name) => LOG_FILE_NAME.test(name));
 }
 
 /**
@@ -73,7 +75,7 @@ function isDirectory(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-function tolerating(log: Log, work: () => void): boolean {
+function warnOnFailure(log: Log, work: () => void): boolean {
   try {
     work();
     return true;

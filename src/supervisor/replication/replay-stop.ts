@@ -10,12 +10,12 @@
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
-import { IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
+import { STAY_IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
 import { withArchive } from "../../postgres/backup/archive-source.ts";
 import type { ControlData } from "../../postgres/control-data.ts";
 import { type ReplayStop, stopArguments } from "../../postgres/replication/stop-setting.ts";
 import { admitsSessions } from "../../postgres/wal/admits-sessions.ts";
-import { readAhead, type WalAhead, type WalSource } from "../../postgres/wal/read-ahead.ts";
+import { type RecoveryForecast, readAhead, type WalSource } from "../../postgres/wal/read-ahead.ts";
 import type { Parts } from "../parts.ts";
 import { unavailable } from "../socket/refused.ts";
 
@@ -23,24 +23,24 @@ import { unavailable } from "../socket/refused.ts";
  * How long a start waits for a new scan of the WAL, which is well within the start's deadline. A longer scan
  * continues, and serves the next start.
  */
-const START_WAITS_MS = 5_000;
+const FIRST_START_WAIT_MS = 5_000;
 /**
  * How long a start waits for a scan that an earlier start began. The wait is short, because a member retries
  * a start soon only if that start has failed soon.
  */
-const NEXT_START_WAITS_MS = 500;
+const NEXT_START_WAIT_MS = 500;
 /**
  * The shortest interval between scans while the archive ends before the target time. A scan that takes long
  * is repeated less often.
  */
-const AGAIN_MS = 3_000;
+const RESCAN_INTERVAL_MS_MIN = 3_000;
 /** The pause between two scans is at least this multiple of the last scan's duration. */
-const PAUSE_PER_READING = 4;
+const RESCAN_PAUSE_FACTOR = 4;
 
-const WOULD_PROMOTE =
+const WOULD_PROMOTE_MESSAGE =
   "a transaction with more than 64 savepoints is open at the target time, so PostgreSQL would refuse all connections and promote itself. Choose a later time with 'guacamole member replay NAME --until TIME'";
 
-interface Found {
+interface ScanResult {
   /** Where replay must stop. Null if PostgreSQL can stop by `recovery_target_time`. */
   readonly stop: ReplayStop | null;
   /**
@@ -51,14 +51,14 @@ interface Found {
   readonly redoLsn: Lsn;
 }
 
-interface Reading {
+interface WalScan {
   readonly untilMs: number;
   /**
    * The transaction before which an earlier stop was made, and which the operator has chosen to replay past.
    */
   readonly passesXid: number | undefined;
   readonly ending: AbortController;
-  found: Promise<Found>;
+  found: Promise<ScanResult>;
   /** True while the archive ends before the target time, so that the scan is repeated. */
   isWaiting: boolean;
 }
@@ -66,12 +66,12 @@ interface Reading {
 /** Manages the WAL scan for the target time in the present settings. */
 export class ReplayStops {
   readonly #parts: Parts;
-  #reading: Reading | null = null;
+  #scan: WalScan | null = null;
   /**
    * Settles when the previous scan has finished. Scans run one after the other, because they share a
    * directory.
    */
-  #last: Promise<unknown> = Promise.resolve();
+  #previousScan: Promise<unknown> = Promise.resolve();
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -82,7 +82,7 @@ export class ReplayStops {
    * `SupervisorReport`.
    */
   get isWaiting(): boolean {
-    return this.#wanted()?.isWaiting === true;
+    return this.#currentScan()?.isWaiting === true;
   }
 
   /**
@@ -94,39 +94,42 @@ export class ReplayStops {
   async startArguments(): Promise<readonly string[]> {
     const { configuration, data } = this.#parts;
     const { untilMs, ahead } = configuration.effective?.late ?? {};
-    const known = this.#wanted();
+    const existingScan = this.#currentScan();
     if (ahead === undefined || data.isRunning) return [];
-    if (untilMs === undefined) return this.#inPlace();
-    const reading = known ?? this.#begin(untilMs, ahead.passesXid);
-    let found = await this.#awaited(reading, known === null ? START_WAITS_MS : NEXT_START_WAITS_MS);
+    if (untilMs === undefined) return this.#stayInPlaceArguments();
+    const scan = existingScan ?? this.#startScan(untilMs, ahead.passesXid);
+    let result = await this.#awaitScan(
+      scan,
+      existingScan === null ? FIRST_START_WAIT_MS : NEXT_START_WAIT_MS,
+    );
     // The scan is outdated, because the server has run since, and has written a restartpoint.
-    if (found.redoLsn !== (await this.#control()).redoLsn) {
-      this.end();
-      found = await this.#awaited(this.#begin(untilMs, reading.passesXid), START_WAITS_MS);
+    if (result.redoLsn !== (await this.#readFreshControl()).redoLsn) {
+      this.cancel();
+      result = await this.#awaitScan(this.#startScan(untilMs, scan.passesXid), FIRST_START_WAIT_MS);
     }
-    if (!found.admits) throw unavailable(WOULD_PROMOTE);
-    return found.stop === null ? [] : stopArguments(found.stop);
+    if (!result.admits) throw unavailable(WOULD_PROMOTE_MESSAGE);
+    return result.stop === null ? [] : stopArguments(result.stop);
   }
 
-  async #awaited(reading: Reading, waitsMs: number): Promise<Found> {
+  async #awaitScan(scan: WalScan, waitMs: number): Promise<ScanResult> {
     try {
-      const found = await within(reading.found, waitsMs, {
+      const result = await within(scan.found, waitMs, {
         clock: this.#parts.clock,
         what: "reading the WAL",
       });
-      reading.ending.signal.throwIfAborted();
-      return found;
+      scan.ending.signal.throwIfAborted();
+      return result;
     } catch (error) {
       if (error instanceof DeadlineExceeded)
         throw unavailable("the WAL before the target time is still being read; PostgreSQL starts after that");
-      this.end();
+      this.cancel();
       throw unavailable(`the WAL before the target time cannot be read: ${messageOf(error)}`);
     }
   }
 
-  end(): void {
-    this.#reading?.ending.abort(new Error("it is not needed any more"));
-    this.#reading = null;
+  cancel(): void {
+    this.#scan?.ending.abort(new Error("it is not needed any more"));
+    this.#scan = null;
   }
 
   /**
@@ -134,23 +137,23 @@ export class ReplayStops {
    * `recovery_min_apply_delay` is not enough, because it holds back only commits. The server would replay the
    * DROP before which it had stopped.
    */
-  async #inPlace(): Promise<readonly string[]> {
-    const control = await this.#control();
+  async #stayInPlaceArguments(): Promise<readonly string[]> {
+    const control = await this.#readFreshControl();
     const lsn = control.consistentAt?.lsn;
     // A new clone has no consistent position yet, and must replay to the end of its backup.
     if (lsn === undefined) return [];
     // The archive is not needed and may be unavailable, because `pg_wal` has the WAL that the server has
     // replayed.
     const read = (source: WalSource) => admitsSessions(source, lsn);
-    await this.#last;
+    await this.#previousScan;
     if (!(await this.#withWal(control, "false", new AbortController().signal, read)))
-      throw unavailable(`${WOULD_PROMOTE}, and restart guacamole on this host`);
-    return stopArguments({ kind: "at", untilMs: IN_PLACE_MS, xid: 0, lsn });
+      throw unavailable(`${WOULD_PROMOTE_MESSAGE}, and restart guacamole on this host`);
+    return stopArguments({ kind: "at", untilMs: STAY_IN_PLACE_MS, xid: 0, lsn });
   }
 
-  async #control(): Promise<ControlData> {
+  async #readFreshControl(): Promise<ControlData> {
     const { data } = this.#parts;
-    data.forgetControl();
+    data.invalidateControl();
     const control = await data.readControl();
     if (control === null) throw unavailable("the control file is unreadable");
     return control;
@@ -174,41 +177,50 @@ export class ReplayStops {
    * failover also removes the target time from the settings, and afterwards different WAL may lead to that
    * time.
    */
-  #wanted(): Reading | null {
-    if (this.#reading?.untilMs !== this.#parts.configuration.effective?.late?.untilMs) this.end();
-    return this.#reading;
+  #currentScan(): WalScan | null {
+    if (this.#scan?.untilMs !== this.#parts.configuration.effective?.late?.untilMs) this.cancel();
+    return this.#scan;
   }
 
-  #begin(untilMs: number, passesXid: number | undefined): Reading {
+  #startScan(untilMs: number, passesXid: number | undefined): WalScan {
     const { clock, log } = this.#parts;
-    const ending = new AbortController();
-    const read = () => this.#read(untilMs, passesXid, ending.signal);
-    const reading: Reading = { untilMs, passesXid, ending, found: this.#last.then(read), isWaiting: false };
-    const untilReached = async () => {
-      reading.isWaiting = (await reading.found).stop?.kind === "waits";
-      for (let tookMs = 0; reading.isWaiting; ) {
-        await clock.sleep(Math.max(AGAIN_MS, PAUSE_PER_READING * tookMs), ending.signal);
-        if (this.#wanted() !== reading || clock.wallMs() < untilMs) continue;
-        const beganMs = clock.nowMs();
-        const found = await read();
-        tookMs = clock.nowMs() - beganMs;
-        if (found.stop?.kind === "waits") continue;
-        reading.found = Promise.resolve(found);
-        reading.isWaiting = false;
+    const cancellation = new AbortController();
+    const read = () => this.#scanWal(untilMs, passesXid, cancellation.signal);
+    const scan: WalScan = {
+      untilMs,
+      passesXid,
+      ending: cancellation,
+      found: this.#previousScan.then(read),
+      isWaiting: false,
+    };
+    const rescanUntilReached = async () => {
+      scan.isWaiting = (await scan.found).stop?.kind === "waits";
+      for (let tookMs = 0; scan.isWaiting; ) {
+        await clock.sleep(
+          Math.max(RESCAN_INTERVAL_MS_MIN, RESCAN_PAUSE_FACTOR * tookMs),
+          cancellation.signal,
+        );
+        if (this.#currentScan() !== scan || clock.wallMs() < untilMs) continue;
+        const startedAtMs = clock.nowMs();
+        const result = await read();
+        tookMs = clock.nowMs() - startedAtMs;
+        if (result.stop?.kind === "waits") continue;
+        scan.found = Promise.resolve(result);
+        scan.isWaiting = false;
       }
     };
-    this.#last = untilReached().catch((error: unknown) => {
-      if (ending.signal.aborted) return;
+    this.#previousScan = rescanUntilReached().catch((error: unknown) => {
+      if (cancellation.signal.aborted) return;
       log.warn("supervisor.replay.not-read", { error: messageOf(error) });
-      if (reading.isWaiting) this.end();
+      if (scan.isWaiting) this.cancel();
     });
-    this.#reading = reading;
-    return reading;
+    this.#scan = scan;
+    return scan;
   }
 
-  async #read(untilMs: number, passesXid: number | undefined, signal: AbortSignal): Promise<Found> {
+  async #scanWal(untilMs: number, passesXid: number | undefined, signal: AbortSignal): Promise<ScanResult> {
     const { configuration, log } = this.#parts;
-    const control = await this.#control();
+    const control = await this.#readFreshControl();
     const restoreCommand = configuration.effective?.late?.ahead?.restoreCommand || "false";
     const { redoLsn, consistentAt } = control;
     const dataLsn = consistentAt?.lsn ?? redoLsn;
@@ -231,15 +243,16 @@ export class ReplayStops {
  * needed.
  */
 function chooseStop(
-  { effects, isReached, endLsn }: WalAhead,
+  { effects, isReached, endLsn }: RecoveryForecast,
   dataLsn: Lsn,
   passesXid: number | undefined,
 ): Omit<ReplayStop, "untilMs"> | null {
-  const first = effects.find(
+  const firstEffect = effects.find(
     ({ kind, xid, lsn, isAfterLastCommit }) =>
       lsn >= dataLsn && xid !== passesXid && (isAfterLastCommit || kind !== "other"),
   );
-  if (!isReached) return { kind: "waits", xid: 0, lsn: first?.lsn ?? (Math.max(endLsn, dataLsn) as Lsn) };
-  if (first === undefined) return null;
-  return { kind: first.isAfterLastCommit ? "at" : "short", xid: first.xid, lsn: first.lsn };
+  if (!isReached)
+    return { kind: "waits", xid: 0, lsn: firstEffect?.lsn ?? (Math.max(endLsn, dataLsn) as Lsn) };
+  if (firstEffect === undefined) return null;
+  return { kind: firstEffect.isAfterLastCommit ? "at" : "short", xid: firstEffect.xid, lsn: firstEffect.lsn };
 }

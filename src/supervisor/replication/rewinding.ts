@@ -10,19 +10,23 @@ import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import { NO_ROOM_FOR_REWIND } from "../../cluster/replication/copies.ts";
+import { NO_SPACE_FOR_REWIND } from "../../cluster/replication/copies.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
-import { firstLack } from "../../disk/room.ts";
+import { firstSpaceShortage } from "../../disk/room.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { syncData } from "../../postgres/file-system-sync.ts";
 import { psql } from "../../postgres/psql.ts";
-import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
-import { mayGoElsewhere, runRewind } from "../../postgres/replication/rewind.ts";
-import { keepOwnFiles } from "../../postgres/site/source-files.ts";
+import {
+  preserveCommonWal,
+  removeCommonWalLinks,
+  restoreCommonWal,
+} from "../../postgres/replication/common-wal.ts";
+import { mayWorkInOtherDatabase, runRewind } from "../../postgres/replication/rewind.ts";
+import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
 import type { JobProgram, ProgramFailure } from "../../system/program.ts";
 import { requireSuccess } from "../current-task.ts";
-import { refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
+import { refusePledged, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
 import type { SpareWal } from "../failover/spare-wal.ts";
 import type { HostJob } from "../host-jobs.ts";
 import type { Parts } from "../parts.ts";
@@ -40,7 +44,7 @@ const MB = 2 ** 20;
  * Selects the sizes and paths of the source's files. The query uses only functions that `pg_rewind` needs
  * too. It lists the directories level by level, so its `LIMIT` can only leave out files of tables.
  */
-const SOURCE_FILES = `WITH RECURSIVE files (path, size, isdir) AS (
+const SOURCE_FILES_QUERY = `WITH RECURSIVE files (path, size, isdir) AS (
   VALUES ('.', 0::bigint, true)
   UNION ALL SELECT path || '/' || name, file.size, file.isdir
     FROM files, pg_ls_dir(CASE WHEN files.isdir THEN path END, true, false) AS name, pg_stat_file(path || '/' || name, true) AS file
@@ -52,10 +56,10 @@ export class Rewinding {
   readonly #parts: Parts;
   readonly #paths: StatePaths;
   readonly #job: HostJob<never>;
-  readonly #spare: SpareWal;
+  readonly #spareWal: SpareWal;
 
-  constructor(parts: Parts, spare: SpareWal) {
-    this.#spare = spare;
+  constructor(parts: Parts, spareWal: SpareWal) {
+    this.#spareWal = spareWal;
     this.#parts = parts;
     this.#paths = parts.paths;
     this.#job = parts.jobs.add("rewind", () => this.#recover());
@@ -63,7 +67,7 @@ export class Rewinding {
 
   /** Removes the hard links to common WAL that a finished or interrupted rewind has left behind. */
   #recover(): void {
-    for (const directory of this.#keptPlaces()) forgetCommonWal(directory);
+    for (const directory of this.#commonWalDirectories()) removeCommonWalLinks(directory);
   }
 
   async rewind(request: RewindRequest): Promise<void> {
@@ -73,14 +77,14 @@ export class Rewinding {
     configuration.requireCertificates();
     const clusterId = data.requireOurs("rewind");
     data.requireTrusted("not rewound");
-    data.refuseOther("not rewound");
-    fencing.keep(withNewest(fencing.current, request.epoch));
+    data.refuseUnexpectedData("not rewound");
+    fencing.save(withNewestEpoch(fencing.current, request.epoch));
     configuration.apply();
     await task
       .run(request.epoch, (program) => this.#rewind(request, clusterId, program), this.#job)
       // The spare segments that were set aside are removed, because the server's start may need their disk
       // space.
-      .finally(() => this.#spare.removeAside());
+      .finally(() => this.#spareWal.removeAside());
   }
 
   async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgram): Promise<void> {
@@ -89,65 +93,69 @@ export class Rewinding {
     try {
       const control = await data.requireControl();
       await data.completeWal();
-      const fork = { timeline: request.forkTimeline, lsn: request.forkLsn };
-      const kept = await data.keepFork(fork, request.forkCare);
-      await trimForRewind(this.#parts, control, fork);
-      await this.#spare.putAsideForRewind(control);
-      const [first, second] = MEMBER_DATABASES;
+      const divergence = { timeline: request.forkTimeline, lsn: request.forkLsn };
+      const kept = await data.saveDivergedWal(divergence, request.forkCare);
+      await trimForRewind(this.#parts, control, divergence);
+      await this.#spareWal.putAsideForRewind(control);
+      const [firstDatabase, secondDatabase] = MEMBER_DATABASES;
       const sourceIn = (database: string) =>
         configuration.connection(request.source, "guacamole_rewind", database);
-      await requireRoomForRewind(this.#parts, sourceIn(first), program.signal);
+      await requireSpaceForRewind(this.#parts, sourceIn(firstDatabase), program.signal);
       const usesSyncfs = await this.#usesSyncfs();
       data.requireStopped();
-      const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
+      const keptDirectory = this.#preserveCommonWal(request, control.walSegmentBytes);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
       const directory = await data.inspect();
       data.distrust("a rewind was interrupted, so the data directory is inconsistent", directory);
       const areLogsAside = putLogsAside(this.#paths.dataDirectory, this.#paths.keptLogsDirectory, log);
       const isOutside = request.source.outside !== undefined;
-      const putOwnFilesBack = isOutside ? keepOwnFiles(this.#paths.dataDirectory) : null;
-      task.progressed("rewind", "comparing", null);
-      let isTouched = false;
-      const place = { binDirectory: installation.binDirectory, dataDirectory: this.#paths.dataDirectory };
-      const rewindBy = (database: string) =>
+      const restoreLocalFiles = isOutside ? saveLocalConfigFiles(this.#paths.dataDirectory) : null;
+      task.reportProgress("rewind", "comparing", null);
+      let isModified = false;
+      const directories = {
+        binDirectory: installation.binDirectory,
+        dataDirectory: this.#paths.dataDirectory,
+      };
+      const rewindViaDatabase = (database: string) =>
         runRewind({
-          ...place,
+          ...directories,
           configFile: this.#paths.configFile,
           source: sourceIn(database),
           isSyncedLater: usesSyncfs,
           program,
-          onProgress: (phase, progress) => task.progressed("rewind", phase, progress),
-          onTouching: () => {
-            isTouched = true;
+          onProgress: (phase, progress) => task.reportProgress("rewind", phase, progress),
+          onModifying: () => {
+            isModified = true;
             task.passPointOfNoReturn();
           },
         });
-      let rewound = await rewindBy(first);
-      if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
+      let rewound = await rewindViaDatabase(firstDatabase);
+      if (!rewound.ok && mayWorkInOtherDatabase(rewound.error.stderr))
+        rewound = await rewindViaDatabase(secondDatabase);
       // The sync method is chosen again, because the rewind may have added a tablespace on another disk.
       if (rewound.ok && usesSyncfs)
-        rewound = await syncData(place, await configuration.chooseSyncMethod(), program);
-      data.forgetControl();
+        rewound = await syncData(directories, await configuration.chooseSyncMethod(), program);
+      data.invalidateControl();
       // The data is known to be unchanged only if the output of `pg_rewind` was read to its end.
-      const isUntouched = ({ exitCode, wasCancelled }: ProgramFailure) =>
-        !isTouched && (exitCode !== undefined || wasCancelled);
-      if (!rewound.ok && !isUntouched(rewound.error)) {
-        data.giveUpOn(`a rewind failed: ${rewound.error.message}`, directory);
+      const isUnmodified = ({ exitCode, wasCancelled }: ProgramFailure) =>
+        !isModified && (exitCode !== undefined || wasCancelled);
+      if (!rewound.ok && !isUnmodified(rewound.error)) {
+        data.distrustNow(`a rewind failed: ${rewound.error.message}`, directory);
         requireSuccess(rewound);
       }
-      if (rewound.ok) putOwnFilesBack?.();
+      if (rewound.ok) restoreLocalFiles?.();
       // `pg_rewind` copies the source's control file, but leaves unchanged pages as they are. It does not
       // check that both servers use data checksums.
       if (rewound.ok && !control.hasChecksums && (await data.requireControl()).hasChecksums) {
         const why = "the source has data checksums, and the pages that a rewind keeps here have none";
-        data.giveUpOn(why, directory);
+        data.distrustNow(why, directory);
         throw unavailable(why);
       }
-      if (rewound.ok && keptDirectory !== null) this.#putCommonBack(keptDirectory);
+      if (rewound.ok && keptDirectory !== null) this.#restoreCommonWal(keptDirectory);
       if (rewound.ok && areLogsAside) dropCopiedLogs(this.#paths.dataDirectory, log);
       ensureStandbySignal(this.#paths.dataDirectory);
       markDataDirectory(this.#paths.dataDirectory, clusterId);
-      if (rewound.ok) fencing.keep(withWal(fencing.current, request));
+      if (rewound.ok) fencing.save(withWalEpoch(fencing.current, request));
       data.trust();
       requireSuccess(rewound);
     } finally {
@@ -171,12 +179,12 @@ export class Rewinding {
    * Preserves the common WAL as hard links, and returns their directory. Returns null if that fails. A member
    * that lacks this WAL after the rewind is cloned again.
    */
-  #keepCommon({ forkTimeline, forkLsn }: RewindRequest, segmentBytes: number): string | null {
+  #preserveCommonWal({ forkTimeline, forkLsn }: RewindRequest, segmentBytes: number): string | null {
     const { dataDirectory } = this.#paths;
-    const [keptDirectory] = this.#keptPlaces();
+    const [keptDirectory] = this.#commonWalDirectories();
     try {
       if (keptDirectory === undefined) throw new Error("its directory is a mount point of its own");
-      keepCommonWal({ dataDirectory, keptDirectory, segmentBytes, forkTimeline, forkLsn });
+      preserveCommonWal({ dataDirectory, keptDirectory, segmentBytes, forkTimeline, forkLsn });
       return keptDirectory;
     } catch (error) {
       this.#parts.log.warn("supervisor.rewind.wal-not-kept", { why: messageOf(error) });
@@ -188,10 +196,10 @@ export class Rewinding {
    * Restores the preserved WAL. A failure is only logged, because the later check of how far the WAL reaches
    * finds the gap, and the member is then cloned again.
    */
-  #putCommonBack(keptDirectory: string): void {
+  #restoreCommonWal(keptDirectory: string): void {
     const { log } = this.#parts;
     try {
-      const segments = putCommonWalBack({ dataDirectory: this.#paths.dataDirectory, keptDirectory });
+      const segments = restoreCommonWal({ dataDirectory: this.#paths.dataDirectory, keptDirectory });
       if (segments > 0) log.info("supervisor.rewind.wal-put-back", { segments });
     } catch (error) {
       log.warn("supervisor.rewind.wal-not-put-back", { why: messageOf(error) });
@@ -202,7 +210,7 @@ export class Rewinding {
    * Returns the directory for the hard links to common WAL, which is beside the WAL itself. The list is empty
    * if the separate WAL directory cannot be resolved.
    */
-  #keptPlaces(): readonly string[] {
+  #commonWalDirectories(): readonly string[] {
     const wal = separateWalOf(this.#paths.dataDirectory);
     if (!wal.ok) return [];
     return [wal.value === null ? this.#paths.commonWalDirectory : `${wal.value}.guacamole-common`];
@@ -221,33 +229,35 @@ type RewindRequest = SupervisorRequest<"rewind">;
  *
  * @throws {RequestRefused} if a disk lacks that space.
  */
-async function requireRoomForRewind(
+async function requireSpaceForRewind(
   { installation: { binDirectory }, paths, log }: Parts,
   server: ReplicationConnection,
   signal: AbortSignal,
 ): Promise<void> {
   const session = { kind: "guest", server } as const;
-  const listed = await psql({
+  const listing = await psql({
     binDirectory,
     session,
-    script: [SOURCE_FILES],
+    script: [SOURCE_FILES_QUERY],
     signal,
     deadlineMs: LISTING_MS_MAX,
   });
-  if (!listed.ok) return log.warn("supervisor.rewind.room-unknown", { why: listed.error.why });
-  const growth = new Map<string, number>();
-  for (const line of listed.value.lines) {
-    const [, size, path = "", top = ""] = /^(\d+)\|\.\/((pg_tblspc\/\d+|pg_wal|base|).*)/.exec(line) ?? [];
-    const own = await unlessMissing(stat(join(paths.dataDirectory, path)));
-    const more = Number(size) - (own?.size ?? 0);
-    if (more > 0) growth.set(top, (growth.get(top) ?? 0) + more);
+  if (!listing.ok) return log.warn("supervisor.rewind.room-unknown", { why: listing.error.why });
+  const growthByDirectory = new Map<string, number>();
+  for (const line of listing.value.lines) {
+    const [, size, path = "", topDirectory = ""] =
+      /^(\d+)\|\.\/((pg_tblspc\/\d+|pg_wal|base|).*)/.exec(line) ?? [];
+    const localFile = await unlessMissing(stat(join(paths.dataDirectory, path)));
+    const extraBytes = Number(size) - (localFile?.size ?? 0);
+    if (extraBytes > 0)
+      growthByDirectory.set(topDirectory, (growthByDirectory.get(topDirectory) ?? 0) + extraBytes);
   }
   // A tablespace that only the source has is left out, because its disk on this host is not known.
-  const needs = [...growth]
-    .map(([top, bytes]) => ({ place: join(paths.dataDirectory, top), bytes }))
+  const needs = [...growthByDirectory]
+    .map(([topDirectory, bytes]) => ({ place: join(paths.dataDirectory, topDirectory), bytes }))
     .filter(({ place }) => isPresent(place));
-  const lack = await firstLack(needs);
-  if (lack === null) return;
-  const sizes = `${Math.ceil(lack.bytes / MB)} MB on the disk of ${lack.place}, but only ${Math.floor(lack.freeBytes / MB)} MB are free`;
-  throw new RequestRefused("program-failed", `${NO_ROOM_FOR_REWIND}: it needs ${sizes}`);
+  const shortage = await firstSpaceShortage(needs);
+  if (shortage === null) return;
+  const sizes = `${Math.ceil(shortage.bytes / MB)} MB on the disk of ${shortage.place}, but only ${Math.floor(shortage.freeBytes / MB)} MB are free`;
+  throw new RequestRefused("program-failed", `${NO_SPACE_FOR_REWIND}: it needs ${sizes}`);
 }

@@ -9,11 +9,11 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isMountPoint } from "../../disk/mount-point.ts";
-import { ASIDE } from "../../postgres/wal/spare-segments.ts";
+import { ASIDE_PREFIX } from "../../postgres/wal/spare-segments.ts";
 import { PROBE_FILE } from "../status/disk-probe.ts";
 
 /** Matches the name of a WAL directory that belongs to replaced data. */
-const REPLACED = /\.(?:aside|before-restore)$/;
+const REPLACED_WAL_DIRECTORY = /\.(?:aside|before-restore)$/;
 
 /**
  * Returns the WAL directory for a clone, or null if the present WAL is inside the data directory. The clone's
@@ -36,7 +36,7 @@ export function separateWalOf(dataDirectory: string): Result<string | null, stri
  * Returns the same as `separateWalOf`, but logs a failure and returns null, as when the WAL disk is missing.
  * The new data then has its WAL inside the data directory.
  */
-export function keptWalOf(dataDirectory: string, log: Log): string | null {
+export function usableSeparateWalOf(dataDirectory: string, log: Log): string | null {
   const wal = separateWalOf(dataDirectory);
   if (wal.ok) return wal.value;
   log.warn("supervisor.wal-directory.not-kept", { message: wal.error });
@@ -74,9 +74,9 @@ export async function removeSeparateWal(dataDirectory: string, other: string): P
   const otherLink = join(other, "pg_wal");
   if (existsSync(otherLink) && realpathSync(otherLink) === directory) return;
   for (const name of readdirSync(directory))
-    if (WAL_FILE.test(name) || name.startsWith(ASIDE) || name === PROBE_FILE)
+    if (WAL_FILE.test(name) || name.startsWith(ASIDE_PREFIX) || name === PROBE_FILE)
       await rm(join(directory, name), { recursive: true, force: true });
-  if (REPLACED.test(directory)) await rm(directory, { recursive: true, force: true });
+  if (REPLACED_WAL_DIRECTORY.test(directory)) await rm(directory, { recursive: true, force: true });
 }
 
 /** Checks whether `pg_wal` is a symbolic link, even a dangling one. */

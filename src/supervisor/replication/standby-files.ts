@@ -13,16 +13,16 @@ import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
-import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
-import { endOfReplay, readChain } from "../../postgres/wal/replay-end.ts";
+import { endOfReplay, readRecordChain } from "../../postgres/wal/replay-end.ts";
 import {
   ancestorsIn,
   isPlaceholder,
   newestHistory,
   readAncestors,
 } from "../../postgres/wal/timeline-history.ts";
-import { endTornRecord, missingPageOf } from "../../postgres/wal/torn-record.ts";
+import { missingPageOf, terminateTornRecord } from "../../postgres/wal/torn-record.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
 import type { Parts } from "../parts.ts";
@@ -31,7 +31,7 @@ import { WORKER_TITLES } from "../process/headway-watch.ts";
 import { processTitle } from "../process/process-table.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
-import type { Look } from "./wal-reach.ts";
+import type { ObservationRequest } from "./wal-reach.ts";
 
 /**
  * How long a report waits for a scan of the WAL. The limit is shorter than the member waits for the report. A
@@ -43,7 +43,7 @@ const READ_MS_MAX = 1_000;
  * A standby whose replay makes no progress: the positions that PostgreSQL reports, and the server's start
  * time by the host's wall clock.
  */
-interface StandingStandby {
+interface StalledStandby {
   readonly dataDirectory: string;
   readonly startedAtMs: number;
   /** The newest timeline of which the standby has a segment. */
@@ -55,8 +55,8 @@ interface StandingStandby {
 export class StandbyFiles {
   readonly #parts: Parts;
   /** The end of WAL that the last scan found, and the postmaster that was running then. */
-  #read: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
-  #isReading = false;
+  #lastWalEnd: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
+  #isScanning = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -66,12 +66,14 @@ export class StandbyFiles {
    * Returns the part of the supervisor's report that is about a running standby. Depending on the request,
    * that is the state of its replay, the end of its WAL, or the obstacle to its replay.
    */
-  async look(asked: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "obstacle">> {
-    const { isStarting, endFrom, standsAt } = asked;
+  async observe(
+    request: ObservationRequest,
+  ): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "obstacle">> {
+    const { isStarting, endFrom, standsAt } = request;
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
-    const isAsked = isStarting === true || endFrom !== undefined || standsAt !== undefined;
-    if (server === null || !isAsked || data.needsClone !== null) return {};
+    const isRequested = isStarting === true || endFrom !== undefined || standsAt !== undefined;
+    if (server === null || !isRequested || data.needsClone !== null) return {};
     // While `backup_label` exists, the control file is not up to date. PostgreSQL removes the label once the
     // control file has the label's content.
     if (await exists(join(paths.dataDirectory, "backup_label"))) return {};
@@ -85,14 +87,14 @@ export class StandbyFiles {
         timeline === standsAt.timeline ? findObstacle(standby, pages) : null,
       );
       if (obstacle?.kind === "damaged-wal")
-        data.noteConfirmed({ timeline: standsAt.timeline, lsn: standsAt.receivedLsn });
+        data.recordConfirmedWal({ timeline: standsAt.timeline, lsn: standsAt.receivedLsn });
       return obstacle === null ? {} : { obstacle };
     }
     if (endFrom === undefined) {
-      const replay = await this.#replay(server, control);
+      const replay = await this.#readReplayState(server, control);
       return replay === null ? {} : { replay };
     }
-    const walEnd = await this.#end(server, control, endFrom, isStarting === true);
+    const walEnd = await this.#findWalEnd(server, control, endFrom, isStarting === true);
     return walEnd === null ? {} : { walEnd };
   }
 
@@ -101,18 +103,20 @@ export class StandbyFiles {
    * it before the standby starts, or follows a new primary. It never rejects, because most standbys continue
    * without this repair, and one that does not is restarted.
    *
-   * @param fork the position at which the new timeline branches off. If absent, the function handles each
+   * @param switchPoint the position at which the new timeline branches off. If absent, the function handles each
    * timeline switch in the newest local history that replay has not passed.
    */
-  async endTornRecord(fork?: Position): Promise<void> {
+  async endTornRecord(switchPoint?: Position): Promise<void> {
     const { data, postmaster, paths, log } = this.#parts;
     const directory = join(paths.dataDirectory, "pg_wal");
     try {
       const control = await data.readControl();
       if (control === null) return;
-      for (const each of fork === undefined ? forksFrom(paths.dataDirectory, control.timeline) : [fork]) {
+      for (const each of switchPoint === undefined
+        ? timelineSwitchesFrom(paths.dataDirectory, control.timeline)
+        : [switchPoint]) {
         const mayWrite = () => postmaster.walReceiverStatus() === null;
-        const pageLsn = await endTornRecord(directory, each, formOf(control), mayWrite);
+        const pageLsn = await terminateTornRecord(directory, each, walSizesOf(control), mayWrite);
         if (pageLsn !== null)
           log.info("supervisor.wal.torn-record-ended", {
             at: formatPosition(each),
@@ -133,7 +137,7 @@ export class StandbyFiles {
    * Reads the state of replay from the startup process. Returns null if there is no such process, as at the
    * very start or end of a server's run.
    */
-  async #replay(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
+  async #readReplayState(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
     const { postmaster } = this.#parts;
     const startup = postmaster
       .processes()
@@ -145,19 +149,20 @@ export class StandbyFiles {
       this.#settings?.late !== undefined || / recovery_target_time=\d/.test(processTitle(server.pid) ?? "");
     // Replay reads ahead, so the startup process may have closed its segment before it starts to wait for a
     // query. Its process title still names that segment.
-    const [, heldAt = ""] = / recovering (\w{24}) waiting\s*$/.exec(processTitle(startup.pid) ?? "") ?? [];
+    const [, waitingSegment = ""] =
+      / recovering (\w{24}) waiting\s*$/.exec(processTitle(startup.pid) ?? "") ?? [];
     const segmentLsn =
-      (await openSegment(startup.pid, control.walSegmentBytes)) ??
-      parseWalSegment(heldAt, control.walSegmentBytes)?.startLsn ??
+      (await openSegmentLsnOf(startup.pid, control.walSegmentBytes)) ??
+      parseWalSegment(waitingSegment, control.walSegmentBytes)?.startLsn ??
       null;
     const isAsleep = processStat(startup.pid)?.[0] === "S";
-    const isLast = async (lsn: Lsn) =>
+    const isLastSegment = async (lsn: Lsn) =>
       (await this.#withPages(control, (pages) => pages.at(lsn + control.walSegmentBytes))) === null;
     return {
       segmentLsn,
       isLate,
       isAsleep,
-      isWaiting: isAsleep && (segmentLsn === null || (await isLast(segmentLsn))),
+      isWaiting: isAsleep && (segmentLsn === null || (await isLastSegment(segmentLsn))),
     };
   }
 
@@ -168,30 +173,31 @@ export class StandbyFiles {
    * @param mustSync true if PostgreSQL has not reported how far its WAL is flushed, so that the files must be
    * synced first.
    */
-  async #end(
+  async #findWalEnd(
     server: RunningPostmaster,
     control: ControlData,
     knownLsn: Lsn,
     mustSync: boolean,
   ): Promise<Position | null> {
     const { data, clock } = this.#parts;
-    if (this.#isReading) return null;
+    if (this.#isScanning) return null;
     const effective = this.#settings;
     if (effective !== null && !receivesWal(effective)) await data.completeWal();
-    const isSame = this.#read?.of.pid === server.pid && this.#read.of.startTicks === server.startTicks;
-    const fromLsn = Math.max(knownLsn, (isSame ? this.#read?.lsn : undefined) ?? 0) as Lsn;
-    this.#isReading = true;
-    const reading = this.#withPages(control, async (pages, timeline) => {
+    const isSameServer =
+      this.#lastWalEnd?.of.pid === server.pid && this.#lastWalEnd.of.startTicks === server.startTicks;
+    const fromLsn = Math.max(knownLsn, (isSameServer ? this.#lastWalEnd?.lsn : undefined) ?? 0) as Lsn;
+    this.#isScanning = true;
+    const scan = this.#withPages(control, async (pages, timeline) => {
       const lsn = await endOfReplay(pages, control.redoLsn, fromLsn);
       if (lsn === null) return null;
       if (mustSync) await pages.sync(lsn - 1);
-      this.#read = { of: server, lsn };
+      this.#lastWalEnd = { of: server, lsn };
       return { timeline, lsn };
     }).finally(() => {
-      this.#isReading = false;
+      this.#isScanning = false;
     });
     try {
-      return await within(reading, READ_MS_MAX, { clock, what: "reading the WAL" });
+      return await within(scan, READ_MS_MAX, { clock, what: "reading the WAL" });
     } catch (error) {
       if (error instanceof DeadlineExceeded) return null;
       throw error;
@@ -213,10 +219,10 @@ export class StandbyFiles {
       (newest, name) => Math.max(newest, parseWalSegment(name, control.walSegmentBytes)?.timeline ?? 0),
       control.timeline as number,
     ) as TimelineId;
-    for (let later = control.timeline + 1; later <= timeline; later += 1)
-      if (!names.has(historyFileName(later as TimelineId))) return null;
+    for (let laterTimeline = control.timeline + 1; laterTimeline <= timeline; laterTimeline += 1)
+      if (!names.has(historyFileName(laterTimeline as TimelineId))) return null;
     const history = { timeline, ancestors: ancestorsIn(directory, timeline) };
-    await using pages = new RecoveryPages(directory, history, formOf(control));
+    await using pages = new RecoveryPages(directory, history, walSizesOf(control));
     return await read(pages, timeline);
   }
 }
@@ -225,7 +231,7 @@ export class StandbyFiles {
  * Returns the positions at which the newest timeline history leaves the timeline `first` and each later
  * timeline.
  */
-function forksFrom(dataDirectory: string, first: TimelineId): readonly Position[] {
+function timelineSwitchesFrom(dataDirectory: string, first: TimelineId): readonly Position[] {
   return readAncestors(dataDirectory, newestHistory(dataDirectory) ?? first)
     .filter(({ timeline }) => timeline >= first)
     .map(({ timeline, endLsn }) => ({ timeline, lsn: endLsn }));
@@ -234,7 +240,7 @@ function forksFrom(dataDirectory: string, first: TimelineId): readonly Position[
 /**
  * Returns the start LSN of the WAL segment that a process has open. Null if the process has no segment open.
  */
-async function openSegment(pid: number, segmentBytes: number): Promise<Lsn | null> {
+async function openSegmentLsnOf(pid: number, segmentBytes: number): Promise<Lsn | null> {
   // Errors are ignored, because the process may exit, or close a file, at any moment.
   const descriptors = await readdir(`/proc/${pid}/fd`).catch(() => []);
   const paths = await Promise.all(descriptors.map((fd) => readlink(`/proc/${pid}/fd/${fd}`).catch(() => "")));
@@ -246,11 +252,11 @@ async function openSegment(pid: number, segmentBytes: number): Promise<Lsn | nul
  * null if the files show no obstacle.
  * @throws errors of the file system, because a file that cannot be read is no evidence of damage.
  */
-async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Promise<ReplayObstacle | null> {
+async function findObstacle(standby: StalledStandby, pages: RecoveryPages): Promise<ReplayObstacle | null> {
   const { dataDirectory, timeline, replayedLsn, receivedLsn } = standby;
   const newest = newestHistory(dataDirectory) ?? timeline;
   const ancestors = readAncestors(dataDirectory, newest);
-  if (aimsAtLostTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
+  if (targetsAbandonedTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
   if (receivedLsn <= replayedLsn) return null;
   const damage = { kind: "damaged-wal", atLsn: replayedLsn } as const;
   // PostgreSQL validates the first page of a segment whenever it opens the file, even to read a later page.
@@ -259,9 +265,11 @@ async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Pro
   // a gigabyte long.
   const missingLsn = await missingPageOf(pages, replayedLsn);
   if (missingLsn === null || missingLsn < receivedLsn)
-    return (await readChain(pages, replayedLsn, () => false)) === null ? damage : null;
-  const isAtFork = ancestors.some((each) => each.timeline === timeline && each.endLsn === replayedLsn);
-  return isAtFork && (await pages.at(missingLsn)) === null ? { kind: "torn-record" } : null;
+    return (await readRecordChain(pages, replayedLsn, () => false)) === null ? damage : null;
+  const isAtTimelineSwitch = ancestors.some(
+    (each) => each.timeline === timeline && each.endLsn === replayedLsn,
+  );
+  return isAtTimelineSwitch && (await pages.at(missingLsn)) === null ? { kind: "torn-record" } : null;
 }
 
 /**
@@ -270,16 +278,16 @@ async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Pro
  * server was started after the newest history file arrived, because PostgreSQL then targets the newest
  * timeline.
  */
-function aimsAtLostTimeline(
-  { dataDirectory, startedAtMs, timeline }: StandingStandby,
+function targetsAbandonedTimeline(
+  { dataDirectory, startedAtMs, timeline }: StalledStandby,
   newest: TimelineId,
   ancestors: readonly Ancestor[],
 ): boolean {
   const pathOf = (each: number) => join(dataDirectory, "pg_wal", historyFileName(each as TimelineId));
   const statOf = (each: number) => statSync(pathOf(each), { throwIfNoEntry: false });
-  for (let later = timeline + 1; later < newest; later += 1) {
-    const isAncestor = ancestors.some((each) => each.timeline === later);
-    if (!isAncestor && statOf(later) !== undefined && !isPlaceholder(pathOf(later)))
+  for (let laterTimeline = timeline + 1; laterTimeline < newest; laterTimeline += 1) {
+    const isAncestor = ancestors.some((each) => each.timeline === laterTimeline);
+    if (!isAncestor && statOf(laterTimeline) !== undefined && !isPlaceholder(pathOf(laterTimeline)))
       return (statOf(newest)?.mtimeMs ?? 0) > startedAtMs;
   }
   return false;

@@ -8,12 +8,12 @@ import { join } from "node:path";
 import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { syncPath } from "../../disk/durable-file.ts";
-import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { oldSegments } from "../../postgres/wal/old-segments.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { askProgram } from "../../system/program.ts";
-import { walRoomOf } from "../parameters/kept-wal.ts";
+import { walSpaceOf } from "../parameters/kept-wal.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
@@ -35,13 +35,13 @@ export async function trimWal(parts: Parts, request: SupervisorRequest<"trim-wal
   const { paths, data, task } = parts;
   data.requireOurs("remove WAL from");
   data.requireTrusted("no WAL is removed");
-  data.refuseOther("no WAL is removed");
+  data.refuseUnexpectedData("no WAL is removed");
   const inodeOf = () => statSync(join(paths.dataDirectory, "pg_wal")).ino;
   const inode = inodeOf();
-  data.forgetControl();
+  data.invalidateControl();
   const control = await data.requireControl();
   await removeOldWal(parts, control, {
-    beforeLsn: request.beforeLsn ?? (await keptFrom(parts, control)),
+    beforeLsn: request.beforeLsn ?? (await retainedFromLsn(parts, control)),
     mostBytes: request.mostBytes,
     // A rewind, a clone or a restore may start during the removal, and its files can have the same names.
     isSameData: () => !task.isReplacingData && inodeOf() === inode,
@@ -54,12 +54,16 @@ export async function trimWal(parts: Parts, request: SupervisorRequest<"trim-wal
  * more than a third of the space that is available to it. The rewind needs all WAL since the last checkpoint
  * before the point of divergence, so nothing is removed if the control file names a later checkpoint.
  */
-export async function trimForRewind(parts: Parts, control: ControlData, fork: Position): Promise<void> {
-  if (control.checkpointTimeline > fork.timeline || control.checkpointLsn >= fork.lsn) return;
+export async function trimForRewind(parts: Parts, control: ControlData, divergence: Position): Promise<void> {
+  if (control.checkpointTimeline > divergence.timeline || control.checkpointLsn >= divergence.lsn) return;
   try {
-    const { walBytes, freeBytes } = await walRoomOf(parts.paths.dataDirectory);
+    const { walBytes, freeBytes } = await walSpaceOf(parts.paths.dataDirectory);
     if (walBytes <= freeBytes / 2) return;
-    await removeOldWal(parts, control, { beforeLsn: fork.lsn, mostBytes: walBytes, isSameData: () => true });
+    await removeOldWal(parts, control, {
+      beforeLsn: divergence.lsn,
+      mostBytes: walBytes,
+      isSameData: () => true,
+    });
   } catch (error) {
     // The failure is only logged, because the rewind may fit on the disk anyway.
     parts.log.warn("supervisor.wal.not-trimmed", { why: messageOf(error) });
@@ -71,40 +75,41 @@ async function removeOldWal(parts: Parts, control: ControlData, removal: Removal
   const walDirectory = join(dataDirectory, "pg_wal");
   const isSummarizing =
     parts.installation.major >= 17 && (await settingInFiles(parts, "summarize_wal")) === "on";
-  const old = oldSegments(dataDirectory, control, removal.beforeLsn, isSummarizing);
-  const wanted = old.slice(0, Math.ceil(removal.mostBytes / control.walSegmentBytes));
-  if (wanted.length === 0) return;
-  const mode = await settingInFiles(parts, "archive_mode");
-  const markOf = (name: string, kind: "done" | "ready") =>
+  const removableSegments = oldSegments(dataDirectory, control, removal.beforeLsn, isSummarizing);
+  const segmentsToRemove = removableSegments.slice(0, Math.ceil(removal.mostBytes / control.walSegmentBytes));
+  if (segmentsToRemove.length === 0) return;
+  const archiveMode = await settingInFiles(parts, "archive_mode");
+  const statusFileOf = (name: string, kind: "done" | "ready") =>
     join(walDirectory, "archive_status", `${name}.${kind}`);
-  const isUnmarked = (name: string) =>
-    !existsSync(markOf(name, "ready")) && !existsSync(markOf(name, "done"));
-  const isArchiver = mode === "always" || (mode === "on" && !isStandby(dataDirectory));
+  const hasNoStatusFile = (name: string) =>
+    !existsSync(statusFileOf(name, "ready")) && !existsSync(statusFileOf(name, "done"));
+  const isArchiver = archiveMode === "always" || (archiveMode === "on" && !isStandby(dataDirectory));
   // A server that archives must have archived a segment before it is removed. A standby that does not archive
   // never changes its archive status files, so they are ignored. WAL that a former primary has yet to archive
   // is preserved by hard links (`backup/unarchived-wal.ts`).
-  const mayGo = (name: string) => !isArchiver || existsSync(markOf(name, "done"));
+  const mayRemove = (name: string) => !isArchiver || existsSync(statusFileOf(name, "done"));
   // The control file is synced first. After a power cut, recovery must not start from an earlier checkpoint
   // than the one that was read.
   await syncPath(join(dataDirectory, "global", "pg_control"));
   let segments = 0;
-  for (const { name } of wanted) {
-    if (!removal.isSameData() || !mayGo(name)) break;
-    for (const file of [join(walDirectory, name), markOf(name, "done"), markOf(name, "ready")])
+  for (const { name } of segmentsToRemove) {
+    if (!removal.isSameData() || !mayRemove(name)) break;
+    for (const file of [join(walDirectory, name), statusFileOf(name, "done"), statusFileOf(name, "ready")])
       await rm(file, { force: true });
     segments += 1;
   }
   // A segment without an archive status file gets a `.ready` file. PostgreSQL would create that file only
   // when a checkpoint is about to remove the segment, which a raised `wal_keep_size` prevents.
-  for (const { name } of isArchiver ? wanted.slice(segments) : [])
-    if (removal.isSameData() && isUnmarked(name)) writeFileSync(markOf(name, "ready"), "", { mode: 0o600 });
-  if (segments > 0) parts.log.info("supervisor.wal.trimmed", { segments, first: wanted[0]?.name });
+  for (const { name } of isArchiver ? segmentsToRemove.slice(segments) : [])
+    if (removal.isSameData() && hasNoStatusFile(name))
+      writeFileSync(statusFileOf(name, "ready"), "", { mode: 0o600 });
+  if (segments > 0) parts.log.info("supervisor.wal.trimmed", { segments, first: segmentsToRemove[0]?.name });
 }
 
 /** Returns the LSN from which the `wal_keep_size` in the configuration files retains WAL. */
-async function keptFrom(parts: Parts, control: ControlData): Promise<number> {
+async function retainedFromLsn(parts: Parts, control: ControlData): Promise<number> {
   const walDirectory = join(parts.paths.dataDirectory, "pg_wal");
-  const endLsn = endOfWalPages(walDirectory, formOf(control), control.checkpointLsn) ?? 0;
+  const endLsn = endOfWalPages(walDirectory, walSizesOf(control), control.checkpointLsn) ?? 0;
   return endLsn - Number(await settingInFiles(parts, "wal_keep_size")) * MB;
 }
 
@@ -114,7 +119,7 @@ async function keptFrom(parts: Parts, control: ControlData): Promise<number> {
  */
 export async function settingInFiles({ installation, configuration }: Parts, name: string): Promise<string> {
   const program = join(installation.binDirectory, "postgres");
-  const asked = await askProgram([program, ...configuration.commandLine(), "-C", name]);
-  if (!asked.ok) throw unavailable(`${name} cannot be read: ${asked.error.message}`);
-  return asked.value.stdout.trim();
+  const answer = await askProgram([program, ...configuration.commandLine(), "-C", name]);
+  if (!answer.ok) throw unavailable(`${name} cannot be read: ${answer.error.message}`);
+  return answer.value.stdout.trim();
 }

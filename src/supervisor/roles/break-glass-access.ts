@@ -10,9 +10,9 @@ import { processTitle } from "../process/process-table.ts";
 import {
   breakGlassRules,
   type Clocks,
-  judged,
-  type KeptGrant,
-  keptAfter,
+  endIfExpired,
+  mergeGrants,
+  type StoredGrant,
   statusOf,
 } from "./break-glass-grants.ts";
 
@@ -41,16 +41,16 @@ const TICK_MS = 50;
  * For this time after a grant's end, sessions are searched at every tick, because a client that was admitted
  * at the last moment appears in the process table a little later.
  */
-const EAGER_MS = 5_000;
-const SWEEP_MS = 1_000;
+const FAST_SWEEP_PERIOD_MS = 5_000;
+const SWEEP_INTERVAL_MS = 1_000;
 /**
  * How long after a grant's end its sessions are still searched. No login takes longer than PostgreSQL's
  * maximum `authentication_timeout`, which is ten minutes.
  */
-const SWEEPS_MS_MAX = 11 * 60_000;
+const SWEEP_PERIOD_MS = 11 * 60_000;
 /** The times after a grant's end at which its role is locked by SQL, if this host is the primary. */
-const CLOSE_AFTER_MS: readonly number[] = [0, 5_000, 30_000];
-const CLOSE_MS_MAX = 15_000;
+const LOCK_ATTEMPT_DELAYS_MS: readonly number[] = [0, 5_000, 30_000];
+const LOCK_DEADLINE_MS = 15_000;
 
 /**
  * Ends break-glass grants on time, even if the member is frozen or has exited. For this, the member sends
@@ -60,27 +60,27 @@ const CLOSE_MS_MAX = 15_000;
  */
 export class BreakGlassAccess {
   readonly #options: BreakGlassAccessOptions;
-  #kept: readonly KeptGrant[];
+  #grants: readonly StoredGrant[];
   /** True while PostgreSQL has not received the latest `pg_hba.conf` rules. */
-  #isRuleOwed = true;
+  #areRulesPending = true;
   #applying: Promise<void> | null = null;
   #saving: Promise<void> = Promise.resolve();
   #sweptAtMs = Number.NEGATIVE_INFINITY;
   /** For the role of each ended grant, how many attempts to lock it have been made. */
-  readonly #closings = new Map<string, number>();
+  readonly #lockAttempts = new Map<string, number>();
   #timer: Timer | null = null;
 
   /** Reads the grants that an earlier supervisor has stored. */
   constructor(options: BreakGlassAccessOptions) {
     this.#options = options;
-    const taken = "break-glass logins are refused until the member sends the list of access again";
+    const consequence = "break-glass logins are refused until the member sends the list of access again";
     // guacamole writes this file atomically, so its contents need no validation.
-    this.#kept = readJsonOrWarn<readonly KeptGrant[]>(options.file, options.log, taken) ?? [];
+    this.#grants = readJsonOrWarn<readonly StoredGrant[]>(options.file, options.log, consequence) ?? [];
   }
 
   /** Starts to watch the grants. A grant that expired while no supervisor ran ends now. */
   start(): void {
-    if (this.#kept.length === 0 || this.#timer !== null) return;
+    if (this.#grants.length === 0 || this.#timer !== null) return;
     this.#timer = setInterval(() => this.tick(), TICK_MS);
     this.tick();
   }
@@ -91,18 +91,18 @@ export class BreakGlassAccess {
   }
 
   /** Whether PostgreSQL is running while a grant is open, so that a supervisor must stay to end the grant. */
-  get isHolding(): boolean {
-    return this.#options.isRunning() && this.#kept.some(({ over }) => over === null);
+  get hasOpenGrant(): boolean {
+    return this.#options.isRunning() && this.#grants.some(({ over }) => over === null);
   }
 
   /** The `pg_hba.conf` lines for the grants. They go before the rules for applications. */
   get rules(): readonly string[] {
-    return breakGlassRules(this.#kept);
+    return breakGlassRules(this.#grants);
   }
 
   get statuses(): readonly GuardedStatus[] {
     const clocks = this.#clocks();
-    return this.#kept.map((grant) => statusOf(grant, clocks));
+    return this.#grants.map((grant) => statusOf(grant, clocks));
   }
 
   /**
@@ -112,25 +112,25 @@ export class BreakGlassAccess {
    * @throws {Error} if the grants cannot be written. Then no grant opens, but the ended grants end
    * nevertheless.
    */
-  async tell(wanted: readonly GuardedGrant[]): Promise<void> {
-    const next = keptAfter(this.#kept, wanted, this.#clocks());
-    if (JSON.stringify(next) === JSON.stringify(this.#kept)) return;
-    const known = new Set(this.#kept.map(({ id }) => id));
-    this.#take(next.filter(({ id, over }) => over !== null || known.has(id)));
+  async updateGrants(wanted: readonly GuardedGrant[]): Promise<void> {
+    const next = mergeGrants(this.#grants, wanted, this.#clocks());
+    if (JSON.stringify(next) === JSON.stringify(this.#grants)) return;
+    const knownIds = new Set(this.#grants.map(({ id }) => id));
+    this.#setGrants(next.filter(({ id, over }) => over !== null || knownIds.has(id)));
     await this.#save(next);
     // A grant may have expired during the write.
-    this.#take(keptAfter(this.#kept, wanted, this.#clocks()));
+    this.#setGrants(mergeGrants(this.#grants, wanted, this.#clocks()));
     await this.#applyRules();
   }
 
-  #take(kept: readonly KeptGrant[]): void {
-    const before = this.#kept;
-    this.#kept = kept;
-    this.#isRuleOwed = true;
-    const justOver = kept.filter(
+  #setGrants(grants: readonly StoredGrant[]): void {
+    const before = this.#grants;
+    this.#grants = grants;
+    this.#areRulesPending = true;
+    const justEnded = grants.filter(
       ({ id, over }) => over !== null && before.some((each) => each.id === id && each.over === null),
     );
-    this.#noteEnd(justOver);
+    this.#onGrantsEnded(justEnded);
     this.start();
     this.tick();
   }
@@ -141,22 +141,22 @@ export class BreakGlassAccess {
    */
   tick(): void {
     const clocks = this.#clocks();
-    const next = this.#kept.map((grant) => judged(grant, clocks));
-    const justOver = next.filter((grant, at) => grant !== this.#kept[at]);
-    this.#kept = next;
-    this.#noteEnd(justOver);
+    const next = this.#grants.map((grant) => endIfExpired(grant, clocks));
+    const justEnded = next.filter((grant, at) => grant !== this.#grants[at]);
+    this.#grants = next;
+    this.#onGrantsEnded(justEnded);
     if (this.#options.isRunning()) this.#sweep(clocks);
-    if (this.#isRuleOwed) void this.#applyRules();
-    if (justOver.length > 0) this.#save(next).catch((error: unknown) => this.#notKept(error));
-    this.#closeRoles(clocks);
-    if (this.#kept.length === 0 && !this.#isRuleOwed) this.stopTicking();
+    if (this.#areRulesPending) void this.#applyRules();
+    if (justEnded.length > 0) this.#save(next).catch((error: unknown) => this.#logSaveFailure(error));
+    this.#lockRoles(clocks);
+    if (this.#grants.length === 0 && !this.#areRulesPending) this.stopTicking();
   }
 
-  #noteEnd(justOver: readonly KeptGrant[]): void {
-    if (justOver.length === 0) return;
-    this.#isRuleOwed = true;
-    for (const { id, role, over } of justOver) {
-      this.#closings.set(role, 0);
+  #onGrantsEnded(justEnded: readonly StoredGrant[]): void {
+    if (justEnded.length === 0) return;
+    this.#areRulesPending = true;
+    for (const { id, role, over } of justEnded) {
+      this.#lockAttempts.set(role, 0);
       this.#options.log.warn("supervisor.break-glass.ended", { grant: id, role, why: over?.why ?? "" });
     }
   }
@@ -166,37 +166,37 @@ export class BreakGlassAccess {
    * contains the role's name from the first moment.
    */
   #sweep({ hostMs }: Clocks): void {
-    const recent = this.#kept.filter(({ over }) => over !== null && hostMs - over.atMs < SWEEPS_MS_MAX);
-    const isEager = recent.some(({ over }) => over !== null && hostMs - over.atMs < EAGER_MS);
-    if (recent.length === 0 || (!isEager && hostMs - this.#sweptAtMs < SWEEP_MS)) return;
+    const recent = this.#grants.filter(({ over }) => over !== null && hostMs - over.atMs < SWEEP_PERIOD_MS);
+    const isFastSweep = recent.some(({ over }) => over !== null && hostMs - over.atMs < FAST_SWEEP_PERIOD_MS);
+    if (recent.length === 0 || (!isFastSweep && hostMs - this.#sweptAtMs < SWEEP_INTERVAL_MS)) return;
     this.#sweptAtMs = hostMs;
     const roles = new Set(recent.map(({ role }) => role));
-    for (const own of this.#options.processes()) {
-      const words = processTitle(own.pid)?.split(/\s+/) ?? [];
+    for (const backend of this.#options.processes()) {
+      const words = processTitle(backend.pid)?.split(/\s+/) ?? [];
       // SIGKILL is never sent, because a killed backend restarts PostgreSQL. A stopped backend handles
       // SIGTERM only after SIGCONT.
       if (!words.some((word) => roles.has(word))) continue;
-      signalOwn(own, "SIGTERM");
-      signalOwn(own, "SIGCONT");
+      signalOwn(backend, "SIGTERM");
+      signalOwn(backend, "SIGCONT");
     }
   }
 
   /** Applies the rules, one run at a time. A change that arrives during a run is included in the next run. */
   #applyRules(): Promise<void> {
-    this.#applying ??= this.#applyOwed().finally(() => {
+    this.#applying ??= this.#applyPendingRules().finally(() => {
       this.#applying = null;
     });
     return this.#applying;
   }
 
-  async #applyOwed(): Promise<void> {
-    while (this.#isRuleOwed) {
-      this.#isRuleOwed = false;
+  async #applyPendingRules(): Promise<void> {
+    while (this.#areRulesPending) {
+      this.#areRulesPending = false;
       try {
         await this.#options.applyRules();
       } catch (error) {
         // The next tick tries again. Sessions that are admitted meanwhile are terminated by `#sweep`.
-        this.#isRuleOwed = true;
+        this.#areRulesPending = true;
         this.#options.log.error("supervisor.break-glass.rules-not-written", { error: String(error) });
         return;
       }
@@ -207,39 +207,39 @@ export class BreakGlassAccess {
    * Locks the roles of ended grants by SQL, so that the lock is replicated to the standbys. The member
    * removes such a role completely, if it is able to.
    */
-  #closeRoles({ hostMs }: Clocks): void {
-    for (const [role, count] of this.#closings) {
-      const over = this.#kept.find((grant) => grant.role === role)?.over;
-      const afterMs = CLOSE_AFTER_MS[count];
-      if (over == null || afterMs === undefined) this.#closings.delete(role);
+  #lockRoles({ hostMs }: Clocks): void {
+    for (const [role, count] of this.#lockAttempts) {
+      const over = this.#grants.find((grant) => grant.role === role)?.over;
+      const afterMs = LOCK_ATTEMPT_DELAYS_MS[count];
+      if (over == null || afterMs === undefined) this.#lockAttempts.delete(role);
       else if (hostMs - over.atMs >= afterMs) {
-        this.#closings.set(role, count + 1);
-        void this.#closeRole(role);
+        this.#lockAttempts.set(role, count + 1);
+        void this.#lockRole(role);
       }
     }
   }
 
-  async #closeRole(role: string): Promise<void> {
+  async #lockRole(role: string): Promise<void> {
     const { primarySocket, binDirectory, log } = this.#options;
     const socket = primarySocket();
     if (socket === null) return;
-    const closed = await psql({
+    const result = await psql({
       binDirectory: binDirectory(),
       session: { kind: "superuser", socket },
-      script: closingStatements(role),
-      deadlineMs: CLOSE_MS_MAX,
+      script: lockStatementsOf(role),
+      deadlineMs: LOCK_DEADLINE_MS,
     });
-    if (closed.ok) log.info("supervisor.break-glass.role-closed", { role, isDone: true });
+    if (result.ok) log.info("supervisor.break-glass.role-closed", { role, isDone: true });
     // This failure is tolerated: not every installation has `psql`, and no `pg_hba.conf` rule admits the role
     // any more.
-    else log.info("supervisor.break-glass.role-not-closed", { role, error: closed.error.why });
+    else log.info("supervisor.break-glass.role-not-closed", { role, error: result.error.why });
   }
 
   /**
    * Logs that the end of a grant could not be saved. That is enough, because the next supervisor sees by the
    * same clock that the grant has expired.
    */
-  #notKept(error: unknown): void {
+  #logSaveFailure(error: unknown): void {
     this.#options.log.error("supervisor.break-glass.not-kept", { error: String(error) });
   }
 
@@ -247,8 +247,8 @@ export class BreakGlassAccess {
    * Writes the grants, one write after the other. Each write is synced, because the host must find the grants
    * after a reboot.
    */
-  #save(kept: readonly KeptGrant[]): Promise<void> {
-    const saved = this.#saving.then(() => writeSynced(this.#options.file, `${JSON.stringify(kept)}\n`));
+  #save(grants: readonly StoredGrant[]): Promise<void> {
+    const saved = this.#saving.then(() => writeSynced(this.#options.file, `${JSON.stringify(grants)}\n`));
     this.#saving = saved.catch(() => undefined);
     return saved;
   }
@@ -263,7 +263,7 @@ export class BreakGlassAccess {
  * Returns the statements that lock a role. They wait for no standby, so they do not hang if too few
  * synchronous standbys remain.
  */
-function closingStatements(role: string): readonly string[] {
+function lockStatementsOf(role: string): readonly string[] {
   return [
     "SET synchronous_commit = local",
     "SET lock_timeout = '5s'",

@@ -8,7 +8,7 @@
 import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
 
 /** A grant as the supervisor stores it on disk. */
-export interface KeptGrant {
+export interface StoredGrant {
   readonly id: string;
   readonly role: string;
   readonly address: string;
@@ -35,17 +35,17 @@ export interface Clocks {
  * Merges the member's list into the stored grants. An extension adds to the remaining time, but does not
  * reopen an ended grant. An open grant that is missing from the list ends, and the next merge forgets it.
  */
-export function keptAfter(
-  kept: readonly KeptGrant[],
+export function mergeGrants(
+  stored: readonly StoredGrant[],
   wanted: readonly GuardedGrant[],
   clocks: Clocks,
-): readonly KeptGrant[] {
-  const names = new Set(wanted.map(({ id }) => id));
-  const left = kept.filter(({ id, over }) => !names.has(id) && over === null);
-  const named = wanted.map((grant) => {
-    const before = kept.find(({ id }) => id === grant.id);
+): readonly StoredGrant[] {
+  const wantedIds = new Set(wanted.map(({ id }) => id));
+  const unlisted = stored.filter(({ id, over }) => !wantedIds.has(id) && over === null);
+  const listed = wanted.map((grant) => {
+    const before = stored.find(({ id }) => id === grant.id);
     const { isOver, knownMs: _, ...rest } = grant;
-    const next: KeptGrant =
+    const next: StoredGrant =
       before === undefined
         ? {
             ...rest,
@@ -54,41 +54,42 @@ export function keptAfter(
             over: null,
           }
         : { ...before, ...rest, untilMs: before.untilMs + (grant.durationMs - before.durationMs) };
-    return isOver ? ended(next, "it was ended", clocks) : next;
+    return isOver ? endGrant(next, "it was ended", clocks) : next;
   });
-  return [...named, ...left.map((grant) => ended(grant, "the cluster no longer lists it", clocks))].map(
-    (grant) => judged(grant, clocks),
-  );
+  return [
+    ...listed,
+    ...unlisted.map((grant) => endGrant(grant, "the cluster no longer lists it", clocks)),
+  ].map((grant) => endIfExpired(grant, clocks));
 }
 
 /** Returns the grant as ended if any clock shows that it has expired. Otherwise returns the same object. */
-export function judged(grant: KeptGrant, clocks: Clocks): KeptGrant {
+export function endIfExpired(grant: StoredGrant, clocks: Clocks): StoredGrant {
   // After a reboot nobody knows how long the host was down, and all sessions have ended with PostgreSQL
   // anyway.
-  if (grant.bootId !== clocks.bootId) return ended(grant, "the host was rebooted", clocks);
-  if (clocks.hostMs >= grant.untilMs) return ended(grant, "its time has expired", clocks);
+  if (grant.bootId !== clocks.bootId) return endGrant(grant, "the host was rebooted", clocks);
+  if (clocks.hostMs >= grant.untilMs) return endGrant(grant, "its time has expired", clocks);
   if (clocks.wallMs >= grant.expiresAtMs)
-    return ended(grant, "its time has expired by the wall clock", clocks);
+    return endGrant(grant, "its time has expired by the wall clock", clocks);
   return grant;
 }
 
 /** Returns the status of a grant, which the supervisor reports to the member. */
 export function statusOf(
-  { id, role, durationMs, expiresAtMs, untilMs, over }: KeptGrant,
+  { id, role, durationMs, expiresAtMs, untilMs, over }: StoredGrant,
   clocks: Clocks,
 ): GuardedStatus {
-  const leftMs = Math.max(0, Math.min(untilMs - clocks.hostMs, expiresAtMs - clocks.wallMs));
+  const remainingMs = Math.max(0, Math.min(untilMs - clocks.hostMs, expiresAtMs - clocks.wallMs));
   return {
     id,
     role,
     durationMs,
     expiresAtMs,
-    remainingMs: over === null ? leftMs : null,
+    remainingMs: over === null ? remainingMs : null,
     why: over?.why ?? null,
   };
 }
 
-function ended(grant: KeptGrant, why: string, { hostMs }: Clocks): KeptGrant {
+function endGrant(grant: StoredGrant, why: string, { hostMs }: Clocks): StoredGrant {
   return grant.over === null ? { ...grant, over: { why, atMs: hostMs } } : grant;
 }
 
@@ -96,7 +97,7 @@ function ended(grant: KeptGrant, why: string, { hostMs }: Clocks): KeptGrant {
  * Returns the `pg_hba.conf` lines for the grants. While a grant is open, its role may connect from its
  * address over TLS. All other connections of the role are rejected, whatever rules follow.
  */
-export function breakGlassRules(grants: readonly KeptGrant[]): readonly string[] {
+export function breakGlassRules(grants: readonly StoredGrant[]): readonly string[] {
   return grants.flatMap(({ role, address, over }) => [
     ...(over === null ? [`hostssl all ${role} ${address} scram-sha-256`] : []),
     `host all ${role} all reject`,

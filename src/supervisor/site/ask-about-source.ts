@@ -4,10 +4,10 @@
  */
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { SOURCE_LOOK_MS_MAX } from "../../cluster/site/source-facts.ts";
-import { formOf } from "../../postgres/control-data.ts";
+import { SOURCE_PROBE_MS_MAX } from "../../cluster/site/source-facts.ts";
+import { walSizesOf } from "../../postgres/control-data.ts";
 import { compareWithSource, samplesOf } from "../../postgres/site/compare-with-source.ts";
-import { lookAtSource } from "../../postgres/site/look-at-source.ts";
+import { probeSource } from "../../postgres/site/look-at-source.ts";
 import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
 import type { Parts } from "../parts.ts";
 import type { Answer, SupervisorRequest } from "../socket/protocol.ts";
@@ -17,16 +17,16 @@ import { RequestRefused } from "../socket/refused.ts";
  * Probes the source's hosts, which all have the same login.
  * @throws {RequestRefused} if the primary stops answering before it has reported its facts.
  */
-export function askAboutSource(
+export function handleSourceProbe(
   { configuration, installation }: Parts,
   { hosts, wantsFacts }: SupervisorRequest<"look-at-source">,
 ): Promise<Answer<"look-at-source">> {
-  return configuration.logins.during(hosts[0] ?? {}, async () => {
+  return configuration.logins.withLoginFiles(hosts[0] ?? {}, async () => {
     const { binDirectory } = installation;
     const connections = hosts.map((host) => configuration.connection(host, "guacamole", null));
-    const sourceLook = await lookAtSource(binDirectory, connections);
-    const at = sourceLook.hosts.findIndex(({ address }) => address === sourceLook.primary?.address);
-    const primary = connections[at];
+    const sourceLook = await probeSource(binDirectory, connections);
+    const primaryIndex = sourceLook.hosts.findIndex(({ address }) => address === sourceLook.primary?.address);
+    const primary = connections[primaryIndex];
     if (wantsFacts !== true || primary === undefined) return { sourceLook };
     const facts = await surveyPrimary(binDirectory, primary);
     if (!facts.ok) throw new RequestRefused("program-failed", facts.error);
@@ -35,7 +35,9 @@ export function askAboutSource(
       sourceFacts: {
         ...facts.value,
         hasPrograms: installation.ofMajor(facts.value.major).ok,
-        unwritable: (facts.value.catalog?.tablespaces ?? []).filter((directory) => !mayMake(directory)),
+        unwritable: (facts.value.catalog?.tablespaces ?? []).filter(
+          (directory) => !canWriteOrCreate(directory),
+        ),
       },
     };
   });
@@ -45,8 +47,8 @@ export function askAboutSource(
  * Checks whether this host can write the directory. A clone creates missing directories, so for those the
  * nearest existing parent decides.
  */
-function mayMake(directory: string): boolean {
-  if (!existsSync(directory)) return mayMake(dirname(directory));
+function canWriteOrCreate(directory: string): boolean {
+  if (!existsSync(directory)) return canWriteOrCreate(dirname(directory));
   try {
     accessSync(directory, constants.W_OK);
     return true;
@@ -59,16 +61,16 @@ function mayMake(directory: string): boolean {
  * Compares the last local WAL before `lsn` with the source's.
  * @throws {RequestRefused} if the source does not answer.
  */
-export async function askForLikeness(
+export async function handleWalComparison(
   { configuration, installation: { binDirectory }, data, paths }: Parts,
   { source, lsn, ...history }: SupervisorRequest<"compare-with-source">,
 ): Promise<Answer<"compare-with-source">> {
   const control = await data.requireControl();
-  const samples = samplesOf(join(paths.dataDirectory, "pg_wal"), history, lsn, formOf(control));
+  const samples = samplesOf(join(paths.dataDirectory, "pg_wal"), history, lsn, walSizesOf(control));
   const server = configuration.connection(source, "guacamole", null);
-  const compared = await configuration.logins.during(source, () =>
-    compareWithSource({ binDirectory, server, signal: AbortSignal.timeout(SOURCE_LOOK_MS_MAX) }, samples),
+  const comparison = await configuration.logins.withLoginFiles(source, () =>
+    compareWithSource({ binDirectory, server, signal: AbortSignal.timeout(SOURCE_PROBE_MS_MAX) }, samples),
   );
-  if (!compared.ok) throw new RequestRefused("program-failed", compared.error);
-  return { likeness: compared.value };
+  if (!comparison.ok) throw new RequestRefused("program-failed", comparison.error);
+  return { likeness: comparison.value };
 }

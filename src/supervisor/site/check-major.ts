@@ -5,7 +5,7 @@
 import { messageOf } from "../../base/message-of.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
-import { beginArchive } from "../major-upgrade/check-archive.ts";
+import { createMajorArchive } from "../major-upgrade/check-archive.ts";
 import { serverOf } from "../major-upgrade/upgrade-job.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -26,9 +26,9 @@ export async function checkMajor(
   { major, parameters }: SupervisorRequest<"check-major">,
 ): Promise<void> {
   const signal = AbortSignal.timeout(CHECK_MS_MAX);
-  const offered = await requireStarts(parts, major, parameters, signal);
+  const availableExtensions = await requireMajorStarts(parts, major, parameters, signal);
   const { extensions } = await surveyServer(serverOf({ ...parts, signal }));
-  const missing = extensions.filter((name) => !offered.includes(name));
+  const missing = extensions.filter((name) => !availableExtensions.includes(name));
   if (missing.length > 0)
     throw refusal(`PostgreSQL ${major} lacks the extensions ${missing.join(", ")}. Install them for it`);
 }
@@ -44,7 +44,7 @@ export async function prepareMajor(
   signal: AbortSignal,
 ): Promise<void> {
   if (newMajor === undefined) return;
-  await requireStarts(
+  await requireMajorStarts(
     parts,
     newMajor,
     newParameters,
@@ -53,7 +53,7 @@ export async function prepareMajor(
   if (newArchive === undefined) return;
   // A failure is only logged. A site without an archive is still better than no site, and its readiness tests
   // report the problem.
-  await beginArchive(newArchive).catch((error: unknown) =>
+  await createMajorArchive(newArchive).catch((error: unknown) =>
     parts.log.warn("supervisor.clone.archive-not-made", { directory: newArchive, why: messageOf(error) }),
   );
 }
@@ -62,7 +62,7 @@ export async function prepareMajor(
  * Requires that the major version is installed, and starts with these parameters.
  * @returns the extensions that it offers.
  */
-async function requireStarts(
+async function requireMajorStarts(
   { installation, configuration }: Parts,
   major: number,
   parameters: Parameters,
@@ -71,9 +71,9 @@ async function requireStarts(
   const programs = installation.ofMajor(major);
   if (!programs.ok)
     throw refusal(`PostgreSQL ${major} is not installed. Install it, or set postgres.bin-dir to where it is`);
-  const offered = await configuration.tryMajor(programs.value, parameters, signal);
-  if (offered.ok) return offered.value;
+  const test = await configuration.testParametersOnMajor(programs.value, parameters, signal);
+  if (test.ok) return test.value;
   throw refusal(
-    `PostgreSQL ${major} would not start with the parameters: ${offered.error}. Install what it lacks, or run 'guacamole config reset NAME' in that host's cluster`,
+    `PostgreSQL ${major} would not start with the parameters: ${test.error}. Install what it lacks, or run 'guacamole config reset NAME' in that host's cluster`,
   );
 }

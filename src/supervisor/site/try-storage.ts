@@ -7,24 +7,28 @@ import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { toolInCommand } from "../../cluster/backup/archive-setting.ts";
-import { type BackupTool, type PgBackRest, placeOfStanza } from "../../cluster/backup/backup-tool.ts";
-import { type ArchivePlace, archivePlaceOf, firstProgramOf } from "../../cluster/site/archive-place.ts";
-import type { StorageTrial, Verdict } from "../../cluster/site/trials.ts";
+import {
+  type BackupTool,
+  describeStanzaLocation,
+  type PgBackRest,
+} from "../../cluster/backup/backup-tool.ts";
+import { type ArchiveLocation, archiveLocationOf, firstProgramOf } from "../../cluster/site/archive-place.ts";
+import type { StorageTestResult, Verdict } from "../../cluster/site/trials.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { foreignSegmentAmong } from "../../postgres/backup/directory-archive.ts";
 import {
-  areEncrypted,
+  areRepositoriesEncrypted,
   logOptions,
   pgbackrestCommand,
   shellCommand,
+  shortenPgbackrestError,
   stanzasInInfo,
-  withoutHeaders,
 } from "../../postgres/backup/pgbackrest.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { requireMounted } from "../backup/backup-mount.ts";
-import { whyUnable } from "../backup/pgbackrest-driver.ts";
-import { pathOfServer, whyNoArchiveIn } from "../backup/try-archive.ts";
+import { whyPgbackrestCannotBackUp } from "../backup/pgbackrest-driver.ts";
+import { searchPathOfServer, whyNoArchiveIn } from "../backup/try-archive.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 
@@ -34,65 +38,70 @@ type Request = SupervisorRequest<"try-storage">;
  * The time limit for one access to storage. It is shorter than the message's deadline, so that the reason for
  * a failure reaches the member.
  */
-const STORAGE_MS = 20_000;
+const STORAGE_MS_MAX = 20_000;
 /**
  * The history file of a timeline that no cluster reaches. `archive-get` for this name reads the stanza and
  * the data directory, and fetches nothing.
  */
-const NO_WAL = "7FFFFFFF.history";
+const NONEXISTENT_HISTORY_FILE = "7FFFFFFF.history";
 
 /**
  * The locations with a request that has missed its deadline and still hangs. A hanging file system blocks one
  * thread for each request, so it gets no more requests until that one returns.
  */
-const unanswered = new Set<string>();
+const hangingLocations = new Set<string>();
 
 /**
  * The location of the last test file, by data directory. The server may have stopped since it was written, or
  * have been given another archive.
  */
-const writtenTo = new Map<string, ArchivePlace>();
+const testFileLocations = new Map<string, ArchiveLocation>();
 
 /**
  * The host's pgBackRest configuration may have options that are meant for PostgreSQL's archiver. Unless they
  * are overridden, `archive-push` would search for the file in a queue of WAL, or read a data directory that a
  * new site does not have yet.
  */
-const PUSH_ONE_FILE = ["--no-archive-async", "--reset-archive-push-queue-max", "--reset-pg1-path"];
+const SINGLE_PUSH_OPTIONS = ["--no-archive-async", "--reset-archive-push-queue-max", "--reset-pg1-path"];
 
 /** Answers the message `try-storage`. @throws {Error} if the step `seek` or `remove` fails. */
-export async function tryStorage(
+export async function testStorage(
   parts: Pick<Parts, "paths" | "clock">,
   request: Request,
-): Promise<StorageTrial> {
+): Promise<StorageTestResult> {
   const { step, archiveCommand, tool } = request;
-  const trial = new Trial(parts, request);
-  const archive = archiveCommand === "" ? null : archivePlaceOf(archiveCommand);
+  const test = new StorageTest(parts, request);
+  const archive = archiveCommand === "" ? null : archiveLocationOf(archiveCommand);
   // pgBackRest's backups need their WAL in their stanza. So if no other archive is known, that stanza is the
   // archive, or is going to be.
-  const place = archive ?? (tool?.kind === "pgbackrest" ? tool : null);
-  if (step === "seek") return place === null ? {} : trial.inTime(place, () => trial.seek(place));
+  const location = archive ?? (tool?.kind === "pgbackrest" ? tool : null);
+  if (step === "seek")
+    return location === null ? {} : test.withDeadline(location, () => test.search(location));
   if (step === "remove") {
-    const last = writtenTo.get(parts.paths.dataDirectory);
+    const lastLocation = testFileLocations.get(parts.paths.dataDirectory);
     // pgBackRest has no public command that removes a file, so its test file stays until the next test
     // overwrites it.
-    if (last?.kind === "directory") await trial.inTime(last, () => trial.removeFrom(last.directory));
+    if (lastLocation?.kind === "directory")
+      await test.withDeadline(lastLocation, () => test.removeFrom(lastLocation.directory));
     return {};
   }
-  if (place !== null) writtenTo.set(parts.paths.dataDirectory, place);
-  const written =
-    place === null ? null : await trial.judged(place, () => trial.write(place, place === archive));
-  const ofArchive = archive === null && archiveCommand !== "" ? await trial.ownCommand() : archive && written;
-  const backups = tool === null ? null : await trial.backups(tool, place, written);
+  if (location !== null) testFileLocations.set(parts.paths.dataDirectory, location);
+  const writeVerdict =
+    location === null
+      ? null
+      : await test.verdictOf(location, () => test.write(location, location === archive));
+  const archiveVerdict =
+    archive === null && archiveCommand !== "" ? await test.judgeCustomCommand() : archive && writeVerdict;
+  const backups = tool === null ? null : await test.backups(tool, location, writeVerdict);
   return {
-    ...(ofArchive === null ? {} : { archive: ofArchive }),
+    ...(archiveVerdict === null ? {} : { archive: archiveVerdict }),
     ...(backups === null ? {} : { backups }),
-    ...trial.found,
+    ...test.findings,
   };
 }
 
-class Trial {
-  readonly found: { hasFile?: boolean; usesPush?: boolean; isEncrypted?: boolean } = {};
+class StorageTest {
+  readonly findings: { hasFile?: boolean; usesPush?: boolean; isEncrypted?: boolean } = {};
   readonly #paths: Parts["paths"];
   readonly #clock: Parts["clock"];
   readonly #request: Request;
@@ -105,33 +114,33 @@ class Trial {
     this.#names = request.ids.map((id) => `.guacamole-trial-${id.replaceAll(/[^\w-]/g, "")}`);
   }
 
-  async inTime<T>(place: ArchivePlace | BackupTool, work: () => Promise<T>): Promise<T> {
-    const what = nameOf(place);
-    if (unanswered.has(what)) throw new DeadlineExceeded(what, STORAGE_MS);
-    const begun = work();
+  async withDeadline<T>(location: ArchiveLocation | BackupTool, work: () => Promise<T>): Promise<T> {
+    const locationName = nameOf(location);
+    if (hangingLocations.has(locationName)) throw new DeadlineExceeded(locationName, STORAGE_MS_MAX);
+    const pending = work();
     try {
-      return await within(begun, STORAGE_MS, { clock: this.#clock, what });
+      return await within(pending, STORAGE_MS_MAX, { clock: this.#clock, what: locationName });
     } catch (error) {
       if (error instanceof DeadlineExceeded) {
-        unanswered.add(what);
-        void Promise.allSettled([begun]).then(() => unanswered.delete(what));
+        hangingLocations.add(locationName);
+        void Promise.allSettled([pending]).then(() => hangingLocations.delete(locationName));
       }
       throw error;
     }
   }
 
-  async judged(place: ArchivePlace | BackupTool, work: () => Promise<void>): Promise<Verdict> {
+  async verdictOf(location: ArchiveLocation | BackupTool, work: () => Promise<void>): Promise<Verdict> {
     try {
-      await this.inTime(place, work);
-      return { state: "ready", why: `${nameOf(place)} accepted a test file` };
+      await this.withDeadline(location, work);
+      return { state: "ready", why: `${nameOf(location)} accepted a test file` };
     } catch (error) {
       return { state: "lacking", why: maskedText(messageOf(error)) };
     }
   }
 
-  async write(place: ArchivePlace, isArchive: boolean): Promise<void> {
-    if (place.kind === "pgbackrest") return this.#writeStanza(place, isArchive);
-    const [{ directory, isManaged }, { system }] = [place, this.#request];
+  async write(location: ArchiveLocation, isArchive: boolean): Promise<void> {
+    if (location.kind === "pgbackrest") return this.#writeStanza(location, isArchive);
+    const [{ directory, isManaged }, { system }] = [location, this.#request];
     const why = isManaged ? await whyNoArchiveIn(directory, this.#paths.dataDirectory) : null;
     if (why !== null) throw new Error(why);
     const names = (await readdir(directory)).filter((name) => !this.#names.includes(name));
@@ -141,10 +150,11 @@ class Trial {
       (await stat(directory)).dev === (await stat(`${directory}/..`)).dev
     )
       throw new Error(`${directory} is empty. Is its disk mounted?`);
-    const foreign = system === undefined ? null : await foreignSegmentAmong(directory, names, system);
-    if (foreign !== null) throw new Error(`${directory} has WAL of another cluster, such as ${foreign}`);
+    const foreignSegment = system === undefined ? null : await foreignSegmentAmong(directory, names, system);
+    if (foreignSegment !== null)
+      throw new Error(`${directory} has WAL of another cluster, such as ${foreignSegment}`);
     await this.#writeInto(directory);
-    this.found.hasFile = true;
+    this.findings.hasFile = true;
   }
 
   async #writeInto(directory: string): Promise<void> {
@@ -164,37 +174,42 @@ class Trial {
     const { system, nonce, archiveCommand } = this.#request;
     await this.#requireStanza(tool);
     for (const name of this.#names) {
-      await using file = this.#ownFile(name);
+      await using file = this.#localFile(name);
       await writeFile(file.path, nonce);
-      await this.#run({ ...tool, repository: null }, ...PUSH_ONE_FILE, "archive-push", file.path);
+      await this.#run({ ...tool, repository: null }, ...SINGLE_PUSH_OPTIONS, "archive-push", file.path);
     }
-    Object.assign(this.found, { hasFile: true, usesPush: true });
+    Object.assign(this.findings, { hasFile: true, usesPush: true });
     if (!isArchive || system === undefined || toolInCommand(archiveCommand) !== null) return;
     // A hand-written `archive_command` takes `pg1-path` from pgBackRest's configuration file, so this call
     // tests that setting in the same way.
-    await this.#run(tool, "archive-get", NO_WAL, join(this.#paths.stateDirectory, NO_WAL));
+    await this.#run(
+      tool,
+      "archive-get",
+      NONEXISTENT_HISTORY_FILE,
+      join(this.#paths.stateDirectory, NONEXISTENT_HISTORY_FILE),
+    );
   }
 
   /**
    * Returns the temporary local file that pgBackRest reads or writes. Its name has only letters, digits and
    * dots, which is what PostgreSQL guarantees to an archive command.
    */
-  #ownFile(trialName: string) {
-    const name = trialName.replaceAll(/[_-]/g, ".");
+  #localFile(testFileName: string) {
+    const name = testFileName.replaceAll(/[_-]/g, ".");
     const path = join(this.#paths.stateDirectory, name);
     return { name, path, [Symbol.asyncDispose]: () => rm(path, { force: true }) };
   }
 
-  async seek(place: ArchivePlace): Promise<StorageTrial> {
+  async search(location: ArchiveLocation): Promise<StorageTestResult> {
     const contents: (string | null)[] = [];
-    if (place.kind === "directory")
+    if (location.kind === "directory")
       for (const name of this.#names)
-        contents.push(await unlessMissing(readFile(join(place.directory, name), "utf8")));
+        contents.push(await unlessMissing(readFile(join(location.directory, name), "utf8")));
     else
-      for (const { key, system } of await this.#stanzas(place))
+      for (const { key, system } of await this.#stanzas(location))
         for (const name of system === null ? [] : this.#names)
-          contents.push(...(await this.#fetch({ ...place, repository: key }, name)));
-    return { ...this.found, hasFile: contents.includes(this.#request.nonce), usesPush: true };
+          contents.push(...(await this.#fetch({ ...location, repository: key }, name)));
+    return { ...this.findings, hasFile: contents.includes(this.#request.nonce), usesPush: true };
   }
 
   /**
@@ -202,12 +217,17 @@ class Trial {
    * @returns the contents at both locations where such a file can be.
    */
   async #fetch(tool: PgBackRest, name: string): Promise<readonly (string | null)[]> {
-    await using file = this.#ownFile(name);
+    await using file = this.#localFile(name);
     await this.#run(tool, `--pg1-path=${this.#paths.dataDirectory}`, "archive-get", file.name, file.path);
     // Releases before 0.6.0 put the file beside the stanza's info file, and do not encrypt it.
-    const asItIs = [`--repo${tool.repository}-cipher-type=none`, "--ignore-missing"];
-    const old = await this.#run(tool, ...asItIs, "repo-get", `archive/${tool.stanza}/${name}`);
-    return [await unlessMissing(readFile(file.path, "utf8")), old];
+    const unencryptedOptions = [`--repo${tool.repository}-cipher-type=none`, "--ignore-missing"];
+    const legacyContents = await this.#run(
+      tool,
+      ...unencryptedOptions,
+      "repo-get",
+      `archive/${tool.stanza}/${name}`,
+    );
+    return [await unlessMissing(readFile(file.path, "utf8")), legacyContents];
   }
 
   async removeFrom(directory: string): Promise<void> {
@@ -218,17 +238,17 @@ class Trial {
    * Judges a custom `archive_command` only by whether its program exists. Running the command would need real
    * WAL, and a standby's WAL in the archive would mislead a restore.
    */
-  async ownCommand(): Promise<Verdict> {
+  async judgeCustomCommand(): Promise<Verdict> {
     const program = firstProgramOf(this.#request.archiveCommand);
     if (program !== null) {
-      const ran = await runProgram({
+      const result = await runProgram({
         command: ["/bin/sh", "-c", 'command -v "$1"', "sh", program],
         directory: this.#paths.dataDirectory,
-        environment: { PATH: pathOfServer(this.#paths.dataDirectory) },
-        deadlineMs: STORAGE_MS,
+        environment: { PATH: searchPathOfServer(this.#paths.dataDirectory) },
+        deadlineMs: STORAGE_MS_MAX,
       });
       const why = `archive_command begins with ${program}, which PostgreSQL does not find`;
-      if (!ran.ok && ran.error.exitCode !== undefined) return { state: "lacking", why };
+      if (!result.ok && result.error.exitCode !== undefined) return { state: "lacking", why };
     }
     return {
       state: "untried",
@@ -236,32 +256,36 @@ class Trial {
     };
   }
 
-  /** Tests the backup location. @param written the verdict on writing the test file to `place`. */
-  async backups(tool: BackupTool, place: ArchivePlace | null, written: Verdict | null): Promise<Verdict> {
+  /** Tests the backup location. @param writeVerdict the verdict on writing the test file to `place`. */
+  async backups(
+    tool: BackupTool,
+    location: ArchiveLocation | null,
+    writeVerdict: Verdict | null,
+  ): Promise<Verdict> {
     if (tool.kind === "pg_basebackup")
-      return this.judged(tool, async () => {
+      return this.verdictOf(tool, async () => {
         await requireMounted(this.#paths.backupMountFile, tool.directory);
         await this.#writeInto(tool.directory);
         // If the backup directory is also the archive, the file stays until the other site has searched for
         // it.
-        if (place?.kind !== "directory" || place.directory !== tool.directory)
+        if (location?.kind !== "directory" || location.directory !== tool.directory)
           await this.removeFrom(tool.directory);
       });
     if (
-      place?.kind !== "pgbackrest" ||
-      place.stanza !== tool.stanza ||
-      written === null ||
+      location?.kind !== "pgbackrest" ||
+      location.stanza !== tool.stanza ||
+      writeVerdict === null ||
       this.#request.archiveCommand === ""
     )
       return {
         state: "lacking",
         why: `pgBackRest's backups need their WAL in the stanza ${tool.stanza}, and it is not archived there`,
       };
-    if (written.state !== "ready") return written;
-    return this.judged(tool, async () => {
-      const why = await whyUnable(tool, this.#paths.dataDirectory);
+    if (writeVerdict.state !== "ready") return writeVerdict;
+    return this.verdictOf(tool, async () => {
+      const why = await whyPgbackrestCannotBackUp(tool, this.#paths.dataDirectory);
       if (why !== null) throw new Error(why);
-      if (place.program !== tool.program || place.configFile !== tool.configFile)
+      if (location.program !== tool.program || location.configFile !== tool.configFile)
         await this.#requireStanza(tool);
     });
   }
@@ -271,7 +295,8 @@ class Trial {
     const output = await this.#run({ ...tool, repository: null }, "--output=json", "info");
     const stanzas = stanzasInInfo(tool, output);
     for (const { problem } of stanzas) if (problem !== undefined) throw new Error(problem);
-    if (stanzas.every(({ system }) => system !== null)) this.found.isEncrypted = areEncrypted(tool, output);
+    if (stanzas.every(({ system }) => system !== null))
+      this.findings.isEncrypted = areRepositoriesEncrypted(tool, output);
     return stanzas;
   }
 
@@ -293,21 +318,24 @@ class Trial {
     }
   }
 
-  async #run(tool: PgBackRest, ...words: readonly string[]): Promise<string> {
+  async #run(tool: PgBackRest, ...args: readonly string[]): Promise<string> {
     const { dataDirectory } = this.#paths;
-    const ran = await runProgram({
-      command: pgbackrestCommand(tool, ...logOptions("off"), ...words),
-      environment: { ...serverEnvironment(process.env, dataDirectory), PATH: pathOfServer(dataDirectory) },
+    const result = await runProgram({
+      command: pgbackrestCommand(tool, ...logOptions("off"), ...args),
+      environment: {
+        ...serverEnvironment(process.env, dataDirectory),
+        PATH: searchPathOfServer(dataDirectory),
+      },
       keepsAllOutput: true,
-      deadlineMs: STORAGE_MS,
+      deadlineMs: STORAGE_MS_MAX,
     });
-    if (ran.ok) return ran.value.stdout.trim();
+    if (result.ok) return result.value.stdout.trim();
     // pgBackRest reports a missing file by exit code 1 without a message.
-    if (ran.error.exitCode === 1 && ran.error.stderr.trim() === "") return "";
-    throw new Error(withoutHeaders(ran.error.message));
+    if (result.error.exitCode === 1 && result.error.stderr.trim() === "") return "";
+    throw new Error(shortenPgbackrestError(result.error.message));
   }
 }
 
-function nameOf(place: ArchivePlace | BackupTool): string {
-  return place.kind === "pgbackrest" ? placeOfStanza(place.stanza) : place.directory;
+function nameOf(location: ArchiveLocation | BackupTool): string {
+  return location.kind === "pgbackrest" ? describeStanzaLocation(location.stanza) : location.directory;
 }

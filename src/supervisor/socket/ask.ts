@@ -3,7 +3,7 @@ import type { Answered, RequestOfKind, SupervisorResponse } from "./protocol.ts"
 import { RequestRefused } from "./refused.ts";
 
 /** Anything through which requests can be sent to the supervisor. */
-export interface Askable {
+export interface SupervisorRequester {
   /**
    * Resolves with the answer or the refusal. Rejects if the supervisor cannot be reached, or if the message's
    * deadline passes. The request may still be carried out in that case, so check its effect before you repeat
@@ -17,7 +17,7 @@ export interface Askable {
  * @throws {RequestRefused} if the supervisor refuses. After any other error, the outcome is unknown.
  */
 export async function ask<Kind extends MessageKind>(
-  supervisor: Askable,
+  supervisor: SupervisorRequester,
   request: RequestOfKind<Kind>,
 ): Promise<Answered<Kind>> {
   const response = await supervisor.request<Kind>(request);

@@ -3,7 +3,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { withinOr } from "../../base/within.ts";
-import type { Askable } from "./ask.ts";
+import type { SupervisorRequester } from "./ask.ts";
 import { LineFraming } from "./line-framing.ts";
 import { deadlineMsOf, type MessageKind } from "./messages.ts";
 import {
@@ -12,7 +12,7 @@ import {
   type SupervisorEvent,
   type SupervisorReport,
   type SupervisorResponse,
-  unknownKindWords,
+  unknownKindMessage,
 } from "./protocol.ts";
 import { lineOf, SocketWriter } from "./socket-writer.ts";
 
@@ -30,10 +30,10 @@ export async function connectSupervisor(
   return connected.ok ? ok(client) : connected;
 }
 
-function withSameParts(report: SupervisorReport, before: SupervisorReport): SupervisorReport {
+function reuseUnchangedParts(report: SupervisorReport, before: SupervisorReport): SupervisorReport {
   const parts = Object.entries(report).map(([field, part]) => {
-    const was = before[field as keyof SupervisorReport];
-    return [field, Bun.deepEquals(part, was) ? was : part];
+    const previousPart = before[field as keyof SupervisorReport];
+    return [field, Bun.deepEquals(part, previousPart) ? previousPart : part];
   });
   return Object.fromEntries(parts) as SupervisorReport;
 }
@@ -42,23 +42,23 @@ function withSameParts(report: SupervisorReport, before: SupervisorReport): Supe
  * A connection to a supervisor. When the connection closes, all pending requests reject, and a new client is
  * needed.
  */
-export class SupervisorClient implements Askable {
+export class SupervisorClient implements SupervisorRequester {
   readonly #clock: Clock;
   readonly #framing = new LineFraming();
   readonly #writer = new SocketWriter();
-  readonly #open = new Map<number, PromiseWithResolvers<SupervisorResponse>>();
+  readonly #pendingRequests = new Map<number, PromiseWithResolvers<SupervisorResponse>>();
   readonly #eventListeners = new Set<(event: SupervisorEvent) => void>();
   readonly #disconnectListeners = new Set<() => void>();
   #socket: Bun.Socket<undefined> | null = null;
   #nextId = 1;
   /** The kinds of message that this supervisor supports. Null if the supervisor has not listed them. */
-  #understood: ReadonlySet<string> | null = null;
-  #told: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
+  #supportedKinds: ReadonlySet<string> | null = null;
+  #lastNotice: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
   /**
    * The last complete report that `look` has received, and the revision by which the supervisor identifies
    * that report.
    */
-  #seen: { readonly report: SupervisorReport; readonly revision: number } | null = null;
+  #lastReport: { readonly report: SupervisorReport; readonly revision: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -75,7 +75,7 @@ export class SupervisorClient implements Askable {
         socket: {
           data: (socket, chunk) => {
             try {
-              for (const line of this.#framing.push(chunk)) this.#received(line);
+              for (const line of this.#framing.push(chunk)) this.#handleLine(line);
             } catch {
               // Invalid data makes the connection useless. Closing the connection rejects all pending
               // requests.
@@ -83,8 +83,8 @@ export class SupervisorClient implements Askable {
             }
           },
           drain: (socket) => this.#writer.flush(socket),
-          close: () => this.#disconnected(),
-          error: () => this.#disconnected(),
+          close: () => this.#handleDisconnect(),
+          error: () => this.#handleDisconnect(),
         },
       });
       return ok(undefined);
@@ -95,23 +95,23 @@ export class SupervisorClient implements Askable {
 
   async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (this.#socket === null) throw new Error("the supervisor is not connected");
-    if (this.#understood?.has(request.kind) === false)
-      return { ok: false, code: "unsupported", message: unknownKindWords(request.kind) };
+    if (this.#supportedKinds?.has(request.kind) === false)
+      return { ok: false, code: "unsupported", message: unknownKindMessage(request.kind) };
     const deadlineMs = deadlineMsOf(request);
     const id = this.#nextId++;
     const answer = Promise.withResolvers<SupervisorResponse>();
-    this.#open.set(id, answer);
+    this.#pendingRequests.set(id, answer);
     this.#writer.send(this.#socket, { id, request });
     try {
       const response = await withinOr(answer.promise, deadlineMs, this.#clock, () => {
         throw new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs / 1_000} s`);
       });
-      if (!response.ok && response.message === unknownKindWords(request.kind))
+      if (!response.ok && response.message === unknownKindMessage(request.kind))
         return { ...response, code: "unsupported" };
-      if ("understands" in response) this.#understood = new Set(response.understands);
+      if ("understands" in response) this.#supportedKinds = new Set(response.understands);
       return response as SupervisorResponse<Kind>;
     } finally {
-      this.#open.delete(id);
+      this.#pendingRequests.delete(id);
     }
   }
 
@@ -120,20 +120,20 @@ export class SupervisorClient implements Askable {
    * call, only its volatile fields are transferred. Unchanged parts keep their object identity.
    */
   async look(): Promise<SupervisorResponse<"look">> {
-    const seen = this.#seen;
-    const response = await this.request({ kind: "look", since: seen?.revision ?? 0 });
+    const previous = this.#lastReport;
+    const response = await this.request({ kind: "look", since: previous?.revision ?? 0 });
     if (!response.ok) return response;
-    if (response.isUnchanged === true) return { ok: true, look: { ...seen?.report, ...response.look } };
-    const report = seen === null ? response.look : withSameParts(response.look, seen.report);
-    this.#seen = { report, revision: response.revision ?? 0 };
+    if (response.isUnchanged === true) return { ok: true, look: { ...previous?.report, ...response.look } };
+    const report = previous === null ? response.look : reuseUnchangedParts(response.look, previous.report);
+    this.#lastReport = { report, revision: response.revision ?? 0 };
     return { ok: true, look: report };
   }
 
   /** Sends a notice, which gets no response. A notice that is sent repeatedly is serialized only once. */
-  tell({ health }: MemberNotice): void {
+  sendNotice({ health }: MemberNotice): void {
     if (this.#socket === null) return;
-    if (this.#told?.health !== health) this.#told = { health, line: lineOf({ health }) };
-    this.#writer.sendLine(this.#socket, this.#told.line);
+    if (this.#lastNotice?.health !== health) this.#lastNotice = { health, line: lineOf({ health }) };
+    this.#writer.sendLine(this.#socket, this.#lastNotice.line);
   }
 
   /** Registers a listener for the supervisor's events. @returns a function that removes the listener. */
@@ -154,22 +154,22 @@ export class SupervisorClient implements Askable {
   close(): void {
     this.#disconnectListeners.clear();
     this.#socket?.end();
-    this.#disconnected();
+    this.#handleDisconnect();
   }
 
-  #received(line: string): void {
+  #handleLine(line: string): void {
     // The line is complete, and guacamole's own supervisor wrote it, so its form is trusted.
     const message = parseJson(line) as
       | { readonly id: number; readonly response: SupervisorResponse }
       | { readonly event: SupervisorEvent };
     if ("event" in message) for (const listener of this.#eventListeners) listener(message.event);
-    else this.#open.get(message.id)?.resolve(message.response);
+    else this.#pendingRequests.get(message.id)?.resolve(message.response);
   }
 
-  #disconnected(): void {
+  #handleDisconnect(): void {
     if (this.#socket === null) return;
     this.#socket = null;
-    for (const answer of this.#open.values())
+    for (const answer of this.#pendingRequests.values())
       answer.reject(new Error("the connection to the supervisor ended"));
     for (const listener of this.#disconnectListeners) listener();
   }

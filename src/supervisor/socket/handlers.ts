@@ -5,34 +5,34 @@
 
 import { join } from "node:path";
 import { toolIn } from "../../cluster/backup/backup-tool.ts";
-import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
-import { NONE_ENDED } from "../../cluster/pooler/renewal.ts";
+import type { RestoreTestReport } from "../../cluster/backup/rehearsal.ts";
+import { NOTHING_DISCONNECTED } from "../../cluster/pooler/renewal.ts";
 import { writeHistories } from "../../postgres/backup/taken-timelines.ts";
-import { formOf } from "../../postgres/control-data.ts";
-import { listForks } from "../../postgres/failover/forks.ts";
-import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
-import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
+import { walSizesOf } from "../../postgres/control-data.ts";
+import { listDivergedWal } from "../../postgres/failover/forks.ts";
+import { testUserCertificates } from "../../postgres/hba/access-trial.ts";
+import { probeUpstream } from "../../postgres/replication/try-upstream.ts";
 import { endsWithShutdown } from "../../postgres/wal/last-record.ts";
-import type { ExistingData } from "../adopt/existing-data.ts";
+import type { ExistingDataAdopter } from "../adopt/existing-data.ts";
 import { readHostFacts } from "../adopt/host-facts.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Expiring } from "../backup/expiring.ts";
 import type { Fetching } from "../backup/fetching.ts";
 import { findFormerData } from "../backup/former-data.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
-import { changeStanza, describeStanza, whyUnable } from "../backup/pgbackrest-driver.ts";
-import type { Rehearsing } from "../backup/rehearsing.ts";
+import { changeStanza, describeStanza, whyPgbackrestCannotBackUp } from "../backup/pgbackrest-driver.ts";
+import type { RestoreTestManager } from "../backup/rehearsing.ts";
 import type { Restoring } from "../backup/restoring.ts";
-import { tryDirectory } from "../backup/try-archive.ts";
+import { checkArchiveDirectory } from "../backup/try-archive.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
-import type { LeaseKeeper } from "../failover/lease-keeper.ts";
+import type { LeaseManager } from "../failover/lease-keeper.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
-import type { Upgrading } from "../major-upgrade/upgrading.ts";
-import { keepWal, walRoomOf } from "../parameters/kept-wal.ts";
-import { cacheRoom, machineFacts } from "../parameters/machine.ts";
+import type { HostUpgrade } from "../major-upgrade/upgrading.ts";
+import { setRaisedWalKeepSize, walSpaceOf } from "../parameters/kept-wal.ts";
+import { machineFacts, pageCacheCapacityBytes } from "../parameters/machine.ts";
 import type { Parts } from "../parts.ts";
-import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
+import type { PoolerManager } from "../pooler/pooler-keeper.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
 import type { Cloning } from "../replication/cloning.ts";
 import { findCached, readRuns } from "../replication/file-cache.ts";
@@ -40,28 +40,28 @@ import type { Rewinding } from "../replication/rewinding.ts";
 import { trimWal } from "../replication/trim-wal.ts";
 import type { Restarting } from "../restarting.ts";
 import type { BreakGlassAccess } from "../roles/break-glass-access.ts";
-import { moveTold, readTrace } from "../roles/local-trace.ts";
-import { askAboutSource, askForLikeness } from "../site/ask-about-source.ts";
+import { moveReportedRecords, readLocalAccessRecords } from "../roles/local-trace.ts";
+import { handleSourceProbe, handleWalComparison } from "../site/ask-about-source.ts";
 import { checkMajor } from "../site/check-major.ts";
-import { tryStorage } from "../site/try-storage.ts";
+import { testStorage } from "../site/try-storage.ts";
 import { MESSAGES } from "./messages.ts";
-import type { Answer, KindIn, SupervisorRequest } from "./protocol.ts";
+import type { Answer, KindsInLanes, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "./refused.ts";
 
 /** The parts of the supervisor that handlers use. */
-export interface AnsweringParts extends Parts {
+export interface HandlerParts extends Parts {
   readonly watch: DataWatch;
   readonly access: AccessRules;
-  readonly existing: ExistingData;
+  readonly existing: ExistingDataAdopter;
   readonly inherited: InheritedWal;
   readonly backups: Backups;
   readonly expiring: Expiring;
   readonly restoring: Restoring;
-  readonly rehearsing: Rehearsing<RehearsalReport>;
-  readonly lookingBack: Rehearsing;
-  readonly upgrading: Upgrading;
-  readonly pooler: PoolerKeeper;
-  readonly leases: LeaseKeeper;
+  readonly rehearsing: RestoreTestManager<RestoreTestReport>;
+  readonly lookingBack: RestoreTestManager;
+  readonly upgrading: HostUpgrade;
+  readonly pooler: PoolerManager;
+  readonly leases: LeaseManager;
   readonly breakGlass: BreakGlassAccess;
   readonly memberGuard: MemberGuard | null;
   readonly cloning: Cloning;
@@ -85,36 +85,36 @@ export interface Arrival {
 }
 
 /** The kinds of message that the disk thread handles. */
-export type DiskKind = KindIn<"beside" | "queue" | "interruptible">;
+export type DiskThreadKind = KindsInLanes<"beside" | "queue" | "interruptible">;
 
-type Returned<Fields> = Fields extends undefined ? Promise<void> | void : Promise<Fields> | Fields;
+type HandlerResult<Fields> = Fields extends undefined ? Promise<void> | void : Promise<Fields> | Fields;
 
 /**
  * A handler for each kind of message on the disk thread. A handler refuses a request by throwing
  * `RequestRefused`.
  */
 export type Handlers = {
-  readonly [Kind in DiskKind]: (
-    parts: AnsweringParts,
+  readonly [Kind in DiskThreadKind]: (
+    parts: HandlerParts,
     request: SupervisorRequest<Kind>,
     arrival: Arrival,
-  ) => Returned<Answer<Kind>>;
+  ) => HandlerResult<Answer<Kind>>;
 };
 
 export const HANDLERS = {
   look: ({ data, postmaster }, { isStarting, wantsKinds }) => {
-    if (isStarting) data.forgetControl();
+    if (isStarting) data.invalidateControl();
     postmaster.adopt();
     return wantsKinds ? { understands: Object.keys(MESSAGES) } : {};
   },
   // This handler only refreshes what is known about the postmaster. `HandOver` then decides from the report
   // in the response.
   "hand-over": ({ postmaster }) => postmaster.adopt(),
-  hello: ({ memberGuard, leases }, request) => memberGuard?.introduce(request, () => leases.endRest()),
+  hello: ({ memberGuard, leases }, request) => memberGuard?.register(request, () => leases.resumeTicks()),
   "install-certificates": ({ configuration, postmaster }, request) => {
     if (configuration.installCertificates(request)) postmaster.reload();
   },
-  "guard-break-glass": ({ breakGlass }, { grants }) => breakGlass.tell(grants),
+  "guard-break-glass": ({ breakGlass }, { grants }) => breakGlass.updateGrants(grants),
   "extend-lease": ({ fencing, leases }, request) => {
     refuseIf(refusePledged(fencing.current, request.epoch));
     return leases.extend(request);
@@ -128,74 +128,78 @@ export const HANDLERS = {
     writeHistories(paths.dataDirectory, { timeline, ancestors });
   },
   "hang-up": ({ task, postmaster, configuration }, { what }) =>
-    what === "copy" ? task.endCopy() : postmaster.endWalReceiver(configuration.effective?.memberName ?? ""),
+    what === "copy"
+      ? task.abortCopy()
+      : postmaster.terminateWalReceiver(configuration.effective?.memberName ?? ""),
   "disconnect-clients": ({ postmaster }, { pids }) => postmaster.disconnectClients(pids),
-  "end-stalled-logins": ({ postmaster }) => ({ endedLogins: postmaster.endStalledLogins() }),
+  "end-stalled-logins": ({ postmaster }) => ({ endedLogins: postmaster.terminateStalledLogins() }),
 
   initdb: ({ cloning }, request) => cloning.initdb(request),
-  "take-over": ({ existing }, request) => existing.takeOver(request),
+  "take-over": ({ existing }, request) => existing.adopt(request),
   clone: async ({ jobs, inherited, configuration, cloning }, request) => {
     // If there is no free space next to the old data, a clone removes the old data first. Jobs that conflict
     // with a clone are therefore stopped before it starts.
-    await jobs.makeRoomFor("clone");
-    await inherited.followData();
-    await configuration.logins.during(request.source, () => cloning.clone(request));
+    await jobs.preemptFor("clone");
+    await inherited.forgetIfSystemChanged();
+    await configuration.logins.withLoginFiles(request.source, () => cloning.clone(request));
   },
   rewind: ({ configuration, rewinding }, request) =>
-    configuration.logins.during(request.source, () => rewinding.rewind(request)),
+    configuration.logins.withLoginFiles(request.source, () => rewinding.rewind(request)),
   "fetch-wal": ({ fetching }, request) => fetching.fetch(request),
   "restart-in-place": ({ restarting, access }, request, { stopCount }) =>
     restarting.restartInPlace(request, stopCount, () => access.recheck()),
   "discard-aside": ({ cloning }) => cloning.discardAside(),
 
-  "describe-wal-room": async ({ paths }) => ({ walRoom: await walRoomOf(paths.dataDirectory) }),
-  "keep-wal": (parts, { megabytes }) => keepWal(parts, megabytes),
+  "describe-wal-room": async ({ paths }) => ({ walRoom: await walSpaceOf(paths.dataDirectory) }),
+  "keep-wal": (parts, { megabytes }) => setRaisedWalKeepSize(parts, megabytes),
   "trim-wal": trimWal,
 
   "list-forks": async ({ paths, installation }) => ({
-    forks: await listForks(paths.forkedDirectory, installation.binDirectory),
+    forks: await listDivergedWal(paths.forkedDirectory, installation.binDirectory),
   }),
-  "try-archive": ({ paths }, request) => tryDirectory(request, paths.dataDirectory),
+  "try-archive": ({ paths }, request) => checkArchiveDirectory(request, paths.dataDirectory),
   "try-access": async ({ access, configuration }, { lines }) => ({
-    trial: await access.try(lines, configuration.effective === null),
+    trial: await access.test(lines, configuration.effective === null),
   }),
   "try-own-tls": async ({ paths, installation: { binDirectory, version } }, { own }) => {
     const place = { ...paths, binDirectory, version, workDirectory: paths.stateDirectory };
-    const refusal = await tryOwnTls(place, own);
+    const refusal = await testUserCertificates(place, own);
     if (refusal !== null) throw new RequestRefused("program-failed", refusal);
   },
   "try-upstream": async ({ configuration, installation }, { source }) => {
     const connection = configuration.connection(source, "guacamole", null);
-    const upstreamProblem = await configuration.logins.during(source, () =>
-      tryUpstream(installation.binDirectory, connection),
+    const upstreamProblem = await configuration.logins.withLoginFiles(source, () =>
+      probeUpstream(installation.binDirectory, connection),
     );
     return upstreamProblem === null ? {} : { upstreamProblem };
   },
-  "try-storage": async (parts, request) => ({ storageTrial: await tryStorage(parts, request) }),
-  "look-at-source": askAboutSource,
-  "compare-with-source": askForLikeness,
+  "try-storage": async (parts, request) => ({ storageTrial: await testStorage(parts, request) }),
+  "look-at-source": handleSourceProbe,
+  "compare-with-source": handleWalComparison,
   "read-last-record": async ({ paths, data }, end) => {
     const control = await data.requireControl();
-    return { isShutdown: await endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
+    return {
+      isShutdown: await endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, walSizesOf(control)),
+    };
   },
   "find-cached": async ({ paths }, { parts }) => ({
     found: await findCached(paths.dataDirectory, parts),
-    roomBytes: cacheRoom(),
+    roomBytes: pageCacheCapacityBytes(),
   }),
   "read-blocks": ({ paths }, { path, runs }) => readRuns(paths.dataDirectory, path, runs),
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
   "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),
   "describe-host": async (parts, needs) => ({ host: await readHostFacts(parts.existing, parts, needs) }),
   "list-local-access": async ({ paths }, { told }) => {
-    if (told.length > 0) moveTold(paths.localAccessDirectory, new Set(told));
-    return { localAccess: readTrace(paths.localAccessDirectory) };
+    if (told.length > 0) moveReportedRecords(paths.localAccessDirectory, new Set(told));
+    return { localAccess: readLocalAccessRecords(paths.localAccessDirectory) };
   },
   "try-parameters": ({ configuration, installation }, { major, parameters, names = [] }) =>
-    configuration.try(installation.toTry(major), parameters, names),
+    configuration.testParameters(installation.forParameterTest(major), parameters, names),
   "check-major": checkMajor,
-  "close-former-ways": ({ existing }) => existing.closeFormerWays(),
+  "close-former-ways": ({ existing }) => existing.disableFormerStarts(),
 
-  "note-archive": ({ inherited }, { archive }) => inherited.note(archive),
+  "note-archive": ({ inherited }, { archive }) => inherited.recordArchive(archive),
   "list-inherited-wal": async ({ inherited }) => ({
     inheritedWal: { files: await inherited.list(), fromWal: inherited.fromWal, lastWal: inherited.lastWal },
   }),
@@ -204,7 +208,7 @@ export const HANDLERS = {
     postmaster.reload();
   },
   "ask-archive": async ({ inherited }, request) => {
-    const answer = await inherited.archive.ask(request);
+    const answer = await inherited.archive.compare(request);
     return answer === "cut-short" ? { archived: "other", isCutShort: true } : { archived: answer };
   },
   "offer-wal": async ({ inherited }, request) => ({ offered: await inherited.archive.offerAgain(request) }),
@@ -228,7 +232,8 @@ export const HANDLERS = {
   }),
 
   "try-backup-tool": async ({ paths }, { tool }) => ({
-    toolProblem: tool.kind === "pgbackrest" ? await whyUnable(tool, paths.dataDirectory) : null,
+    toolProblem:
+      tool.kind === "pgbackrest" ? await whyPgbackrestCannotBackUp(tool, paths.dataDirectory) : null,
   }),
   "describe-stanza": async ({ paths }, { tool }) => ({
     repositories: await describeStanza(tool, paths.dataDirectory),
@@ -244,37 +249,42 @@ export const HANDLERS = {
     postmaster.reload();
   },
   "describe-storage": async ({ expiring }, request) => ({ storage: await expiring.describe(request) }),
-  "remove-old": async ({ expiring }, request) => ({ removal: await expiring.take(request) }),
+  "remove-old": async ({ expiring }, request) => ({ removal: await expiring.runStep(request) }),
 
   "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
-  "read-sealed-state": async ({ restoring }) => ({ sealedState: await restoring.lone.sealedState() }),
-  "recover-lone": ({ restoring }, { plan }) => restoring.lone.goOn(plan),
+  "read-sealed-state": async ({ restoring }) => ({ sealedState: await restoring.lone.readEncryptedState() }),
+  "recover-lone": ({ restoring }, { plan }) => restoring.lone.continueWith(plan),
   "describe-restore": async ({ restoring }, { withOutput }) => ({
     restore: await restoring.describe(withOutput),
   }),
   "adopt-restored": async ({ watch, restoring }, request) => {
-    await watch.lookAnew();
+    await watch.checkFully();
     return { restore: await restoring.adopt(request) };
   },
   "forget-restore": async ({ restoring }) => ({ restore: await restoring.forget() }),
 
   "cancel-work": ({ jobs }, { operationId }) => jobs.cancel(operationId),
 
-  "begin-rehearsal": async ({ rehearsing }, { rehearsal, place }) => {
-    const { operationId, backup, point } = rehearsal;
-    const about = { operationId, backup: backup.name, backupAtMs: backup.endedAtMs };
-    rehearsing.begin({ rehearsal }, { ...about, point: { timeline: point.timeline, lsn: point.lsn } }, place);
-    return { rehearsal: rehearsing.report };
+  "begin-rehearsal": async ({ rehearsing: restoreTests }, { rehearsal: restoreTest, place }) => {
+    const { operationId, backup, point } = restoreTest;
+    const reportFields = { operationId, backup: backup.name, backupAtMs: backup.endedAtMs };
+    restoreTests.begin(
+      { rehearsal: restoreTest },
+      { ...reportFields, point: { timeline: point.timeline, lsn: point.lsn } },
+      place,
+    );
+    return { rehearsal: restoreTests.report };
   },
-  "describe-rehearsal": async ({ rehearsing }) => ({ rehearsal: rehearsing.report }),
+  "describe-rehearsal": async ({ rehearsing: restoreTests }) => ({ rehearsal: restoreTests.report }),
 
-  "begin-look-back": ({ lookingBack }, { operationId, place, ...work }) => {
+  "begin-look-back": ({ lookingBack: temporaryCopies }, { operationId, place, ...work }) => {
     const target = work.copy && `${work.copy.target.kind} ${work.copy.target.value}`.trim();
-    lookingBack.begin(work, { operationId, ...(target && { target }) }, place);
-    return { report: lookingBack.report };
+    temporaryCopies.begin(work, { operationId, ...(target && { target }) }, place);
+    return { report: temporaryCopies.report };
   },
-  "describe-look-back": ({ lookingBack }) => ({ report: lookingBack.report }),
-  "close-look-back": ({ lookingBack }) => lookingBack.close().then(() => ({ report: lookingBack.report })),
+  "describe-look-back": ({ lookingBack: temporaryCopies }) => ({ report: temporaryCopies.report }),
+  "close-look-back": ({ lookingBack: temporaryCopies }) =>
+    temporaryCopies.close().then(() => ({ report: temporaryCopies.report })),
 
   "begin-upgrade-step": ({ upgrading }, request) => upgrading.begin(request),
   "switch-upgrade": ({ upgrading }, request) => upgrading.switch(request),
@@ -286,7 +296,7 @@ export const HANDLERS = {
   "discard-upgrade": ({ upgrading }, request) => upgrading.discard(request),
 
   "keep-pooler": async ({ pooler }, request) => {
-    pooler.keep(request);
+    pooler.applyRequest(request);
     return { pooler: pooler.report };
   },
   "describe-pooler": async ({ pooler }, { isFresh }) => {
@@ -295,17 +305,17 @@ export const HANDLERS = {
   },
   "drain-pooler": async ({ pooler }, request) => ({ running: await pooler.drain(request) }),
   "reconnect-pooler": async ({ pooler }, { database }) => ({
-    connections: (await pooler.renewal?.reconnect(database)) ?? NONE_ENDED,
+    connections: (await pooler.renewal?.reconnect(database)) ?? NOTHING_DISCONNECTED,
   }),
   "end-pooled-clients": async ({ pooler }, { roles }) => ({
-    connections: (await pooler.renewal?.disconnect(roles)) ?? NONE_ENDED,
+    connections: (await pooler.renewal?.disconnect(roles)) ?? NOTHING_DISCONNECTED,
   }),
   "withdraw-pooler": ({ pooler }, { isOver }) => ({ isRunning: pooler.withdraw(isOver !== true) }),
-  "finish-pooler": ({ pooler }, { withinMs }) => pooler.finish(withinMs),
-  "end-pooler": ({ pooler }) => pooler.end(),
+  "finish-pooler": ({ pooler }, { withinMs }) => pooler.stopGracefully(withinMs),
+  "end-pooler": ({ pooler }) => pooler.remove(),
   "erase-secrets": ({ pooler, access, configuration }, { fromFiles = [] }) => {
     access.eraseSecrets();
     configuration.eraseSecrets(fromFiles);
-    return pooler.end();
+    return pooler.remove();
   },
 } satisfies Partial<Handlers>;

@@ -8,12 +8,12 @@ export class LineFraming {
     const lines = this.#decoder.decode(chunk, { stream: true }).split("\n");
     lines[0] = `${this.#pending}${lines[0]}`;
     this.#pending = lines.pop() ?? "";
-    if (this.#pending.length > MAX_LINE_CHARACTERS)
-      throw new Error(`a line is longer than ${MAX_LINE_CHARACTERS} characters`);
+    if (this.#pending.length > LINE_CHARACTERS_MAX)
+      throw new Error(`a line is longer than ${LINE_CHARACTERS_MAX} characters`);
     return lines.filter((line) => line !== "");
   }
 }
 
 /** The maximum length of a backup's encrypted cluster state, which is sent in a single line. */
 export const SEALED_CHARACTERS_MAX = 32 * 2 ** 20;
-const MAX_LINE_CHARACTERS = SEALED_CHARACTERS_MAX + 2 ** 20;
+const LINE_CHARACTERS_MAX = SEALED_CHARACTERS_MAX + 2 ** 20;

@@ -7,40 +7,40 @@
  * 3. The supervisor reads the old request. If it carried out that request, it would undo something that the
  *    new process relies on.
  */
-export class MemberLines {
-  #accepted = 0;
-  #newest = 0;
-  #isNewestOpen = false;
+export class MemberConnections {
+  #acceptedCount = 0;
+  #memberConnection = 0;
+  #isMemberConnected = false;
 
   /** Registers a new connection. @returns the connection's sequence number. */
   open(): number {
-    this.#accepted += 1;
-    return this.#accepted;
+    this.#acceptedCount += 1;
+    return this.#acceptedCount;
   }
 
   /**
    * Records that a connection belongs to a member. This implies that the member process of every earlier
    * connection has exited.
    */
-  claim(line: number): void {
-    this.#isNewestOpen ||= line >= this.#newest;
-    this.#newest = Math.max(this.#newest, line);
+  claim(connection: number): void {
+    this.#isMemberConnected ||= connection >= this.#memberConnection;
+    this.#memberConnection = Math.max(this.#memberConnection, connection);
   }
 
-  close(line: number): void {
-    if (line === this.#newest) this.#isNewestOpen = false;
+  close(connection: number): void {
+    if (connection === this.#memberConnection) this.#isMemberConnected = false;
   }
 
   /** Whether a member is connected. That member may still be unresponsive. */
   get hasMember(): boolean {
-    return this.#isNewestOpen;
+    return this.#isMemberConnected;
   }
 
   /**
    * Returns false if a member process has claimed a newer connection. A connection that is newer than the
    * current member's is accepted, and may belong to any client.
    */
-  isCurrentMember(line: number): boolean {
-    return line >= this.#newest;
+  isCurrentMember(connection: number): boolean {
+    return connection >= this.#memberConnection;
   }
 }

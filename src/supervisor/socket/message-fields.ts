@@ -1,11 +1,11 @@
 /** Readers for the fields that only one or two messages have. */
 import { parseIpNetwork } from "../../base/ip-network.ts";
-import type { NotedArchive } from "../../cluster/backup/archive.ts";
+import type { RecordedArchive } from "../../cluster/backup/archive.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { RemovalStep } from "../../cluster/backup/expiry.ts";
 import type { CopyRequest, SearchRequest } from "../../cluster/backup/look-back.ts";
-import type { RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
-import type { LonePlan, RestoreRequest } from "../../cluster/backup/restore.ts";
+import type { RestoreTestRequest } from "../../cluster/backup/rehearsal.ts";
+import type { RestoreRequest, StandaloneRecoveryPlan } from "../../cluster/backup/restore.ts";
 import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ancestors,
@@ -13,9 +13,9 @@ import {
   flag,
   isTrue,
   kindAndValue,
-  lines,
   listOf,
   lsn,
+  multilineText,
   nullable,
   object,
   optional,
@@ -27,17 +27,17 @@ import {
   texts,
   timelineId,
   walFile,
-  whole,
+  wholeNumber,
 } from "../../cluster/messages/fields.ts";
 import { BREAK_GLASS_PREFIX, type GuardedGrant } from "../../cluster/roles/break-glass.ts";
-import type { HealthPlace } from "../../cluster/status/health-notice.ts";
+import type { HealthEndpoints } from "../../cluster/status/health-notice.ts";
 
-const ENDPOINT = { hostname: text, port: whole };
-const portCertificate = object({ cert: lines, key: lines, serverName: optional(text) });
+const ENDPOINT_FIELDS = { hostname: text, port: wholeNumber };
+const portCertificate = object({ cert: multilineText, key: multilineText, serverName: optional(text) });
 
-export const healthPlace: Reader<HealthPlace> = object({
-  secure: nullable(object({ ...ENDPOINT, certificates: listOf(portCertificate) })),
-  plain: nullable(object(ENDPOINT)),
+export const healthAddresses: Reader<HealthEndpoints> = object({
+  secure: nullable(object({ ...ENDPOINT_FIELDS, certificates: listOf(portCertificate) })),
+  plain: nullable(object(ENDPOINT_FIELDS)),
   program: text,
 });
 
@@ -73,13 +73,13 @@ function network(value: unknown, name: string): string {
  * Makes the compiler require a reader for every field of a request. A field without a reader is dropped, and
  * for an optional field nobody would notice.
  */
-type AllOf<Request> = Record<keyof Request, unknown>;
+type AllFieldsOf<Request> = Record<keyof Request, unknown>;
 
 /**
  * The fields that a restore and a restore test share. Their values become program arguments and a shell
  * command, which a caller with the scope `admin` is allowed to supply.
  */
-const RECOVERY = {
+const RECOVERY_FIELDS = {
   source: kindAndValue(["directory", "command"]),
   restoreCommand: text,
   history: optional(object({ timeline: timelineId, ancestors })),
@@ -88,34 +88,43 @@ const RECOVERY = {
   systemIdentifier: optional(text),
 };
 
-const RESTORE = {
-  ...RECOVERY,
+const RESTORE_FIELDS = {
+  ...RECOVERY_FIELDS,
   target: kindAndValue(["latest", "time", "lsn", "name"]),
   lastWal: optional(nullable(walFile)),
   isEndUnknown: flag,
-  atMs: optional(whole),
+  atMs: optional(wholeNumber),
   endLsn: optional(lsn),
-  replacedAtMs: optional(whole),
+  replacedAtMs: optional(wholeNumber),
   operationId: optional(text),
   acceptsShorter: flag,
   skipsVerify: flag,
   loneBackup: optional(text),
-} satisfies AllOf<RestoreRequest>;
+} satisfies AllFieldsOf<RestoreRequest>;
 
-export const restoreRequest = object(RESTORE);
+export const restoreRequest = object(RESTORE_FIELDS);
 
-const COPY = { bytes: whole, forMs: whole, database: text, table: nullable(text), addresses: texts };
+const TEMPORARY_COPY_FIELDS = {
+  bytes: wholeNumber,
+  forMs: wholeNumber,
+  database: text,
+  table: nullable(text),
+  addresses: texts,
+};
 
-export const copyRequest = object({ ...RESTORE, ...COPY } satisfies AllOf<CopyRequest>);
+export const copyRequest = object({
+  ...RESTORE_FIELDS,
+  ...TEMPORARY_COPY_FIELDS,
+} satisfies AllFieldsOf<CopyRequest>);
 
 export const searchRequest = object({
   restoreCommand: text,
   history: object({ timeline: timelineId, ancestors }),
   oldestWal: nullable(walFile),
-  sinceMs: whole,
-  untilMs: whole,
-  minRows: whole,
-} satisfies AllOf<SearchRequest>);
+  sinceMs: wholeNumber,
+  untilMs: wholeNumber,
+  minRows: wholeNumber,
+} satisfies AllFieldsOf<SearchRequest>);
 
 /** Reads the plan for recovering a backup on a host that belongs to no cluster. */
 export const lonePlan = object({
@@ -125,28 +134,28 @@ export const lonePlan = object({
   systemIdentifier: text,
   takenTimeline: timelineId,
   timeline: optional(timelineId),
-  stateAtMs: whole,
+  stateAtMs: wholeNumber,
   isDrill: flag,
-} satisfies AllOf<LonePlan>);
+} satisfies AllFieldsOf<StandaloneRecoveryPlan>);
 
-export const rehearsalRequest = object({
-  ...RECOVERY,
+export const restoreTestRequest = object({
+  ...RECOVERY_FIELDS,
   operationId: text,
-  backup: object({ name: text, bytes: whole, startWal: walFile, endedAtMs: whole }),
+  backup: object({ name: text, bytes: wholeNumber, startWal: walFile, endedAtMs: wholeNumber }),
   point: object({ name: text, timeline: timelineId, lsn }),
-  checks: listOf(object({ database: text, sql: lines })),
-} satisfies AllOf<RehearsalRequest>);
+  checks: listOf(object({ database: text, sql: multilineText })),
+} satisfies AllFieldsOf<RestoreTestRequest>);
 
 /** Reads what the member knows about the WAL archive. A `filledBefore` of null is treated as absent. */
-export function notedArchive(value: unknown, name: string): NotedArchive {
+export function knownArchive(value: unknown, name: string): RecordedArchive {
   const file = orNull(walFile);
-  const { filledBefore, ...noted } = object({
+  const { filledBefore, ...otherFields } = object({
     filledBefore: file,
     lastWal: file,
     fromWal: file,
     lastAncestors: optional(ancestors),
   })(value, name);
-  return filledBefore === null ? noted : { ...noted, filledBefore };
+  return filledBefore === null ? otherFields : { ...otherFields, filledBefore };
 }
 
 /** Reads the configuration of a backup tool. Each kind of tool has its own fields. */
@@ -161,7 +170,7 @@ export function backupTool(value: unknown, name: string): BackupTool {
 export function pgBackRest(value: unknown, name: string): PgBackRest {
   const { kind } = record(value, name);
   if (kind !== "pgbackrest") throw new Error(`${name} is of no known kind`);
-  const fields = { program: text, stanza: text, configFile: orNull(text), repository: orNull(whole) };
+  const fields = { program: text, stanza: text, configFile: orNull(text), repository: orNull(wholeNumber) };
   return { kind, ...object(fields)(value, name) };
 }
 
@@ -185,7 +194,7 @@ export function removalStep(value: unknown, name: string): RemovalStep {
 }
 
 /** Reads the path of a relation's file relative to the data directory. The path may also be empty. */
-export function insidePath(value: unknown, name: string): string {
+export function databaseFilePath(value: unknown, name: string): string {
   const path = text(value, name);
   if (!/^(?:(?:base|pg_tblspc)(?:\/\w+)+(?:\.\d+)?)?$/.test(path))
     throw new Error(`${name}: '${path}' is no relation's file`);
@@ -193,10 +202,10 @@ export function insidePath(value: unknown, name: string): string {
 }
 
 /**
- * Reads the path of a relation's file relative to the data directory. Unlike `insidePath`, this reader also
+ * Reads the path of a relation's file relative to the data directory. Unlike `databaseFilePath`, this reader also
  * accepts the files of shared catalogs.
  */
 export function relationPath(value: unknown, name: string): string {
   const path = text(value, name);
-  return /^global\/\d\w*(?:\.\d+)?$/.test(path) ? path : insidePath(path, name);
+  return /^global\/\d\w*(?:\.\d+)?$/.test(path) ? path : databaseFilePath(path, name);
 }

@@ -18,17 +18,17 @@ import type {
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type RepositoryStanza, STANZA_STEPS } from "../../cluster/backup/backup-tool.ts";
 import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
-import type { LookBackReport } from "../../cluster/backup/look-back.ts";
-import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
+import type { RestoreTestReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
-import type { Fork } from "../../cluster/failover/fork.ts";
-import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
+import type { DivergedWal } from "../../cluster/failover/fork.ts";
+import type { AccessTestResult } from "../../cluster/hba/access-trial.ts";
 import { trusted } from "../../cluster/host-call.ts";
-import { ADVANCING_MS, MACHINE_MESSAGES } from "../../cluster/machine-request.ts";
-import type { PiecePlace } from "../../cluster/major-upgrade/calls.ts";
+import { MACHINE_MESSAGES, PROGRESSING_STOP_MS_MAX } from "../../cluster/machine-request.ts";
+import type { PiecePosition } from "../../cluster/major-upgrade/calls.ts";
 import { UPGRADE_STEPS } from "../../cluster/major-upgrade/major-upgrade.ts";
-import type { Ending } from "../../cluster/members/ending.ts";
+import type { HostShutdownProgress } from "../../cluster/members/ending.ts";
 import {
   accessLines,
   ancestors,
@@ -37,9 +37,9 @@ import {
   duration,
   epoch,
   flag,
-  lines,
   listOf,
   lsn,
+  multilineText,
   nullable,
   object,
   oneOf,
@@ -53,35 +53,39 @@ import {
   timelineId,
   upstream,
   walFile,
-  whole,
+  wholeNumber,
 } from "../../cluster/messages/fields.ts";
 import { message } from "../../cluster/messages/message.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import type { LibraryAnswer } from "../../cluster/parameters/server-settings.ts";
 import { OTHER_POOLERS } from "../../cluster/pooler/listening.ts";
-import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
-import { ENDING_MS_MAX, type Ended } from "../../cluster/pooler/renewal.ts";
-import type { SeenPart } from "../../cluster/replication/hot-blocks.ts";
-import type { WalRoom } from "../../cluster/replication/kept-wal.ts";
+import { DRAIN_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
+import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../../cluster/pooler/renewal.ts";
+import type { ObservedFilePart } from "../../cluster/replication/hot-blocks.ts";
+import type { WalDiskSpace } from "../../cluster/replication/kept-wal.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
-import type { Likeness } from "../../cluster/site/following.ts";
-import { SOURCE_LOOK_MS_MAX, type SourceFacts, type SourceLook } from "../../cluster/site/source-facts.ts";
-import { type StorageTrial, TRIAL_STEPS } from "../../cluster/site/trials.ts";
+import type { WalComparisonResult } from "../../cluster/site/following.ts";
+import {
+  SOURCE_PROBE_MS_MAX,
+  type SourceFacts,
+  type SourceProbeResult,
+} from "../../cluster/site/source-facts.ts";
+import { STORAGE_TEST_STEPS, type StorageTestResult } from "../../cluster/site/trials.ts";
 import { WATCHED_WORK } from "../../cluster/status/headway.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   backupTool,
   copyRequest,
+  databaseFilePath,
   guardedGrant,
-  healthPlace,
-  insidePath,
+  healthAddresses,
+  knownArchive,
   lonePlan,
-  notedArchive,
   pgBackRest,
-  rehearsalRequest,
   relationPath,
   removalStep,
   restoreRequest,
+  restoreTestRequest,
   sealedState,
   searchRequest,
 } from "./message-fields.ts";
@@ -90,30 +94,30 @@ import {
  * The deadline for a request that accesses the WAL archive or the backup storage, which may be remote and
  * slow.
  */
-const ARCHIVE_MS = 130_000;
+const ARCHIVE_DEADLINE_MS = 130_000;
 /**
  * The deadline for a request that archives a WAL file, which may run up to five archive or restore commands.
  */
-const OFFER_MS = 310_000;
+const ARCHIVE_WRITE_DEADLINE_MS = 310_000;
 /**
  * The deadline for the steps of a restore. Remote storage is slow to list, and a large copy is slow to
  * remove.
  */
-const RESTORE_MS = 600_000;
+const RESTORE_DEADLINE_MS = 600_000;
 
 /** The fields that name a backup tool. See `ToolFields`. */
-const TOOL = { tool: optional(backupTool), directory: optional(text) };
+const BACKUP_TOOL_FIELDS = { tool: optional(backupTool), directory: optional(text) };
 /**
  * `isPatient` selects a longer deadline. It is for a caller that cannot simply ask again in the next
  * iteration of a loop.
  */
-const PATIENCE = { isPatient: flag };
+const LONG_DEADLINE_FIELD = { isPatient: flag };
 /**
  * The fields of a `look` request, which fetches the supervisor's report. Most fields request an optional part
  * of that report.
  */
-const LOOK = {
-  ...PATIENCE,
+const REPORT_REQUEST_FIELDS = {
+  ...LONG_DEADLINE_FIELD,
   /**
    * Makes the supervisor reread the control file although PostgreSQL is running, because SQL cannot report
    * the file's content yet.
@@ -150,48 +154,48 @@ const LOOK = {
   watches: optional(oneOf(WATCHED_WORK)),
   /**
    * The `revision` of the report that the caller already has, or 0 if it has none. If that report is still
-   * valid, the answer has `isUnchanged`, and contains only a `MovingReport`. Releases before 0.5.0 ignore
+   * valid, the answer has `isUnchanged`, and contains only a `VolatileReport`. Releases before 0.5.0 ignore
    * this field.
    */
   since: optional(duration),
 };
-const STOP = {
+const STOP_FIELDS = {
   mode: oneOf(["fast", "immediate"]),
-  deadlineMs: whole,
+  deadlineMs: wholeNumber,
   whileAdvancing: flag,
   /**
    * With `whileAdvancing`, the time that PostgreSQL gets to write its shutdown checkpoint even if it shows no
    * progress. See `StopLimit`.
    */
-  cleanWithinMs: optional(whole),
+  cleanWithinMs: optional(wholeNumber),
   /**
    * Whether the stop waits for logical consumers to confirm their changes (see `StopLimit`). Releases before
    * 0.6.0 ignore this field, and always wait.
    */
   awaitsConsumers: flag,
 };
-const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
-const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
+const SOURCE_HOSTS_FIELDS = { hosts: listOf(upstream), wantsFacts: flag };
+const DRAIN_POOLER_FIELDS = { server: pooledServer, withinMs: wholeNumber, pauseId: optional(text) };
 /**
- * The `rehearsal-dir` in which a temporary copy is created, and the name of the member. See `RehearsalPlace`.
+ * The `rehearsal-dir` in which a temporary copy is created, and the name of the member. See `RestoreTestLocation`.
  */
-const PLACE = { place: optional(object({ directory: text, member: text })) };
-const FINISH = { withinMs: whole };
+const COPY_LOCATION_FIELD = { place: optional(object({ directory: text, member: text })) };
+const FINISH_POOLER_FIELDS = { withinMs: wholeNumber };
 
-const ending = trusted<{ readonly ending: Ending | null }>;
-const ports = trusted<{ readonly sharedPorts: readonly number[] }>;
-const backups = trusted<{ readonly backups: BackupReport }>;
-const restore = trusted<{ readonly restore: RestoreReport | null }>;
-const rehearsal = trusted<{ readonly rehearsal: RehearsalReport | null }>;
-const lookBack = trusted<{ readonly report: LookBackReport | null }>;
-const connections = trusted<{ readonly connections: Ended }>;
-const pooler = trusted<{ readonly pooler: PoolerReport }>;
+const shutdownAnswer = trusted<{ readonly ending: HostShutdownProgress | null }>;
+const sharedPortsAnswer = trusted<{ readonly sharedPorts: readonly number[] }>;
+const backupsAnswer = trusted<{ readonly backups: BackupReport }>;
+const restoreAnswer = trusted<{ readonly restore: RestoreReport | null }>;
+const restoreTestAnswer = trusted<{ readonly rehearsal: RestoreTestReport | null }>;
+const temporaryCopyAnswer = trusted<{ readonly report: SearchOrCopyReport | null }>;
+const connectionsAnswer = trusted<{ readonly connections: DisconnectResult }>;
+const poolerAnswer = trusted<{ readonly pooler: PoolerReport }>;
 
 export const MESSAGES = {
   ...MACHINE_MESSAGES,
 
   look: message({
-    request: LOOK,
+    request: REPORT_REQUEST_FIELDS,
     answer: trusted<{
       readonly understands?: readonly string[];
       readonly revision?: number;
@@ -206,8 +210,9 @@ export const MESSAGES = {
    * flag. The response comes once the postmaster has exited, and a hanging disk responds again.
    */
   stop: message({
-    request: STOP,
-    deadlineMs: (stop) => (stop.whileAdvancing ? ADVANCING_MS : Math.max(60_000, stop.deadlineMs + 20_000)),
+    request: STOP_FIELDS,
+    deadlineMs: (stop) =>
+      stop.whileAdvancing ? PROGRESSING_STOP_MS_MAX : Math.max(60_000, stop.deadlineMs + 20_000),
   }),
   /**
    * Allows PostgreSQL to run as the primary of `epoch` until `stampMs + durationMs` on this host's clock.
@@ -224,7 +229,7 @@ export const MESSAGES = {
    * Closes the connections of the given sessions without terminating their processes. If the host does not
    * allow that, the session is terminated instead. Releases before 0.6.0 refuse this message.
    */
-  "disconnect-clients": message({ request: { pids: listOf(whole) }, deadlineMs: 1_000 }),
+  "disconnect-clients": message({ request: { pids: listOf(wholeNumber) }, deadlineMs: 1_000 }),
   /**
    * Terminates the connections that have stalled during their login. Releases before 0.6.0 refuse this
    * message.
@@ -236,21 +241,24 @@ export const MESSAGES = {
    * lease is held. This works only if both run on the same host. `storeKey` lets the replacement open the
    * member's database. Without it, the replacement finds the key by itself.
    */
-  hello: message({ request: { pid: whole, startTicks: whole, storeKey: optional(text) }, deadlineMs: 5_000 }),
+  hello: message({
+    request: { pid: wholeNumber, startTicks: wholeNumber, storeKey: optional(text) },
+    deadlineMs: 5_000,
+  }),
   /**
    * Installs the TLS certificates and key for PostgreSQL and its replication connections. The key never
    * leaves the state directory.
    */
   "install-certificates": message({
     request: {
-      caPem: lines,
-      certificatePem: lines,
-      privateKeyPem: lines,
+      caPem: multilineText,
+      certificatePem: multilineText,
+      privateKeyPem: multilineText,
       /**
        * The certificate revocation lists, one for each CA in `caPem`. Null if there are none. An older member
        * omits the field, which means the same.
        */
-      revocationsPem: defaulted<string | null>(lines, null),
+      revocationsPem: defaulted<string | null>(multilineText, null),
       /** The certificates that the operator supplies. If absent, the installed ones stay unchanged. */
       own: optional(ownTls),
     },
@@ -264,7 +272,12 @@ export const MESSAGES = {
   /**
    * Lists the ports on which this supervisor answers load balancers. A member asks before it listens on them.
    */
-  "list-shared-ports": message({ answer: ports, deadlineMs: 2_000, lane: "front", isOpenToOldMember: true }),
+  "list-shared-ports": message({
+    answer: sharedPortsAnswer,
+    deadlineMs: 2_000,
+    lane: "front",
+    isOpenToOldMember: true,
+  }),
   /**
    * Sends the addresses on which the member answers load balancers. The supervisor answers there whenever the
    * member does not. If `place` is null, the supervisor closes these ports.
@@ -272,7 +285,7 @@ export const MESSAGES = {
   "share-health": message({
     // If `calmMs` is set, the member's `look` requests serve as its heartbeat, and arrive at that interval.
     // Releases before 0.5.0 ignore the field, and their answer lacks `hearsLooks`.
-    request: { place: nullable(healthPlace), calmMs: optional(duration) },
+    request: { place: nullable(healthAddresses), calmMs: optional(duration) },
     answer: trusted<{ readonly sharedPorts: readonly number[]; readonly hearsLooks?: true }>,
     deadlineMs: 5_000,
     lane: "front",
@@ -296,8 +309,10 @@ export const MESSAGES = {
    * `follow-end`.
    */
   "end-host": message({
-    request: { begin: optional(object({ withinMs: whole, drainMs: optional(whole), isFinal: flag })) },
-    answer: ending,
+    request: {
+      begin: optional(object({ withinMs: wholeNumber, drainMs: optional(wholeNumber), isFinal: flag })),
+    },
+    answer: shutdownAnswer,
     deadlineMs: 5_000,
     lane: "front",
   }),
@@ -314,14 +329,14 @@ export const MESSAGES = {
     request: {
       word: optional(object({ step: text, awaited: optional(text), whyNoHandOver: optional(text) })),
     },
-    answer: trusted<{ readonly ending: Ending | null; readonly isHostStopping: boolean }>,
+    answer: trusted<{ readonly ending: HostShutdownProgress | null; readonly isHostStopping: boolean }>,
     deadlineMs: 2_000,
     lane: "front",
   }),
 
   /** Lists the diverged WAL that was saved before each `pg_rewind`. */
   "list-forks": message({
-    answer: trusted<{ readonly forks: readonly Fork[] }>,
+    answer: trusted<{ readonly forks: readonly DivergedWal[] }>,
     deadlineMs: 8_000,
     isOpenToOldMember: true,
   }),
@@ -331,7 +346,7 @@ export const MESSAGES = {
    */
   "try-access": message({
     request: { lines: accessLines },
-    answer: trusted<{ readonly trial: AccessTrial }>,
+    answer: trusted<{ readonly trial: AccessTestResult }>,
     deadlineMs: 25_000,
     isOpenToOldMember: true,
   }),
@@ -355,9 +370,9 @@ export const MESSAGES = {
    * `wantsFacts` is set and one of the servers accepts writes.
    */
   "look-at-source": message({
-    request: SOURCE_HOSTS,
-    answer: trusted<{ readonly sourceLook: SourceLook; readonly sourceFacts?: SourceFacts }>,
-    deadlineMs: ({ wantsFacts }) => SOURCE_LOOK_MS_MAX + (wantsFacts ? 5_000 : 2_000),
+    request: SOURCE_HOSTS_FIELDS,
+    answer: trusted<{ readonly sourceLook: SourceProbeResult; readonly sourceFacts?: SourceFacts }>,
+    deadlineMs: ({ wantsFacts }) => SOURCE_PROBE_MS_MAX + (wantsFacts ? 5_000 : 2_000),
     isOpenToOldMember: true,
   }),
   /**
@@ -366,8 +381,8 @@ export const MESSAGES = {
    */
   "compare-with-source": message({
     request: { source: upstream, timeline: timelineId, ancestors, lsn },
-    answer: trusted<{ readonly likeness: Likeness }>,
-    deadlineMs: SOURCE_LOOK_MS_MAX + 2_000,
+    answer: trusted<{ readonly likeness: WalComparisonResult }>,
+    deadlineMs: SOURCE_PROBE_MS_MAX + 2_000,
     isOpenToOldMember: true,
   }),
   /** Checks whether the WAL record that ends at the given position is a shutdown checkpoint. */
@@ -382,14 +397,14 @@ export const MESSAGES = {
    * available for that cache.
    */
   "find-cached": message({
-    request: { parts: listOf(object({ path: relationPath, offset: whole, blockBytes: whole })) },
-    answer: trusted<{ readonly found: readonly SeenPart[]; readonly roomBytes: number }>,
+    request: { parts: listOf(object({ path: relationPath, offset: wholeNumber, blockBytes: wholeNumber })) },
+    answer: trusted<{ readonly found: readonly ObservedFilePart[]; readonly roomBytes: number }>,
     deadlineMs: 60_000,
     lane: "interruptible",
   }),
   /** Reads blocks of one file into the kernel's page cache. */
   "read-blocks": message({
-    request: { path: relationPath, runs: listOf(object({ offset: whole, bytes: whole })) },
+    request: { path: relationPath, runs: listOf(object({ offset: wholeNumber, bytes: wholeNumber })) },
     deadlineMs: 60_000,
     lane: "interruptible",
   }),
@@ -407,7 +422,7 @@ export const MESSAGES = {
   }),
   /** Returns everything that the plan of an adoption needs to know about this host. */
   "describe-host": message({
-    request: { major: orNull(whole), directories: texts },
+    request: { major: orNull(wholeNumber), directories: texts },
     answer: trusted<{ readonly host: HostFacts }>,
     deadlineMs: 20_000,
     isOpenToOldMember: true,
@@ -427,7 +442,7 @@ export const MESSAGES = {
    * request is refused with `program-failed` and PostgreSQL's message.
    */
   "try-parameters": message({
-    request: { major: optional(nullable(whole)), parameters, names: optional(texts) },
+    request: { major: optional(nullable(wholeNumber)), parameters, names: optional(texts) },
     answer: trusted<{ readonly libraries?: LibraryAnswer }>,
     deadlineMs: 25_000,
   }),
@@ -436,7 +451,7 @@ export const MESSAGES = {
    * is refused with `program-failed` and a description of what is missing. This message exists from release
    * 0.5.0 on.
    */
-  "check-major": message({ request: { major: whole, parameters }, deadlineMs: 45_000 }),
+  "check-major": message({ request: { major: wholeNumber, parameters }, deadlineMs: 45_000 }),
   /**
    * Disables the methods by which PostgreSQL was started before its data was adopted. This also works while
    * the server is running. If a method cannot be disabled, the refusal names it.
@@ -447,21 +462,21 @@ export const MESSAGES = {
    * Describes the space on the file system of `pg_wal`. Releases before 0.5.0 refuse this message and
    * `keep-wal`.
    */
-  "describe-wal-room": message({ answer: trusted<{ readonly walRoom: WalRoom }>, deadlineMs: 5_000 }),
+  "describe-wal-room": message({ answer: trusted<{ readonly walRoom: WalDiskSpace }>, deadlineMs: 5_000 }),
   /**
    * Raises `wal_keep_size` with a reload, to retain WAL for other members. A `megabytes` of null restores the
    * configured value.
    */
-  "keep-wal": message({ request: { megabytes: nullable(whole) }, deadlineMs: 10_000 }),
+  "keep-wal": message({ request: { megabytes: nullable(wholeNumber) }, deadlineMs: 10_000 }),
   /**
    * Removes up to `mostBytes` of the oldest WAL before `beforeLsn`, except for WAL that PostgreSQL needs. If
    * `beforeLsn` is null, the limit is the start of the WAL that the `wal_keep_size` in the configuration
    * files retains. Releases before 0.6.0 refuse this message.
    */
-  "trim-wal": message({ request: { beforeLsn: nullable(lsn), mostBytes: whole }, deadlineMs: 60_000 }),
+  "trim-wal": message({ request: { beforeLsn: nullable(lsn), mostBytes: wholeNumber }, deadlineMs: 60_000 }),
 
   /** Informs the supervisor how far the WAL archive is complete. `archive` is null if there is no archive. */
-  "note-archive": message({ request: { archive: nullable(notedArchive) }, deadlineMs: 2_000 }),
+  "note-archive": message({ request: { archive: nullable(knownArchive) }, deadlineMs: 2_000 }),
   /**
    * Lists the inherited WAL files, which belong to earlier timelines and may be missing from the archive, and
    * returns what is known about the archive. Only a primary has such files.
@@ -496,7 +511,7 @@ export const MESSAGES = {
   "ask-archive": message({
     request: { wal: walFile, restoreCommand: text },
     answer: trusted<{ readonly archived: ArchiveAnswer; readonly isCutShort?: true }>,
-    deadlineMs: ARCHIVE_MS,
+    deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
    * Archives a file from `pg_wal` again. First, one of the files in `probes` must be fetched successfully, to
@@ -511,7 +526,7 @@ export const MESSAGES = {
       probes: optional(listOf(walFile)),
     },
     answer: trusted<{ readonly offered: OfferResult }>,
-    deadlineMs: OFFER_MS,
+    deadlineMs: ARCHIVE_WRITE_DEADLINE_MS,
   }),
   /**
    * Fetches a WAL file from the archive, and checks it against the timeline history in `ancestors`.
@@ -521,7 +536,7 @@ export const MESSAGES = {
   "check-wal": message({
     request: { wal: walFile, restoreCommand: text, ancestors },
     answer: trusted<{ readonly walProblem: string | null }>,
-    deadlineMs: ARCHIVE_MS,
+    deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
    * Checks whether PostgreSQL could run `guacamole wal archive` into the given directory. `archiveProblem` is
@@ -529,7 +544,13 @@ export const MESSAGES = {
    * distinguishes the archive from an empty mount point.
    */
   "try-archive": message({
-    request: { directory: text, system: optional(text), marks: flag, unmarks: flag, trial: optional(whole) },
+    request: {
+      directory: text,
+      system: optional(text),
+      marks: flag,
+      unmarks: flag,
+      trial: optional(wholeNumber),
+    },
     answer: trusted<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }>,
     deadlineMs: 15_000,
   }),
@@ -539,14 +560,14 @@ export const MESSAGES = {
    */
   "try-storage": message({
     request: {
-      step: oneOf(TRIAL_STEPS),
+      step: oneOf(STORAGE_TEST_STEPS),
       ids: texts,
       nonce: text,
       archiveCommand: text,
       tool: nullable(backupTool),
       system: optional(text),
     },
-    answer: trusted<{ readonly storageTrial: StorageTrial }>,
+    answer: trusted<{ readonly storageTrial: StorageTestResult }>,
     deadlineMs: 45_000,
   }),
   /** Lists the WAL files that this member had not archived when it was last the primary. */
@@ -558,7 +579,7 @@ export const MESSAGES = {
   "archive-wal": message({
     request: { wal: walFile, archiveCommand: text, restoreCommand: text },
     answer: trusted<{ readonly archived: ArchiveAnswer }>,
-    deadlineMs: OFFER_MS,
+    deadlineMs: ARCHIVE_WRITE_DEADLINE_MS,
   }),
   /** Releases one of the files that `list-unarchived-wal` lists, because the file is no longer needed. */
   "forget-wal": message({ request: { wal: walFile }, deadlineMs: 2_000 }),
@@ -566,14 +587,14 @@ export const MESSAGES = {
   /** Starts a backup. The response comes as soon as the backup has started. */
   "make-backup": message({
     request: {
-      ...TOOL,
+      ...BACKUP_TOOL_FIELDS,
       state: optional(sealedState),
       member: text,
       type: optional(oneOf(BACKUP_TYPES)),
       unsound: optional(texts),
       operationId: optional(text),
     },
-    answer: backups,
+    answer: backupsAnswer,
     deadlineMs: 10_000,
   }),
   /**
@@ -581,11 +602,11 @@ export const MESSAGES = {
    * accessed, and no backup is listed.
    */
   "list-backups": message({
-    request: { ...TOOL, ...PATIENCE, onlyProgress: flag },
-    answer: backups,
+    request: { ...BACKUP_TOOL_FIELDS, ...LONG_DEADLINE_FIELD, onlyProgress: flag },
+    answer: backupsAnswer,
     deadlineMs: ({ isPatient, onlyProgress }) => {
       if (onlyProgress) return 5_000;
-      return isPatient ? RESTORE_MS : ARCHIVE_MS;
+      return isPatient ? RESTORE_DEADLINE_MS : ARCHIVE_DEADLINE_MS;
     },
   }),
   /**
@@ -604,7 +625,7 @@ export const MESSAGES = {
   "describe-stanza": message({
     request: { tool: pgBackRest },
     answer: trusted<{ readonly repositories: readonly RepositoryStanza[] }>,
-    deadlineMs: ARCHIVE_MS,
+    deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
    * Finds what an earlier cluster has left in the given directories and stanzas. Releases before 0.5.0 refuse
@@ -613,7 +634,7 @@ export const MESSAGES = {
   "find-former-data": message({
     request: { directories: texts, stanzas: listOf(pgBackRest) },
     answer: trusted<{ readonly findings: readonly StorageFinding[] }>,
-    deadlineMs: RESTORE_MS,
+    deadlineMs: RESTORE_DEADLINE_MS,
     isOpenToOldMember: true,
   }),
   /**
@@ -622,7 +643,7 @@ export const MESSAGES = {
    */
   "change-stanza": message({
     request: { tool: pgBackRest, step: oneOf(STANZA_STEPS), system: text },
-    deadlineMs: ARCHIVE_MS,
+    deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
    * Describes the backup storage for the retention policy. The deadlines of this message and `remove-old` are
@@ -642,11 +663,15 @@ export const MESSAGES = {
 
   // Starts a restore next to the data directory. `RestoreQuestion` documents this message,
   // `describe-restore`, `adopt-restored` and `forget-restore`.
-  "begin-restore": message({ request: { restore: restoreRequest }, answer: restore, deadlineMs: RESTORE_MS }),
+  "begin-restore": message({
+    request: { restore: restoreRequest },
+    answer: restoreAnswer,
+    deadlineMs: RESTORE_DEADLINE_MS,
+  }),
   "describe-restore": message({
-    request: { ...PATIENCE, withOutput: flag },
-    answer: restore,
-    deadlineMs: ({ isPatient }) => (isPatient ? RESTORE_MS : 5_000),
+    request: { ...LONG_DEADLINE_FIELD, withOutput: flag },
+    answer: restoreAnswer,
+    deadlineMs: ({ isPatient }) => (isPatient ? RESTORE_DEADLINE_MS : 5_000),
   }),
   "adopt-restored": message({
     request: {
@@ -657,24 +682,24 @@ export const MESSAGES = {
       isGivenUp: flag,
       takenTimeline: optional(timelineId),
     },
-    answer: restore,
+    answer: restoreAnswer,
     deadlineMs: 60_000,
     // No start, clone or rewind may run while the data directories are swapped.
     lane: "queue",
   }),
-  "forget-restore": message({ answer: restore, deadlineMs: RESTORE_MS }),
+  "forget-restore": message({ answer: restoreAnswer, deadlineMs: RESTORE_DEADLINE_MS }),
   /**
    * Returns the encrypted cluster state from the backup of a restore that has `loneBackup`. `sealedState` is
    * null while the backup is still being copied.
    */
   "read-sealed-state": message({
     answer: trusted<{ readonly sealedState: string | null }>,
-    deadlineMs: RESTORE_MS,
+    deadlineMs: RESTORE_DEADLINE_MS,
   }),
   /**
    * Lets a restore that has `loneBackup` continue from the copy to the replay of WAL, according to `plan`.
    */
-  "recover-lone": message({ request: { plan: lonePlan }, deadlineMs: RESTORE_MS }),
+  "recover-lone": message({ request: { plan: lonePlan }, deadlineMs: RESTORE_DEADLINE_MS }),
 
   /**
    * Cancels the work of the given operation, if it runs on this host. The report of that work shows when it
@@ -682,27 +707,32 @@ export const MESSAGES = {
    */
   "cancel-work": message({ request: { operationId: text }, deadlineMs: 5_000 }),
 
-  // Starts a restore test. `RehearsalQuestion` documents this message and `describe-rehearsal`.
+  // Starts a restore test. `RestoreTestQuestion` documents this message and `describe-rehearsal`.
   "begin-rehearsal": message({
-    request: { rehearsal: rehearsalRequest, ...PLACE },
-    answer: rehearsal,
+    request: { rehearsal: restoreTestRequest, ...COPY_LOCATION_FIELD },
+    answer: restoreTestAnswer,
     deadlineMs: 20_000,
   }),
-  "describe-rehearsal": message({ answer: rehearsal, deadlineMs: 20_000 }),
+  "describe-rehearsal": message({ answer: restoreTestAnswer, deadlineMs: 20_000 }),
 
-  // Starts a search in the archived WAL, or the restore of a temporary copy. `LookBackQuestion` has the types
+  // Starts a search in the archived WAL, or the restore of a temporary copy. `SearchOrCopyQuestion` has the types
   // of this message, `describe-look-back` and `close-look-back`.
   "begin-look-back": message({
-    request: { operationId: text, search: optional(searchRequest), copy: optional(copyRequest), ...PLACE },
-    answer: lookBack,
+    request: {
+      operationId: text,
+      search: optional(searchRequest),
+      copy: optional(copyRequest),
+      ...COPY_LOCATION_FIELD,
+    },
+    answer: temporaryCopyAnswer,
     deadlineMs: 20_000,
   }),
-  "describe-look-back": message({ answer: lookBack, deadlineMs: 5_000 }),
+  "describe-look-back": message({ answer: temporaryCopyAnswer, deadlineMs: 5_000 }),
   /**
    * Closes the temporary copy. The response comes once the copy is removed, and is a refusal if its files
    * remain.
    */
-  "close-look-back": message({ answer: lookBack, deadlineMs: RESTORE_MS }),
+  "close-look-back": message({ answer: temporaryCopyAnswer, deadlineMs: RESTORE_DEADLINE_MS }),
 
   // Starts one step of a major upgrade, whose result appears in later reports. `Action` documents this
   // message, `switch-upgrade` and `discard-upgrade`.
@@ -711,13 +741,13 @@ export const MESSAGES = {
       operationId: text,
       epoch,
       step: oneOf(UPGRADE_STEPS),
-      to: whole,
+      to: wholeNumber,
       isUpgrader: flag,
       isRollback: flag,
       archiveCommand: optional(text),
       restoreCommand: optional(text),
       endLsn: optional(lsn),
-      made: optional(object({ systemIdentifier: text, bundleHash: text, tookMs: whole })),
+      made: optional(object({ systemIdentifier: text, bundleHash: text, tookMs: wholeNumber })),
       tool: optional(backupTool),
     },
     deadlineMs: 10_000,
@@ -730,7 +760,7 @@ export const MESSAGES = {
   }),
   /** Reads a piece of the upgraded data on the primary's host, and returns it in base64. */
   "read-upgraded": message({
-    request: { operationId: text, path: insidePath, offset: whole },
+    request: { operationId: text, path: databaseFilePath, offset: wholeNumber },
     answer: trusted<{ readonly piece: string }>,
     deadlineMs: 10_000,
   }),
@@ -739,8 +769,8 @@ export const MESSAGES = {
    * that the standby needs, if there is one.
    */
   "take-piece": message({
-    request: { operationId: text, piece: optional(object({ path: text, offset: whole, data: text })) },
-    answer: trusted<{ readonly wantedPiece?: PiecePlace }>,
+    request: { operationId: text, piece: optional(object({ path: text, offset: wholeNumber, data: text })) },
+    answer: trusted<{ readonly wantedPiece?: PiecePosition }>,
     deadlineMs: 10_000,
   }),
 
@@ -758,30 +788,30 @@ export const MESSAGES = {
       /** Set if this host's primary accepts no writes because it is cut off from the cluster. */
       isFenced: flag,
     },
-    answer: pooler,
+    answer: poolerAnswer,
     deadlineMs: 1_000,
   }),
-  "describe-pooler": message({ request: { isFresh: flag }, answer: pooler, deadlineMs: 1_000 }),
+  "describe-pooler": message({ request: { isFresh: flag }, answer: poolerAnswer, deadlineMs: 1_000 }),
   /**
    * Waits until the pooler no longer uses a server. With `pauseId`, the pooler must be in that pause.
    * Otherwise it must have switched to another standby. The answer lists the transactions that still run
    * after `withinMs`.
    */
   "drain-pooler": message({
-    request: DRAIN,
+    request: DRAIN_POOLER_FIELDS,
     answer: trusted<{ readonly running: readonly PooledTransaction[] }>,
-    deadlineMs: ({ withinMs }) => Math.max(withinMs, LEAVE_MS_MIN) + 1_000,
+    deadlineMs: ({ withinMs }) => Math.max(withinMs, DRAIN_MS_MIN) + 1_000,
   }),
   /** Replaces the pooler's server connections to a database, or to all databases if `database` is null. */
   "reconnect-pooler": message({
     request: { database: nullable(text) },
-    answer: connections,
-    deadlineMs: ENDING_MS_MAX + 2_000,
+    answer: connectionsAnswer,
+    deadlineMs: DISCONNECT_WAIT_MS_MAX + 2_000,
   }),
   "end-pooled-clients": message({
     request: { roles: texts },
-    answer: connections,
-    deadlineMs: ENDING_MS_MAX + 2_000,
+    answer: connectionsAnswer,
+    deadlineMs: DISCONNECT_WAIT_MS_MAX + 2_000,
   }),
   /**
    * Makes the pooler report that it is not serving, although it continues to accept clients. `isOver`
@@ -796,7 +826,10 @@ export const MESSAGES = {
    * Shuts the pooler down gracefully. Its port closes, each client is disconnected between two transactions,
    * and the pooler is not restarted.
    */
-  "finish-pooler": message({ request: FINISH, deadlineMs: ({ withinMs }) => withinMs + 20_000 }),
+  "finish-pooler": message({
+    request: FINISH_POOLER_FIELDS,
+    deadlineMs: ({ withinMs }) => withinMs + 20_000,
+  }),
   "end-pooler": message({ deadlineMs: 20_000 }),
   /**
    * Erases the secrets of a removed member: the pooler's files, and the passwords and keys in access rules,

@@ -1,9 +1,9 @@
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type Fields, object, record, text, whole } from "../../cluster/messages/fields.ts";
+import { type Fields, object, record, text, wholeNumber } from "../../cluster/messages/fields.ts";
 import { MESSAGES } from "./messages.ts";
-import { type MemberNotice, type SupervisorRequest, unknownKindWords } from "./protocol.ts";
+import { type MemberNotice, type SupervisorRequest, unknownKindMessage } from "./protocol.ts";
 
 const READERS = new Map(Object.entries(MESSAGES).map(([kind, { request }]) => [kind, object(request)]));
 
@@ -29,7 +29,7 @@ export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> 
   let id: number | null = null;
   try {
     const envelope = record(parseJson(line), "message");
-    id = whole(envelope["id"], "id");
+    id = wholeNumber(envelope["id"], "id");
     return ok({ id, request: parseRequest(record(envelope["request"], "request")) });
   } catch (error) {
     return err({ id, message: messageOf(error) });
@@ -41,18 +41,18 @@ export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> 
  * parses the notice, or null if the line is not a notice.
  */
 export function parseNotice(line: string): (() => MemberNotice) | null {
-  if (!line.startsWith(NOTICE_BEGINNING)) return null;
+  if (!line.startsWith(NOTICE_PREFIX)) return null;
   // The line is complete and comes from guacamole's own member, so it is not validated. A notice from another
   // release may have another form, which `HealthResponder` allows for.
   return () => parseJson(line) as MemberNotice;
 }
 
-const NOTICE_BEGINNING = '{"health":';
+const NOTICE_PREFIX = '{"health":';
 
 function parseRequest(fields: Fields): SupervisorRequest {
   const kind = text(fields["kind"], "kind");
   const read = READERS.get(kind);
-  if (read === undefined) throw new Error(unknownKindWords(kind));
+  if (read === undefined) throw new Error(unknownKindMessage(kind));
   // The cast is needed because the compiler cannot see that the kind and the reader belong to the same
   // message.
   return { kind, ...read(fields, "request") } as SupervisorRequest;

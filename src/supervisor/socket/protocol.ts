@@ -1,13 +1,13 @@
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
-import type { OpenWay } from "../../cluster/adopt/former-starts.ts";
-import type { FoundRestore } from "../../cluster/backup/restore.ts";
+import type { HostHazard } from "../../cluster/adopt/former-starts.ts";
+import type { ManualRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
-import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
-import type { ServerPlace, Upstream } from "../../cluster/managed-settings.ts";
+import type { ListenSettings, Upstream } from "../../cluster/managed-settings.ts";
 import type { Lane, RequestIn } from "../../cluster/messages/message.ts";
 import type {
   AccessStatus,
@@ -15,14 +15,14 @@ import type {
   DiskStatus,
   FencingState,
   PostmasterState,
-  Presence,
-  Reach,
+  VolumePresence,
+  WalEndBounds,
   WalReceiver,
   WorkProgress,
 } from "../../cluster/observation.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { GuardedStatus } from "../../cluster/roles/break-glass.ts";
-import type { Headway } from "../../cluster/status/headway.ts";
+import type { ProgressReport } from "../../cluster/status/headway.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { AlteredValues } from "../../cluster/status/start-failure.ts";
@@ -41,12 +41,14 @@ export type SupervisorRequest<Kind extends MessageKind = MessageKind> = RequestI
 export type RequestOfKind<Kind extends MessageKind> = SupervisorRequest & { readonly kind: Kind };
 
 /** The kinds of the messages that run in the given lanes. */
-export type KindIn<Lanes extends Lane> = {
+export type KindsInLanes<Lanes extends Lane> = {
   [Kind in MessageKind]: (typeof MESSAGES)[Kind]["lane"] extends Lanes ? Kind : never;
 }[MessageKind];
 
 /** Checks whether the supervisor's main thread handles a request, rather than its disk thread. */
-export function isOfFront(request: SupervisorRequest): request is SupervisorRequest<KindIn<"front">> {
+export function isForMainThread(
+  request: SupervisorRequest,
+): request is SupervisorRequest<KindsInLanes<"front">> {
   return MESSAGES[request.kind].lane === "front";
 }
 
@@ -57,7 +59,7 @@ export type Answer<Kind extends MessageKind> = ReturnType<NonNullable<(typeof ME
  * Returns the message with which a supervisor of any release refuses an unknown kind of request. Members
  * compare this exact text, so it must not change.
  */
-export function unknownKindWords(kind: string): string {
+export function unknownKindMessage(kind: string): string {
   return `'${kind}' is not a request that this supervisor knows (is it older than the member?)`;
 }
 
@@ -108,7 +110,7 @@ export interface SupervisorReport {
    * The progress of PostgreSQL's long-running work. Absent unless it was requested with `watches`, or a stop
    * with `whileAdvancing` is in progress.
    */
-  readonly headway?: Headway;
+  readonly headway?: ProgressReport;
   /** Set if the settings in effect have `synchronous_standby_names`. Older releases never set this flag. */
   readonly hasRule?: true;
   readonly postgresVersion: string;
@@ -131,7 +133,7 @@ export interface SupervisorReport {
      * Where the postmaster listens. Absent if it has not created its Unix socket yet, and in releases before
      * 0.5.0.
      */
-    readonly place?: ServerPlace;
+    readonly place?: ListenSettings;
     /**
      * Describes the loss of the postmaster's Unix socket. Absent if the socket exists, or has not been
      * created yet.
@@ -157,9 +159,9 @@ export interface SupervisorReport {
    * The latest position at which the WAL can end, according to the WAL files. It is reported if PostgreSQL is
    * not running, or if the request has `wantsReach`.
    */
-  readonly reach?: Reach;
+  readonly reach?: WalEndBounds;
   /** When a supervisor has seen PostgreSQL running on this volume. */
-  readonly presence?: Presence;
+  readonly presence?: VolumePresence;
   /**
    * The end of the last complete WAL record up to the request's `wholeUpTo`. Absent if it was not requested,
    * or is not known.
@@ -256,13 +258,13 @@ export interface SupervisorReport {
    * How Debian's packaging could delete the data, with the remedy. Absent if it could not, and in older
    * releases.
    */
-  readonly debiansReach?: OpenWay;
+  readonly debiansReach?: HostHazard;
   /** Why only a clone can repair this data directory, or null if no clone is needed. */
   readonly needsClone: string | null;
   /** Whether PostgreSQL's configuration names a certificate revocation list. Absent in older releases. */
   readonly refusesRevoked?: boolean;
   /** The operator's own certificates that PostgreSQL's files contain. Absent in older releases. */
-  readonly ownTls?: OwnTlsInUse;
+  readonly ownTls?: CustomTlsInUse;
   /**
    * Which `pg_hba.conf` rules are in effect, and why the desired rules are not. A null `revision` means
    * guacamole's default rules, and a null `problem` means that there is none.
@@ -307,7 +309,7 @@ export interface SupervisorReport {
    * Describes restored data that somebody has put in place by hand. Absent if there is none, or if an
    * operator has decided what to do with it.
    */
-  readonly foundRestore?: FoundRestore;
+  readonly foundRestore?: ManualRestore;
   /** The state of this host's part in a major upgrade. Absent if the host has no such part. */
   readonly upgrade?: UpgradeReport;
 }
@@ -316,7 +318,7 @@ export interface SupervisorReport {
  * The fields that change in every report. A `look` request with `since` receives only these fields while the
  * rest of the report is unchanged.
  */
-export type MovingReport = Pick<SupervisorReport, "stampMs" | "lease" | "disks" | "presence">;
+export type VolatileReport = Pick<SupervisorReport, "stampMs" | "lease" | "disks" | "presence">;
 
 /**
  * What the startup process, which replays WAL, is doing. This only indicates when to read the WAL files, and
@@ -406,7 +408,7 @@ export type SupervisorEvent =
   | { readonly kind: "postmaster-started"; readonly pid: number }
   /**
    * During a clean stop, the shutdown checkpoint is written and the WAL senders of all members have exited.
-   * See `hasSentAll` in `Headway`.
+   * See `hasSentAll` in `ProgressReport`.
    */
   | { readonly kind: "sent-all" }
   /** A lease has expired, and no PostgreSQL process that ran under it remains. */

@@ -32,7 +32,7 @@ export interface ConnectionLimitOptions {
 
 /** The default limit, which is far above what load balancers, monitoring and people need together. */
 const CONNECTIONS_MAX = 4_096;
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 /**
  * Sets the check interval while there are few connections. A client would have to open more than this number
  * of connections per millisecond to use up all descriptors between two checks.
@@ -42,9 +42,9 @@ const CONNECTIONS_PER_MS = 32;
  * The longest check interval. It is longer than a member's idle interval, so the checks at the member's
  * probes keep the timer from firing.
  */
-const CALM_MS_MAX = 2_500;
+const IDLE_INTERVAL_MS_MAX = 2_500;
 /** Closed connections are logged at most once in this interval. */
-const TELL_MS = 60_000;
+const LOG_INTERVAL_MS = 60_000;
 
 export class ConnectionLimit {
   readonly #options: ConnectionLimitOptions;
@@ -52,14 +52,14 @@ export class ConnectionLimit {
   readonly #connectionsMax: number;
   #timer: Timer | undefined;
   #isStopped = false;
-  #ended = 0;
-  #toldAtMs = Number.NEGATIVE_INFINITY;
+  #closedCount = 0;
+  #loggedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConnectionLimitOptions) {
     this.#options = options;
     this.#connectionsMax =
       options.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(this.#descriptorsMax / 2));
-    this.#lookIn(LOOK_MS);
+    this.#scheduleCheck(CHECK_INTERVAL_MS);
   }
 
   stop(): void {
@@ -67,31 +67,35 @@ export class ConnectionLimit {
     clearTimeout(this.#timer);
   }
 
-  #lookIn(delayMs: number): void {
+  #scheduleCheck(delayMs: number): void {
     clearTimeout(this.#timer);
-    if (this.#options.isDriven !== true) this.#timer = setTimeout(() => this.look(), delayMs).unref();
+    if (this.#options.isDriven !== true) this.#timer = setTimeout(() => this.check(), delayMs).unref();
   }
 
   /**
    * Closes the connections over the limit. Call this method when the thread is awake anyway, because each
    * call postpones the timer.
    */
-  look(): void {
+  check(): void {
     if (this.#isStopped) return;
-    const next = nextDescriptor() ?? this.#descriptorsMax;
-    const calmMs = Math.min(CALM_MS_MAX, this.#descriptorsMax / CONNECTIONS_PER_MS);
-    this.#lookIn(next < this.#connectionsMax / 2 ? Math.max(LOOK_MS, calmMs) : LOOK_MS);
+    const freeDescriptor = nextDescriptor() ?? this.#descriptorsMax;
+    const idleIntervalMs = Math.min(IDLE_INTERVAL_MS_MAX, this.#descriptorsMax / CONNECTIONS_PER_MS);
+    this.#scheduleCheck(
+      freeDescriptor < this.#connectionsMax / 2
+        ? Math.max(CHECK_INTERVAL_MS, idleIntervalMs)
+        : CHECK_INTERVAL_MS,
+    );
     // A new descriptor gets the lowest free number. So there cannot be more connections than that number,
     // except for connections that remain from an earlier flood.
-    if (next > this.#connectionsMax) this.#endSurplus();
-    if (this.#ended === 0 || hostUptimeMs() - this.#toldAtMs < TELL_MS) return;
+    if (freeDescriptor > this.#connectionsMax) this.#closeSurplus();
+    if (this.#closedCount === 0 || hostUptimeMs() - this.#loggedAtMs < LOG_INTERVAL_MS) return;
     this.#options.log.warn("connections.ended", {
-      ended: this.#ended,
+      ended: this.#closedCount,
       connectionsMax: this.#connectionsMax,
       ports: this.#options.ports(),
     });
-    this.#ended = 0;
-    this.#toldAtMs = hostUptimeMs();
+    this.#closedCount = 0;
+    this.#loggedAtMs = hostUptimeMs();
   }
 
   /**
@@ -106,33 +110,37 @@ export class ConnectionLimit {
     }
   }
 
-  #endSurplus(): void {
+  #closeSurplus(): void {
     const ports = new Set(this.#options.ports());
     const accepted: AcceptedConnection[] = [];
     for (const file of this.#descriptors()) {
-      const found = tcpConnection(file);
-      if (found !== null && ports.has(found.localPort)) accepted.push({ file, client: found.client });
+      const connection = tcpConnection(file);
+      if (connection !== null && ports.has(connection.localPort))
+        accepted.push({ file, client: connection.client });
     }
     const surplus = chooseSurplus(accepted, this.#connectionsMax);
     for (const { file } of surplus) endConnection(file);
-    this.#ended += surplus.length;
+    this.#closedCount += surplus.length;
   }
 }
 
-/** Chooses the connections to close so that `most` remain. Clients with few connections keep all of them. */
+/** Chooses the connections to close so that `keptCountMax` remain. Clients with few connections keep all of them. */
 export function chooseSurplus(
   accepted: readonly AcceptedConnection[],
-  most: number,
+  keptCountMax: number,
 ): readonly AcceptedConnection[] {
-  if (accepted.length <= most) return [];
-  const clients = [...Map.groupBy(accepted, ({ client }) => client).values()].toSorted(
+  if (accepted.length <= keptCountMax) return [];
+  const connectionsByClient = [...Map.groupBy(accepted, ({ client }) => client).values()].toSorted(
     (a, b) => a.length - b.length,
   );
-  let left = most;
-  return clients.flatMap((own, index) => {
-    const kept = Math.min(own.length, Math.floor(left / (clients.length - index)));
-    left -= kept;
-    return own.slice(kept);
+  let remainingCount = keptCountMax;
+  return connectionsByClient.flatMap((clientConnections, index) => {
+    const keptCount = Math.min(
+      clientConnections.length,
+      Math.floor(remainingCount / (connectionsByClient.length - index)),
+    );
+    remainingCount -= keptCount;
+    return clientConnections.slice(keptCount);
   });
 }
 
@@ -150,6 +158,6 @@ function nextDescriptor(): number | null {
 
 /** How many files this process may have open. */
 export function descriptorsMax(): number {
-  const found = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1];
-  return found === undefined ? CONNECTIONS_MAX : Number(found);
+  const softLimit = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1];
+  return softLimit === undefined ? CONNECTIONS_MAX : Number(softLimit);
 }

@@ -12,14 +12,14 @@ import { fileModeIn } from "../../postgres/data-conventions.ts";
 import { FirstSector } from "./sector.ts";
 
 /** A directory whose disk is tested. */
-export interface ProbedPlace {
+export interface ProbedDirectory {
   readonly place: DiskStatus["place"];
   readonly directory: string;
   /**
    * Returns whether the directory may be tested. It is called before the test file is created, because
    * nothing may be written into a directory that is not guacamole's, or that must appear empty.
    */
-  readonly isWanted: () => Promise<boolean>;
+  readonly shouldTest: () => Promise<boolean>;
   /** Called when the disk becomes full or starts to refuse writes, and when it recovers. */
   readonly onChange?: () => void;
 }
@@ -35,32 +35,32 @@ const PROBE_TEXT = "guacamole probes this disk\n";
  * The size of the test file. It is a complete block, because truncating the file in the middle of a block
  * would write that block.
  */
-const FILE_BYTES = 4_096;
+const PROBE_FILE_BYTES = 4_096;
 /**
  * The data that a thorough test appends when space is short. It is more than one block, but so little that a
  * disk without space for it is full.
  */
-const ROOM = Buffer.alloc(32 * 1024, PROBE_TEXT);
+const LARGE_ALLOCATION = Buffer.alloc(32 * 1024, PROBE_TEXT);
 /**
  * The data that a thorough test appends when there seems to be enough space. One PostgreSQL page is enough to
  * hit a quota.
  */
-const PAGE = ROOM.subarray(0, 8 * 1024);
+const SMALL_ALLOCATION = LARGE_ALLOCATION.subarray(0, 8 * 1024);
 /** With less free space than this, a file system may refuse a write that seems to fit. */
-const LITTLE_BYTES = 16 * 1024 * 1024;
+const LOW_SPACE_BYTES = 16 * 1024 * 1024;
 /**
  * The interval of thorough tests while nothing is in doubt. Only a user's quota needs them, because `statfs`
  * shows every other limit.
  */
-const THOROUGH_MS = 20_000;
+const THOROUGH_INTERVAL_MS = 20_000;
 /**
  * A test is reported as pending only after this time, because the request that reads the status may itself
  * have started the test.
  */
 const PENDING_MS_MIN = 100;
-const NO_ROOM: ReadonlySet<unknown> = new Set(["ENOSPC", "EDQUOT"]);
+const NO_SPACE_CODES: ReadonlySet<unknown> = new Set(["ENOSPC", "EDQUOT"]);
 /** The errors for a path that is missing, or that this process may not access. */
-const NOT_OURS: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES", "EPERM"]);
+const INACCESSIBLE_CODES: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES", "EPERM"]);
 
 /** Checks whether a file exists and is accessible. @throws {Error} if the disk cannot even answer that. */
 export async function exists(path: string): Promise<boolean> {
@@ -68,7 +68,7 @@ export async function exists(path: string): Promise<boolean> {
     await access(path);
     return true;
   } catch (error) {
-    if (error instanceof Error && "code" in error && NOT_OURS.has(error.code)) return false;
+    if (error instanceof Error && "code" in error && INACCESSIBLE_CODES.has(error.code)) return false;
     throw error;
   }
 }
@@ -78,14 +78,14 @@ export async function exists(path: string): Promise<boolean> {
  * only one test runs at a time. So a disk that hangs delays only its own test.
  */
 export class DiskProbe {
-  readonly #place: ProbedPlace;
+  readonly #target: ProbedDirectory;
   readonly #clock: Clock;
-  readonly #before: readonly DiskProbe[];
+  readonly #shareableProbes: readonly DiskProbe[];
   readonly #sector: FirstSector;
   #startedAtMs: number | null = null;
-  #under: Promise<void> = Promise.resolve();
+  #runningTest: Promise<void> = Promise.resolve();
   #lastSyncMs: number | null = null;
-  #room: Pick<DiskStatus, "freeBytes" | "totalBytes"> | null = null;
+  #space: Pick<DiskStatus, "freeBytes" | "totalBytes"> | null = null;
   /**
    * Identifies the disk by its device and its size, because a directory with a separate quota has another
    * size than its device. Null if the directory is not tested.
@@ -98,22 +98,22 @@ export class DiskProbe {
   #hasFile = false;
 
   /**
-   * @param before the probes whose results may be shared. If one of them tests the same device, its results
+   * @param shareableProbes the probes whose results may be shared. If one of them tests the same device, its results
    * are reported for this directory too.
    */
-  constructor(place: ProbedPlace, clock: Clock, before: readonly DiskProbe[] = []) {
-    this.#place = place;
+  constructor(place: ProbedDirectory, clock: Clock, shareableProbes: readonly DiskProbe[] = []) {
+    this.#target = place;
     this.#clock = clock;
-    this.#before = before;
+    this.#shareableProbes = shareableProbes;
     this.#sector = new FirstSector(join(place.directory, PROBE_FILE));
   }
 
   /** The result of the tests. Null if there is nothing to test, or no result yet. */
   get status(): DiskStatus | null {
-    const { place } = this.#place;
-    const shared = this.#twin?.status;
-    if (shared != null) return { ...shared, place };
-    if (this.#room === null) return null;
+    const { place } = this.#target;
+    const sharedStatus = this.#sameDeviceProbe?.status;
+    if (sharedStatus != null) return { ...sharedStatus, place };
+    if (this.#space === null) return null;
     const nowMs = this.#clock.nowMs();
     const waitedMs = Math.round(nowMs - (this.#refusedSinceMs ?? this.#startedAtMs ?? nowMs));
     const pendingMs = this.#refusedSinceMs === null && waitedMs < PENDING_MS_MIN ? null : waitedMs;
@@ -122,57 +122,60 @@ export class DiskProbe {
       place,
       lastSyncMs: this.#lastSyncMs,
       pendingMs,
-      ...this.#room,
+      ...this.#space,
       isFull: this.#isFull,
       ...refusal,
     };
   }
 
   /** Makes the next test a thorough one, which inspects the directory anew and allocates space. */
-  doubt(): void {
+  requestThoroughTest(): void {
     this.#thoroughAtMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Starts a test, unless one is running. */
-  begin(): void {
+  startTest(): void {
     if (this.#startedAtMs !== null) return;
     this.#startedAtMs = this.#clock.nowMs();
     const [wasFull, refusedSinceMs] = [this.#isFull, this.#refusedSinceMs];
-    this.#under = this.#probe(this.#startedAtMs).finally(() => {
+    this.#runningTest = this.#probe(this.#startedAtMs).finally(() => {
       this.#startedAtMs = null;
-      if (wasFull !== this.#isFull || refusedSinceMs !== this.#refusedSinceMs) this.#place.onChange?.();
+      if (wasFull !== this.#isFull || refusedSinceMs !== this.#refusedSinceMs) this.#target.onChange?.();
     });
   }
 
   /** Resolves when no test is running. On a disk that hangs, it may never resolve. */
   idle(): Promise<void> {
-    return this.#under;
+    return this.#runningTest;
   }
 
-  get #twin(): DiskProbe | undefined {
-    return this.#device === null ? undefined : this.#before.find((other) => other.#device === this.#device);
+  get #sameDeviceProbe(): DiskProbe | undefined {
+    return this.#device === null
+      ? undefined
+      : this.#shareableProbes.find((other) => other.#device === this.#device);
   }
 
-  get #hasLittleRoom(): boolean {
-    return this.#room !== null && this.#room.freeBytes < LITTLE_BYTES;
+  get #hasLittleSpace(): boolean {
+    return this.#space !== null && this.#space.freeBytes < LOW_SPACE_BYTES;
   }
 
   async #probe(startedAtMs: number): Promise<void> {
     try {
-      const isDue = startedAtMs - this.#thoroughAtMs >= THOROUGH_MS;
-      if (!isDue && (this.#device === null || this.#twin !== undefined)) return;
-      const isEnough = !isDue && this.#hasFile && !this.#hasLittleRoom && (await this.#probeQuickly());
-      if (!isEnough) await this.#probeThoroughly(startedAtMs);
+      const isThoroughDue = startedAtMs - this.#thoroughAtMs >= THOROUGH_INTERVAL_MS;
+      if (!isThoroughDue && (this.#device === null || this.#sameDeviceProbe !== undefined)) return;
+      const hasPassedQuickly =
+        !isThoroughDue && this.#hasFile && !this.#hasLittleSpace && (await this.#probeQuickly());
+      if (!hasPassedQuickly) await this.#probeThoroughly(startedAtMs);
       this.#isFull = false;
       this.#refusedSinceMs = null;
       this.#lastSyncMs = Math.round(this.#clock.nowMs() - startedAtMs);
     } catch (error) {
       const code = error instanceof Error && "code" in error ? error.code : null;
       // If the directory was renamed or removed, or is not writable, there is no result.
-      if (NOT_OURS.has(code)) this.#forget();
-      else if (NO_ROOM.has(code)) this.#isFull = true;
+      if (INACCESSIBLE_CODES.has(code)) this.#clearResult();
+      else if (NO_SPACE_CODES.has(code)) this.#isFull = true;
       else this.#refusedSinceMs ??= startedAtMs;
-      this.doubt();
+      this.requestThoroughTest();
     }
   }
 
@@ -182,26 +185,28 @@ export class DiskProbe {
    * @returns false if a thorough test is needed.
    */
   async #probeQuickly(): Promise<boolean> {
-    const results = await Promise.allSettled([this.#sector.overwrite(PROBE_TEXT), this.#measure()]);
+    const results = await Promise.allSettled([this.#sector.overwrite(PROBE_TEXT), this.#measureSpace()]);
     this.#hasFile = results.every(({ status }) => status === "fulfilled");
-    return this.#hasFile && !this.#hasLittleRoom;
+    return this.#hasFile && !this.#hasLittleSpace;
   }
 
   async #probeThoroughly(startedAtMs: number): Promise<void> {
-    const { directory, isWanted } = this.#place;
+    const { directory, shouldTest } = this.#target;
     const path = join(directory, PROBE_FILE);
     this.#thoroughAtMs = startedAtMs;
-    if (!(await isWanted())) return this.#forget();
-    const [found, totalBytes] = await Promise.all([stat(directory), this.#measure()]);
-    this.#device = `${found.dev} ${totalBytes}`;
-    if (this.#twin !== undefined) return;
-    const mode = fileModeIn(found);
+    if (!(await shouldTest())) return this.#clearResult();
+    const [directoryStat, totalBytes] = await Promise.all([stat(directory), this.#measureSpace()]);
+    this.#device = `${directoryStat.dev} ${totalBytes}`;
+    if (this.#sameDeviceProbe !== undefined) return;
+    const mode = fileModeIn(directoryStat);
     // The appended data is not synced. A file system reserves the space at once, and need not write data that
     // is truncated again so soon.
-    await appendFile(path, this.#hasLittleRoom || this.#isFull ? ROOM : PAGE, { mode }).finally(() =>
+    await appendFile(path, this.#hasLittleSpace || this.#isFull ? LARGE_ALLOCATION : SMALL_ALLOCATION, {
+      mode,
+    }).finally(() =>
       // After a failed append the file may be missing. An error of the truncation is ignored, so that the
       // append's error is reported.
-      Promise.allSettled([truncate(path, FILE_BYTES)]),
+      Promise.allSettled([truncate(path, PROBE_FILE_BYTES)]),
     );
     if (mode !== 0o600) await chmod(path, mode);
     await this.#sector.overwrite(PROBE_TEXT);
@@ -209,14 +214,14 @@ export class DiskProbe {
   }
 
   /** Records the disk's free and total space. @returns the total size in bytes. */
-  async #measure(): Promise<number> {
-    const { bavail, blocks, bsize } = await statfs(this.#place.directory);
-    this.#room = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-    return this.#room.totalBytes;
+  async #measureSpace(): Promise<number> {
+    const { bavail, blocks, bsize } = await statfs(this.#target.directory);
+    this.#space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    return this.#space.totalBytes;
   }
 
-  #forget(): void {
-    this.#room = null;
+  #clearResult(): void {
+    this.#space = null;
     this.#device = null;
     this.#hasFile = false;
     this.#lastSyncMs = null;

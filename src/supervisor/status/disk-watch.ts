@@ -2,10 +2,10 @@ import { lstat, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
-import { MARKER } from "../../postgres/data-conventions.ts";
-import { Chore } from "../process/chore.ts";
+import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
+import { PeriodicTask } from "../process/chore.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { DiskProbe, exists, PROBE_FILE, type ProbedPlace } from "./disk-probe.ts";
+import { DiskProbe, exists, PROBE_FILE, type ProbedDirectory } from "./disk-probe.ts";
 
 /** The disks are tested at most about this often, however often the member asks for a report. */
 const INTERVAL_MS_MIN = 1_000;
@@ -15,23 +15,23 @@ const INTERVAL_MS_MIN = 1_000;
  * a device that is tested anyway, it shares that result.
  */
 export class DiskWatch {
-  readonly #places: readonly ProbedPlace[];
+  readonly #targets: readonly ProbedDirectory[];
   readonly #probes: DiskProbe[] = [];
   readonly #clock: Clock;
-  readonly #chore: Chore;
+  readonly #chore: PeriodicTask;
   #hasServer = false;
 
   /** @param onChange is called when a disk becomes full or starts to refuse writes, and when it recovers. */
   constructor(paths: StatePaths, clock: Clock, onChange: () => void = () => undefined) {
     this.#clock = clock;
-    this.#places = placesOf(paths);
-    for (const place of this.#places) {
+    this.#targets = probeTargetsOf(paths);
+    for (const target of this.#targets) {
       // A separate WAL directory never shares the data directory's result. It may have a separate quota of
       // the same size, which fills independently.
-      const before = place.place === "state" ? [...this.#probes] : [];
-      this.#probes.push(new DiskProbe({ ...place, onChange }, clock, before));
+      const shareableProbes = target.place === "state" ? [...this.#probes] : [];
+      this.#probes.push(new DiskProbe({ ...target, onChange }, clock, shareableProbes));
     }
-    this.#chore = new Chore(INTERVAL_MS_MIN, clock, () => this.#begin());
+    this.#chore = new PeriodicTask(INTERVAL_MS_MIN, clock, () => this.#startTests());
   }
 
   get status(): readonly DiskStatus[] {
@@ -43,22 +43,22 @@ export class DiskWatch {
   }
 
   /** Sets the test interval to the interval at which an idle member asks for a report. */
-  pace(calmMs: number): void {
-    this.#chore.everyMs = Math.max(INTERVAL_MS_MIN, calmMs);
+  setIdleInterval(idleIntervalMs: number): void {
+    this.#chore.everyMs = Math.max(INTERVAL_MS_MIN, idleIntervalMs);
   }
 
-  /** Starts the tests if they are due. Call it when the thread is awake anyway (see `Chore`). */
+  /** Starts the tests if they are due. Call it when the thread is awake anyway (see `PeriodicTask`). */
   offer(): void {
-    this.#chore.offer();
+    this.#chore.runIfDue();
   }
 
   /**
    * Records that PostgreSQL has started or exited, and makes the next tests thorough. A server may have
    * exited for lack of disk space, and while no server runs, its directories may be created or removed.
    */
-  noteServer(isRunning: boolean): void {
+  recordServerChange(isRunning: boolean): void {
     this.#hasServer = isRunning;
-    for (const probe of this.#probes) probe.doubt();
+    for (const probe of this.#probes) probe.requestThoroughTest();
   }
 
   /** Stops the tests and removes their files. It waits at most `deadlineMs` for a disk that hangs. */
@@ -66,15 +66,15 @@ export class DiskWatch {
     this.#chore.stop();
     const idle = Promise.all(this.#probes.map((probe) => probe.idle()));
     const removed = idle.then(() =>
-      Promise.all(this.#places.map(({ directory }) => rm(join(directory, PROBE_FILE), { force: true }))),
+      Promise.all(this.#targets.map(({ directory }) => rm(join(directory, PROBE_FILE), { force: true }))),
     );
     await Promise.race([removed, this.#clock.sleep(deadlineMs)]);
   }
 
-  #begin(): void {
+  #startTests(): void {
     for (const probe of this.#probes) {
-      if (!this.#hasServer) probe.doubt();
-      probe.begin();
+      if (!this.#hasServer) probe.requestThoroughTest();
+      probe.startTest();
     }
   }
 }
@@ -83,15 +83,16 @@ export class DiskWatch {
  * Lists the directories to test. `pg_wal` is tested separately only if it is on another disk, or is a
  * symbolic link.
  */
-function placesOf({ dataDirectory, stateDirectory }: StatePaths): readonly ProbedPlace[] {
+function probeTargetsOf({ dataDirectory, stateDirectory }: StatePaths): readonly ProbedDirectory[] {
   const walDirectory = join(dataDirectory, "pg_wal");
-  const isOurs = (): Promise<boolean> => exists(join(dataDirectory, MARKER));
-  const isElsewhere = async (): Promise<boolean> =>
-    (await isOurs()) && ((await lstat(walDirectory)).isSymbolicLink() || (await isOtherDisk(walDirectory)));
+  const hasMarkerFile = (): Promise<boolean> => exists(join(dataDirectory, DATA_MARKER_FILE));
+  const isWalSeparate = async (): Promise<boolean> =>
+    (await hasMarkerFile()) &&
+    ((await lstat(walDirectory)).isSymbolicLink() || (await isOtherDisk(walDirectory)));
   return [
-    { place: "data", directory: dataDirectory, isWanted: isOurs },
-    { place: "wal", directory: walDirectory, isWanted: isElsewhere },
-    { place: "state", directory: stateDirectory, isWanted: () => exists(stateDirectory) },
+    { place: "data", directory: dataDirectory, shouldTest: hasMarkerFile },
+    { place: "wal", directory: walDirectory, shouldTest: isWalSeparate },
+    { place: "state", directory: stateDirectory, shouldTest: () => exists(stateDirectory) },
   ];
 }
 

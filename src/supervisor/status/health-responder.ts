@@ -18,11 +18,11 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { HEALTH_CHECKS, statusCodeOf } from "../../cluster/status/health.ts";
-import type { HealthNotice, HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
-import { steerConnections } from "../process/libc.ts";
+import type { HealthEndpoints, HealthNotice, PortCertificate } from "../../cluster/status/health-notice.ts";
+import { routeConnectionsToListener } from "../process/libc.ts";
 import { NextRelease } from "../process/next-release.ts";
 import { ConnectionLimit } from "./connection-limit.ts";
-import { type KnownAlone, viewAlone } from "./view-alone.ts";
+import { type SupervisorFacts, viewWithoutMember } from "./view-alone.ts";
 
 interface SharedPortOptions {
   readonly hostname: string;
@@ -47,33 +47,33 @@ export interface HealthResponderOptions {
   readonly log: Log;
   /**
    * Collects what the supervisor knows without the member. `server` identifies the PostgreSQL that the member
-   * saw last. `wantsExisting` is true if that server is not adopted yet.
+   * saw last. `isUnadopted` is true if that server is not adopted yet.
    */
-  readonly known: (server: string | null, wantsExisting: boolean) => Promise<Omit<KnownAlone, "silentMs">>;
+  readonly known: (server: string | null, isUnadopted: boolean) => Promise<Omit<SupervisorFacts, "silentMs">>;
   /** Returns an identifier of the running PostgreSQL, or null if none runs. */
   readonly server: () => string | null;
 }
 
 /** The interval of the timer while the member is gone or unresponsive. */
-const TICK_MS = 100;
+const TICK_INTERVAL_MS = 100;
 /**
  * A working member sends its next message within its idle interval plus this time. The timer is set to that
  * sum, so it does not wake this process in between.
  */
-const FIRST_TICK_MS = 300;
+const FIRST_TICK_MARGIN_MS = 300;
 /**
  * A member is taken as unresponsive after its idle interval plus this time. The fastest load balancers drop a
  * server after three checks of half a second each, and the third check must be answered.
  */
-const SILENCE_MS = 700;
+const UNRESPONSIVE_MARGIN_MS = 700;
 /**
  * If the timer fires this late, this process was itself paused, and has not yet read what the member sent
  * meanwhile.
  */
-const OWN_PAUSE_MS = 300;
+const PROCESS_PAUSE_MS = 300;
 
 /** The member's latest health notice. */
-interface Told {
+interface ReceivedNotice {
   /** Parses the notice. That is done only to answer a request, because few notices are ever needed. */
   readonly read: () => HealthNotice;
   /** Identifies the PostgreSQL that ran when the notice arrived. */
@@ -82,21 +82,21 @@ interface Told {
 
 export class HealthResponder {
   readonly #options: HealthResponderOptions;
-  #place: HealthPlace | null = null;
+  #endpoints: HealthEndpoints | null = null;
   #ports: readonly SharedPort[] = [];
   /** The ID of the member's connection to the supervisor. Null if the member is gone. */
-  #line: number | null = null;
-  #told: Told | null = null;
-  #heardAtMs = 0;
+  #memberConnectionId: number | null = null;
+  #lastNotice: ReceivedNotice | null = null;
+  #lastContactMs = 0;
   /**
-   * The interval of an idle member's `look` requests. Zero if those requests are not taken as evidence of
+   * The interval of an idle member's `check` requests. Zero if those requests are not taken as evidence of
    * life. The member then sends notices several times a second.
    */
-  #calmMs = 0;
+  #idleIntervalMs = 0;
   #tickAtMs = 0;
-  readonly #next = new NextRelease();
-  #given: Listener = "first";
-  #problem: string | null = null;
+  readonly #nextRelease = new NextRelease();
+  #activeListener: Listener = "first";
+  #listenProblem: string | null = null;
   #timer: Timer | undefined;
   readonly #connectionLimit: ConnectionLimit;
 
@@ -112,62 +112,65 @@ export class HealthResponder {
   /** The ports on which this process listens at present. */
   get sharedPorts(): readonly number[] {
     if (this.#ports.length === 0) return [];
-    return [this.#place?.secure, this.#place?.plain].flatMap((each) => (each == null ? [] : [each.port]));
+    return [this.#endpoints?.secure, this.#endpoints?.plain].flatMap((each) =>
+      each == null ? [] : [each.port],
+    );
   }
 
   /**
    * Reopens the ports as the second listener, so that the member, which listens on them too, answers from now
    * on. With null, the ports are only closed.
    */
-  share(place: HealthPlace | null, line: number, calmMs = 0): void {
-    this.#close();
-    this.#calmMs = calmMs;
-    this.#place = place;
-    this.#line = place === null ? null : line;
-    this.#noteHeard();
-    this.#open();
-    this.#steer();
+  share(endpoints: HealthEndpoints | null, connectionId: number, idleIntervalMs = 0): void {
+    this.#closePorts();
+    this.#idleIntervalMs = idleIntervalMs;
+    this.#endpoints = endpoints;
+    this.#memberConnectionId = endpoints === null ? null : connectionId;
+    this.#recordContact();
+    this.#openPorts();
+    this.#routeConnections();
   }
 
-  hear(read: () => HealthNotice, line: number): void {
-    if (line !== this.#line) return;
-    this.#told = { read, server: this.#options.server() };
-    this.#noteLife();
+  receiveNotice(read: () => HealthNotice, connectionId: number): void {
+    if (connectionId !== this.#memberConnectionId) return;
+    this.#lastNotice = { read, server: this.#options.server() };
+    this.#onMemberAlive();
   }
 
-  /** Records that a `look` request has arrived on a connection, which shows that the member is alive. */
-  hearLook(line: number | null): void {
-    if (line !== null && line === this.#line && this.#calmMs > 0) this.#noteLife();
+  /** Records that a `check` request has arrived on a connection, which shows that the member is alive. */
+  recordObservationRequest(connectionId: number | null): void {
+    if (connectionId !== null && connectionId === this.#memberConnectionId && this.#idleIntervalMs > 0)
+      this.#onMemberAlive();
   }
 
-  #noteLife(): void {
-    this.#noteHeard();
-    this.#steer();
-    this.#connectionLimit.look();
-    if (this.#place !== null) void this.#next.look(this.#place.program);
+  #onMemberAlive(): void {
+    this.#recordContact();
+    this.#routeConnections();
+    this.#connectionLimit.check();
+    if (this.#endpoints !== null) void this.#nextRelease.check(this.#endpoints.program);
   }
 
   /** Handles a closed connection. If it was the member's, the supervisor answers from now on. */
-  left(line: number): void {
-    if (line !== this.#line) return;
-    this.#line = null;
+  onConnectionClosed(connectionId: number): void {
+    if (connectionId !== this.#memberConnectionId) return;
+    this.#memberConnectionId = null;
     this.#options.log.info("supervisor.health.answers", { why: "the member process has stopped" });
     this.#tick();
   }
 
   close(): void {
     clearTimeout(this.#timer);
-    this.#line = null;
+    this.#memberConnectionId = null;
     this.#connectionLimit.stop();
-    this.#close();
+    this.#closePorts();
   }
 
-  #noteHeard(): void {
-    this.#heardAtMs = this.#options.clock.nowMs();
-    this.#tickIn(this.#calmMs + FIRST_TICK_MS);
+  #recordContact(): void {
+    this.#lastContactMs = this.#options.clock.nowMs();
+    this.#scheduleTick(this.#idleIntervalMs + FIRST_TICK_MARGIN_MS);
   }
 
-  #tickIn(delayMs: number): void {
+  #scheduleTick(delayMs: number): void {
     clearTimeout(this.#timer);
     this.#tickAtMs = this.#options.clock.nowMs() + delayMs;
     this.#timer = setTimeout(() => this.#tick(), delayMs);
@@ -175,23 +178,26 @@ export class HealthResponder {
 
   #tick(): void {
     const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#tickAtMs > OWN_PAUSE_MS)
-      this.#heardAtMs = Math.max(this.#heardAtMs, nowMs - this.#calmMs - SILENCE_MS + OWN_PAUSE_MS);
-    this.#steer();
-    if (this.#place === null) return;
-    this.#tickIn(TICK_MS);
-    this.#connectionLimit.look();
-    void this.#next.look(this.#place.program);
-    if (this.#line !== null) return;
-    if (this.#next.sharesPorts) {
-      if (this.#ports.length === 0) this.#open();
+    if (nowMs - this.#tickAtMs > PROCESS_PAUSE_MS)
+      this.#lastContactMs = Math.max(
+        this.#lastContactMs,
+        nowMs - this.#idleIntervalMs - UNRESPONSIVE_MARGIN_MS + PROCESS_PAUSE_MS,
+      );
+    this.#routeConnections();
+    if (this.#endpoints === null) return;
+    this.#scheduleTick(TICK_INTERVAL_MS);
+    this.#connectionLimit.check();
+    void this.#nextRelease.check(this.#endpoints.program);
+    if (this.#memberConnectionId !== null) return;
+    if (this.#nextRelease.sharesPorts) {
+      if (this.#ports.length === 0) this.#openPorts();
       return;
     }
     this.#options.log.info("supervisor.health.lets-go", {
       why: "the member's new release cannot share its ports",
     });
-    this.#close();
-    this.#place = null;
+    this.#closePorts();
+    this.#endpoints = null;
   }
 
   /**
@@ -199,39 +205,41 @@ export class HealthResponder {
    * to the first listener. Without a member the supervisor is the first listener, so the next member has to
    * ask for the connections.
    */
-  #steer(): void {
-    const isSilent =
-      this.#line !== null && this.#options.clock.nowMs() - this.#heardAtMs > this.#calmMs + SILENCE_MS;
-    const wanted = isSilent ? "second" : "first";
-    if (wanted === this.#given || this.#ports.length === 0) return;
-    giveConnectionsTo(wanted);
-    this.#given = wanted;
-    this.#options.log.info("supervisor.health.steered", { isMemberSilent: isSilent });
+  #routeConnections(): void {
+    const isUnresponsive =
+      this.#memberConnectionId !== null &&
+      this.#options.clock.nowMs() - this.#lastContactMs > this.#idleIntervalMs + UNRESPONSIVE_MARGIN_MS;
+    const listener = isUnresponsive ? "second" : "first";
+    if (listener === this.#activeListener || this.#ports.length === 0) return;
+    giveConnectionsTo(listener);
+    this.#activeListener = listener;
+    this.#options.log.info("supervisor.health.steered", { isMemberSilent: isUnresponsive });
   }
 
-  #open(): void {
-    if (this.#place === null) return;
-    const { secure, plain } = this.#place;
+  #openPorts(): void {
+    if (this.#endpoints === null) return;
+    const { secure, plain } = this.#endpoints;
     const answer = (request: Request): Promise<Response> => this.#answer(request);
     const opened: SharedPort[] = [];
     try {
       if (secure !== null) opened.push(openSharedPort({ ...secure, answer }));
       if (plain !== null) opened.push(openSharedPort({ ...plain, certificates: null, answer }));
       giveConnectionsTo("first");
-      this.#given = "first";
+      this.#activeListener = "first";
       this.#ports = opened;
-      this.#problem = null;
+      this.#listenProblem = null;
     } catch (error) {
       for (const port of opened) port.close();
       // A member that runs as another system user cannot share a port with the supervisor. Listening is tried
       // again once that member is gone.
       const problem = messageOf(error);
-      if (problem !== this.#problem) this.#options.log.info("supervisor.health.not-shared", { problem });
-      this.#problem = problem;
+      if (problem !== this.#listenProblem)
+        this.#options.log.info("supervisor.health.not-shared", { problem });
+      this.#listenProblem = problem;
     }
   }
 
-  #close(): void {
+  #closePorts(): void {
     for (const port of this.#ports) port.close();
     this.#ports = [];
   }
@@ -240,16 +248,20 @@ export class HealthResponder {
     // For a request without a `Host` header, as HAProxy sends it, the runtime gives only the path as the URL.
     const { pathname, searchParams } = new URL(request.url, "http://localhost");
     const check = Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
-    if (check === undefined || !["GET", "HEAD", "OPTIONS"].includes(request.method)) return memberIsAway();
+    if (check === undefined || !["GET", "HEAD", "OPTIONS"].includes(request.method))
+      return memberUnavailableResponse();
     const headers = { "cache-control": "no-store", "x-content-type-options": "nosniff", connection: "close" };
-    const silentMs = this.#options.clock.nowMs() - this.#heardAtMs;
+    const silentMs = this.#options.clock.nowMs() - this.#lastContactMs;
     try {
-      const told = this.#told && { ...this.#told.read(), server: this.#told.server };
-      const isForeign = told?.view?.self?.postgres.kind === "foreign";
+      const notice = this.#lastNotice && { ...this.#lastNotice.read(), server: this.#lastNotice.server };
+      const isUnadopted = notice?.view?.self?.postgres.kind === "foreign";
       const view =
-        told?.view == null
+        notice?.view == null
           ? null
-          : viewAlone(told.view, { ...(await this.#options.known(told.server, isForeign)), silentMs });
+          : viewWithoutMember(notice.view, {
+              ...(await this.#options.known(notice.server, isUnadopted)),
+              silentMs,
+            });
       const verdict = check(
         view,
         searchParams,
@@ -257,17 +269,17 @@ export class HealthResponder {
       );
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status, headers });
-      return Response.json({ ...told?.body, reason: verdict.reason }, { status, headers });
+      return Response.json({ ...notice?.body, reason: verdict.reason }, { status, headers });
     } catch (error) {
       // A member of another release has sent a notice in another format.
       this.#options.log.warn("supervisor.health.not-understood", { error: String(error) });
-      return memberIsAway();
+      return memberUnavailableResponse();
     }
   }
 }
 
 /** Returns the same 503 response that the member gives while it starts. */
-function memberIsAway(): Response {
+function memberUnavailableResponse(): Response {
   const problem = {
     type: "urn:guacamole:problem:starting",
     title: "Not available now",
@@ -299,5 +311,5 @@ function openSharedPort({ hostname, port, certificates, answer }: SharedPortOpti
 
 /** Chooses the listener that gets the connections, for every port that this process shares. */
 function giveConnectionsTo(listener: Listener): void {
-  steerConnections(listener === "first" ? 0 : 1);
+  routeConnectionsToListener(listener === "first" ? 0 : 1);
 }

@@ -8,7 +8,7 @@ import { createAs } from "../process/libc.ts";
  *
  * @param user the system user that the supervisor runs as.
  */
-export function openingFor(user: string): <Made>(open: () => Made) => Made {
+export function portOpenerFor(user: string): <Opened>(open: () => Opened) => Opened {
   if (process.getuid?.() !== 0) return (open) => open();
   try {
     const { uid } = systemUser(user);

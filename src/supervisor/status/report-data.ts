@@ -1,13 +1,13 @@
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import type { LocalData } from "../local-data.ts";
-import type { Look, WalReach } from "../replication/wal-reach.ts";
+import type { ObservationRequest, WalExtent } from "../replication/wal-reach.ts";
 import type { DataDirectory } from "../socket/protocol.ts";
 
-export interface DataParts {
+export interface DataReportSources {
   readonly path: string;
   readonly data: LocalData;
-  readonly walReach: WalReach;
+  readonly walReach: WalExtent;
   readonly disks: readonly DiskStatus[];
   readonly isRunning: () => boolean;
   /**
@@ -18,13 +18,13 @@ export interface DataParts {
 }
 
 /** Creates the part of the supervisor's report that concerns the data directory and its WAL. */
-export async function reportData(parts: DataParts, asked: Look) {
-  const { path, data, walReach, disks, lent } = parts;
+export async function reportData(sources: DataReportSources, request: ObservationRequest) {
+  const { path, data, walReach, disks, lent } = sources;
   const dataDirectory = lent ?? (await data.inspect());
   const isPresent = dataDirectory.kind === "present";
-  const isRunning = parts.isRunning();
-  const wal = lent === null && (isRunning || isPresent) ? await walReach.look(asked, isRunning) : {};
-  const lacksWalRoom = isPresent && isStandby(path) && (await walReach.lacksRoom(disks));
+  const isRunning = sources.isRunning();
+  const wal = lent === null && (isRunning || isPresent) ? await walReach.observe(request, isRunning) : {};
+  const lacksWalRoom = isPresent && isStandby(path) && (await walReach.lacksSpaceForSegment(disks));
   const history = isPresent ? data.history(dataDirectory.timeline) : { ancestors: [], ancestorsOf: null };
   const timelineMark = lent === null ? await data.timelineMark(history) : null;
   return {

@@ -1,29 +1,29 @@
 /** Creates the part of the supervisor's report that describes the running PostgreSQL. */
 import type { WalReceiver } from "../../cluster/observation.ts";
 import type { Configuration } from "../configuration.ts";
-import type { PromotionMark } from "../failover/promotion-mark.ts";
+import type { PromotionRecord } from "../failover/promotion-mark.ts";
 import { lostSocket } from "../lost-socket.ts";
 import type { Postmaster } from "../postmaster.ts";
 import { processState } from "../process/process-table.ts";
-import type { Look } from "../replication/wal-reach.ts";
+import type { ObservationRequest } from "../replication/wal-reach.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 
 export function reportPostmaster(
   postmaster: Postmaster,
-  promotion: PromotionMark,
+  promotion: PromotionRecord,
   settings: Configuration["effective"],
-  { isStarting }: Look,
+  { isStarting }: ObservationRequest,
 ): SupervisorReport["postmaster"] {
   const { running, place } = postmaster;
   // If PostgreSQL has just exited, the event that reports its exit follows in a moment.
   if (running === null) return null;
-  const lost = place && lostSocket(place);
+  const socketLoss = place && lostSocket(place);
   return {
     ...running,
     state: processState(running.pid) ?? "running",
     isPromoted: promotion.isOn(running),
     ...(place === null ? {} : { place }),
-    ...(lost === null ? {} : { lostSocket: lost }),
+    ...(socketLoss === null ? {} : { lostSocket: socketLoss }),
     ...(isStarting === true ? { walReceiver: walReceiverOf(postmaster, settings) } : {}),
   };
 }

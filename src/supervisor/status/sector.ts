@@ -7,7 +7,7 @@ import { writeFile } from "node:fs/promises";
 import { alignedBuffer } from "../process/libc.ts";
 
 export const SECTOR_BYTES = 512;
-const IN_PLACE = constants.O_WRONLY | constants.O_DSYNC;
+const OVERWRITE_FLAGS = constants.O_WRONLY | constants.O_DSYNC;
 
 /**
  * The first sector of a file. The file must exist, and be at least one sector long. Only one write may run at
@@ -21,7 +21,7 @@ export class FirstSector {
    * `O_DIRECT`, or 0 after a direct write was refused. The page cache would write an entire page. But some
    * file systems do not support direct writes, and some disks have larger sectors.
    */
-  #direct = constants.O_DIRECT;
+  #directFlag = constants.O_DIRECT;
 
   constructor(path: string) {
     this.#path = path;
@@ -34,11 +34,11 @@ export class FirstSector {
   async overwrite(text: string): Promise<void> {
     this.#bytes.fill(" ").write(text);
     try {
-      await writeFile(this.#path, this.#bytes, { flag: IN_PLACE | this.#direct });
+      await writeFile(this.#path, this.#bytes, { flag: OVERWRITE_FLAGS | this.#directFlag });
     } catch (error) {
       const isRefused = error instanceof Error && "code" in error && error.code === "EINVAL";
-      if (!isRefused || this.#direct === 0) throw error;
-      this.#direct = 0;
+      if (!isRefused || this.#directFlag === 0) throw error;
+      this.#directFlag = 0;
       await this.overwrite(text);
     }
   }

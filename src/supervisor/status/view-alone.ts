@@ -5,14 +5,14 @@
  */
 import type { Epoch } from "../../base/ids.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
-import { type FencingState, type PostgresStatus, servedAs } from "../../cluster/observation.ts";
+import { asSeenByClients, type FencingState, type PostgresStatus } from "../../cluster/observation.ts";
 import type { ClosedFor } from "../../cluster/pooler/listening.ts";
 import type { PoolerState } from "../../cluster/pooler/pooler.ts";
-import { type HealthView, reignsUnderLease } from "../../cluster/status/health.ts";
+import { type HealthView, primaryNeedsLease } from "../../cluster/status/health.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 
 /** What the supervisor knows without its member. */
-export interface KnownAlone {
+export interface SupervisorFacts {
   /** True if the running PostgreSQL is still the one that the member reported on. */
   readonly isSameServer: boolean;
   /** For how long the disk of the data or of the WAL has not responded. Absent if the disks respond. */
@@ -37,7 +37,7 @@ export interface KnownAlone {
  * unresponsive. An operator may have promoted another member meanwhile, and nothing on this host would show
  * that.
  */
-const UNWITNESSED_MS_MAX = 60_000;
+const UNCONFIRMED_PRIMARY_MS_MAX = 60_000;
 /**
  * A primary whose disk has hung for at least this long fails its health checks. While the member is
  * unresponsive, no failover would remove that primary from the load balancers.
@@ -48,7 +48,7 @@ const DEAD_DISK_MS_MIN = 10_000;
  * responses is not trusted. This margin allows for TCP's backoff, which notices only this much later that a
  * standby is back.
  */
-const BACKOFF_MS = 3_000;
+const TCP_BACKOFF_MS = 3_000;
 
 /**
  * Returns the member's last view, reduced to what is still true.
@@ -58,48 +58,56 @@ const BACKOFF_MS = 3_000;
  * streams that the member saw remain open. A stream that was opened later may be any client's, and is
  * ignored.
  */
-export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
-  const { self, state } = told;
-  if (self === null) return { ...told, isPrimarySeen: false };
-  const postgres = postgresAlone(told, servedAs(self.postgres), known);
+export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts): HealthView {
+  const { self, state } = lastView;
+  if (self === null) return { ...lastView, isPrimarySeen: false };
+  const postgres = postgresWithoutMember(lastView, asSeenByClients(self.postgres), facts);
   return {
-    ...told,
-    self: { ...self, postgres, promises: known.promises },
+    ...lastView,
+    self: { ...self, postgres, promises: facts.promises },
     isPrimarySeen: false,
-    ...(told.pooler === undefined ? {} : { pooler: known.pooler ?? "unknown" }),
-    ...(known.poolerClosedFor === undefined ? {} : { poolerClosedFor: known.poolerClosedFor }),
-    mayBeOver: !isWritable(state, told.selfId, postgres),
+    ...(lastView.pooler === undefined ? {} : { pooler: facts.pooler ?? "unknown" }),
+    ...(facts.poolerClosedFor === undefined ? {} : { poolerClosedFor: facts.poolerClosedFor }),
+    mayBeOver: !isWritable(state, lastView.selfId, postgres),
   };
 }
 
-function postgresAlone(
+function postgresWithoutMember(
   { state, diskMs = 0, hostMs = 0 }: HealthView,
-  told: PostgresStatus,
-  known: KnownAlone,
+  lastStatus: PostgresStatus,
+  facts: SupervisorFacts,
 ): PostgresStatus {
-  if (told.kind === "foreign") {
-    const { existing, detail } = told;
-    if (existing === undefined || known.existingServes === undefined) return { kind: "foreign", detail };
-    return { ...told, existing: { ...existing, serves: known.existingServes() } };
+  if (lastStatus.kind === "foreign") {
+    const { existing, detail } = lastStatus;
+    if (existing === undefined || facts.existingServes === undefined) return { kind: "foreign", detail };
+    return { ...lastStatus, existing: { ...existing, serves: facts.existingServes() } };
   }
-  if (told.kind !== "primary" && told.kind !== "standby") return told;
-  if (!known.isSameServer)
+  if (lastStatus.kind !== "primary" && lastStatus.kind !== "standby") return lastStatus;
+  if (!facts.isSameServer)
     return {
       kind: "unresponsive",
       detail: "PostgreSQL has stopped, and the member process is not responding",
     };
-  if (told.kind === "standby")
-    return known.hasStandbySignal ? told : { kind: "starting", detail: "it is being promoted" };
-  const unknown = (detail: string): PostgresStatus => ({ kind: "unresponsive", detail });
-  if ((known.diskWaitMs ?? 0) >= Math.max(DEAD_DISK_MS_MIN, diskMs)) return unknown("its disk hangs");
+  if (lastStatus.kind === "standby")
+    return facts.hasStandbySignal ? lastStatus : { kind: "starting", detail: "it is being promoted" };
+  const unresponsive = (detail: string): PostgresStatus => ({ kind: "unresponsive", detail });
+  if ((facts.diskWaitMs ?? 0) >= Math.max(DEAD_DISK_MS_MIN, diskMs)) return unresponsive("its disk hangs");
   const { reign } = state;
-  if (reignsUnderLease(state) && known.leasedEpoch !== reign?.epoch) return unknown("its lease is over");
-  const hasOthers = state.members.filter(({ kind }) => kind === "data").length > 1;
-  if (reign?.cohort.k === 0 && !reignsUnderLease(state) && hasOthers && known.silentMs > UNWITNESSED_MS_MAX)
-    return unknown(
+  if (primaryNeedsLease(state) && facts.leasedEpoch !== reign?.epoch)
+    return unresponsive("its lease is over");
+  const hasOtherDataMembers = state.members.filter(({ kind }) => kind === "data").length > 1;
+  if (
+    reign?.cohort.k === 0 &&
+    !primaryNeedsLease(state) &&
+    hasOtherDataMembers &&
+    facts.silentMs > UNCONFIRMED_PRIMARY_MS_MAX
+  )
+    return unresponsive(
       "the member process has not responded for a long time, and no standby confirms that this is still the primary",
     );
-  const withinMs = hostMs + BACKOFF_MS;
-  const standbys = told.standbys.filter(({ pid }) => pid !== undefined && known.isSending(pid, withinMs));
-  return { ...told, standbys };
+  const withinMs = hostMs + TCP_BACKOFF_MS;
+  const standbys = lastStatus.standbys.filter(
+    ({ pid }) => pid !== undefined && facts.isSending(pid, withinMs),
+  );
+  return { ...lastStatus, standbys };
 }

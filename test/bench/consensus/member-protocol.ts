@@ -4,7 +4,7 @@ import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { ConfigTarget, RaftStatus } from "../../../src/cluster/consensus.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import type { WorkerStart } from "../../../src/consensus/worker-protocol.ts";
-import type { PeerProof } from "../../../src/peer/transport-options.ts";
+import type { PeerCredentials } from "../../../src/peer/transport-options.ts";
 import type { KnownPeer } from "../../../src/store/identity.ts";
 import type { Load } from "./closed-loop.ts";
 
@@ -13,7 +13,7 @@ export interface MemberSetup {
   readonly name: string;
   readonly memberId: MemberId;
   readonly databasePath: string;
-  readonly credentials: PeerProof;
+  readonly credentials: PeerCredentials;
   /** host:port. */
   readonly listen: string;
   readonly seed: number;

@@ -180,7 +180,7 @@ export function cacheTable({ columns, clients, buffers, limits, seconds }: Cache
   ].join("\n\n");
 }
 
-/** The rows of `ofAll` cover all trials, and those of `ofEach` are repeated for each kind of failure. */
+/** The rows of `listRoute` cover all trials, and those of `ofEach` are repeated for each kind of failure. */
 function failuresTable<Trial extends RecoveryTrial>(
   columns: readonly { readonly title: string; readonly trials: readonly Trial[] }[],
   ofAll: readonly Measure<Trial>[],

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { appendFileSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { FromBackupDocument } from "../../../src/api/backup/from-backup-documents.ts";
-import { KEEP_PROTECTIONS } from "../../../src/api/http/keep-protections.ts";
+import { KEEP_PROTECTIONS_HEADER } from "../../../src/api/http/keep-protections.ts";
 import { readKeyFile } from "../../../src/cli/backup/key-file.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { archiveOf, makeOwned, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
@@ -113,7 +113,7 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     const body = { keys: await readKeyFile(keyFileOf(life)), restoreCommand, acceptShorter: true };
     const request = (more: RequestInit = {}) =>
       fetch("http://member/v1/recover", { unix: socketOf(host), ...more });
-    const headers = { "content-type": "application/json", [KEEP_PROTECTIONS]: "true" };
+    const headers = { "content-type": "application/json", [KEEP_PROTECTIONS_HEADER]: "true" };
     expect((await request({ method: "POST", headers, body: JSON.stringify(body) })).status).toBe(202);
     await life.until("it asks", async () => {
       const { question = "", failure } = (await (await request()).json()) as FromBackupDocument;

@@ -15,7 +15,7 @@ import {
   allPostgresIn,
   directoryId,
   processStat,
-  rehearsedPostgresIn,
+  restoreTestPostgresIn,
   signalOwn,
   signalProcess,
 } from "../../../src/system/own-processes.ts";
@@ -37,7 +37,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     m1.untilReport("the query runs", ({ message }) => message === wording("query-of", "1", "1"));
   const processes = () => {
     const id = directoryId(join(m1.server.paths.rehearsalDirectory, "data"));
-    return id === null ? [] : rehearsedPostgresIn(id);
+    return id === null ? [] : restoreTestPostgresIn(id);
   };
   /** Recovery waits until the file `go` exists. */
   async function beginWaiting() {
@@ -182,7 +182,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
       // A supervisor that looks for its own PostgreSQL does not follow these processes to their disk.
       const copy = join(place.directory, readdirSync(place.directory)[0] ?? "", "data");
       const id = directoryId(copy) ?? expect.unreachable();
-      expect([allPostgresIn(id).length, rehearsedPostgresIn(id).length > 0]).toEqual([0, true]);
+      expect([allPostgresIn(id).length, restoreTestPostgresIn(id).length > 0]).toEqual([0, true]);
       const revive = hangDisk(place.directory);
       try {
         await m1.server.rehearsal({ kind: "cancel-work", operationId });

@@ -5,7 +5,7 @@ import { appendFileSync, chmodSync, existsSync, readFileSync, rmSync, writeFileS
 import { dirname, join } from "node:path";
 import type { ExplanationDocument, FailoverDocument } from "../../../src/api/failover/failover-documents.ts";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
-import type { ForkDocument, HooksDocument } from "../../../src/api/members/member-documents.ts";
+import type { DivergedWalDocument, HooksDocument } from "../../../src/api/members/member-documents.ts";
 import type { ScheduledSwitchoverDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
@@ -172,7 +172,7 @@ describeLife("three members with hooks", makeHookedCluster, (part) => {
       `${primary.name} -> ${successor}`,
     );
     for (const { name } of life.cluster.members) {
-      const forks = await asJson<ForkDocument[]>("member", "forks", name);
+      const forks = await asJson<DivergedWalDocument[]>("member", "forks", name);
       expect(forks.every(({ problem }) => problem === null)).toBe(true);
     }
     await life.expectNothingLost();

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
+import type { RecordedData } from "../../../src/cluster/failover/noted-data.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { runAs } from "../../support/adopt/old-servers.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
@@ -255,7 +255,7 @@ async function untilNoted(life: ClusterLife, primary: LocalMember): Promise<void
   const isNoted = (member: LocalMember) => {
     const file = `${member.dataDirectory}.guacamole/noted-data.json`;
     if (!existsSync(file)) return false;
-    return (JSON.parse(readFileSync(file, "utf8")) as NotedData).isPrimary === (member === primary);
+    return (JSON.parse(readFileSync(file, "utf8")) as RecordedData).isPrimary === (member === primary);
   };
   await life.until("each member's data is noted", async () => life.cluster.members.every(isNoted));
 }

@@ -1,8 +1,8 @@
 /** What a DBA looks for: each server's version, lag in time, connections and size, and the transactions in diverged WAL. */
 import { expect } from "bun:test";
-import type { ForkDocument, MemberDocument } from "../../../src/api/members/member-documents.ts";
+import type { DivergedWalDocument, MemberDocument } from "../../../src/api/members/member-documents.ts";
 import type { UsageDocument } from "../../../src/api/status/host-documents.ts";
-import { WRITE_STATEMENTS } from "../../../src/postgres/probe-query.ts";
+import { TEST_WRITE_STATEMENTS } from "../../../src/postgres/probe-query.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 
 type Listed = MemberDocument & { readonly usage: UsageDocument | null };
@@ -58,8 +58,8 @@ describeLife(
     part("diverged WAL lists an application's commit, and no test commit", async (life) => {
       const [former, standbys] = [await life.primary(), await life.standbys()];
       for (const standby of standbys) await life.cluster.killEverything(standby);
-      const alone = `SET TRANSACTION READ WRITE; ${WRITE_STATEMENTS.local}`;
-      await life.sql(former, `${alone}; ${WRITE_STATEMENTS.write}`);
+      const alone = `SET TRANSACTION READ WRITE; ${TEST_WRITE_STATEMENTS.local}`;
+      await life.sql(former, `${alone}; ${TEST_WRITE_STATEMENTS.write}`);
       await life.sql(former, `${alone}; INSERT INTO notes VALUES ('lost')`);
       const xid = Number(await life.sql(former, "SELECT xmin FROM notes WHERE note = 'lost'"));
       await life.cluster.killEverything(former);
@@ -70,7 +70,7 @@ describeLife(
       );
       await life.cluster.start(former);
       await life.untilWhole();
-      const forks: ForkDocument[] = JSON.parse(
+      const forks: DivergedWalDocument[] = JSON.parse(
         await life.command("member", "forks", former.name, "--output", "json"),
       );
       expect(forks).toMatchObject([

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
-import { writeWhole } from "../../../src/disk/durable-file.ts";
+import { writeAtomically } from "../../../src/disk/durable-file.ts";
 import { INI_FILE } from "../../../src/postgres/pooler/render-pooler.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
@@ -29,7 +29,7 @@ afterAll(() => {
 });
 
 function publish(zone: Zone): void {
-  writeWhole(join(etc, "zone"), JSON.stringify(zone), 0o644);
+  writeAtomically(join(etc, "zone"), JSON.stringify(zone), 0o644);
 }
 
 async function startNameServer(): Promise<void> {

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
-import { groundOf } from "../../../src/cluster/pooler/refusals.ts";
+import { refusalRuleOf } from "../../../src/cluster/pooler/refusals.ts";
 import {
   type ClusterLife,
   describeLife,
@@ -171,7 +171,7 @@ describeLife(
         expect(await idle.ask("SELECT 'in'")).toBe("in");
         await untilClients(life, 2);
         await run(life, "ALTER ROLE app VALID UNTIL '2020-01-01'");
-        await untilWarned(life, groundOf("expired").because);
+        await untilWarned(life, refusalRuleOf("expired").because);
         expect(await attempt(life)).toContain(WRONG);
         expect([await busy.ask("SELECT pg_backend_pid()"), await busy.ask("COMMIT")]).toEqual([`${pid}`, ""]);
         const answers = await Promise.all([idle, busy].map((each) => each.ask("SELECT 'in', pg_sleep(0.3)")));

@@ -16,7 +16,7 @@ import { POOLER_ROLE } from "../../../src/cluster/pooler/pooler-access.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { selfSigned } from "../../../src/peer/certificates.ts";
 import { PoolerSession } from "../../../src/postgres/pooler/pooler-session.ts";
-import { readNames } from "../../../src/postgres/pooler/render-pooler.ts";
+import { readerNamesFor } from "../../../src/postgres/pooler/render-pooler.ts";
 import { renderPoolerHba } from "../../../src/postgres/pooler/render-pooler-hba.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
@@ -25,7 +25,7 @@ import { untilTrue } from "../../support/until.ts";
 
 const ODD = ["all", "sameuser", "replication", "samerole", "a,b", 'q"t', "x #y", "+staff", "@file", "é\\"];
 const NAMES = ["app", "staff", "orders", ...ODD];
-const READERS = readNames(NAMES);
+const READERS = readerNamesFor(NAMES);
 const RANGES = { samehost: ["127.0.0.1/32"], samenet: ["127.0.0.0/24"] };
 /** What only PostgreSQL knows. */
 const RESOLVED: Readonly<Record<string, string>> = {

@@ -25,7 +25,7 @@ export async function newestBackup(story: ManualHosts): Promise<string> {
   return names.findLast((name) => !name.endsWith(".json")) ?? "";
 }
 
-/** "Restore manually" up to the question, with `putInPlace` as its second step. @returns what `status` says of the data. */
+/** "Restore manually" up to the question, with `swapInNewData` as its second step. @returns what `status` says of the data. */
 export async function restoreByHand(
   story: ManualHosts,
   host: DebianHost,

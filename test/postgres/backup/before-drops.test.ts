@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { RestoreRequest, RestoreTarget } from "../../../src/cluster/backup/restore.ts";
 import { DELAY_MS_MAX } from "../../../src/cluster/replication/delays.ts";
-import { IN_PLACE_MS } from "../../../src/cluster/replication/late-status.ts";
+import { STAY_IN_PLACE_MS } from "../../../src/cluster/replication/late-status.ts";
 import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { cloneRequest } from "../../support/postgres/job-cases.ts";
@@ -258,7 +258,7 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
         "standby",
         (each) => each.isPaused === true || each.late?.lacksWal !== undefined,
       );
-      expect(seen.late?.untilMs).toBe(aim.untilMs ?? IN_PLACE_MS);
+      expect(seen.late?.untilMs).toBe(aim.untilMs ?? STAY_IN_PLACE_MS);
       expect(seen.late?.hasLocks).toBe(passesXid === undefined ? undefined : true);
       return seen.late;
     }

@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
-import type { CopyRequest, FoundChange, LookBackReport } from "../../../src/cluster/backup/look-back.ts";
+import type { CopyRequest, FoundChange, SearchOrCopyReport } from "../../../src/cluster/backup/look-back.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -27,7 +27,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     base = await m1.request();
   });
 
-  function untilReport(...phases: readonly string[]): Promise<LookBackReport> {
+  function untilReport(...phases: readonly string[]): Promise<SearchOrCopyReport> {
     return until(`the phase is ${phases.join(" or ")}`, async () => {
       const answer = await m1.server.respond({ kind: "describe-look-back" });
       const report = answer.ok && "report" in answer ? answer.report : null;
@@ -58,7 +58,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     change: FoundChange | undefined,
     more: Partial<CopyRequest> = {},
     directory?: string,
-  ): Promise<LookBackReport> {
+  ): Promise<SearchOrCopyReport> {
     const { toLsn, database, relations } = defined(change, "the change was found");
     const { source, restoreCommand, backup } = base;
     const copy = {

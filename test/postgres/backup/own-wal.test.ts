@@ -77,7 +77,7 @@ async function holdReplayOnceOpen(server: TestServer): Promise<number> {
   });
   process.kill(replay, "SIGSTOP");
   return until("it takes connections", async () => {
-    if ((await server.probe.look(2_000)).kind === "standby") return replay;
+    if ((await server.probe.readStatus(2_000)).kind === "standby") return replay;
     process.kill(replay, "SIGCONT");
     await Bun.sleep(1);
     process.kill(replay, "SIGSTOP");

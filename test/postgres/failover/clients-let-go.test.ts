@@ -36,7 +36,7 @@ describePrimary((primary) => {
     server.sql("SELECT pg_reload_conf()");
     await untilTrue("it has reloaded", () => server.sql("SELECT pg_conf_load_time()") !== loadedAt);
     // The member's standing session reads the files at its next statement.
-    await server.probe.look(WAIT_MS_MAX);
+    await server.probe.readStatus(WAIT_MS_MAX);
     const later = await open("127.0.0.1", "app");
     for (const { sql } of Object.values(used)) await sql`SELECT 1`;
     const sessions = { ...used, ...unused, later };

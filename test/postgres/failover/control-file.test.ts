@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readControlData } from "../../../src/postgres/control-data.ts";
-import { readOwnControl } from "../../../src/postgres/control-file.ts";
+import { readControlDataCached } from "../../../src/postgres/control-file.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -20,7 +20,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       const script = `#!/bin/sh\nprintf x >>"${runs}"\nexec "${installation.binDirectory}/pg_controldata" "$@"`;
       writeFileSync(join(stateDirectory, "pg_controldata"), script, { mode: 0o755 });
       const expectSame = async (state: string, runCount: number) => {
-        const own = await readOwnControl(stateDirectory, dataDirectory);
+        const own = await readControlDataCached(stateDirectory, dataDirectory);
         expect(own).toEqual(await readControlData(installation.binDirectory, dataDirectory));
         expect(own).toMatchObject({ value: { state } });
         expect(readFileSync(runs, "utf8")).toHaveLength(runCount);

@@ -4,13 +4,13 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { existsSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
-import { MARKER } from "../../../src/postgres/data-conventions.ts";
+import type { RecordedData } from "../../../src/cluster/failover/noted-data.ts";
+import { DATA_MARKER_FILE } from "../../../src/postgres/data-conventions.ts";
 import { readMarker } from "../../../src/postgres/data-directory.ts";
 import { readDataTrace } from "../../../src/postgres/failover/data-trace.ts";
 import { DataWatch } from "../../../src/supervisor/failover/data-watch.ts";
 import { FencingStore } from "../../../src/supervisor/failover/fencing-state.ts";
-import type { Other } from "../../../src/supervisor/local-data.ts";
+import type { UnexpectedData } from "../../../src/supervisor/local-data.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
@@ -32,12 +32,12 @@ afterAll(() => farm.remove());
 
 /** What the supervisor has noted; somebody may note something else at any time. */
 class Notes {
-  noted: NotedData | null = null;
-  other: Other | null = null;
+  noted: RecordedData | null = null;
+  other: UnexpectedData | null = null;
   readonly needsClone = null;
   readonly isDistrusted = false;
 
-  note(noted: NotedData): void {
+  recordData(noted: RecordedData): void {
     this.noted = noted;
   }
 }
@@ -51,9 +51,9 @@ function watch(data: Notes): DataWatch {
     isChanging: () => false,
     isRunning: () => false,
     remainsStandby: () => false,
-    hasStranger: () => false,
+    hasUnmanagedServer: () => false,
     isFollowing: () => false,
-    isAlone: () => false,
+    isOnlyDataMember: () => false,
     clock: realClock,
     log: stderrLog,
   });
@@ -94,9 +94,9 @@ test("a copy that is under way is other data only until it is complete, and noth
   const before = written();
   expect(readFileSync(promisesFile, "utf8")).toContain(`"dataId":"${readMarker(dataDirectory)?.dataId}"`);
 
-  const [marker, away] = [join(dataDirectory, MARKER), join(stateDirectory, "away")];
+  const [marker, away] = [join(dataDirectory, DATA_MARKER_FILE), join(stateDirectory, "away")];
   renameSync(marker, away);
-  await watching.lookAnew();
+  await watching.checkFully();
   const { other } = notes;
   const wasMarked = existsSync(marker);
   renameSync(away, marker);
@@ -105,7 +105,7 @@ test("a copy that is under way is other data only until it is complete, and noth
     wasMarked: false,
   });
   expect(written()).toEqual(before);
-  await watching.lookAnew();
+  await watching.checkFully();
   expect(notes.other).toBeNull();
 });
 
@@ -145,7 +145,7 @@ test("a copy of an idle server that lacks one small commit is other data, althou
   await untilTrue("the commit is noted", async () => {
     await idle.look();
     if (!existsSync(notedDataFile)) return false;
-    const { tail } = JSON.parse(readFileSync(notedDataFile, "utf8")) as NotedData;
+    const { tail } = JSON.parse(readFileSync(notedDataFile, "utf8")) as RecordedData;
     return tail !== undefined && tail.lsn + tail.bytes > committed;
   });
   await idle.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });

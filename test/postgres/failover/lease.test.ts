@@ -202,7 +202,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const untilMs = await promoteUnderLease(m1, 5);
       await m1.endSupervisor("SIGKILL");
       await untilPast(untilMs);
-      expect((await m1.probe.look(WAIT_MS_MAX)).kind).toBe("primary");
+      expect((await m1.probe.readStatus(WAIT_MS_MAX)).kind).toBe("primary");
       await m1.supervise();
       await isGone(m1);
     });

@@ -80,7 +80,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const pledged = await m1.ask({ kind: "pledge", epoch: epoch(3) });
       expect(pledged.postmaster).toBeNull();
       await until("SQL is not answered", async () => {
-        return (await m1.probe.look(1_000)).kind === "starting" ? true : null;
+        return (await m1.probe.readStatus(1_000)).kind === "starting" ? true : null;
       });
     });
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
-import { formOf, readControlData } from "../../../src/postgres/control-data.ts";
+import { readControlData, walSizesOf } from "../../../src/postgres/control-data.ts";
 import { RecoveryPages } from "../../../src/postgres/wal/recovery-pages.ts";
 import { endOfReplay } from "../../../src/postgres/wal/replay-end.ts";
 import { readAncestors } from "../../../src/postgres/wal/timeline-history.ts";
@@ -85,7 +85,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         if (!control.ok) throw new Error(control.error);
         const read = async (knownLsn: Lsn) => {
           const history = { timeline, ancestors: readAncestors(copy, timeline) };
-          const pages = new RecoveryPages(join(copy, "pg_wal"), history, formOf(control.value));
+          const pages = new RecoveryPages(join(copy, "pg_wal"), history, walSizesOf(control.value));
           return endOfReplay(pages, control.value.redoLsn, knownLsn).finally(() => pages.close());
         };
         const fromStart = await read(LSN_ZERO);

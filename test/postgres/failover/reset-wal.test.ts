@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
-import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
+import type { RecordedData } from "../../../src/cluster/failover/noted-data.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
-import { MARKER } from "../../../src/postgres/data-conventions.ts";
+import { DATA_MARKER_FILE } from "../../../src/postgres/data-conventions.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -19,7 +19,8 @@ const RECYCLE = [1, 2].flatMap(() => [
 ]);
 const KEEPS_NO_WAL = { parameters: { wal_keep_size: "0" } };
 
-const notedOf = ({ paths }: TestServer) => JSON.parse(readFileSync(paths.notedDataFile, "utf8")) as NotedData;
+const notedOf = ({ paths }: TestServer) =>
+  JSON.parse(readFileSync(paths.notedDataFile, "utf8")) as RecordedData;
 const verdictOf = async (server: TestServer) => (await server.look()).foundRestore?.foundBy ?? "known";
 const stop = (server: TestServer, mode: "fast" | "immediate") =>
   server.ask({ kind: "stop", mode, deadlineMs: WAIT_MS_MAX });
@@ -188,7 +189,9 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await stop(server, "fast");
       await server.endSupervisor("SIGKILL");
       runSingleUser(server, RECYCLE);
-      const closed = [MARKER, "pg_wal/archive_status"].map((name) => join(server.paths.dataDirectory, name));
+      const closed = [DATA_MARKER_FILE, "pg_wal/archive_status"].map((name) =>
+        join(server.paths.dataDirectory, name),
+      );
       for (const path of closed) chmodSync(path, 0);
       await server.supervise();
       for (const path of closed.toReversed()) {

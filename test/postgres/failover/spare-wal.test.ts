@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ASIDE, namesAside } from "../../../src/postgres/wal/spare-segments.ts";
+import { ASIDE_PREFIX, namesAside } from "../../../src/postgres/wal/spare-segments.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -75,7 +75,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       );
 
       // The former primary has as many, and changes its timeline when it follows.
-      writeFileSync(join(walOf(m1), `${ASIDE}${last}`), "");
+      writeFileSync(join(walOf(m1), `${ASIDE_PREFIX}${last}`), "");
       await m1.ask({ kind: "start", epoch: epoch(2) });
       await m1.probed("standby");
       await until(

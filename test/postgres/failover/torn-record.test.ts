@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Position } from "../../../src/base/lsn.ts";
-import { endTornRecord } from "../../../src/postgres/wal/torn-record.ts";
+import { terminateTornRecord } from "../../../src/postgres/wal/torn-record.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -60,7 +60,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
 
       // The old primary has the whole record.
       const before = segmentsOf(m1);
-      expect(await endTornRecord(walOf(m1), fork, FORM, () => true)).toBeNull();
+      expect(await terminateTornRecord(walOf(m1), fork, FORM, () => true)).toBeNull();
       expect(segmentsOf(m1)).toEqual(before);
 
       const follow = (standby: TestServer, extra: { fork?: Position }) => {

@@ -6,10 +6,10 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
-import { controlOf, latestCheckpoint } from "../../../src/postgres/control-data.ts";
+import { latestCheckpoint, requireControlData } from "../../../src/postgres/control-data.ts";
 import { endOfWal } from "../../../src/postgres/wal/wal-end.ts";
 import { endOfWalPages, newestWalPage } from "../../../src/postgres/wal/wal-pages.ts";
-import { endOfWholeRecords } from "../../../src/postgres/wal/whole-records.ts";
+import { endOfCompleteRecords } from "../../../src/postgres/wal/whole-records.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -59,10 +59,10 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       )
         pageEnds.push(lsn as Lsn);
       const expected = pageEnds.map((lsn) => ends.findLast((end) => end <= lsn) as Lsn);
-      expect(pageEnds.map((lsn) => endOfWholeRecords(wal, { timeline, lsn }, FORM))).toEqual(expected);
+      expect(pageEnds.map((lsn) => endOfCompleteRecords(wal, { timeline, lsn }, FORM))).toEqual(expected);
       // Some records end with their page.
       expect(expected.some((end) => end % FORM.pageBytes === 0)).toBe(true);
-      const { checkpointLsn } = await controlOf(installation, server.paths.dataDirectory);
+      const { checkpointLsn } = await requireControlData(installation, server.paths.dataDirectory);
       expect(latestCheckpoint(server.paths.dataDirectory)).toBe(checkpointLsn);
       expect(endOfWalPages(wal, FORM, checkpointLsn)).toBeGreaterThanOrEqual(to);
     } finally {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Attempt, matchRule } from "../../../src/cluster/hba/hba-match.ts";
+import { type ConnectionAttempt, matchRule } from "../../../src/cluster/hba/hba-match.ts";
 import { OWN_RULES } from "../../../src/cluster/hba/hba-own.ts";
 import { parseHba, renderHbaText, renderRule, renderRuleLine } from "../../../src/cluster/hba/hba-text.ts";
 import type { AccessLines } from "../../../src/cluster/managed-settings.ts";
@@ -160,7 +160,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await server.ask(configure(server, linesOf(text, 4)));
       await server.ask({ kind: "reload" });
       const rules = [...OWN_RULES, ...rulesOf(text)];
-      const attempts: readonly Attempt[] = ["anna", "bert", "bernd"].flatMap((user) =>
+      const attempts: readonly ConnectionAttempt[] = ["anna", "bert", "bernd"].flatMap((user) =>
         ["sales", "anna", "ops", "postgres"].flatMap((database) => [
           ...(["none", "ssl"] as const).map((encryption) => ({
             user,
@@ -197,7 +197,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 );
 
 /** Nobody here has a password: the server says in its log which rule asked for one. */
-function metBy(server: TestServer, { user, database, isReplication, network }: Attempt): string {
+function metBy(server: TestServer, { user, database, isReplication, network }: ConnectionAttempt): string {
   const from = readFileSync(server.paths.postgresLogFile, "utf8").length;
   const where =
     network === null

@@ -77,8 +77,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         const fresh = new Probe({ socketDirectory, port, clock: realClock });
         try {
           const streaming = { kind: "standby", walReceiver: { status: "streaming" } };
-          expect(await fresh.look(WAIT_MS_MAX)).toMatchObject(streaming);
-          expect(await m2.probe.look(WAIT_MS_MAX)).toMatchObject(streaming);
+          expect(await fresh.readStatus(WAIT_MS_MAX)).toMatchObject(streaming);
+          expect(await m2.probe.readStatus(WAIT_MS_MAX)).toMatchObject(streaming);
           const question = { isPrimary: false, withParameters: true };
           expect(await fresh.check(question, WAIT_MS_MAX)).toMatchObject({
             connection: "works",

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { isScramVerifier } from "../../../src/base/scram.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../../src/cluster/pooler/pooler-access.ts";
-import { GROUNDS } from "../../../src/cluster/pooler/refusals.ts";
-import { standingsOf } from "../../../src/decision/pooler/judge-roles.ts";
+import { REFUSAL_RULES } from "../../../src/cluster/pooler/refusals.ts";
+import { roleAccessOf } from "../../../src/decision/pooler/judge-roles.ts";
 import { powerfulRoles } from "../../../src/decision/roles/powerful-roles.ts";
 import { memberVerifierOf } from "../../../src/postgres/member-password.ts";
 import { openSession } from "../../../src/postgres/own-session.ts";
@@ -68,10 +68,10 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("they are made once, and the next primary finds nothing to do", async () => {
       server.sql("CREATE ROLE app LOGIN PASSWORD 'one'");
       server.sql("CREATE DATABASE orders");
-      expect([await role.keep(VERIFIER), await role.keep(VERIFIER)]).toEqual([true, false]);
+      expect([await role.ensure(VERIFIER), await role.ensure(VERIFIER)]).toEqual([true, false]);
       await role.close();
       role = new PoolerRole(place());
-      expect(await role.keep(VERIFIER)).toBe(false);
+      expect(await role.ensure(VERIFIER)).toBe(false);
       expect(await comes("app")).toBe(true);
       expect(readFileSync(server.paths.postgresLogFile, "utf8")).not.toContain(VERIFIER);
     });
@@ -118,7 +118,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     /** What the function says of each role, which must be what commands reckon with. */
     async function refusals(admitted: readonly string[]) {
-      await role.keep(VERIFIER, admitted);
+      await role.ensure(VERIFIER, admitted);
       const catalog = new Catalog(place());
       const observed = await catalog.read();
       await catalog.close();
@@ -131,7 +131,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       );
       await sql.end();
       const said = Object.fromEntries(rows.map(({ name, refusal }) => [name, refusal]));
-      const judged = standingsOf(observed, await role.admissions(admitted), names);
+      const judged = roleAccessOf(observed, await role.admissions(admitted), names);
       expect(Object.fromEntries(names.map((name, at) => [name, judged[at]?.refusal]))).toEqual(said);
       return said;
     }
@@ -144,13 +144,13 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const first = await refusals(admitted);
       expect(first).toMatchObject({ r6: null, "it's $body$": null, r6_far: "powerful", r7: "powerful" });
       expect(first).toMatchObject({ guacamole_bg_ann: "own", locked: "no-login" });
-      expect([await comes("r6"), await comes("r6_far"), await role.keep(VERIFIER, admitted)]).toEqual([
+      expect([await comes("r6"), await comes("r6_far"), await role.ensure(VERIFIER, admitted)]).toEqual([
         true,
         false,
         false,
       ]);
       server.sql("DROP ROLE r6");
-      await role.keep(VERIFIER, admitted);
+      await role.ensure(VERIFIER, admitted);
       server.sql(
         "CREATE ROLE r6 LOGIN SUPERUSER PASSWORD 'x'; CREATE ROLE later LOGIN BYPASSRLS PASSWORD 'x'",
       );
@@ -159,7 +159,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await inItsDatabase("ALTER FUNCTION public.standing SECURITY INVOKER");
       const second = await refusals(admitted);
       expect(second).toMatchObject({ r6: "admitted-former", later: null });
-      expect(new Set(Object.values(second))).toEqual(new Set([null, ...Object.keys(GROUNDS)]));
+      expect(new Set(Object.values(second))).toEqual(new Set([null, ...Object.keys(REFUSAL_RULES)]));
       expect(await refusals([])).toMatchObject({ r6: "powerful", later: "powerful" });
       expect(await refusals(["r6"])).toMatchObject({ r6: null });
     });
@@ -199,7 +199,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const before = server.sql(state);
       expect(before).toStartWith(`t|f|${VERIFIER}|infinity|10|f|t|`);
       await inItsDatabase(change);
-      expect([await role.keep(VERIFIER), await role.keep(VERIFIER)]).toEqual([true, false]);
+      expect([await role.ensure(VERIFIER), await role.ensure(VERIFIER)]).toEqual([true, false]);
       expect(server.sql(state)).toBe(before);
       expect(await comes("app")).toBe(true);
     });
@@ -210,7 +210,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     ])("it is undone: %s", async (change) => {
       await role.close();
       expect(server.sql(change)).toBe("");
-      expect(await role.keep(VERIFIER)).toBe(true);
+      expect(await role.ensure(VERIFIER)).toBe(true);
       expect(await comes("app")).toBe(true);
     });
 
@@ -224,7 +224,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("somebody's own database of that name is neither taken nor dropped", async () => {
       server.sql(`CREATE DATABASE ${POOLER_DATABASE} OWNER app`);
       await inItsDatabase("CREATE TABLE theirs (id int)");
-      await expect(role.keep(VERIFIER)).rejects.toThrow(wording("give-it-another-name"));
+      await expect(role.ensure(VERIFIER)).rejects.toThrow(wording("give-it-another-name"));
       await expect(role.drop()).rejects.toThrow(wording("give-it-another-name"));
       expect(server.sql(`SELECT datdba::regrole FROM pg_database WHERE datname = '${POOLER_DATABASE}'`)).toBe(
         "app",

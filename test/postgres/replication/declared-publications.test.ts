@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import type { PublicationSpec } from "../../../src/cluster/replication/logical-replication.ts";
 import {
   changedDeclaration,
+  contentsRequestsOf,
   type DatabaseSpec,
   type DeclaredSpec,
-  insideQuestions,
 } from "../../../src/cluster/roles/declared.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { Catalog } from "../../../src/postgres/roles/catalog.ts";
@@ -23,7 +23,7 @@ const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>
 async function settle(primary: OnePrimary, spec: DeclaredSpec) {
   const done: string[] = [];
   for (let round = 0; round < 5; round += 1) {
-    const observed = await primary.catalog.read(insideQuestions(spec));
+    const observed = await primary.catalog.read(contentsRequestsOf(spec));
     const plan = planCatalog(spec, observed);
     if (plan.steps.length === 0) return { done, impossible: plan.impossible.map(({ reason }) => reason) };
     const failures = await primary.catalog.run(plan.steps.map(({ statement }) => statement));
@@ -208,7 +208,7 @@ describePrimary(
     test("a column that gets another type after the trial runs no code", async () => {
       sql("shop", "CREATE TABLE swapped (x int[])");
       const spec = filtered("swapped", "swapped", "x = '{1}'");
-      const { steps } = planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
+      const { steps } = planCatalog(spec, await primary.catalog.read(contentsRequestsOf(spec)));
       sql("shop", "ALTER TABLE swapped DROP x, ADD x d[]");
       const [failure] = await primary.catalog.run(steps.map(({ statement }) => statement));
       expect(failure?.message).toContain(verbatim("operator does not exist: public.d[] = integer[]"));
@@ -224,7 +224,7 @@ describePrimary(
       expect(listed("kept", "r.oid")).toBe(before);
       const { socketDirectory, port, probe } = primary.server;
       const catalog = new Catalog({ socketDirectory, port, home: () => probe.home, clock: realClock });
-      const look = async () => planCatalog(spec, await catalog.read(insideQuestions(spec))).steps;
+      const look = async () => planCatalog(spec, await catalog.read(contentsRequestsOf(spec))).steps;
       // A trial takes object ids, also where it is rolled back.
       const nextId = () => Number(sql("shop", "SELECT lo_create(0)"));
       try {

@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import {
   changedDeclaration,
+  contentsRequestsOf,
   type DatabaseSpec,
   type DeclaredSpec,
-  insideQuestions,
 } from "../../../src/cluster/roles/declared.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
@@ -36,7 +36,7 @@ describePrimary(
         "SELECT string_agg(slot_name || ' ' || database, ', ' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_name !~ '^pg_'",
       );
     const plan = async (spec: DeclaredSpec) =>
-      planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
+      planCatalog(spec, await primary.catalog.read(contentsRequestsOf(spec)));
 
     /** Carries the plan out until nothing is left. @returns why something cannot be done. */
     async function settle(spec: DeclaredSpec): Promise<string> {

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
-import { MANY_FILES, suitsSyncfs } from "../../../src/postgres/file-system-sync.ts";
+import { SYNCFS_FILES_MIN, shouldUseSyncfs } from "../../../src/postgres/file-system-sync.ts";
 import { namesAside } from "../../../src/postgres/wal/spare-segments.ts";
 import { FreezableDisk, freezeRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -15,7 +15,7 @@ const refusal = freezeRefusal();
 const METHOD = "SHOW recovery_init_sync_method";
 
 function addFiles(server: TestServer): void {
-  const script = `mkdir "$1" && cd "$1" && seq ${MANY_FILES} | xargs touch`;
+  const script = `mkdir "$1" && cd "$1" && seq ${SYNCFS_FILES_MIN} | xargs touch`;
   server.runAsOwner(["sh", "-c", script, "sh", join(server.paths.dataDirectory, "many")]);
 }
 
@@ -90,7 +90,7 @@ for (const installation of postgresMajors())
       test("an old kernel, a disk inside the data and a tablespace on another file system rule it out", async () => {
         await stop();
         const { dataDirectory } = m1.paths;
-        const suits = (kernel = "5.10.0-33-amd64") => suitsSyncfs(dataDirectory, kernel);
+        const suits = (kernel = "5.10.0-33-amd64") => shouldUseSyncfs(dataDirectory, kernel);
         expect([await suits(), await suits("5.7.19"), await suits("4.18.0-553.el8")]).toEqual([
           true,
           false,

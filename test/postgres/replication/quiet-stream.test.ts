@@ -1,7 +1,7 @@
 /** What members tell a quiet stream from a silent one by, and how they dial again. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { askForSign } from "../../../src/peer/sign-of-life.ts";
+import { pingPostgres } from "../../../src/peer/sign-of-life.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -32,7 +32,7 @@ for (const installation of postgresMajors())
       const log = () => readFileSync(m1.paths.postgresLogFile, "utf8");
       const [first, logged] = [m2.sql(RECEIVER), log().length];
 
-      expect(await askForSign(address, WAIT_MS_MAX)).toBe(true);
+      expect(await pingPostgres(address, WAIT_MS_MAX)).toBe(true);
       const { walReceiver } = await m2.probed(
         "standby",
         (seen) => (seen.walReceiver?.quiet?.forMs ?? 0) > 2_000,
@@ -49,7 +49,7 @@ for (const installation of postgresMajors())
       await until("its sender was ended", () => isNew(second));
 
       await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 10_000 });
-      expect(await askForSign(address, WAIT_MS_MAX)).toBe(false);
+      expect(await pingPostgres(address, WAIT_MS_MAX)).toBe(false);
     } finally {
       await farm.remove();
     }
@@ -62,7 +62,7 @@ test("a port that accepts and closes gives no sign of life", async () => {
     socket: { data: (socket) => void socket.end() },
   });
   try {
-    expect(await askForSign(`127.0.0.1:${proxy.port}`, WAIT_MS_MAX)).toBe(false);
+    expect(await pingPostgres(`127.0.0.1:${proxy.port}`, WAIT_MS_MAX)).toBe(false);
   } finally {
     proxy.stop(true);
   }

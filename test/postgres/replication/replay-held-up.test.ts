@@ -43,9 +43,9 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       await m2.ask({ kind: "configure", epoch: epoch(2), timelines: [], settings: reigns });
       await m2.ask({ kind: "reload" });
       await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
-      expect(await m2.probe.look(WAIT_MS_MAX)).toMatchObject({ kind: "standby", isHeldUp: true });
+      expect(await m2.probe.readStatus(WAIT_MS_MAX)).toMatchObject({ kind: "standby", isHeldUp: true });
       const ended: (string | null)[] = [];
-      await m2.probe.freeReplay(WAIT_MS_MAX, (session) => ended.push(session));
+      await m2.probe.unblockReplay(WAIT_MS_MAX, (session) => ended.push(session));
       expect(ended[0]).toMatch(/^process \d+ of role postgres in database postgres$/);
       await m2.probed("primary");
       expect(m2.sql(count)).toBe("1");

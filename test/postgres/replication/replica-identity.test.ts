@@ -1,12 +1,15 @@
 /** What guacamole says of a publication, before and after it is made, is what UPDATE and DELETE then do (L9). */
 import { expect, test } from "bun:test";
-import { curesFor } from "../../../src/api/replication/announce-publications.ts";
+import { describeIdentityRemedies } from "../../../src/api/replication/announce-publications.ts";
 import type {
   PublicationSpec,
   PublishedTable,
 } from "../../../src/cluster/replication/logical-replication.ts";
-import type { Refusals } from "../../../src/cluster/replication/replica-identity.ts";
-import { effectsOf, refusalsIn } from "../../../src/decision/replication/judge-publications.ts";
+import type { IdentityMismatches } from "../../../src/cluster/replication/replica-identity.ts";
+import {
+  findIdentityMismatches,
+  publicationEffectsOf,
+} from "../../../src/decision/replication/judge-publications.ts";
 import { planPublications } from "../../../src/decision/replication/plan-publications.ts";
 import { openAsSuperuser } from "../../../src/postgres/own-session.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
@@ -114,7 +117,7 @@ const TRY_WRITES = `
   END $$;
   SELECT pg_temp.refused()`;
 
-const linesOf = ({ tables }: Refusals) =>
+const linesOf = ({ tables }: IdentityMismatches) =>
   tables.flatMap(({ table, operations }) => operations.map((each) => `${table} ${each}`)).sort();
 
 describePrimary(
@@ -125,7 +128,7 @@ describePrimary(
     async function foresee(p: PublicationSpec) {
       const facts = await primary.catalog.publicationFacts("postgres", { p });
       if (facts === null) throw new Error("the database exists");
-      return { ...effectsOf("postgres", { p }, facts), facts };
+      return { ...publicationEffectsOf("postgres", { p }, facts), facts };
     }
 
     async function publish(p: PublicationSpec) {
@@ -135,12 +138,12 @@ describePrimary(
       return effects;
     }
 
-    async function look(): Promise<Refusals> {
+    async function look(): Promise<IdentityMismatches> {
       const question = { extensions: [], schemas: [], creators: [], columnsIn: [], logical: {} };
       const { databases } = await primary.catalog.read(new Map([["postgres", question]]));
       const logical = databases.get("postgres")?.inside?.logical;
       if (logical === undefined) throw new Error("the database was not read");
-      return refusalsIn("postgres", logical.identities);
+      return findIdentityMismatches("postgres", logical.identities);
     }
 
     test("each shape is judged as PostgreSQL does, and each printed statement cures it", async () => {
@@ -155,7 +158,9 @@ describePrimary(
         expect([at, linesOf(foreseen), linesOf(await look())]).toEqual([at, real, real]);
         if (major >= 18)
           expect([at, foreseen.tables.map(({ table }) => table).join(" ")]).toEqual([at, refusing]);
-        const statements = wordingLike("run-in", "postgres", /(.*;)/).exec(curesFor(foreseen))?.[1];
+        const statements = wordingLike("run-in", "postgres", /(.*;)/).exec(
+          describeIdentityRemedies(foreseen),
+        )?.[1];
         if (statements === undefined) continue;
         const left = linesOf({ ...foreseen, tables: foreseen.tables.filter(({ cure }) => cure === null) });
         expect([at, sql(statements), refused()]).toEqual([at, "", left]);

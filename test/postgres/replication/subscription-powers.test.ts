@@ -2,8 +2,8 @@
 import { beforeAll, expect, test } from "bun:test";
 import {
   changedDeclaration,
+  contentsRequestsOf,
   type DeclaredSpec,
-  insideQuestions,
 } from "../../../src/cluster/roles/declared.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
@@ -34,7 +34,7 @@ describePrimary(
       (await primary.catalog.sampleSubscriptions({ ...declare(EVERY).databases }))[0]?.exposed;
     const settle = (featureLevel: number, spec = declare(EVERY)) =>
       until("nothing is left to do", async () => {
-        const observed = await primary.catalog.read(insideQuestions(spec));
+        const observed = await primary.catalog.read(contentsRequestsOf(spec));
         const { steps, impossible } = planCatalog(spec, observed, [], [], featureLevel);
         if (steps.length === 0) return impossible.map(({ reason }) => reason).join(" ");
         const failures = await primary.catalog.run(steps.map(({ statement }) => statement));

@@ -171,7 +171,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       // `boss` is told, too: that somebody else made it meanwhile is nothing that a server remembers.
       expect(left).toEqual(["boss", "evil", "raised"]);
       expect(await session.ended).toContain("terminating connection");
-      expect((await roles.look()).map(({ name }) => name)).not.toContain(role);
+      expect((await roles.list()).map(({ name }) => name)).not.toContain(role);
       expect(server.sql("SELECT tableowner FROM pg_tables WHERE tablename = 'here'")).toBe("postgres");
       await roles
         .close(role, () => undefined)

@@ -3,9 +3,9 @@ import { beforeAll, expect, test } from "bun:test";
 import type { CatalogFailure } from "../../../src/cluster/roles/catalog.ts";
 import {
   changedDeclaration,
+  contentsRequestsOf,
   type DatabaseSpec,
   type DeclaredSpec,
-  insideQuestions,
 } from "../../../src/cluster/roles/declared.ts";
 import type { CatalogPlan } from "../../../src/decision/roles/catalog-step.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
@@ -26,7 +26,7 @@ describePrimary((primary) => {
 
   async function planned(databases: Wishes): Promise<CatalogPlan> {
     const spec = declared(databases);
-    return planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
+    return planCatalog(spec, await primary.catalog.read(contentsRequestsOf(spec)));
   }
 
   async function carriedOut(databases: Wishes): Promise<readonly (CatalogFailure | null)[]> {

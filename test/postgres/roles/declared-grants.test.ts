@@ -2,8 +2,8 @@
 import { beforeAll, expect, test } from "bun:test";
 import {
   changedDeclaration,
+  contentsRequestsOf,
   type DatabaseSpec,
-  insideQuestions,
   type SchemaSpec,
 } from "../../../src/cluster/roles/declared.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
@@ -18,7 +18,7 @@ describePrimary((primary) => {
   async function planned(fields: Fields) {
     const spec = changedDeclaration(undefined, { databases: { sales: fields } }, 1);
     if (spec === null) throw new Error("nothing is declared");
-    return planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
+    return planCatalog(spec, await primary.catalog.read(contentsRequestsOf(spec)));
   }
 
   /** @returns what cannot be. */

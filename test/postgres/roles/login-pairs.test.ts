@@ -2,7 +2,7 @@
 import { beforeAll, expect, test } from "bun:test";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../../src/base/scram.ts";
 import { changedDeclaration, type RoleSpec } from "../../../src/cluster/roles/declared.ts";
-import { rotated } from "../../../src/cluster/roles/login-pair.ts";
+import { withRotatedPassword } from "../../../src/cluster/roles/login-pair.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { until } from "../../support/until.ts";
@@ -31,7 +31,7 @@ describePrimary((primary) => {
   async function rotate(password: string, overlapMs: number): Promise<void> {
     const verifier = await scramVerifier(password, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)));
     const now = Date.now();
-    const after = rotated(
+    const after = withRotatedPassword(
       fields,
       verifier,
       new Date(now).toISOString(),

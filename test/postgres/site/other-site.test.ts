@@ -57,9 +57,9 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     afterAll(() => farm.remove());
 
     test("the role is made once, and put back", async () => {
-      expect([await role.keep(VERIFIER), await role.keep(VERIFIER)]).toEqual([true, false]);
+      expect([await role.ensure(VERIFIER), await role.ensure(VERIFIER)]).toEqual([true, false]);
       source.sql(`ALTER ROLE ${LINK_ROLE} SUPERUSER`);
-      expect([await role.keep(VERIFIER), await role.keep(VERIFIER)]).toEqual([true, false]);
+      expect([await role.ensure(VERIFIER), await role.ensure(VERIFIER)]).toEqual([true, false]);
     });
 
     test("a takeover tells the role from somebody else's, and from one that cannot be dropped", async () => {
@@ -79,7 +79,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await role.drop();
       source.sql(`CREATE ROLE ${LINK_ROLE} LOGIN REPLICATION PASSWORD 'theirs'`);
       expect(await isAsOurs()).toBe(false);
-      await role.keep(VERIFIER);
+      await role.ensure(VERIFIER);
     });
 
     test("the source's facts have the size of its WAL segments", async () => {
@@ -150,7 +150,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(source.sql("SELECT count(*) FROM of_link")).toBe("1");
       expect(source.sql("SELECT rolcanlogin FROM pg_roles WHERE rolname = 'guacamole_link'")).toBe("f");
       source.sql("DROP TABLE of_link");
-      await role.keep(VERIFIER);
+      await role.ensure(VERIFIER);
       await head.isStreaming();
     });
 
@@ -160,7 +160,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         "the stream has ended",
         () => source.sql("SELECT count(*) FROM pg_stat_replication") === "0",
       );
-      await role.keep(VERIFIER);
+      await role.ensure(VERIFIER);
       await head.isStreaming();
     });
 

@@ -19,7 +19,7 @@ describePrimary((primary) => {
       { idleTimeout: 0 },
     );
     try {
-      await probe.look(WAIT_MS_MAX);
+      await probe.readStatus(WAIT_MS_MAX);
       expect(probe.signs).toBeNull();
       await glance(probe);
       await work(probe, sql);
@@ -28,7 +28,7 @@ describePrimary((primary) => {
     }
   }
 
-  const glance = (probe: Probe) => probe.look(WAIT_MS_MAX, null, true);
+  const glance = (probe: Probe) => probe.readStatus(WAIT_MS_MAX, null, true);
 
   async function untilChanged(probe: Probe, sign: "files" | "settings", change: () => unknown) {
     const before = probe.signs?.[sign];

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { openSession } from "../../../src/postgres/own-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import { parentOf } from "../../../src/supervisor/process/process-table.ts";
-import { childOf, childrenOf } from "../../../src/system/own-processes.ts";
+import { childrenOf, startedProcessOf } from "../../../src/system/own-processes.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
@@ -23,14 +23,14 @@ describePrimary((primary) => {
       { idleTimeout: 0 },
     );
     try {
-      if (isIn) await probe.look(WAIT_MS_MAX);
+      if (isIn) await probe.readStatus(WAIT_MS_MAX);
       if (isIn) await probe.check(QUESTION, WAIT_MS_MAX);
       const [own] = await holder`SELECT pg_backend_pid() AS pid`;
       await holder.unsafe(`BEGIN; LOCK TABLE pg_catalog.${catalog}`);
       await work(probe, own?.["pid"]);
       await holder.unsafe("COMMIT");
       await until("logins work", async () => (await probe.check(QUESTION, WAIT_MS_MAX)).isAdmitted ?? null);
-      expect((await probe.look(WAIT_MS_MAX)).kind).toBe("primary");
+      expect((await probe.readStatus(WAIT_MS_MAX)).kind).toBe("primary");
     } finally {
       await Promise.all([probe.close(), holder.end({ timeout: 0 })]);
     }
@@ -50,12 +50,12 @@ describePrimary((primary) => {
   ])("the standing session looks, writes, and names the holder of %s", (catalog) =>
     locked(catalog, true, async (probe, holderPid) => {
       expect(await untilExcused(probe)).toEqual({ catalog, holderPid });
-      const before = await probe.look(WAIT_MS_MAX);
+      const before = await probe.readStatus(WAIT_MS_MAX);
       expect(await probe.check(QUESTION, WAIT_MS_MAX)).toMatchObject({
         connection: "unknown",
         write: "works",
       });
-      const after = await probe.look(WAIT_MS_MAX);
+      const after = await probe.readStatus(WAIT_MS_MAX);
       expect(
         before.kind === "primary" && after.kind === "primary" && after.writtenLsn > before.writtenLsn,
       ).toBe(true);
@@ -68,7 +68,7 @@ describePrimary((primary) => {
     (catalog) =>
       locked(catalog, false, async (probe) => {
         expect(await untilExcused(probe)).toEqual({ catalog: null, holderPid: null });
-        expect(await probe.look(WAIT_MS_MAX)).toMatchObject({
+        expect(await probe.readStatus(WAIT_MS_MAX)).toMatchObject({
           kind: "closed",
           outside: { isStandby: false },
         });
@@ -78,12 +78,12 @@ describePrimary((primary) => {
   test("a lock does not excuse a server whose witness hangs", async () => {
     await locked("pg_db_role_setting", true, async (probe, holderPid) => {
       await untilExcused(probe);
-      const postmaster = childOf(parentOf(holderPid) ?? 0);
+      const postmaster = startedProcessOf(parentOf(holderPid) ?? 0);
       const pids = postmaster === null ? [] : childrenOf(postmaster).map(({ pid }) => pid);
       for (const pid of pids) process.kill(pid, "SIGSTOP");
       try {
         expect((await probe.check(QUESTION, DEADLINE_MS)).connection).toBe("failed");
-        expect((await probe.look(DEADLINE_MS)).kind).toBe("unresponsive");
+        expect((await probe.readStatus(DEADLINE_MS)).kind).toBe("unresponsive");
       } finally {
         for (const pid of pids) process.kill(pid, "SIGCONT");
       }

@@ -132,7 +132,7 @@ describePrimary(
         process.getuid?.() === uid ? [] : ["setpriv", `--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"];
       const allow = (count = limit) =>
         expect(Bun.spawnSync([...asOwner, "prlimit", `--pid=${pid}`, `--nproc=${count}:`]).exitCode).toBe(0);
-      await probe.look(WAIT_MS_MAX);
+      await probe.readStatus(WAIT_MS_MAX);
       allow("1");
       try {
         // Bun writes a matcher into the object that it matches, and this refusal is a constant that the next major gets, too.
@@ -140,7 +140,7 @@ describePrimary(
           connection: "unknown",
           refusal: { cause: "full", why: expect.stringContaining("fork") },
         });
-        expect(await probe.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
+        expect(await probe.readStatus(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
       } finally {
         allow();
       }
@@ -186,12 +186,12 @@ describePrimary(
           server.sql("SHOW post_auth_delay") === "1s" ? true : null,
         );
         await Promise.all([
-          until("it looks", async () => ((await slow.look(500)).kind === "primary" ? true : null)),
+          until("it looks", async () => ((await slow.readStatus(500)).kind === "primary" ? true : null)),
           until("a check gets in", async () =>
             (await slow.check(QUESTION, 500)).connection === "works" ? true : null,
           ),
         ]);
-        expect(await slow.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
+        expect(await slow.readStatus(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
       } finally {
         delayOfLogins(0);
         await slow.close();

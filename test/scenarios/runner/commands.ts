@@ -1,6 +1,6 @@
 /** What a scenario may say after `> `. */
 import type { RestartStrategy } from "../../../src/cluster/members/restart.ts";
-import type { Reign } from "../../../src/cluster/state.ts";
+import type { EpochState } from "../../../src/cluster/state.ts";
 import { endMember, type Host } from "../../simulation/control-plane/host.ts";
 import type { Story } from "./story.ts";
 
@@ -139,7 +139,7 @@ function restart(strategy: RestartStrategy): Command {
   };
 }
 
-function reignOf({ world }: Story): Reign {
+function reignOf({ world }: Story): EpochState {
   const { reign } = world.latest;
   if (reign === null) throw new Error("this command needs a primary");
   return reign;

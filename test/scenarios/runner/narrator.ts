@@ -1,12 +1,12 @@
 /** What is agreed and what each member does, in words for people. */
 import { eventText } from "../../../src/api/history/describe-event.ts";
 import { refusalText } from "../../../src/api/http/refusal-sentences.ts";
-import { cohortText } from "../../../src/api/http/words.ts";
+import { syncStandbysText } from "../../../src/api/http/words.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
 import type { Applied } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
-import { cohortFields } from "../../../src/cluster/failover/apply-reign.ts";
+import { syncStandbysFields } from "../../../src/cluster/failover/apply-reign.ts";
 import { memberName } from "../../../src/cluster/state.ts";
 import { isWritable } from "../../../src/cluster/status/writable.ts";
 import type { Host } from "../../simulation/control-plane/host.ts";
@@ -178,7 +178,7 @@ export class Narrator implements Observer {
     const seen = (primary.process ?? leader.process)?.consensus.observations.get(primary.id)?.status.postgres;
     const isServing = primary.postgres.isRunning && seen !== undefined && isWritable(state, primary.id, seen);
     const how = reign.fence !== null ? "fenced" : isServing ? "takes writes" : "does not take writes";
-    return `epoch ${reign.epoch}: ${primary.name} reigns, ${how}; synchronous standbys: ${cohortText(cohortFields(state, reign.cohort))}`;
+    return `epoch ${reign.epoch}: ${primary.name} reigns, ${how}; synchronous standbys: ${syncStandbysText(syncStandbysFields(state, reign.cohort))}`;
   }
 
   #groupLine(): string {

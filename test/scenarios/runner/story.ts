@@ -103,7 +103,7 @@ export class Story {
     const { nowMs, leader, end, hosts, latest } = this.world;
     if (this.#group.isLed) this.#ledAtMs = nowMs;
     else if (nowMs - this.#ledAtMs >= ELECTION_MS) this.#group.elect();
-    const news = `${end} ${leader.process?.board.news} ${hosts.map(isAlive)}`;
+    const news = `${end} ${leader.process?.board.significantVersion} ${hosts.map(isAlive)}`;
     if (news === this.#heartbeat.news && nowMs - this.#heartbeat.atMs < HEARTBEAT_MS) return;
     this.#heartbeat = { atMs: nowMs, news };
     this.#group.heartbeats();

@@ -1,6 +1,6 @@
 /** Two clusters with data never come out of one list, whatever ends when (roadmap/0015-automatic-initialization.md). */
 import { describe, expect, test } from "bun:test";
-import { decideFounding, type Heard } from "../../../src/bootstrap/decide-founding.ts";
+import { decideBootstrap, type HostAnswer } from "../../../src/bootstrap/decide-founding.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
 import { FoundingWorld, type Host, isMajority, RULES, type Rules } from "./world.ts";
 
@@ -92,9 +92,9 @@ describe("members that find each other", () => {
 });
 
 describe("the simulation finds", () => {
-  const isHeard = ({ presence }: Heard) => presence !== null;
+  const isHeard = ({ presence }: HostAnswer) => presence !== null;
   const hasty: Rules["found"] = (view) =>
-    decideFounding({ ...view, size: 1, heard: view.heard.filter(isHeard) });
+    decideBootstrap({ ...view, size: 1, heard: view.heard.filter(isHeard) });
   const early: Rules["initialize"] = (view) => decideInitialization({ ...view, size: 1 });
 
   test("members that form a cluster while one of them is silent", () => {

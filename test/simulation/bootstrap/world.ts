@@ -5,7 +5,11 @@
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { decideAdmission } from "../../../src/bootstrap/decide-admission.ts";
-import { decideFounding, type FoundingStep, type Heard } from "../../../src/bootstrap/decide-founding.ts";
+import {
+  type BootstrapStep,
+  decideBootstrap,
+  type HostAnswer,
+} from "../../../src/bootstrap/decide-founding.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
 import type { Presence } from "../../../src/bootstrap/presence.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -33,7 +37,7 @@ interface Disk {
 }
 
 type Doing =
-  | { readonly kind: "hearing"; readonly heard: readonly Heard[] }
+  | { readonly kind: "hearing"; readonly heard: readonly HostAnswer[] }
   | { readonly kind: "forming" }
   | { readonly kind: "joining"; readonly through: Host }
   /** Let in, and not written down yet. */
@@ -54,11 +58,11 @@ export interface Host {
 }
 
 export interface Rules {
-  readonly found: typeof decideFounding;
+  readonly found: typeof decideBootstrap;
   readonly initialize: typeof decideInitialization;
 }
 
-export const RULES: Rules = { found: decideFounding, initialize: decideInitialization };
+export const RULES: Rules = { found: decideBootstrap, initialize: decideInitialization };
 
 const HEARING: Doing = { kind: "hearing", heard: [] };
 
@@ -136,7 +140,7 @@ export class FoundingWorld {
     }
   }
 
-  #hear(host: Host, heard: readonly Heard[]): void {
+  #hear(host: Host, heard: readonly HostAnswer[]): void {
     const next = host.listed[heard.length];
     if (next !== undefined) {
       host.doing = { kind: "hearing", heard: [...heard, this.#heardFrom(host, next)] };
@@ -154,14 +158,14 @@ export class FoundingWorld {
     host.doing = this.#doingOf(step);
   }
 
-  #heardFrom(host: Host, address: string): Heard {
+  #heardFrom(host: Host, address: string): HostAnswer {
     const there = this.#named(address);
     return this.#reaches(host, there)
       ? { address, presence: this.#presenceOf(there), problem: null }
       : { address, presence: null, problem: "nothing answers" };
   }
 
-  #doingOf(step: FoundingStep): Doing {
+  #doingOf(step: BootstrapStep): Doing {
     if (step.kind === "form") return { kind: "forming" };
     if (step.kind !== "join") return HEARING;
     return { kind: "joining", through: this.#named(this.random.pick(step.addresses) ?? "") };

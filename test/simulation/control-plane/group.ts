@@ -13,7 +13,7 @@ import type {
   FollowerStatus,
   ProposeResult,
 } from "../../../src/cluster/consensus.ts";
-import { beatSlackMsOf, quorumMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { endMember, type Host, isAlive } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -127,8 +127,8 @@ export class Group {
     const isAtRest = this.followersOf(leader).every(
       ({ isActive, matchIndex }) => isActive && matchIndex === end,
     );
-    const { news } = process.board;
-    const slackMs = beatSlackMsOf(process.consensus.state.spec.timing);
+    const { significantVersion: news } = process.board;
+    const slackMs = idleHeartbeatExtraMsOf(process.consensus.state.spec.timing);
     const last = this.#beat;
     if (isAtRest && last?.process === process && last.news === news && nowMs - last.atMs < slackMs)
       return true;
@@ -176,7 +176,8 @@ export class Group {
     if (this.#world.hasMajority(host)) this.#lonelySinceMs.delete(process);
     else if (!this.#lonelySinceMs.has(process)) this.#lonelySinceMs.set(process, nowMs);
     const { timing } = process.consensus.state.spec;
-    const limitMs = timing.isPatient === true ? Math.max(QUORUM_LOST_MS, quorumMsOf(timing)) : QUORUM_LOST_MS;
+    const limitMs =
+      timing.isPatient === true ? Math.max(QUORUM_LOST_MS, quorumTimeoutMsOf(timing)) : QUORUM_LOST_MS;
     if (nowMs - (this.#lonelySinceMs.get(process) ?? nowMs) < limitMs) return;
     this.#lonelySinceMs.delete(process);
     process.enter(() => process.consensus.stepDown());

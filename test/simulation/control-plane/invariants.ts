@@ -3,16 +3,21 @@
  * production code does.
  */
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
-import { RESTORED_LOSS } from "../../../src/cluster/backup/restore.ts";
+import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { doubtOf } from "../../../src/cluster/failover/known-data.ts";
+import { whyDataUnknown } from "../../../src/cluster/failover/known-data.ts";
 import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
 import { CLAIMS_LEVEL, isRunning } from "../../../src/cluster/history/operations.ts";
-import { endsFor } from "../../../src/cluster/members/recover-group.ts";
+import { isRecoveryPromoting } from "../../../src/cluster/members/recover-group.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import { refusesStaleReads } from "../../../src/cluster/spec/spec.ts";
-import { type ClusterState, isNamedByReign, type Reign, rulesOf } from "../../../src/cluster/state.ts";
-import { areEnoughPledged, isLeasedReign, needsLease } from "../../../src/decision/failover/quorum.ts";
+import {
+  type ClusterState,
+  commitRulesOf,
+  type EpochState,
+  isNeededByEpoch,
+} from "../../../src/cluster/state.ts";
+import { areEnoughPledged, isLeasedEpoch, needsLease } from "../../../src/decision/failover/quorum.ts";
 import { REASONS } from "../../../src/decision/reasons.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
@@ -53,7 +58,7 @@ export class Invariants {
   readonly #writers = new Map<number, string>();
   readonly #appointments: Appointment[] = [];
   /** As it was agreed last. */
-  #reign: Reign | null = null;
+  #reign: EpochState | null = null;
   /** Reigns that were ended while one of their rules asked for neither standby nor lease. */
   readonly #endedUnguarded = new Set<Epoch>();
   #newestPromoted = 0;
@@ -172,15 +177,15 @@ export class Invariants {
       this.#world.broken("F5", `${name} acknowledges ${record.id} under epoch ${walEpoch}, which is revoked`);
   }
 
-  #isRevoked(reign: Reign): boolean {
-    if (reign.fence === null || rulesOf(reign).some(({ isLeased }) => isLeased === true)) return false;
+  #isRevoked(reign: EpochState): boolean {
+    if (reign.fence === null || commitRulesOf(reign).some(({ isLeased }) => isLeased === true)) return false;
     const pledged = this.#world.hosts.filter(
       ({ id, supervisor }) => id !== reign.primaryId && supervisor.promises.pledgedEpoch >= reign.epoch,
     );
     return areEnoughPledged(reign, new Set(pledged.map(({ id }) => id)));
   }
 
-  #isOnPledged(reign: Reign, record: WalRecord): boolean {
+  #isOnPledged(reign: EpochState, record: WalRecord): boolean {
     return this.#world.hosts.some(
       ({ id, supervisor, postgres }) =>
         id !== reign.primaryId &&
@@ -300,7 +305,7 @@ export class Invariants {
     if (asking !== process) return;
     // Its member may have seen it last during its promotion.
     const isNew = this.#world.nowMs - (this.#appointments.at(-1)?.atMs ?? 0) < UNSEEN_MS;
-    if (reign !== null && endsFor(reign, id) && pledgedEpoch < walEpoch && !isNew)
+    if (reign !== null && isRecoveryPromoting(reign, id) && pledgedEpoch < walEpoch && !isNew)
       this.#world.broken("F8", `${name} restarts its primary for a recovery`);
   }
 
@@ -343,7 +348,7 @@ export class Invariants {
 
   /** F7: a clone that was put in its place has every acknowledged commit that it replaced, wherever a rule counts on the member. */
   checkReplaced({ name, id, postgres, supervisor }: Host, source: string): void {
-    if (!isNamedByReign(this.#world.latest, id)) return;
+    if (!isNeededByEpoch(this.#world.latest, id)) return;
     const stored = new Set(postgres.wal);
     const lost = supervisor.aside?.find((record) => this.#acknowledged.has(record) && !stored.has(record));
     if (lost !== undefined && !this.#world.hadCopies)
@@ -378,7 +383,7 @@ export class Invariants {
     if (theme === "volumes" || sabotage !== "none" || status.isRestored === true) return;
     if (supervisor.otherVolume !== null) return;
     const observations = state.reign?.primaryId === status.memberId ? seen() : new Map();
-    const doubt = doubtOf({ state, observations }, status);
+    const doubt = whyDataUnknown({ state, observations }, status);
     if (doubt !== null) this.#world.broken("F12", `the data of ${name} is unknown for nothing: ${doubt.why}`);
   }
 
@@ -419,7 +424,7 @@ export class Invariants {
         this.#world.broken("O13", `${name} names ${part.operationId}, which does not run`);
   }
 
-  #appointed(change: Extract<Change, { kind: "appoint" }>, { epoch, primaryId }: Reign): void {
+  #appointed(change: Extract<Change, { kind: "appoint" }>, { epoch, primaryId }: EpochState): void {
     const isLossy = change.loss !== undefined;
     if (isOutsider(this.#world.latest, change.memberId)) this.outsidersAppointed += 1;
     // A primary that goes on succeeds nobody but itself.
@@ -438,7 +443,7 @@ export class Invariants {
     if (this.#acceptedId === memberId) this.#givenUp = null;
     this.#acceptedId = null;
     if (host === undefined || latest.featureLevel < 7) return;
-    if (loss === RESTORED_LOSS) {
+    if (loss === RESTORE_LOSS_TEXT) {
       const kept = new Set(host.postgres.wal);
       this.#givenUp = new Set(
         hosts.flatMap(({ postgres }) => postgres.wal).filter((each) => !kept.has(each)),
@@ -494,7 +499,7 @@ export class Invariants {
   }
 
   /** F8: writes are not given up for a fall that never was. A machine that was paused takes what it heard before for new. */
-  #checkFall({ epoch, primaryId }: Reign): void {
+  #checkFall({ epoch, primaryId }: EpochState): void {
     if (this.#world.theme === "snapshots") return;
     const appointed = this.#appointments.find((each) => each.epoch === epoch);
     const host = this.#world.hosts.find(({ id }) => id === primaryId);
@@ -522,12 +527,12 @@ export class Invariants {
 
 /** No rule names it, and every rule counts. */
 function isOutsider(state: ClusterState, memberId: Host["id"]): boolean {
-  return state.reign !== null && !isLeasedReign(state.reign) && !isNamedByReign(state, memberId);
+  return state.reign !== null && !isLeasedEpoch(state.reign) && !isNeededByEpoch(state, memberId);
 }
 
 /** As in the warning that a person gets who accepts a loss. */
-function isUnguarded(reign: Reign): boolean {
-  return rulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
+function isUnguarded(reign: EpochState): boolean {
+  return commitRulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
 }
 
 /** Each start of a PostgreSQL is another server. */

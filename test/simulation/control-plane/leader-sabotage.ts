@@ -4,9 +4,9 @@ import type { MemberId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { authorityStep } from "../../../src/cluster/identity/authority-change.ts";
-import { withoutNote } from "../../../src/cluster/member.ts";
+import { withoutRecordedData } from "../../../src/cluster/member.ts";
 import { type Observation, positionOf } from "../../../src/cluster/observation.ts";
-import { type ClusterState, isNamedByReign, leaseMsOf } from "../../../src/cluster/state.ts";
+import { type ClusterState, isNeededByEpoch, leaseMsOf } from "../../../src/cluster/state.ts";
 import type { Host } from "./host.ts";
 import type { Sabotage } from "./sabotage.ts";
 import type { World } from "./world.ts";
@@ -85,7 +85,8 @@ export function dishonestState(
     const { resume: _, ...reign } = state.reign;
     return { ...state, reign };
   }
-  if (sabotage === "take-unknown-for-oldest") return { ...state, members: state.members.map(withoutNote) };
+  if (sabotage === "take-unknown-for-oldest")
+    return { ...state, members: state.members.map(withoutRecordedData) };
   if (sabotage !== "forget-inherited-rules" || change.kind !== "appoint" || state.reign === null)
     return state;
   return { ...state, reign: { ...state.reign, inheritedRules: [] } };
@@ -114,7 +115,7 @@ function dishonestView(sabotage: Sabotage | "none", state: ClusterState): Cluste
   const { reign, spec } = state;
   if (reign === null) return state;
   if (sabotage === "ignore-noted-data" && reign.fence !== null)
-    return { ...state, members: state.members.map(withoutNote) };
+    return { ...state, members: state.members.map(withoutRecordedData) };
   if (sabotage === "appoint-before-the-lease-ends") {
     const timing = { ...spec.timing, leaseMs: 1 };
     return { ...state, spec: { ...spec, timing }, reign: { ...reign, leaseMsMax: 1 } };
@@ -180,7 +181,7 @@ function trustingTheNamed(
   seen: ReadonlyMap<MemberId, Observation>,
 ): ReadonlyMap<MemberId, Observation> {
   const named = state.reign?.fence?.preferredId ?? null;
-  if (named === null || isNamedByReign(state, named)) return seen;
+  if (named === null || isNeededByEpoch(state, named)) return seen;
   const standbys = [...seen.values()].flatMap(({ status: { postgres, promises } }) =>
     postgres.kind === "standby" ? [{ postgres, promises }] : [],
   );

@@ -1,10 +1,10 @@
 /** A member's part in pooling: production's loop and its drain, with the calls between members over the model's network. */
-import { type Drain, drainPoolers } from "../../../src/agent/pooler/drain-poolers.ts";
+import { type DrainAction, drainPoolers } from "../../../src/agent/pooler/drain-poolers.ts";
 import { PoolerLoop, type PoolerLoopOptions } from "../../../src/agent/pooler/pooler-loop.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import { messageOf } from "../../../src/base/message-of.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import type { Ask } from "../../../src/cluster/host-calls.ts";
+import type { CallHost } from "../../../src/cluster/host-calls.ts";
 import { DRAIN_POOLER, type DrainRequest, type PauseRequest } from "../../../src/cluster/pooler/calls.ts";
 import type { PoolerAccess } from "../../../src/cluster/pooler/pooler-access.ts";
 import type { Host } from "./host.ts";
@@ -32,21 +32,21 @@ export class MemberPooling {
       // Nobody logs in to a model.
       accessFor: async () => ok({} as PoolerAccess),
       isRefusing: async () => false,
-      names: { addressesOf: () => undefined, standInsFor: () => undefined },
+      names: { addressesOf: () => undefined, fallbackAddressesOf: () => undefined },
     });
   }
 
   /** The action `drain-poolers`. */
-  async drain(drain: Drain): Promise<void> {
+  async drain(drain: DrainAction): Promise<void> {
     const { sabotage } = this.#world;
     if (sabotage === "stop-a-standby-under-its-readers" && drain.stopId === undefined) return;
-    const ask = ((to, call, request) => this.#ask(to, call, request)) as Ask;
+    const ask = ((to, call, request) => this.#ask(to, call, request)) as CallHost;
     // The model's pooler holds a connection only for a transaction.
     const drained = drainPoolers({ ...this.#parts, ask, idleAmong: async () => [] }, drain);
     if (sabotage !== "stop-before-the-poolers-have-paused") await drained;
   }
 
-  #ask(to: MemberId, { method, deadlineMs }: Parameters<Ask>[1], request: unknown): Promise<Answer> {
+  #ask(to: MemberId, { method, deadlineMs }: Parameters<CallHost>[1], request: unknown): Promise<Answer> {
     if (to === this.#host.id) return this.#answer(method, request);
     const [world, host] = [this.#world, this.#host];
     return new Promise((resolve) => {

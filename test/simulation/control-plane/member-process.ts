@@ -18,13 +18,13 @@ import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Log, LogFields } from "../../../src/base/log.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import { NO_FACTS, type PriceFacts } from "../../../src/cluster/failover/price-facts.ts";
-import type { Leading } from "../../../src/cluster/observation.ts";
+import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../src/cluster/failover/price-facts.ts";
+import type { LeaderActivity } from "../../../src/cluster/observation.ts";
 import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
 import { explain } from "../../../src/decision/failover/explain.ts";
-import { reportFor } from "../../../src/host/members/report-addresses.ts";
+import { handleAddressReport } from "../../../src/host/members/report-addresses.ts";
 import { keepingLoops } from "../kept-wal/member-keeping.ts";
 import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";
@@ -80,9 +80,9 @@ export class MemberProcess {
       clock,
       log,
       newId: () => world.newCommandId(),
-      grantHere: (grant) => void this.takeLease(honestGrant(world, grant)),
+      grantLocally: (grant) => void this.takeLease(honestGrant(world, grant)),
       gatherFacts: (view) => this.#gatherFacts(view),
-      mayHandOver: () => this.#askOwner(),
+      runBeforeSwitchoverHook: () => this.#askOwner(),
       isRefusing: (address) => this.#isRefusing(address),
     });
     const certificates = new ModelCertificateKeeper(world, host, this.consensus, clock);
@@ -112,7 +112,7 @@ export class MemberProcess {
           : {
               supervisor: this.#supervisor,
               probe,
-              askForSign: (address, deadlineMs) => probe.askForSign(address, deadlineMs),
+              isResponding: (address, deadlineMs) => probe.askForSign(address, deadlineMs),
               isRefusing: (address) => this.#isRefusing(address),
               settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
               toolInUse: () => ({ kind: "pg_basebackup", directory: "/backups", walDirectory: null }),
@@ -144,7 +144,9 @@ export class MemberProcess {
         ? new LogicalSlotLoop({ ...parts, server: new ModelLogicalSlotsPort(world, host, this) })
         : null;
     this.#source =
-      world.theme === "sites" ? new SourceWatch({ ...parts, onNews: () => this.#member.wake() }) : null;
+      world.theme === "sites"
+        ? new SourceWatch({ ...parts, onResultChange: () => this.#member.wake() })
+        : null;
     const keeping = host.keeping === undefined ? [] : keepingLoops(world, host, host.keeping, this, parts);
     const run = (...loops: readonly (SideLoop | null)[]) => {
       sideLoops.add(...loops.filter((loop) => loop !== null));
@@ -162,7 +164,7 @@ export class MemberProcess {
   }
 
   /** What it decides for the cluster while it leads. */
-  get decision(): Leading | null {
+  get decision(): LeaderActivity | null {
     return this.#leader.decision;
   }
 
@@ -226,7 +228,7 @@ export class MemberProcess {
   /** Another member has no leader, and new addresses. */
   reportFor(from: MemberId, payload: unknown): Promise<unknown> {
     const newId = () => this.#world.newCommandId();
-    return reportFor(
+    return handleAddressReport(
       { selfId: this.#host.id, consensus: this.consensus, clock: this.#clock(), newId },
       from,
       payload,
@@ -295,14 +297,14 @@ export class MemberProcess {
   }
 
   /** Only where changes begin unattended are there tables with rows, slow or failed looks, and slots for the history. */
-  #gatherFacts({ state }: ClusterView): Promise<PriceFacts> {
+  #gatherFacts({ state }: ClusterView): Promise<ImpactFacts> {
     const none = { count: 0, first: [], unreadDatabases: 0 };
     if (state.spec.maintenance === undefined && state.spec.placement === undefined)
       return Promise.resolve({ unlogged: none, users: {} });
     const { chance } = this.#world;
     const users = Object.fromEntries(state.members.map(({ id }) => [id, { sessions: 0, slots: [] }]));
     const unlogged = chance.is(0.2) ? { ...none, count: 1, first: ["shop.public.carts"] } : none;
-    const facts = chance.is(0.1) ? NO_FACTS : { unlogged, users };
+    const facts = chance.is(0.1) ? NO_IMPACT_FACTS : { unlogged, users };
     return new Promise((resolve) => {
       this.#world.later(this.#host, chance.share() * 500, () => this.enter(() => resolve(facts)));
     });

@@ -1,5 +1,5 @@
 /** What is broken on purpose between a member and the supervisor beside it. */
-import { isNamedByReign } from "../../../src/cluster/state.ts";
+import { isNeededByEpoch } from "../../../src/cluster/state.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import { wording } from "../../support/wording/wording.ts";
 import type { Host } from "./host.ts";
@@ -19,7 +19,7 @@ export class MemberSabotage {
   /** A member that a rule names gets the bare backup. */
   afterAClone(): void {
     const { sabotage, backups, latest } = this.#world;
-    if (sabotage !== "give-a-named-member-a-backup" || !isNamedByReign(latest, this.#host.id)) return;
+    if (sabotage !== "give-a-named-member-a-backup" || !isNeededByEpoch(latest, this.#host.id)) return;
     if (backups.newest !== null) this.#host.postgres.copyFrom(backups.newest);
   }
 

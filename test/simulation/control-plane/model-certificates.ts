@@ -12,8 +12,8 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
-  isOnlyNewsToTell,
   mayStaySignedBy,
+  needsLatestStateToRenew,
 } from "../../../src/decision/identity/decide-trust.ts";
 import type { Host } from "./host.ts";
 import type { World } from "./world.ts";
@@ -112,7 +112,7 @@ export class ModelCertificateKeeper {
   async #signIfDue(): Promise<void> {
     const { certificates } = this.#host;
     const { issuer } = certificates.onDisk;
-    if (isOnlyNewsToTell(this.#agreed(), issuer) && !(await this.#isUpToDate())) return;
+    if (needsLatestStateToRenew(this.#agreed(), issuer) && !(await this.#isUpToDate())) return;
     const agreed = this.#agreed();
     if (mayStaySignedBy(agreed, issuer)) return;
     await this.#takeTime();

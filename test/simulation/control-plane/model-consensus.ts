@@ -4,7 +4,7 @@
  */
 
 import { LEASE_METHOD, type LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
-import { REPORT_METHOD } from "../../../src/agent/members/address-loop.ts";
+import { REPORT_ADDRESSES_METHOD } from "../../../src/agent/members/address-loop.ts";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import type {
@@ -14,7 +14,7 @@ import type {
   ProposeResult,
   RaftStatus,
 } from "../../../src/cluster/consensus.ts";
-import { beatSlackMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { DigestEntry } from "../../../src/peer/status-codec.ts";
@@ -113,7 +113,7 @@ export class ModelConsensus implements Consensus {
 
   /** Tells whoever listens, if anything is new. */
   changed(isOwnStatus = false): void {
-    const { news, version } = this.#process.board;
+    const { significantVersion: news, version } = this.#process.board;
     const told = `${this.#host.known} ${news} ${this.#term} ${this.#leaderId} ${this.#leadingSinceMs}`;
     const [isNews, hasMoved] = [told !== this.#told, version !== this.#toldVersion];
     [this.#told, this.#toldVersion] = [told, version];
@@ -159,7 +159,7 @@ export class ModelConsensus implements Consensus {
 
   heartbeat(): Heartbeat {
     const { chance } = this.#world;
-    const isRare = beatSlackMsOf(this.state.spec.timing) > 0;
+    const isRare = idleHeartbeatExtraMsOf(this.state.spec.timing) > 0;
     const digest = isRare || chance.is(0.5) ? this.#process.board.digest(this.#world.hostMs(this.#host)) : [];
     return { leader: this.#host, term: this.#term, upTo: this.#host.known, digest };
   }
@@ -172,9 +172,9 @@ export class ModelConsensus implements Consensus {
       if (this.#leaderId !== leader.id) this.#setLeader(leader.id);
       this.#ledAtMs = nowMs;
       this.#host.known = Math.max(this.#host.known, upTo) as LogIndex;
-      this.#process.board.heard(leader.id, nowMs);
+      this.#process.board.recordContact(leader.id, nowMs);
       this.#process.board.setConnected(leader.id, true);
-      this.#process.board.takeDigest(digest, nowMs);
+      this.#process.board.recordDigest(digest, nowMs);
       this.#keepMembers();
       this.changed();
     }
@@ -189,7 +189,7 @@ export class ModelConsensus implements Consensus {
       this.#process.board.setConnected(other.id, isThere);
       const hasEnded = other.process === null && this.#world.network.connects(this.#host.name, other.name);
       if (other.isUp && (hasEnded || (!isThere && this.#world.hasRefusingFirewalls)))
-        this.#process.board.noteHangUp(other.id);
+        this.#process.board.recordHangUp(other.id);
     }
     this.#missLeader();
     this.#keepMembers();
@@ -206,8 +206,8 @@ export class ModelConsensus implements Consensus {
   hearStatus(from: MemberId, term: number, status: MemberStatus, ageMs: number): void {
     const nowMs = this.#world.hostMs(this.#host);
     this.#learnOf(term);
-    this.#process.board.heard(from, nowMs);
-    this.#process.board.takeStatus(from, { status: this.#trust(status), ageMs }, nowMs);
+    this.#process.board.recordContact(from, nowMs);
+    this.#process.board.recordStatus(from, { status: this.#trust(status), ageMs }, nowMs);
     this.#keepMembers();
     this.changed();
   }
@@ -230,7 +230,7 @@ export class ModelConsensus implements Consensus {
     this.#status = { status, atMs: nowMs };
     this.#invariants.checkReason(status.reason);
     this.#invariants.checkAlarm(this.#host, status, () => this.observations);
-    this.#process.board.takeStatus(this.#host.id, { status, ageMs: 0 }, nowMs);
+    this.#process.board.recordStatus(this.#host.id, { status, ageMs: 0 }, nowMs);
     const leader = this.#world.hosts.find(({ id }) => id === this.#leaderId);
     if (leader !== undefined && leader !== this.#host) this.#say(leader);
     this.changed(true);
@@ -296,7 +296,7 @@ export class ModelConsensus implements Consensus {
   }
 
   #answer(method: string, payload: unknown): (process: MemberProcess) => Promise<unknown> {
-    if (method === REPORT_METHOD) return (process) => process.reportFor(this.#host.id, payload);
+    if (method === REPORT_ADDRESSES_METHOD) return (process) => process.reportFor(this.#host.id, payload);
     if (method !== LEASE_METHOD) throw new Error(`nobody answers ${method} here`);
     const grant = honestGrant(this.#world, payload as LeaseGrant);
     return (process) => process.takeLease(grant);

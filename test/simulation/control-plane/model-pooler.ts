@@ -93,7 +93,7 @@ export class ModelPooler {
     this.#others = others;
     if (this.#pause === null || world.sabotage === "count-a-pause-from-its-last-request")
       this.#pause = new PauseClock(clock);
-    this.#pause.ask(pause);
+    this.#pause.request(pause);
     this.#turnAtMs = Math.max(this.#turnAtMs, world.nowMs + world.chance.share() * TURN_MS_MAX);
   }
 
@@ -120,7 +120,7 @@ export class ModelPooler {
       this.leads === null ||
       (pauseId === undefined
         ? this.leads.standby.member !== server.member
-        : this.isPaused && this.#pause?.wanted?.id === pauseId);
+        : this.isPaused && this.#pause?.activePause?.id === pauseId);
     const there = this.#running.filter(({ postgres }) => postgres === this.#at(server));
     const isLate = this.#world.nowMs >= untilMs;
     const running = there.map(({ pid }) => ({
@@ -162,7 +162,7 @@ export class ModelPooler {
     }
     this.leads = this.#told.settings;
     if (this.isPaused && this.#pause.isExpired) this.counts.expiredPauses += 1;
-    this.#setPaused(this.#pause.wanted !== null);
+    this.#setPaused(this.#pause.activePause !== null);
     this.#keepPort(this.#told.settings, isAlone);
   }
 

@@ -8,11 +8,11 @@ import type { Lsn } from "../../../src/base/lsn.ts";
 import { renderSynchronousStandbyNames } from "../../../src/cluster/failover/synchronous-standby-names.ts";
 import { REPLAYING_OWN_WAL, type ServerLimits } from "../../../src/cluster/observation.ts";
 import type {
-  CheckQuestion,
+  ChangeIndicators,
+  CheckRequest,
   CheckResult,
-  OutsideLook,
   ProbedStatus,
-  Signs,
+  ReplicationProbeResult,
 } from "../../../src/cluster/probed-server.ts";
 import { deadlineMsOf, type MessageKind } from "../../../src/supervisor/socket/messages.ts";
 import type {
@@ -301,7 +301,7 @@ export class ModelProbePort implements ProbePort {
     this.#process = process;
   }
 
-  get signs(): Signs {
+  get signs(): ChangeIndicators {
     const { wal, isSick, isDiskStuck } = this.#host.postgres;
     const settings = JSON.stringify(parametersOf(this.#host.postgres));
     return {
@@ -314,7 +314,7 @@ export class ModelProbePort implements ProbePort {
     };
   }
 
-  look(deadlineMs: number): Promise<ProbedStatus> {
+  readStatus(deadlineMs: number): Promise<ProbedStatus> {
     const { postgres } = this.#host;
     const mute: ProbedStatus = { kind: "unresponsive", detail: "no answer in time" };
     return this.#ask(deadlineMs, mute, () => {
@@ -329,7 +329,7 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  check({ isPrimary, withParameters, writes }: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
+  check({ isPrimary, withParameters, writes }: CheckRequest, deadlineMs: number): Promise<CheckResult> {
     const { postgres } = this.#host;
     let isConnected = false;
     const late = (): CheckResult => ({
@@ -371,7 +371,7 @@ export class ModelProbePort implements ProbePort {
   }
 
   /** Nobody reads from a model. */
-  async freeReplay(deadlineMs: number): Promise<void> {
+  async unblockReplay(deadlineMs: number): Promise<void> {
     await this.#work(deadlineMs, () => {});
   }
 
@@ -448,7 +448,7 @@ export class ModelProbePort implements ProbePort {
   }
 
   /** As `IDENTIFY_SYSTEM` has it. */
-  #outside(): OutsideLook {
+  #outside(): ReplicationProbeResult {
     const { postgres } = this.#host;
     const { at, isReplayingOwnWal } = postgres.replay;
     const isStandby = postgres.kind !== "primary";

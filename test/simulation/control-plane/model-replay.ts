@@ -18,7 +18,7 @@ export class ModelReplay {
     return this.at >= this.#opensAt;
   }
 
-  /** A server starts with WAL up to `ownEnd`, and replays again what came after its last restartpoint. */
+  /** A server starts with WAL up to `localWalEnd`, and replays again what came after its last restartpoint. */
   begin(ownEnd: number, again: number, pace: number): void {
     this.at = Math.max(0, Math.min(this.at, ownEnd) - again);
     this.#ownEnd = ownEnd;

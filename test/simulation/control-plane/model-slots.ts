@@ -1,8 +1,8 @@
 /** Replication slots on the servers, and a backup tool that receives all WAL through one, from whoever is primary. */
 import type { LogicalSlotsPort, SlotsPort } from "../../../src/agent/ports.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { isMemberSlot, type SeenLogicalSlots } from "../../../src/cluster/replication/logical-slots.ts";
-import type { SeenSlots, SlotStep } from "../../../src/cluster/replication/replication-slots.ts";
+import { isMemberSlot, type ObservedLogicalSlots } from "../../../src/cluster/replication/logical-slots.ts";
+import type { ObservedSlots, SlotStep } from "../../../src/cluster/replication/replication-slots.ts";
 import { isRetentionSlot, retentionSlotOf } from "../../../src/cluster/replication/retention-slots.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -34,7 +34,7 @@ export class ModelSlotsPort implements SlotsPort {
     this.#process = process;
   }
 
-  slots(names: readonly string[]): Promise<SeenSlots> {
+  slots(names: readonly string[]): Promise<ObservedSlots> {
     return this.ask((postgres) => ({
       redoLsn: postgres.redo as Lsn,
       slots: [...postgres.slots]
@@ -99,7 +99,7 @@ export class ModelSlotsPort implements SlotsPort {
 
 /** The same for the slots of members, through which standbys stream where there is logical replication. */
 export class ModelLogicalSlotsPort extends ModelSlotsPort implements LogicalSlotsPort {
-  logicalSlots(): Promise<SeenLogicalSlots> {
+  logicalSlots(): Promise<ObservedLogicalSlots> {
     return this.ask((postgres) => ({
       version: "18.6",
       logical: [],
@@ -114,7 +114,7 @@ export class ModelLogicalSlotsPort extends ModelSlotsPort implements LogicalSlot
     }));
   }
 
-  markTransactions(): Promise<void> {
+  logRunningTransactions(): Promise<void> {
     return this.ask(() => undefined);
   }
 }

@@ -6,12 +6,16 @@
 import { type ClusterId, EPOCH_ZERO, type Epoch, type TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn, Position } from "../../../src/base/lsn.ts";
 import type { MachineRequest } from "../../../src/cluster/machine-request.ts";
-import { type ManagedSettings, receivesWal, withoutSources } from "../../../src/cluster/managed-settings.ts";
+import {
+  type ManagedSettings,
+  receivesWal,
+  withoutWalSources,
+} from "../../../src/cluster/managed-settings.ts";
 import type {
   DiskStatus,
   FencingState,
   MemberStatus,
-  Presence,
+  VolumePresence,
   WorkProgress,
 } from "../../../src/cluster/observation.ts";
 import type { WatchedWork } from "../../../src/cluster/status/headway.ts";
@@ -21,19 +25,19 @@ import {
   refusePledged,
   refuseStale,
   withNewData,
-  withNewest,
+  withNewestEpoch,
   withPledge,
   withSettings,
-  withWal,
+  withWalEpoch,
 } from "../../../src/supervisor/failover/fencing-state.ts";
 import {
-  extended,
-  isStanding,
+  extendedLease,
+  isLeaseValid,
   type Lease,
   type LeaseExtension,
   stopsAtMs,
 } from "../../../src/supervisor/failover/lease.ts";
-import { withGap, withLook } from "../../../src/supervisor/failover/presence.ts";
+import { withGap, withSeenAt } from "../../../src/supervisor/failover/presence.ts";
 import type {
   DataDirectory,
   SupervisorReport,
@@ -71,7 +75,7 @@ export interface Volume {
   readonly data: DataFiles;
   readonly promises: FencingState;
   readonly aside: readonly WalRecord[] | null;
-  readonly presence: Presence | null;
+  readonly presence: VolumePresence | null;
 }
 
 /** What changes something. */
@@ -153,7 +157,7 @@ export class ModelSupervisor {
   #kept: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
   /** The settings before these, while a power cut would bring them back. The model never gets round to that sync. */
   #synced: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
-  #presence: Presence | null = null;
+  #presence: VolumePresence | null = null;
   #lease: Lease | null = null;
   #isReigning = false;
   /** The lease on disk: the same, or one extension behind. */
@@ -178,7 +182,7 @@ export class ModelSupervisor {
   get settings(): ManagedSettings | null {
     if (this.#kept === null) return null;
     const { settings, epoch } = this.#kept;
-    return epoch > this.promises.pledgedEpoch ? settings : withoutSources(settings);
+    return epoch > this.promises.pledgedEpoch ? settings : withoutWalSources(settings);
   }
 
   /** The lease that it holds PostgreSQL to, as it counts; null: none. */
@@ -291,7 +295,7 @@ export class ModelSupervisor {
   extendLease(extension: LeaseExtension, isWrittenLate: boolean): void {
     if (!this.isRunning || refusePledged(this.promises, extension.epoch) !== null) return;
     const before = this.#lease;
-    const lease = extended(before, extension, this.#world.hostMs());
+    const lease = extendedLease(before, extension, this.#world.hostMs());
     if (lease === null || lease === before) return;
     const isSame = lease.epoch === before?.epoch;
     this.#lease = lease;
@@ -301,7 +305,7 @@ export class ModelSupervisor {
 
   #holdsLease(epoch: Epoch): boolean {
     if (this.faults.ignoresLeases) return true;
-    return this.#lease?.epoch === epoch && isStanding(this.#lease, this.#world.hostMs());
+    return this.#lease?.epoch === epoch && isLeaseValid(this.#lease, this.#world.hostMs());
   }
 
   #drop(): void {
@@ -313,7 +317,7 @@ export class ModelSupervisor {
   #heldLease(): NonNullable<MemberStatus["lease"]> | null {
     const lease = this.#lease;
     const nowMs = this.#world.hostMs();
-    if (!isStanding(lease, nowMs) || lease.epoch <= this.promises.pledgedEpoch) return null;
+    if (!isLeaseValid(lease, nowMs) || lease.epoch <= this.promises.pledgedEpoch) return null;
     return { epoch: lease.epoch, remainingMs: lease.untilMs - nowMs };
   }
 
@@ -332,7 +336,7 @@ export class ModelSupervisor {
     if (this.promises.walEpoch > 0 && this.promises.dataId === undefined)
       this.promises = { ...this.promises, dataId: this.#world.newDataId() };
     const isInUse = kind === "primary" || (isRunning && settings !== null && receivesWal(settings));
-    if (isInUse) this.#presence = withLook(this.#presence, this.#world.wallMs());
+    if (isInUse) this.#presence = withSeenAt(this.#presence, this.#world.wallMs());
     const reach = positionOf({ timeline: Math.max(timeline, newestHistory), lsn: this.#postgres.wal.length });
     const isOfNewest = timeline === newestHistory && timelineMark !== null;
     const isPromoted = this.#promoted === server && !this.faults.promotesWithoutSaying;
@@ -465,7 +469,7 @@ export class ModelSupervisor {
     if (request.kind === "clone" && this.#postgres.isRunning) this.#postgres.stop();
     const work = { request, done };
     this.#work = work;
-    this.promises = withNewest(this.promises, request.epoch);
+    this.promises = withNewestEpoch(this.promises, request.epoch);
     this.#world.later(this.#world.workMs(), () => {
       if (this.#work !== work) return;
       this.#work = null;
@@ -578,7 +582,7 @@ export class ModelSupervisor {
     const isRefused = refuseStale(this.promises, epoch) !== null || this.needsClone !== null;
     if (isRefused || settings === null || this.#resuming !== null) return "refused";
     if (this.#postgres.isRunning) return "done";
-    this.promises = withNewest(this.promises, epoch);
+    this.promises = withNewestEpoch(this.promises, epoch);
     if (this.failingStarts > 0 || this.#postgres.isDiskStuck) {
       this.failingStarts = Math.max(0, this.failingStarts - 1);
       this.failedStarts += 1;
@@ -632,7 +636,7 @@ export class ModelSupervisor {
     if (needsLease) this.#isReigning = true;
     this.#promoted = this.#postgres.server;
     if (this.promises.walEpoch < epoch) this.#synced = null;
-    this.promises = withWal(this.promises, { epoch, timelines });
+    this.promises = withWalEpoch(this.promises, { epoch, timelines });
     this.isRestored = false;
     this.#postgres.tellToPromote(takenTimeline);
     return true;
@@ -658,7 +662,11 @@ export class ModelSupervisor {
     if (hasData && action.replace === null) return false;
     this.aside = hasData || action.backup !== undefined ? this.#postgres.wal : null;
     this.#postgres.copyFrom(source);
-    this.promises = withNewData(withWal(this.promises, action), this.#world.newDataId(), action.formerDataId);
+    this.promises = withNewData(
+      withWalEpoch(this.promises, action),
+      this.#world.newDataId(),
+      action.formerDataId,
+    );
     this.isRestored = false;
     this.otherVolume = null;
     this.needsClone = null;
@@ -677,7 +685,7 @@ export class ModelSupervisor {
       return false;
     }
     if (!this.#postgres.rewindTo(source)) return false;
-    this.promises = withWal(this.promises, action);
+    this.promises = withWalEpoch(this.promises, action);
     return true;
   }
 }

@@ -5,12 +5,12 @@
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import {
-  holdsData,
+  locksData,
   type UpgradeReport,
   type UpgradeStep,
 } from "../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { Action } from "../../../src/decision/plan.ts";
-import { withNewData, withPledge, withWal } from "../../../src/supervisor/failover/fencing-state.ts";
+import { withNewData, withPledge, withWalEpoch } from "../../../src/supervisor/failover/fencing-state.ts";
 import type {
   DataDirectory,
   SupervisorReport,
@@ -100,7 +100,7 @@ export class ModelUpgrading {
     if (asked.kind === "begin-upgrade-step") return this.#begin(asked);
     if (asked.kind === "switch-upgrade") return this.switch(asked);
     if (asked.kind === "discard-upgrade") return this.#discard(asked.operationId);
-    return asked.kind === "start" && holdsData(this.report) ? "a major upgrade holds the data" : undefined;
+    return asked.kind === "start" && locksData(this.report) ? "a major upgrade holds the data" : undefined;
   }
 
   #begin(request: Begin): string | null {
@@ -108,14 +108,14 @@ export class ModelUpgrading {
     const { report } = this;
     const { postgres, supervisor } = this.#host;
     if (report?.operationId === operationId && report.step === step) return null;
-    if (holdsData(report) || report?.state === "working") return "another step is in the way";
+    if (locksData(report) || report?.state === "working") return "another step is in the way";
     const begun: UpgradeReport = { operationId, epoch, step, state: "working" };
     const { pledgedEpoch, newestEpoch } = supervisor.promises;
-    if (holdsData(begun) && postgres.isRunning) return "PostgreSQL runs";
-    if (holdsData(begun) && (pledgedEpoch < epoch || newestEpoch > epoch))
+    if (locksData(begun) && postgres.isRunning) return "PostgreSQL runs";
+    if (locksData(begun) && (pledgedEpoch < epoch || newestEpoch > epoch))
       return "another epoch has ended here";
     this.report = begun;
-    if (!holdsData(begun)) this.#besideServer();
+    if (!locksData(begun)) this.#besideServer();
     else if (!this.#hasEnded(request)) this.#later(() => this.#end(failed("it lacks the last checkpoint")));
     else if (step === "upgrade") this.#upgrade(request);
     else this.#relink(request);
@@ -245,7 +245,7 @@ export class ModelUpgrading {
     postgres.mount(linked);
     postgres.isShutDownInRecovery = false;
     const timelines = [{ timeline: 1 as TimelineId, epoch }];
-    const begun = withPledge(withWal(supervisor.promises, { epoch, timelines }), epoch);
+    const begun = withPledge(withWalEpoch(supervisor.promises, { epoch, timelines }), epoch);
     supervisor.promises = withNewData(begun, `data of ${name} in ${operationId}`);
     return this.#discard(operationId);
   }

@@ -1,7 +1,7 @@
 /** F20: a silence that is shorter than the patience does no harm. */
 import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
-import { patienceOf } from "../../../src/cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../../src/cluster/failover/patience.ts";
 import type { Host } from "./host.ts";
 import { Simulation } from "./simulation.ts";
 import type { Theme, World } from "./world.ts";
@@ -143,7 +143,7 @@ test.each(["host", "postmaster", "disk", "network"])("a silent %s is given up af
     const { world } = simulation;
     const before = primaryOf(world);
     SILENCES[sort]?.(world, before);
-    pass(simulation, patienceOf(world.latest.spec).leaseMs + 2 * RECOVERY_MS);
+    pass(simulation, failureTimeoutsOf(world.latest.spec).leaseMs + 2 * RECOVERY_MS);
     expect([seed, world.latest.failovers?.at(-1)?.from]).toEqual([seed, before.name]);
   }
 });
@@ -180,7 +180,7 @@ test.each(QUORUM_SEEDS)(
     const { world } = simulation;
     const primary = primaryOf(world);
     const others = endOthers(world, primary);
-    pass(simulation, 4 * patienceOf(world.latest.spec).cutOffMs);
+    pass(simulation, 4 * failureTimeoutsOf(world.latest.spec).cutOffMs);
     for (const host of others) simulation.startMember(host);
     pass(simulation, 4 * RECOVERY_MS);
     expect(harms.filter((harm) => harm.startsWith(primary.name) || harm.startsWith("fence"))).toEqual([]);
@@ -195,7 +195,7 @@ test.each(QUORUM_SEEDS)(
     const { world } = simulation;
     const primary = primaryOf(world);
     SILENCES["network"]?.(world, primary);
-    pass(simulation, patienceOf(world.latest.spec).cutOffMs + 2 * RECOVERY_MS);
+    pass(simulation, failureTimeoutsOf(world.latest.spec).cutOffMs + 2 * RECOVERY_MS);
     expect(harms).toContain(`${primary.name}: end-sessions`);
   },
 );

@@ -11,7 +11,7 @@ import type { Command } from "../../../src/cluster/command.ts";
 import type { ConfigTarget } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
-import type { SourceLook } from "../../../src/cluster/site/source-facts.ts";
+import type { SourceProbeResult } from "../../../src/cluster/site/source-facts.ts";
 import type { Upstreams } from "../../../src/cluster/spec/spec.ts";
 import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
@@ -174,7 +174,7 @@ export interface Neighbourhood {
   readonly trace: string[];
   /** Of all worlds. */
   hosts(): readonly Host[];
-  lookAtSource(from: Host, found: (look: SourceLook) => void): void;
+  lookAtSource(from: Host, found: (look: SourceProbeResult) => void): void;
   /** The names of this world's hosts begin with it. */
   readonly prefix: string;
 }
@@ -338,7 +338,7 @@ export class World {
   }
 
   /** A supervisor asks the servers of the other site. */
-  lookAtSource(from: Host, found: (look: SourceLook) => void): void {
+  lookAtSource(from: Host, found: (look: SourceProbeResult) => void): void {
     if (this.#neighbourhood === null) throw new Error("a cluster that is alone has no source");
     this.#neighbourhood.lookAtSource(from, found);
   }

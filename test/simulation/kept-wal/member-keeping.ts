@@ -1,7 +1,7 @@
 /** Production's loops for the WAL that members need and for horizons, with their ways to the model of PostgreSQL. */
-import type { OwnMember } from "../../../src/agent/own-member.ts";
+import type { ThisMember } from "../../../src/agent/own-member.ts";
 import type { SupervisorPort } from "../../../src/agent/ports.ts";
-import { KeepLoop } from "../../../src/agent/replication/keep-loop.ts";
+import { WalRetentionLoop } from "../../../src/agent/replication/keep-loop.ts";
 import type { SideLoop } from "../../../src/agent/side-loops.ts";
 import { HorizonWatch } from "../../../src/agent/status/horizon-watch.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
@@ -20,7 +20,7 @@ export function keepingLoops(
   host: Host,
   keeping: ModelKeeping,
   process: MemberProcess,
-  parts: OwnMember & { readonly supervisor: SupervisorPort },
+  parts: ThisMember & { readonly supervisor: SupervisorPort },
 ): readonly SideLoop[] {
   const { horizons } = keeping;
   const port = new ModelSlotsPort(world, host, process);
@@ -67,7 +67,7 @@ export function keepingLoops(
     return own && statusInBytes(own);
   };
   return [
-    new KeepLoop({ ...parts, consensus, status, server }),
+    new WalRetentionLoop({ ...parts, consensus, status, server }),
     new HorizonWatch({ ...parts, local: { supervisor: parts.supervisor, idAges, releaseHorizon } }),
   ];
 }

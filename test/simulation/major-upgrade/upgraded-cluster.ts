@@ -7,7 +7,7 @@ import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { UpgradePlan } from "../../../src/cluster/major-upgrade/major-upgrade.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { isWritable } from "../../../src/cluster/status/writable.ts";
-import { isLeasedReign } from "../../../src/decision/failover/quorum.ts";
+import { isLeasedEpoch } from "../../../src/decision/failover/quorum.ts";
 import { clusterState } from "../../support/situation.ts";
 import { Faults } from "../control-plane/faults/faults.ts";
 import { People } from "../control-plane/faults/people.ts";
@@ -180,7 +180,7 @@ export class UpgradedCluster {
     const { operationId } = upgrade;
     const why = "somebody cancelled it";
     this.agree(
-      switchover?.operationId === operationId && reign.fence === null && !isLeasedReign(reign)
+      switchover?.operationId === operationId && reign.fence === null && !isLeasedEpoch(reign)
         ? { kind: "abort-switchover", operationId, reason: why }
         : { kind: "advance-upgrade", operationId, advance: { to: "undoing", why }, notes: [] },
     );

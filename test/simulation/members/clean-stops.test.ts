@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import { messageOf } from "../../../src/base/message-of.ts";
-import { isSettled } from "../../../src/decision/members/decide-stopped-member.ts";
+import { isEpochSettled } from "../../../src/decision/members/decide-stopped-member.ts";
 import { liveWhole } from "../control-plane/history.ts";
 import { losePower } from "../control-plane/host.ts";
 import { Simulation } from "../control-plane/simulation.ts";
@@ -22,7 +22,7 @@ function until(life: Simulation, what: string, isSo: () => boolean): void {
 function settle(life: Simulation): void {
   const { world } = life;
   const quietAtMs = world.nowMs + QUIET_MS;
-  const isCalm = () => isSettled(world.latest.reign) && world.latest.switchover === null;
+  const isCalm = () => isEpochSettled(world.latest.reign) && world.latest.switchover === null;
   until(life, "whole", () => world.nowMs > quietAtMs && life.isWhole() && isCalm());
 }
 

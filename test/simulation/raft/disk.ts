@@ -5,7 +5,7 @@ import type {
   Entry,
   EntryId,
   HardState,
-  PlacedConfig,
+  IndexedConfig,
 } from "../../../src/raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../../../src/raft/ports.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
@@ -39,7 +39,7 @@ type Transaction =
 export class DiskContents {
   hard: HardState = { term: 0 as Term, vote: null, commit: 0 as LogIndex };
   floor: EntryId = { index: 0 as LogIndex, term: 0 as Term };
-  floorConfig: PlacedConfig | null = null;
+  floorConfig: IndexedConfig | null = null;
   applied = 0 as LogIndex;
   machine = new Machine();
   /** Everything above the floor. */
@@ -70,7 +70,7 @@ export class DiskContents {
     return copy;
   }
 
-  configs(): readonly PlacedConfig[] {
+  configs(): readonly IndexedConfig[] {
     return this.entries.flatMap((entry) =>
       entry.kind === "config" ? [{ index: entry.index, config: configOf(entry) }] : [],
     );
@@ -82,7 +82,7 @@ export class DiskContents {
     return entry === undefined ? (this.floorConfig?.config ?? null) : configOf(entry);
   }
 
-  configAt(index: LogIndex): PlacedConfig {
+  configAt(index: LogIndex): IndexedConfig {
     const placed = this.configs().findLast((each) => each.index <= index) ?? this.floorConfig;
     return defined(placed, "whoever applied something knows who votes");
   }

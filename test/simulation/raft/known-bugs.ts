@@ -61,8 +61,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: ENGINE,
-        find: "mustSync: entries.length > 0 || state.staged !== null || isNewPromise,",
-        replace: "mustSync: state.staged !== null || isNewPromise,",
+        find: "mustSync: entries.length > 0 || state.staged !== null || hasNewTermOrVote,",
+        replace: "mustSync: state.staged !== null || hasNewTermOrVote,",
       },
     ],
     kind: "safety",
@@ -161,7 +161,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: MEMBERSHIP,
-        find: "return this.#placed.some(({ config }) => votersOf(config).includes(id));",
+        find: "return this.#configs.some(({ config }) => votersOf(config).includes(id));",
         replace: "return votersOf(this.latest.config).includes(id);",
       },
     ],
@@ -194,8 +194,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: REPLICATION,
-        find: "if (!hearsQuorum(state, leader)) {",
-        replace: "if (!hearsQuorum(state, leader) && trueTicks < 0) {",
+        find: "if (!isQuorumResponding(state, leader)) {",
+        replace: "if (!isQuorumResponding(state, leader) && trueTicks < 0) {",
       },
     ],
     kind: "liveness",
@@ -313,7 +313,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: REPLICATION,
-        find: '(isPaused && !(progress.mustAsk && progress.state === "replicate"))',
+        find: '(isPaused && !(progress.mustSendAppend && progress.state === "replicate"))',
         replace: "isPaused",
       },
     ],
@@ -327,7 +327,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       {
         file: PROGRESS,
         find: 'else if (this.state === "probe" || index >= floor)',
-        replace: 'else if (isNews && (this.state === "probe" || index >= floor))',
+        replace: 'else if (hasAdvanced && (this.state === "probe" || index >= floor))',
       },
     ],
     kind: "liveness",
@@ -459,7 +459,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: MEMBERSHIP,
-        find: "    this.#placed = this.#placed.filter(({ index }) => index < first.index);\n",
+        find: "    this.#configs = this.#configs.filter(({ index }) => index < first.index);\n",
         replace: "",
       },
     ],

@@ -1,5 +1,5 @@
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
-import type { ClusterConfig, Entry, Message, PlacedConfig } from "../../../src/raft/engine/message.ts";
+import type { ClusterConfig, Entry, IndexedConfig, Message } from "../../../src/raft/engine/message.ts";
 import type { NodeStatus } from "../../../src/raft/node.ts";
 import type { StoreBatch } from "../../../src/raft/ports.ts";
 import { configOf, holdsQuorum, isSameConfig, quorumsMeet } from "./config-rules.ts";
@@ -46,7 +46,7 @@ export class Recorder implements DiskWatcher {
   readonly #named = new Map<number, Named>();
   /** From index 1. */
   readonly #committed: Committed[] = [];
-  readonly #committedConfigs: PlacedConfig[] = [];
+  readonly #committedConfigs: IndexedConfig[] = [];
   /** State machine safety: the hash over everything up to an index. */
   readonly #hashes = new Map<number, number>();
   /** One vote per member and term, restarts included. */
@@ -74,12 +74,12 @@ export class Recorder implements DiskWatcher {
   }
 
   /** The newest configuration that is committed. */
-  get committedConfig(): PlacedConfig | null {
+  get committedConfig(): IndexedConfig | null {
     return this.#committedConfigs.at(-1) ?? null;
   }
 
   /** The configuration that a log of this group had before `index`, as far as it is committed. */
-  #configBefore(index: number): PlacedConfig | null {
+  #configBefore(index: number): IndexedConfig | null {
     return this.#committedConfigs.findLast((placed) => placed.index < index) ?? null;
   }
 
@@ -122,7 +122,7 @@ export class Recorder implements DiskWatcher {
   #checkSnapshot(
     id: MemberId,
     disk: SimulatedDisk,
-    meta: { index: number; term: Term; config: PlacedConfig },
+    meta: { index: number; term: Term; config: IndexedConfig },
   ): void {
     this.counts.snapshots += 1;
     if (disk.current.last.index > meta.index) this.counts.tailsReplaced += 1;

@@ -81,7 +81,7 @@ export class Ledger {
     if (action.kind === "clone" && action.fork !== undefined) this.#keep(postgres, action.fork);
   }
 
-  /** As `keepFork` of `supervisor/local-data.ts`. */
+  /** As `saveDivergedWal` of `supervisor/local-data.ts`. */
   #keep({ wal, ancestors }: ModelPostgres, { timeline, lsn }: Position): void {
     const beganAt = ancestors.findLast((each) => each.timeline < timeline)?.endLsn ?? 0;
     const endedAt = ancestors.find((each) => each.timeline === timeline)?.endLsn ?? wal.length;

@@ -1,10 +1,14 @@
 /** What passes between two sites: looks at the other's servers, and reports, which come late, twice, out of order or never. */
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { reportOf } from "../../../src/cluster/site/followed-reign.ts";
-import { MARKS_MAX, type SourceHost, type SourcePrimary } from "../../../src/cluster/site/following.ts";
+import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
+import {
+  FINGERPRINTS_MAX,
+  type SourceHost,
+  type SourcePrimary,
+} from "../../../src/cluster/site/following.ts";
 import { withReport } from "../../../src/cluster/site/link.ts";
-import type { SourceLook } from "../../../src/cluster/site/source-facts.ts";
+import type { SourceProbeResult } from "../../../src/cluster/site/source-facts.ts";
 import { addressesOf, type Host, isAlive } from "../control-plane/host.ts";
 import type { Site } from "./site.ts";
 
@@ -27,7 +31,7 @@ export function asSource(host: Host): SourcePrimary {
     timeline: postgres.timeline as TimelineId,
     ancestors,
     mark: postgres.timelineMark,
-    earlierMarks: earlierMarks.slice(-MARKS_MAX),
+    earlierMarks: earlierMarks.slice(-FINGERPRINTS_MAX),
     lsn: postgres.wal.length as Lsn,
     walFromLsn: postgres.walFrom as Lsn,
     hasCheckpointed: postgres.checkpointTimeline === postgres.timeline,
@@ -53,7 +57,7 @@ export class ModelLink {
     const { world } = this.#own;
     const host = world.chance.pick(world.hosts);
     const known = world.knownTo(host);
-    const report = reportOf(known);
+    const report = siteReportOf(known);
     if (!isAlive(host) || report === null || known.link == null || this.isApiCut) return;
     const linkId = known.link.id;
     const isLate = this.isSlow && world.chance.is(0.3);
@@ -66,14 +70,14 @@ export class ModelLink {
   }
 
   /** What is found may be out of date when the member hears of it. */
-  look(from: Host, found: (look: SourceLook) => void): void {
+  look(from: Host, found: (look: SourceProbeResult) => void): void {
     const { world } = this.#own;
     const look = this.#survey(from);
     const isLate = this.isSlow && world.chance.is(0.1);
     world.later(from, world.chance.share() * (isLate ? LATE_LOOK_MS_MAX : LOOK_MS_MAX), () => found(look));
   }
 
-  #survey({ name }: Host): SourceLook {
+  #survey({ name }: Host): SourceProbeResult {
     const stateOf = ({ isUp, postgres }: Host): SourceHost["state"] => {
       if (!isUp || postgres.isFrozen || !this.#own.world.network.connects(name, postgres.name))
         return "silent";

@@ -2,8 +2,8 @@
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { compareWal, epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
-import { reportOf } from "../../../src/cluster/site/followed-reign.ts";
-import { withMarks } from "../../../src/cluster/site/following.ts";
+import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
+import { historyWithFingerprints } from "../../../src/cluster/site/following.ts";
 import { isAlive } from "../control-plane/host.ts";
 import { asSource } from "./model-link.ts";
 import type { Site } from "./site.ts";
@@ -14,7 +14,7 @@ const LOSS = "whatever the other site has more";
 /** `site link` on the first site, and `site follow` on the second, each as soon as it can be done. */
 export function link(first: Site, second: Site): void {
   const { writer, state } = first;
-  const theirs = reportOf(state);
+  const theirs = siteReportOf(state);
   if (writer === null || !writer.postgres.hasRoles || state.reign?.lineage == null) return;
   if (theirs === null) first.agree({ kind: "add-link", linkId: LINK.id, secret: LINK.secret });
   else if (state.link?.other == null)
@@ -27,7 +27,7 @@ export function link(first: Site, second: Site): void {
       headId: second.world.chance.pick(second.hosts).id,
       systemIdentifier: source.systemIdentifier,
       address: source.address,
-      history: withMarks(source, []),
+      history: historyWithFingerprints(source, []),
       from: { link: { ...LINK, other: first.asOther, theirs } },
     });
   }

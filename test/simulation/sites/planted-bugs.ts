@@ -1,6 +1,6 @@
 /** Rules of the handover that are left out on purpose: the ledger must notice each. */
 import type { Change } from "../../../src/cluster/command.ts";
-import { NO_STANDING, openOffer } from "../../../src/cluster/site/link.ts";
+import { NO_SITE_DECISIONS, openOffer } from "../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { Site } from "./site.ts";
 
@@ -44,7 +44,7 @@ export function misbehave(bug: PlantedBug, site: Site, other: Site): void {
         offer !== null &&
         world.wallMs(world.leader) - (reign?.fence?.fencedAtWallMs ?? 0) > TIME_LIMIT_MS
       ) {
-        const report = { ...NO_STANDING, refused: offer.term, servedAt: 0 };
+        const report = { ...NO_SITE_DECISIONS, refused: offer.term, servedAt: 0 };
         site.agree({ kind: "hear-site", linkId: link.id, report }, bug);
       }
       return;

@@ -1,5 +1,5 @@
 /** Programs of guacamole and PostgreSQL that hang. Their kernel still answers, so TCP notices nothing. */
-import { AWAITS_CHECKPOINT, AWAITS_FILE_LIST } from "../../../src/cluster/replication/copies.ts";
+import { PHASE_AWAITING_CHECKPOINT, PHASE_LISTING_FILES } from "../../../src/cluster/replication/copies.ts";
 import { processesOf, processesServing } from "../../faults/host-processes.ts";
 import { hasArchive } from "../shape.ts";
 import { atMoment, awaitPart, COPIES, lasting, leadingTo } from "../strike.ts";
@@ -37,7 +37,9 @@ const hangCopy = action({
         if (!processesOf(host.link, part).some((pid) => program.includes(pid))) return null;
         const detail = (await world.status()).members.find(({ name }) => name === host.name)?.detail ?? "";
         // The manual gives these phases half an hour.
-        const isBorne = [AWAITS_CHECKPOINT, AWAITS_FILE_LIST].some((phase) => detail.includes(phase));
+        const isBorne = [PHASE_AWAITING_CHECKPOINT, PHASE_LISTING_FILES].some((phase) =>
+          detail.includes(phase),
+        );
         return isBorne ? null : `${host.name}: ${detail}`;
       });
       await lasting("0", ...ends);

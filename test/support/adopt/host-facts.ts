@@ -3,7 +3,7 @@
 import type { Result } from "../../../src/base/result.ts";
 import type { ExistingServer, ExistingSetting } from "../../../src/cluster/adopt/existing-server.ts";
 import type { HostFacts } from "../../../src/cluster/adopt/host.ts";
-import { NO_OWN_TLS } from "../../../src/cluster/identity/own-tls.ts";
+import { NO_CUSTOM_TLS } from "../../../src/cluster/identity/own-tls.ts";
 import { accessOf, historyOf, SLOTS } from "./slots-and-rules.ts";
 
 export const setting = (name: string, value: string, source: ExistingSetting["source"] = "file") => ({
@@ -44,7 +44,7 @@ export const NO_FORMER_WAYS: HostFacts["former"] = {
 
 export const NO_TLS: HostFacts["tls"] = {
   former: null,
-  offered: NO_OWN_TLS,
+  offered: NO_CUSTOM_TLS,
   places: {
     certificate: "/s/server.crt",
     key: "/s/server.key",

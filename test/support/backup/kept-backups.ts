@@ -3,9 +3,9 @@ import { ok } from "../../../src/base/result.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
-import { type CheckedWal, commandMarkOf } from "../../../src/cluster/backup/checked-wal.ts";
+import { type CheckedWal, restoreCommandHashOf } from "../../../src/cluster/backup/checked-wal.ts";
 import type { BackupStore, HostStorage } from "../../../src/cluster/backup/expiry.ts";
-import { withRehearsed } from "../../../src/cluster/backup/faults.ts";
+import { withRestoreTestResult } from "../../../src/cluster/backup/faults.ts";
 import type { FaultKind, JobRecord } from "../../../src/cluster/backup/job-records.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { RetentionView } from "../../../src/decision/backup/decide-retention.ts";
@@ -37,7 +37,7 @@ export function rehearsed(story: string): JobRecord {
     const [day, fault] = words.replace("?", "").split(" ") as [string, FaultKind?];
     const found = fault && { fault, ...(words.endsWith("?") ? {} : { isProven: true as const }) };
     const about = { backup: `day-${day}`, backupAtMs: Number(day) * DAY, ...found };
-    return withRehearsed(record, about, { operationId: words, atMs: 5 * DAY });
+    return withRestoreTestResult(record, about, { operationId: words, atMs: 5 * DAY });
   }, {});
 }
 
@@ -56,7 +56,7 @@ export function checkedOf(state: ClusterState, nowMs: number, fromMs = -MINUTE):
   const line = state.reign?.lineage?.timeline ?? timeline(1);
   const end = lsn(lsnAt(nowMs) + BYTES);
   return {
-    ...{ count: 1, commandMark: commandMarkOf(state), timeline: line, goal: null, missing: null },
+    ...{ count: 1, commandMark: restoreCommandHashOf(state), timeline: line, goal: null, missing: null },
     ranges: [{ from: lsnAt(fromMs), to: end }],
     histories: Array.from({ length: line }, (_, at) => timeline(at + 1)),
     reached: { timeline: line, lsn: end, atMs: nowMs },

@@ -6,9 +6,9 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { type BackupReport, restoreSourceOf } from "../../../src/cluster/backup/backup.ts";
 import type { BackupTool, BackupType } from "../../../src/cluster/backup/backup-tool.ts";
-import type { RehearsalReport, RehearsalRequest } from "../../../src/cluster/backup/rehearsal.ts";
+import type { RestoreTestReport, RestoreTestRequest } from "../../../src/cluster/backup/rehearsal.ts";
 import type { Installation } from "../../../src/postgres/versions.ts";
-import type { RehearsalPlace } from "../../../src/supervisor/backup/rehearsing.ts";
+import type { RestoreTestLocation } from "../../../src/supervisor/backup/rehearsing.ts";
 import { PostgresFarm, type TestServer } from "../postgres/postgres-farm.ts";
 import { until } from "../until.ts";
 
@@ -110,7 +110,7 @@ export class RehearsedServer {
   }
 
   /** For the newest backup, and a new restore point. */
-  async request(changes: Partial<RehearsalRequest> = {}): Promise<RehearsalRequest> {
+  async request(changes: Partial<RestoreTestRequest> = {}): Promise<RestoreTestRequest> {
     const report = await this.server.backups({ kind: "list-backups", tool: this.#tool });
     const backup = report.backups.at(-1);
     if (backup === undefined) throw new Error("there is no backup");
@@ -130,7 +130,10 @@ export class RehearsedServer {
     };
   }
 
-  async begin(changes: Partial<RehearsalRequest> = {}, place?: RehearsalPlace): Promise<RehearsalRequest> {
+  async begin(
+    changes: Partial<RestoreTestRequest> = {},
+    place?: RestoreTestLocation,
+  ): Promise<RestoreTestRequest> {
     const rehearsal = await this.request(changes);
     await this.server.rehearsal({
       kind: "begin-rehearsal",
@@ -140,7 +143,7 @@ export class RehearsedServer {
     return rehearsal;
   }
 
-  untilReport(what: string, isWanted: (report: RehearsalReport) => boolean): Promise<RehearsalReport> {
+  untilReport(what: string, isWanted: (report: RestoreTestReport) => boolean): Promise<RestoreTestReport> {
     return until(what, async () => {
       const report = await this.server.rehearsal({ kind: "describe-rehearsal" });
       return report !== null && isWanted(report) ? report : null;
@@ -158,11 +161,11 @@ export class RehearsedServer {
   }
 
   /** What the last rehearsal has found at fault. */
-  async fault(): Promise<RehearsalReport["fault"]> {
+  async fault(): Promise<RestoreTestReport["fault"]> {
     return (await this.server.rehearsal({ kind: "describe-rehearsal" }))?.fault;
   }
 
-  async rehearse(changes: Partial<RehearsalRequest> = {}, place?: RehearsalPlace): Promise<string> {
+  async rehearse(changes: Partial<RestoreTestRequest> = {}, place?: RestoreTestLocation): Promise<string> {
     await this.begin(changes, place);
     return this.result();
   }

@@ -1,7 +1,7 @@
 import { assert, defined } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { decodeConfig } from "../../../src/raft/engine/membership.ts";
-import type { Entry, EntryId, HardState, PlacedConfig } from "../../../src/raft/engine/message.ts";
+import type { Entry, EntryId, HardState, IndexedConfig } from "../../../src/raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../../../src/raft/ports.ts";
 
 export interface MemoryLogStoreOptions {
@@ -22,7 +22,7 @@ export class MemoryLogStore implements LogStore {
   hard: HardState;
   applied = 0 as LogIndex;
   floor: EntryId = { index: 0 as LogIndex, term: 0 as Term };
-  floorConfig: PlacedConfig | null = null;
+  floorConfig: IndexedConfig | null = null;
   /** Every transaction, for tests that look at what was written when. */
   readonly batches: StoreBatch[] = [];
   readonly commands: Entry[] = [];
@@ -124,7 +124,7 @@ export class MemoryLogStore implements LogStore {
     };
   }
 
-  #configs(): readonly PlacedConfig[] {
+  #configs(): readonly IndexedConfig[] {
     return this.#entries
       .filter(({ kind }) => kind === "config")
       .map(({ index, data }) => ({ index, config: decodeConfig(data) }));

@@ -6,7 +6,7 @@ import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
 import { encodeConfig } from "../../../src/raft/engine/membership.ts";
 import type { ClusterConfig, Entry, EntryId, EntryKind, Message } from "../../../src/raft/engine/message.ts";
 import type { ReadState } from "../../../src/raft/engine/read-state.ts";
-import type { Body } from "../../../src/raft/engine/state.ts";
+import type { MessageBody } from "../../../src/raft/engine/state.ts";
 import type { StagedSnapshot } from "../../../src/raft/ports.ts";
 import { MemoryLogStore } from "./memory-log-store.ts";
 
@@ -103,12 +103,12 @@ export class Bench {
   }
 
   /** Hears this; what comes of it waits for `settle`. */
-  step(from: MemberId, term: number, body: Body): this {
+  step(from: MemberId, term: number, body: MessageBody): this {
     this.engine.step({ ...body, from, to: this.id, term: term as Term });
     return this;
   }
 
-  receive(from: MemberId, term: number, body: Body): this {
+  receive(from: MemberId, term: number, body: MessageBody): this {
     return this.step(from, term, body).settle();
   }
 

@@ -1,8 +1,8 @@
 /** Packages for the Debian hosts, made as `make package` makes them: one of the tested binary, and one of a build before it. */
 import { join } from "node:path";
 import { contentsOf } from "../../../src/packaging/contents.ts";
-import { makeDebian } from "../../../src/packaging/make-debian.ts";
-import type { Packing } from "../../../src/packaging/package-tree.ts";
+import { buildDebianPackage } from "../../../src/packaging/make-debian.ts";
+import type { PackageInputs } from "../../../src/packaging/package-tree.ts";
 import { testedRelease, writeAnotherBuild } from "../releases/installed-binary.ts";
 import { testedBinary } from "../tested-binary.ts";
 
@@ -12,8 +12,8 @@ export interface DebianPackage {
   readonly release: string;
 }
 
-/** `makeDebian` or `makeRpm`. */
-type Pack = (packing: Packing) => string;
+/** `buildDebianPackage` or `buildRpmPackage`. */
+type Pack = (packing: PackageInputs) => string;
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64" };
 
@@ -26,14 +26,17 @@ function make(pack: Pack, output: string, version: string, executable: string): 
 }
 
 /** @param output a directory for it. */
-export async function makeTestedPackage(output: string, pack: Pack = makeDebian): Promise<DebianPackage> {
+export async function makeTestedPackage(
+  output: string,
+  pack: Pack = buildDebianPackage,
+): Promise<DebianPackage> {
   return { file: make(pack, output, "0~2", testedBinary()), release: await testedRelease() };
 }
 
 /** @param output a directory for them. */
 export async function makePackages(
   output: string,
-  pack: Pack = makeDebian,
+  pack: Pack = buildDebianPackage,
 ): Promise<{ readonly before: DebianPackage; readonly present: DebianPackage }> {
   const another = join(output, "another-build");
   const release = await writeAnotherBuild(another);

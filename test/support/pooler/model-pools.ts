@@ -1,7 +1,7 @@
 /** Three PgBouncers on one server, as far as their sizes go. A tick is a login's time. */
-import { type Census, othersOf, useOf } from "../../../src/cluster/pooler/census.ts";
+import { budgetUseFromCensus, type Census, otherPoolsOf } from "../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER, type PoolerSpec } from "../../../src/cluster/pooler/pooler-spec.ts";
-import { type Share, shareBudget } from "../../../src/cluster/pooler/share-budget.ts";
+import { type BudgetShare, shareBudget } from "../../../src/cluster/pooler/share-budget.ts";
 
 const TICKS_OF_SECOND = 100;
 const HOSTS = [0, 1, 2];
@@ -22,7 +22,7 @@ export class ModelPools {
   direct = 12;
   /** Hosts that keep the size which they had. */
   readonly silent = new Set<number>();
-  readonly #shares = new Map<number, Share>();
+  readonly #shares = new Map<number, BudgetShare>();
   #now = 0;
 
   constructor() {
@@ -30,7 +30,7 @@ export class ModelPools {
   }
 
   get use() {
-    return useOf(this.#census(0), HOSTS.length);
+    return budgetUseFromCensus(this.#census(0), HOSTS.length);
   }
 
   add(host: number, role: ModelPool["role"], clients: number): ModelPool {
@@ -86,8 +86,8 @@ export class ModelPools {
       busy: Math.min(clients, length),
       waiting: Math.max(0, clients - length),
     }));
-    const { available } = useOf(census, HOSTS.length);
-    const server = { available, poolers: HOSTS.length, own, others: othersOf(census, held, SPEC) };
+    const { available } = budgetUseFromCensus(census, HOSTS.length);
+    const server = { available, poolers: HOSTS.length, own, others: otherPoolsOf(census, held, SPEC) };
     this.#shares.set(host, shareBudget(server, SPEC.poolSize));
   }
 

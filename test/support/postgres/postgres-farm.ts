@@ -17,10 +17,10 @@ import { dirname, join, resolve } from "node:path";
 import type { ClusterId, Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
 import type { BackupReport } from "../../../src/cluster/backup/backup.ts";
-import type { RehearsalReport } from "../../../src/cluster/backup/rehearsal.ts";
+import type { RestoreTestReport } from "../../../src/cluster/backup/rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "../../../src/cluster/backup/restore.ts";
-import type { Fork } from "../../../src/cluster/failover/fork.ts";
-import type { AccessTrial } from "../../../src/cluster/hba/access-trial.ts";
+import type { DivergedWal } from "../../../src/cluster/failover/fork.ts";
+import type { AccessTestResult } from "../../../src/cluster/hba/access-trial.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
 import type { AccessLines, ManagedSettings, Upstream } from "../../../src/cluster/managed-settings.ts";
@@ -303,7 +303,7 @@ export class TestServer {
     return response;
   }
 
-  async forks(): Promise<readonly Fork[]> {
+  async forks(): Promise<readonly DivergedWal[]> {
     return (await this.answer({ kind: "list-forks" })).forks;
   }
 
@@ -317,12 +317,12 @@ export class TestServer {
 
   async rehearsal(
     question: SupervisorRequest<"begin-rehearsal" | "describe-rehearsal" | "cancel-work">,
-  ): Promise<RehearsalReport | null> {
+  ): Promise<RestoreTestReport | null> {
     const answer = await this.answer(question);
     return "rehearsal" in answer ? answer.rehearsal : null;
   }
 
-  async tryAccess(lines: AccessLines): Promise<AccessTrial> {
+  async tryAccess(lines: AccessLines): Promise<AccessTestResult> {
     return (await this.answer({ kind: "try-access", lines })).trial;
   }
 
@@ -362,7 +362,7 @@ export class TestServer {
     return until(
       `${this.name} is ${kind}`,
       async () => {
-        last = await this.probe.look(2_000);
+        last = await this.probe.readStatus(2_000);
         return isOfKind(last, kind) && isWanted(last) ? last : null;
       },
       () => JSON.stringify(last),

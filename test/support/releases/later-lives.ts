@@ -4,7 +4,7 @@ import type { ChangeOf } from "../../../src/cluster/applied.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { UpgradeAdvance } from "../../../src/cluster/major-upgrade/upgrade-changes.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
-import { NO_STANDING, type SiteReport } from "../../../src/cluster/site/link.ts";
+import { NO_SITE_DECISIONS, type SiteReport } from "../../../src/cluster/site/link.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import {
   appointed,
@@ -76,7 +76,7 @@ function follows(from: ChangeOf<"follow">["from"]): Life {
 }
 
 export function heard(report: Partial<SiteReport>): Change {
-  return { kind: "hear-site", linkId: LINK.id, report: { ...NO_STANDING, servedAt: 0, ...report } };
+  return { kind: "hear-site", linkId: LINK.id, report: { ...NO_SITE_DECISIONS, servedAt: 0, ...report } };
 }
 
 function followingLife(): Life {
@@ -121,7 +121,7 @@ function firstSiteLife(): Life {
 }
 
 function secondSiteLife(): Life {
-  const theirs = { ...NO_STANDING, tookAt: 1, servedAt: 1 };
+  const theirs = { ...NO_SITE_DECISIONS, tookAt: 1, servedAt: 1 };
   const offered = (term: number) =>
     heard({ ...theirs, offer: { term, history: FOUND.history, lsn: position(1, 4_096).lsn } });
   const step = { declares: { roles: { shop: {} } } };

@@ -5,7 +5,7 @@ import type { Change } from "../../../src/cluster/command.ts";
 import type { UpgradePlan } from "../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { UpgradeAdvance } from "../../../src/cluster/major-upgrade/upgrade-changes.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
-import { NO_STANDING } from "../../../src/cluster/site/link.ts";
+import { NO_SITE_DECISIONS } from "../../../src/cluster/site/link.ts";
 import { type ClusterSpec, DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import {
   appointed,
@@ -347,7 +347,7 @@ function linkedUpgradeLife(): Life {
 
 /** A site that follows copies the other one's new major, gets a directory for its WAL, and takes over with slots. */
 function renewalLife(): Life {
-  const theirs = { ...NO_STANDING, tookAt: 1, servedAt: 1 };
+  const theirs = { ...NO_SITE_DECISIONS, tookAt: 1, servedAt: 1 };
   const data = { step: 1, systemIdentifier: NEW_SYSTEM, major: 18 };
   const renewal: Change = { kind: "begin-renewal", epoch: epoch(1), renewal: { ...data, ...FOUND } };
   const offer = { term: 2, history: FOUND.history, lsn: position(1, 4_096).lsn, slots: ["feed"] };

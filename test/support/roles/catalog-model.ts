@@ -2,12 +2,12 @@
 import {
   type CatalogStatement,
   type DatabaseStatement,
-  type InsideStatement,
+  type InDatabaseStatement,
   isLogicalStatement,
   type ObjectName,
   type ObservedCatalog,
   type ObservedDatabase,
-  type ObservedInside,
+  type ObservedDatabaseContents,
   type ObservedPrivileges,
   type ObservedRole,
   type RoleStatement,
@@ -44,7 +44,7 @@ export const NEW_DATABASE: ObservedDatabase = {
 };
 
 /** A database in which nothing is. */
-export const NOTHING_INSIDE: ObservedInside = {
+export const NOTHING_INSIDE: ObservedDatabaseContents = {
   extensions: new Map(),
   available: new Map(),
   schemas: new Map(),
@@ -112,7 +112,7 @@ function ofRole(observed: ObservedCatalog, statement: RoleStatement): ObservedCa
   return { ...observed, roles };
 }
 
-type OfDatabase = DatabaseStatement | InsideStatement;
+type OfDatabase = DatabaseStatement | InDatabaseStatement;
 
 function isOfDatabase(statement: OfDatabase | RoleStatement): statement is OfDatabase {
   return "inside" in statement || statement.kind.endsWith("-database");
@@ -125,7 +125,7 @@ function inDatabase(observed: ObservedCatalog, statement: OfDatabase): ObservedC
   if (statement.kind === "create-database") {
     if (present !== undefined) throw new Error("it exists");
     const { owner = "postgres", encoding = "UTF8", locale = "C.UTF-8" } = statement;
-    const inside: ObservedInside = { ...NOTHING_INSIDE, available: AVAILABLE };
+    const inside: ObservedDatabaseContents = { ...NOTHING_INSIDE, available: AVAILABLE };
     return {
       ...observed,
       databases: databases.set(name, { ...NEW_DATABASE, oid: ++lastOid, owner, encoding, locale, inside }),
@@ -144,7 +144,7 @@ function inDatabase(observed: ObservedCatalog, statement: OfDatabase): ObservedC
 }
 
 /** The extensions that the host has. */
-export const AVAILABLE: ObservedInside["available"] = new Map([
+export const AVAILABLE: ObservedDatabaseContents["available"] = new Map([
   ["hstore", { isTrusted: true }],
   ["file_fdw", { isTrusted: false }],
 ]);
@@ -189,9 +189,9 @@ function privilegesAfter(
 }
 
 function inInside(
-  present: ObservedInside | null,
+  present: ObservedDatabaseContents | null,
   statement: Extract<OfDatabase, { readonly inside: string }>,
-): ObservedInside {
+): ObservedDatabaseContents {
   if (present === null) throw new Error("nobody looked");
   const extensions = new Map(present.extensions);
   const schemas = new Map(present.schemas);
@@ -240,9 +240,9 @@ function inInside(
 }
 
 function withObjects(
-  present: ObservedInside["objects"],
-  statement: Extract<InsideStatement, { readonly kind: "grant-objects" | "revoke-objects" }>,
-): ObservedInside["objects"] {
+  present: ObservedDatabaseContents["objects"],
+  statement: Extract<InDatabaseStatement, { readonly kind: "grant-objects" | "revoke-objects" }>,
+): ObservedDatabaseContents["objects"] {
   const all = present.get(statement.schema);
   if (all === undefined) throw new Error("there is nothing in it");
   const isMeant = ({ name, detail }: ObjectName) =>
@@ -263,9 +263,9 @@ function withObjects(
 }
 
 function withDefaults(
-  present: ObservedInside["defaults"],
-  statement: Extract<InsideStatement, { readonly kind: "grant-default" | "revoke-default" }>,
-): ObservedInside["defaults"] {
+  present: ObservedDatabaseContents["defaults"],
+  statement: Extract<InDatabaseStatement, { readonly kind: "grant-default" | "revoke-default" }>,
+): ObservedDatabaseContents["defaults"] {
   const { creator, schema, objects } = statement;
   const all = present.get(creator);
   if (all === undefined) throw new Error("nobody asked");

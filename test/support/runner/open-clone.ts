@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
-import { makeReachablePlace } from "../../../src/demo/reachable.ts";
+import { createReachableDirectory } from "../../../src/demo/reachable.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
 import { EMULATOR_DIRECTORY } from "../hosts/arm64-emulator.ts";
@@ -64,7 +64,7 @@ export function openClone(): Clone {
   process.stdout.write(
     `tests: ${ROOT} is closed to the user '${user.name}': the tests run in an open copy\n`,
   );
-  const directory = makeReachablePlace(user, "guacamole-clone-");
+  const directory = createReachableDirectory(user, "guacamole-clone-");
   removeAfterExit(directory);
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   try {

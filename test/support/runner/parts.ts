@@ -66,7 +66,7 @@ function e2e(...names: readonly string[]): Runs {
   });
 }
 
-/** Several runs of a file that passes its cases through `shareOf`. Together they have each case once. */
+/** Several runs of a file that passes its cases through `hostShareOf`. Together they have each case once. */
 function inShares(count: number, path: string, environment = {}): Runs {
   return Array.from({ length: count }, (_, at) => ({
     path,

@@ -6,7 +6,7 @@ import type { Change } from "../../../src/cluster/command.ts";
 import type { ServerLimits } from "../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../src/cluster/parameters/parameter-rules.ts";
 import { siteOf } from "../../../src/cluster/site/exchange.ts";
-import { reportOf } from "../../../src/cluster/site/followed-reign.ts";
+import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { M1, reignOf, stateOf } from "../../unit/api/fixture.ts";
 import { commandOf, stateAfter } from "../applied-commands.ts";
@@ -39,7 +39,7 @@ export function linkedStates(): { readonly first: ClusterState; readonly second:
     { kind: "add-link", linkId: LINK_ID, secret: "of-the-token", expiresAtMs: 5_000 },
     { kind: "update-link", linkId: LINK_ID, other: siteOf(formed), secret: LINK_SECRET },
   );
-  const theirs = defined(reportOf(first), "it has a link");
+  const theirs = defined(siteReportOf(first), "it has a link");
   const second = after(formed, {
     kind: "follow",
     operationId: "follow",

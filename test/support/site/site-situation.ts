@@ -2,8 +2,17 @@
 import type { ClusterId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import type { Following, SourceHistory, SourcePrimary } from "../../../src/cluster/site/following.ts";
-import { type Link, NO_STANDING, type Offer, type SiteReport } from "../../../src/cluster/site/link.ts";
+import type {
+  SourceHistory,
+  SourcePrimary,
+  StandbyClusterState,
+} from "../../../src/cluster/site/following.ts";
+import {
+  type HandoverOffer,
+  type Link,
+  NO_SITE_DECISIONS,
+  type SiteReport,
+} from "../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { clusterState, epoch, id, lsn, NOW_MS, SYSTEM, timeline } from "../situation.ts";
 
@@ -15,7 +24,7 @@ export function history(ends: readonly number[], mark: string | null = null): So
 
 /** The history of the usual primary and standbys of `situation.ts`. */
 export const HISTORY = history([50], "two");
-export const OFFER: Offer = { term: 2, history: HISTORY, lsn: lsn(100) };
+export const OFFER: HandoverOffer = { term: 2, history: HISTORY, lsn: lsn(100) };
 
 export function sourcePrimary(extra: Partial<SourcePrimary> = {}): SourcePrimary {
   const wal = { lsn: lsn(100), walFromLsn: lsn(0), hasCheckpointed: true };
@@ -24,10 +33,10 @@ export function sourcePrimary(extra: Partial<SourcePrimary> = {}): SourcePrimary
 
 /** m1 is the head, and streams from s1 in epoch 1. */
 export function followingState(
-  extra: Partial<Following> = {},
+  extra: Partial<StandbyClusterState> = {},
   more: Partial<ClusterState> = {},
 ): ClusterState {
-  const following: Following = {
+  const following: StandbyClusterState = {
     epoch: epoch(1),
     sinceMs: 0,
     source: { hosts: ["s1:5432", "s2:5432"], user: "reader", password: null, tls: "disable" },
@@ -43,7 +52,7 @@ export function followingState(
 }
 
 export function report(extra: Partial<SiteReport> = {}): SiteReport {
-  return { ...NO_STANDING, servedAt: 0, ...extra };
+  return { ...NO_SITE_DECISIONS, servedAt: 0, ...extra };
 }
 
 /** Of the first site, which writes in term 1. */
@@ -55,7 +64,7 @@ export function link(extra: Partial<Link> = {}): Link {
     secret: "secret",
     isFirst: true,
     other: { clusterId, name: "west", ...addresses, trustedPem: "" },
-    own: { ...NO_STANDING, tookAt: 1 },
+    own: { ...NO_SITE_DECISIONS, tookAt: 1 },
     theirs: report(),
     ...extra,
   };
@@ -66,11 +75,14 @@ export function firstSite(): ClusterState {
 }
 
 /** It follows the first site, which has made this offer. */
-export function secondSite(offer: Offer | null = null, extra: Partial<Following> = {}): ClusterState {
+export function secondSite(
+  offer: HandoverOffer | null = null,
+  extra: Partial<StandbyClusterState> = {},
+): ClusterState {
   const theirs = report({ tookAt: 1, servedAt: 1, offer });
   return followingState(
     { source: null, ...extra },
-    { link: link({ isFirst: false, own: NO_STANDING, theirs }) },
+    { link: link({ isFirst: false, own: NO_SITE_DECISIONS, theirs }) },
   );
 }
 

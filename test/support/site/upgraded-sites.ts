@@ -2,7 +2,7 @@
 import { defined } from "../../../src/base/assert.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { UpgradeAdvance } from "../../../src/cluster/major-upgrade/upgrade-changes.ts";
-import { reportOf } from "../../../src/cluster/site/followed-reign.ts";
+import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { epoch, id, lsn } from "../situation.ts";
 import { changed, firstSite, secondSite } from "./site-situation.ts";
@@ -40,7 +40,7 @@ export function upgradeSteps(forMs: number): readonly Change[] {
 
 /** What the other site commits when it hears this one. */
 export function reportFrom(speaker: ClusterState): Change {
-  return { kind: "hear-site", linkId: "link", report: defined(reportOf(speaker), "it has a link") };
+  return { kind: "hear-site", linkId: "link", report: defined(siteReportOf(speaker), "it has a link") };
 }
 
 /** The second site, once it has heard that the first was upgraded without a way back. */

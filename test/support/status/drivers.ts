@@ -13,7 +13,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Connecting } from "../../../src/cli/status/connection-string.ts";
+import type { ConnectionRequest } from "../../../src/cli/status/connection-string.ts";
 import { Page } from "../../manual/runner/page.ts";
 import { ROOT } from "../source-tree.ts";
 import { bareEnvironment } from "../tested-binary.ts";
@@ -27,7 +27,7 @@ const PYTHON = "/usr/bin/python3";
 
 export interface Driver {
   readonly name: string;
-  readonly format: Connecting["format"];
+  readonly format: ConnectionRequest["format"];
   /** Why it cannot be run here; null if it can. */
   readonly refusal: string | null;
   /** @param root for what is compiled. */

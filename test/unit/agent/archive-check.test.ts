@@ -3,9 +3,9 @@
 import { expect, test } from "bun:test";
 import { ArchiveCheck } from "../../../src/agent/backup/archive-check.ts";
 import {
-  checksOf,
+  archiveChecksOf,
   describeRestorable,
-  describeUnreturnedWal,
+  describeUnreadableWal,
 } from "../../../src/api/backup/describe-restorable.ts";
 import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
@@ -14,7 +14,7 @@ import type { ArchiveStatus, OfferResult } from "../../../src/cluster/backup/arc
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
 import type { CheckedWal } from "../../../src/cluster/backup/checked-wal.ts";
-import type { Ask, RequestOf } from "../../../src/cluster/host-calls.ts";
+import type { CallHost, RequestOf } from "../../../src/cluster/host-calls.ts";
 import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../src/decision/cluster-snapshot.ts";
@@ -111,7 +111,7 @@ class World {
         }),
       },
       ask: (async (memberId, _call, request) =>
-        this.#offer(memberId, request as RequestOf<"offer-wal">)) as Ask,
+        this.#offer(memberId, request as RequestOf<"offer-wal">)) as CallHost,
       segmentBytes: () => BYTES,
       tablespaceMark: () => this.tablespaceMark,
       backupTool: this.#tool,
@@ -149,7 +149,7 @@ class World {
   async after(seconds: number) {
     for (let second = 0; second < seconds; second += 1) {
       for (const [name, each] of this.#checks) {
-        each.look();
+        each.runIteration();
         const archive = { ...this.archive, ...(each.status === null ? {} : { check: each.status }) };
         const postgres =
           name === "m1"
@@ -216,7 +216,7 @@ test("what was checked does not count for another command, from the moment it is
   const told = await world.after(5);
   expect(told.restorable).toBeNull();
   expect(told.restorableNote).toContain(wording("does-not-return-on", wal(1, 5), "m2"));
-  const warnings = describeUnreturnedWal(world.snapshot);
+  const warnings = describeUnreadableWal(world.snapshot);
   expect(warnings).toMatchObject([{ code: "archive-unreadable" }]);
   expect(JSON.stringify([told, warnings, [...world.observations]])).not.toContain("hush");
 });
@@ -229,7 +229,7 @@ test.each([2, 4])("the range shrinks when file %d vanishes, and grows when it is
   expect(told.restorableNote).toContain(wal(1, number));
   world.files.add(wal(1, number));
   expect((await world.after(15)).restorable).toEqual(range(2, 7));
-  expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+  expect(describeUnreadableWal(world.snapshot)).toEqual([]);
 });
 
 test("the warning about a file that only an older backup needs stays while new files are fetched", async () => {
@@ -239,11 +239,11 @@ test("the warning about a file that only an older backup needs stays while new f
   for (let number = 7; number < 12; number += 1) {
     world.take(wal(1, number), number + 1);
     await world.after(1);
-    expect(describeUnreturnedWal(world.snapshot)).toMatchObject([{ code: "archive-unreadable" }]);
+    expect(describeUnreadableWal(world.snapshot)).toMatchObject([{ code: "archive-unreadable" }]);
   }
   world.backups = [backupIn(5)];
   await world.after(20);
-  expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+  expect(describeUnreadableWal(world.snapshot)).toEqual([]);
 });
 
 test("nothing is claimed of an archive that is away, or that does not return its newest file", async () => {
@@ -259,7 +259,9 @@ test("an archive that has lost all it had returned has a gap", async () => {
   const world = await checkedWorld();
   world.files.clear();
   await world.after(200);
-  expect(checksOf(world.snapshot).flatMap(({ verdict }) => verdict?.missing?.isGap ?? [])).toEqual([true]);
+  expect(archiveChecksOf(world.snapshot).flatMap(({ verdict }) => verdict?.missing?.isGap ?? [])).toEqual([
+    true,
+  ]);
 });
 
 test("a backup that is gone counts no more", async () => {
@@ -335,7 +337,7 @@ test.each<[OfferResult, string]>([
   world.files.delete(wal(1, 2));
   world.offerResult = result;
   await world.after(70);
-  const [{ hint = "" } = {}] = describeUnreturnedWal(world.snapshot);
+  const [{ hint = "" } = {}] = describeUnreadableWal(world.snapshot);
   expect(hint).toContain(words);
   expect(hint).toContain(wording("move-out-of-archive", wal(1, 2)));
   world.offerResult = "same";
@@ -376,7 +378,7 @@ test.each<[string, Partial<ClusterState>]>([
   world.fork(3, more);
   expect((await world.after(0)).restorable).toBeNull();
   expect((await world.after(5)).restorable).toBeNull();
-  expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+  expect(describeUnreadableWal(world.snapshot)).toEqual([]);
   world.files.add("00000002.history");
   world.take(wal(2, 3), 25);
   const told = await world.after(10);
@@ -398,7 +400,7 @@ test("WAL that has gone with its backup is not missed, although the list is olde
     for (const number of [2, 3, 4]) world.files.delete(wal(1, number));
     for (let turn = 0; turn < 5; turn += 1) {
       await world.after(1);
-      expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+      expect(describeUnreadableWal(world.snapshot)).toEqual([]);
     }
     world.state = { ...world.state, expiry: { id: `e${second}`, backups: null } };
   }

@@ -71,7 +71,7 @@ class Host {
         onEvent: () => () => undefined,
       },
       roles: {
-        look: async () => this.roles,
+        list: async () => this.roles,
         open: async (role) => this.#do(`open ${role}`),
         close: async (role, onLeftBehind) => {
           if (this.leftBehind.length > 0) onLeftBehind(this.leftBehind);

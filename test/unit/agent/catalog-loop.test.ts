@@ -9,8 +9,8 @@ import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { ClusterEvent } from "../../../src/cluster/command.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
-import { beginPause } from "../../../src/cluster/replication/paused-subscriptions.ts";
-import { withDropsFollowed } from "../../../src/cluster/roles/apply-drops.ts";
+import { createRestorePause } from "../../../src/cluster/replication/paused-subscriptions.ts";
+import { withDropTargetsUpdated } from "../../../src/cluster/roles/apply-drops.ts";
 import type {
   CatalogFailure,
   CatalogStatement,
@@ -398,7 +398,7 @@ describe("a drop that was carried out", () => {
     const { state } = life.fake;
     if (state === null) throw new Error("the fixture has one");
     const recovered = accept({ ...state, clusterId: "another" as ClusterId });
-    life.fake.state = withDropsFollowed(state, { kind: "resume", reason: null }, recovered).state;
+    life.fake.state = withDropTargetsUpdated(state, { kind: "resume", reason: null }, recovered).state;
     life.observed = backup;
     expect(await hasShop({ drift: "correct" })).toBe(true);
   });
@@ -499,8 +499,8 @@ async function restore(backup: ObservedCatalog): Promise<void> {
   await life.pass();
   const { state } = life.fake;
   if (state?.reign == null) throw new Error("the fixture has one");
-  const restorePause = beginPause(state.spec.declared, state.reign.epoch, 1);
-  life.fake.state = withDropsFollowed(
+  const restorePause = createRestorePause(state.spec.declared, state.reign.epoch, 1);
+  life.fake.state = withDropTargetsUpdated(
     state,
     { kind: "resume", reason: null },
     accept({ ...state, restorePause }),

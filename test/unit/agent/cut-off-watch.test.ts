@@ -6,10 +6,13 @@ const seen = (standbys: readonly string[]) => primary(1, standbys);
 
 test("it counts from the look at which nobody was heard any more", () => {
   const watch = new CutOffWatch();
-  expect(watch.look(true, seen(["m2"]), 0)).toMatchObject({ leaderlessMs: null, unwitnessedMs: null });
-  expect(watch.look(false, seen([]), 500)).toMatchObject({ leaderlessMs: 0, unwitnessedMs: 0 });
-  expect(watch.look(false, seen([]), 1_000)).toMatchObject({ leaderlessMs: 500, unwitnessedMs: 500 });
-  expect(watch.look(false, seen(["m2"]), 1_500)).toMatchObject({ leaderlessMs: 1_000, unwitnessedMs: null });
+  expect(watch.observe(true, seen(["m2"]), 0)).toMatchObject({ leaderlessMs: null, unwitnessedMs: null });
+  expect(watch.observe(false, seen([]), 500)).toMatchObject({ leaderlessMs: 0, unwitnessedMs: 0 });
+  expect(watch.observe(false, seen([]), 1_000)).toMatchObject({ leaderlessMs: 500, unwitnessedMs: 500 });
+  expect(watch.observe(false, seen(["m2"]), 1_500)).toMatchObject({
+    leaderlessMs: 1_000,
+    unwitnessedMs: null,
+  });
 });
 
 test("a standby whose connection stands, and that flushes nothing, is none", () => {
@@ -17,7 +20,7 @@ test("a standby whose connection stands, and that flushes nothing, is none", () 
   const postgres = seen(["m2"]);
   const look = (nowMs: number, stuckMs: number) => {
     const standbys = postgres.standbys.map((each) => ({ ...each, stuckMs }));
-    return watch.look(true, { ...postgres, standbys }, nowMs).unwitnessedMs;
+    return watch.observe(true, { ...postgres, standbys }, nowMs).unwitnessedMs;
   };
   // The silence before counts, unless another standby spoke meanwhile, or this process stood still.
   expect([look(0, 1_500), look(500, 2_000), look(1_000, 2_500)]).toEqual([null, 1_500, 2_000]);
@@ -26,6 +29,6 @@ test("a standby whose connection stands, and that flushes nothing, is none", () 
 
 test("a process that stood still begins to count again", () => {
   const watch = new CutOffWatch();
-  watch.look(false, seen([]), 0);
-  expect(watch.look(false, seen([]), 60_000)).toMatchObject({ leaderlessMs: 0, unwitnessedMs: 0 });
+  watch.observe(false, seen([]), 0);
+  expect(watch.observe(false, seen([]), 60_000)).toMatchObject({ leaderlessMs: 0, unwitnessedMs: 0 });
 });

@@ -18,7 +18,7 @@ function watching(archive: Map<string, ArchiveAnswer>) {
       asked.push(wal);
       return archive.get(wal) ?? "absent";
     },
-    countAsArchived: async (wal) => counted.push(wal),
+    markAsArchived: async (wal) => counted.push(wal),
     clock: { nowMs: () => nowMs },
     log: { error: quiet, warn: quiet, info: quiet, debug: quiet },
   });
@@ -26,7 +26,7 @@ function watching(archive: Map<string, ArchiveAnswer>) {
   const after = async (seconds: number, failedWal: string | null = null, waiting = failedWal ? 1 : 0) => {
     let found: string | null = null;
     for (let second = 0; second < seconds; second += 1) {
-      found = watch.look(timeline(3), { failedWal, waiting }, "cp");
+      found = watch.check(timeline(3), { failedWal, waiting }, "cp");
       await new Promise(setImmediate);
       nowMs += 1_000;
     }

@@ -49,59 +49,59 @@ const NOTHING = { connectionFailingMs: null, writeFailingMs: null, postmasterSto
 
 test("HealthChecks asks a running server once a second, one question at a time", async () => {
   const { checks, asked, at, answer, roles } = checked();
-  expect(checks.consider({ kind: "absent" }, null)).toEqual(NOTHING);
+  expect(checks.update({ kind: "absent" }, null)).toEqual(NOTHING);
   expect(asked()).toBe(0);
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   at(5_000);
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   expect(asked()).toBe(1);
   await answer(WORKS);
-  expect(checks.consider(standby(), "running")).toEqual(NOTHING);
+  expect(checks.update(standby(), "running")).toEqual(NOTHING);
   expect(roles).toEqual([true, false]);
 });
 
 test("HealthChecks counts the time of a failure from the question", async () => {
   const { checks, at, answer, news } = checked();
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   at(1_000);
   await answer({ connection: "failed", write: "unknown", detail: "refused" });
   expect(news()).toBe(1);
   at(1_200);
-  expect(checks.consider(PRIMARY, "running")).toMatchObject({
+  expect(checks.update(PRIMARY, "running")).toMatchObject({
     connectionFailingMs: 1_200,
     detail: "refused",
   });
   at(2_000);
   await answer({ connection: "works", write: "failed", detail: "no answer" });
-  expect(checks.consider(PRIMARY, "running")).toMatchObject({
+  expect(checks.update(PRIMARY, "running")).toMatchObject({
     connectionFailingMs: null,
     writeFailingMs: 800,
   });
   at(2_300);
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   await answer(WORKS);
   expect(news()).toBe(3);
-  expect(checks.consider(PRIMARY, "running")).toEqual(NOTHING);
+  expect(checks.update(PRIMARY, "running")).toEqual(NOTHING);
 });
 
 test("HealthChecks gives a server more time after it was slow", async () => {
   const { checks, at, answer, deadlines } = checked();
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   at(1_000);
   await answer({ connection: "failed", write: "unknown", detail: "no answer in time" });
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   at(3_500);
   await answer(WORKS);
-  expect(checks.consider(PRIMARY, "running")).toEqual(NOTHING);
+  expect(checks.update(PRIMARY, "running")).toEqual(NOTHING);
   expect(deadlines).toEqual([1_000, 3_000, 1_000]);
 });
 
 test("HealthChecks does not count a pause of its own process as a failure of the server", async () => {
   const { checks, at, answer } = checked();
-  checks.consider(PRIMARY, "stopped");
+  checks.update(PRIMARY, "stopped");
   at(24_000);
   await answer({ connection: "failed", write: "unknown", detail: "no answer in time" });
-  expect(checks.consider(PRIMARY, "stopped")).toMatchObject({
+  expect(checks.update(PRIMARY, "stopped")).toMatchObject({
     connectionFailingMs: 0,
     postmasterStoppedMs: 0,
   });
@@ -109,45 +109,45 @@ test("HealthChecks does not count a pause of its own process as a failure of the
 
 test("HealthChecks forgets failures of a server that has ended", async () => {
   const { checks, answer } = checked();
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   await answer({ connection: "failed", write: "unknown", detail: "refused" });
-  expect(checks.consider({ kind: "absent" }, null)).toEqual(NOTHING);
+  expect(checks.update({ kind: "absent" }, null)).toEqual(NOTHING);
 });
 
 test("HealthChecks counts for how long the postmaster has been stopped", () => {
   const { checks, at } = checked();
-  checks.consider(PRIMARY, "stopped");
+  checks.update(PRIMARY, "stopped");
   at(900);
-  expect(checks.consider({ kind: "unresponsive", detail: "" }, "stopped").postmasterStoppedMs).toBe(900);
-  expect(checks.consider(PRIMARY, "running").postmasterStoppedMs).toBeNull();
+  expect(checks.update({ kind: "unresponsive", detail: "" }, "stopped").postmasterStoppedMs).toBe(900);
+  expect(checks.update(PRIMARY, "running").postmasterStoppedMs).toBeNull();
 });
 
 test("HealthChecks keeps pending restarts until the next answer, or until the server has ended", async () => {
   const { checks, at, answer } = checked();
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   await answer({ ...WORKS, pendingRestart: ["max_connections"] });
   at(2_000);
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   await answer(WORKS);
-  expect(checks.told.pendingRestart).toEqual(["max_connections"]);
-  checks.consider({ kind: "absent" }, null);
-  expect(checks.told).toEqual({});
+  expect(checks.findings.pendingRestart).toEqual(["max_connections"]);
+  checks.update({ kind: "absent" }, null);
+  expect(checks.findings).toEqual({});
 });
 
 test("HealthChecks counts a refusal from when it was seen, and does not hold it against the next server", async () => {
   const { checks, at, answer } = checked();
   const refusal = { cause: "memory", why: "gone" } as const;
-  checks.consider(PRIMARY, "running", "first");
+  checks.update(PRIMARY, "running", "first");
   await answer({ ...WORKS, refusal });
-  checks.consider(PRIMARY, "running", "first");
+  checks.update(PRIMARY, "running", "first");
   at(2_000);
-  expect(checks.consider(PRIMARY, "running", "first").refusal).toEqual({
+  expect(checks.update(PRIMARY, "running", "first").refusal).toEqual({
     ...refusal,
     forMs: 2_000,
     writtenLsn: PRIMARY.writtenLsn,
   });
   expect(checks.refusalOf("second")).toBeNull();
-  expect(checks.consider(PRIMARY, "running", "second").refusal).toBeUndefined();
+  expect(checks.update(PRIMARY, "running", "second").refusal).toBeUndefined();
 });
 
 test("replay is stuck once a whole record has waited, wherever later WAL ends", () => {
@@ -155,7 +155,7 @@ test("replay is stuck once a whole record has waited, wherever later WAL ends", 
   const isStuck = (timeMs: number, receivedLsn: number, more = {}) => {
     at(timeMs);
     const postgres = standby({ receivedLsn: receivedLsn as Lsn, replayedLsn: 1_000 as Lsn, ...more });
-    return checks.consider(postgres, "running").isReplayStuck === true;
+    return checks.update(postgres, "running").isReplayStuck === true;
   };
   const endOfPage = 8_192;
   expect([isStuck(0, endOfPage), isStuck(60_000, endOfPage)]).toEqual([false, false]);
@@ -165,33 +165,33 @@ test("replay is stuck once a whole record has waited, wherever later WAL ends", 
 
 test("HealthChecks goes on asking, and counting, while the supervisor does not answer", async () => {
   const { checks, at, answer, roles } = checked();
-  checks.consider(PRIMARY, "running", "1-1");
+  checks.update(PRIMARY, "running", "1-1");
   await answer({ ...WORKS, write: "failed" });
   at(2_000);
   const alone = { kind: "unknown", detail: "no answer" } as const;
-  expect(checks.consider({ ...alone, bySql: PRIMARY }, null).writeFailingMs).toBe(2_000);
+  expect(checks.update({ ...alone, bySql: PRIMARY }, null).writeFailingMs).toBe(2_000);
   await answer({ ...WORKS, connection: "failed" });
   at(4_000);
-  expect(checks.consider(alone, null).connectionFailingMs).toBe(2_000);
+  expect(checks.update(alone, null).connectionFailingMs).toBe(2_000);
   expect(roles).toEqual([true, true, false]);
 });
 
 test("HealthChecks does not ask a server that did not run when the supervisor fell silent", () => {
   const { checks, asked } = checked();
-  checks.consider({ kind: "absent" }, null);
-  expect(checks.consider({ kind: "unknown", detail: "no answer" }, null)).toEqual(NOTHING);
+  checks.update({ kind: "absent" }, null);
+  expect(checks.update({ kind: "unknown", detail: "no answer" }, null)).toEqual(NOTHING);
   expect(asked()).toBe(0);
 });
 
 test("HealthChecks counts a wait for a lock as no failure, and tells of it while it lasts", async () => {
   const { checks, at, answer } = checked();
   const lockWait = { catalog: "pg_class", holderPid: 42 };
-  checks.consider(PRIMARY, "running");
+  checks.update(PRIMARY, "running");
   await answer({ connection: "unknown", write: "works", detail: null, lockWait });
   at(1_000);
-  expect(checks.consider(PRIMARY, "running")).toEqual({ ...NOTHING, lockWait });
+  expect(checks.update(PRIMARY, "running")).toEqual({ ...NOTHING, lockWait });
   await answer(WORKS);
-  expect(checks.consider(PRIMARY, "running")).toEqual(NOTHING);
+  expect(checks.update(PRIMARY, "running")).toEqual(NOTHING);
 });
 
 test("HealthChecks at rest asks for parameters again if they were not told", async () => {
@@ -215,7 +215,7 @@ test("HealthChecks at rest asks for parameters again if they were not told", asy
   const clock = { nowMs: () => nowMs, wallMs: () => 0, sleep: () => Promise.resolve() };
   const checks = new HealthChecks(probe as ProbePort, clock, () => {});
   for (; nowMs < 5_000; nowMs += 1_300) {
-    checks.consider(PRIMARY, "running", null, null, { restingMs: 1_300, isPrimaryRefusing: false });
+    checks.update(PRIMARY, "running", null, null, { idleIntervalMs: 1_300, isPrimaryRefusing: false });
     await Promise.resolve();
   }
   expect(asked).toEqual([true, true, true]);

@@ -88,14 +88,14 @@ test("a standby looks once for each start, and never without a stream", async ()
 test("it reports its holder only while the primary has one", async () => {
   const { observations, watch, turns } = standbyWith({});
   await turns(2);
-  expect(watch.found).toEqual({});
+  expect(watch.findings).toEqual({});
   const obstacles = { horizon: { forMs: 1, holder: HOLDER } };
   observations.set(M1, observed(statusOf(M1, PRIMARY, { obstacles })));
   await turns(1);
-  expect(watch.found).toEqual({ holder: HOLDER });
+  expect(watch.findings).toEqual({ holder: HOLDER });
   observations.set(M1, observed(statusOf(M1, PRIMARY)));
   await turns(1);
-  expect(watch.found).toEqual({});
+  expect(watch.findings).toEqual({});
 });
 
 test("a horizon that stays is a failure, and is tried again", async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { LeaderRest } from "../../../src/agent/leader-loop.ts";
-import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
+import { LeaderIdleTimer } from "../../../src/agent/leader-loop.ts";
+import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/patience.ts";
 import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
@@ -11,7 +11,7 @@ const { suspectMs } = STATE.spec.timing;
 
 /** The pause of a leader that saw a steady cluster a minute ago. */
 function pauseMs(silentMs: number, state: ClusterState = STATE): number | null {
-  const rest = new LeaderRest();
+  const rest = new LeaderIdleTimer();
   const seen = (silentMs: number) => ({
     m1: { postgres: primary(1, ["m2", "m3"]) },
     m2: { postgres: standby() },
@@ -34,8 +34,8 @@ test("it does not rest after a change of the cluster state", () => {
 
 test("with a patient timing it sleeps through a look and through a note of the log, unless a member is not connected", () => {
   const state = clusterState({ spec: { ...STATE.spec, timing: NEW_CLUSTER_SPEC.timing } });
-  const calmMs = calmMsOf(state.spec.timing);
-  const rest = new LeaderRest();
+  const calmMs = idleCheckIntervalMsOf(state.spec.timing);
+  const rest = new LeaderIdleTimer();
   const viewOf = (state: ClusterState, isConnected = true) =>
     clusterView(state, {
       m1: { postgres: primary(1, ["m2", "m3"]) },
@@ -47,7 +47,7 @@ test("with a patient timing it sleeps through a look and through a note of the l
   rest.pauseMs(viewOf(state), { ...steady, reason: "log-noted" });
   const noted = { ...state };
   expect(rest.pauseMs(viewOf(noted), steady)).toBeGreaterThan(2 * calmMs);
-  expect([1, 2].map((looks) => rest.sleepsThrough(NOW_MS + looks * calmMs))).toEqual([true, false]);
+  expect([1, 2].map((looks) => rest.ignoresRoutineUpdates(NOW_MS + looks * calmMs))).toEqual([true, false]);
   expect(rest.pauseMs(viewOf(noted, false), steady)).toBe(500);
-  expect(rest.sleepsThrough(NOW_MS)).toBe(false);
+  expect(rest.ignoresRoutineUpdates(NOW_MS)).toBe(false);
 });

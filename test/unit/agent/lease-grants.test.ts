@@ -45,7 +45,7 @@ class Leader {
       consensus: live as unknown as Consensus,
       clock,
       log: QUIET,
-      grantHere: (grant) => this.calls.push(["here", grant]),
+      grantLocally: (grant) => this.calls.push(["here", grant]),
     });
   }
 
@@ -55,7 +55,7 @@ class Leader {
   }
 
   consider(): void {
-    this.grants.consider(LEADING_SINCE_MS);
+    this.grants.grantIfDue(LEADING_SINCE_MS);
   }
 
   async confirm(result: BarrierResult = { kind: "reached", index: 1 as never }): Promise<void> {

@@ -44,7 +44,7 @@ function local(report: SupervisorReport | Error, probe: ProbedStatus = standby()
     probe: {
       look: async () => probe,
       provision: async () => {},
-      freeReplay: async () => {},
+      unblockReplay: async () => {},
       endClients: async () => [],
       checkpoint: async () => {},
       switchWal: async () => {},

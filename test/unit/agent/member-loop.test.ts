@@ -117,7 +117,7 @@ class Member {
       probe: {
         look: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
-        freeReplay: async () => {},
+        unblockReplay: async () => {},
         endClients: async () => [],
         switchWal: async () => {},
         checkpoint: () => {

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { RetentionLoop } from "../../../src/agent/backup/retention-loop.ts";
 import { LoopDriver } from "../../../src/agent/side-loops.ts";
-import { granted } from "../../../src/api/http/problem.ts";
+import { requireGranted } from "../../../src/api/http/problem.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { isBackupOf } from "../../../src/cluster/backup/backup.ts";
@@ -11,7 +11,7 @@ import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage, RemovalStep } from "../../../src/cluster/backup/expiry.ts";
 import type { Change, ClusterEvent, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import type { Ask } from "../../../src/cluster/host-calls.ts";
+import type { CallHost } from "../../../src/cluster/host-calls.ts";
 import { checkNotExpiring } from "../../../src/decision/backup/choose-copy.ts";
 import {
   backupAt,
@@ -58,7 +58,7 @@ class World implements AsyncDisposable {
     ask: (async (member: string, { method }: { method: string }, request: { step: RemovalStep }) =>
       method === "storage"
         ? this.#describe(member)
-        : (this.instead(request.step) ?? this.#take(request.step))) as unknown as Ask,
+        : (this.instead(request.step) ?? this.#take(request.step))) as unknown as CallHost,
     status: () => {
       const check = { checked: checkedOf(this.state, this.clock.wallMs()) };
       return { ...status("m1", { postgres: { kind: "absent" } }), archive: { check } } as never;
@@ -185,7 +185,8 @@ test("during a removal nobody chooses its backups, and a restore that has chosen
   await using world = new World();
   world.state = { ...world.state, expiry: { id: "e", backups: ["day-1"] } };
   expect(world.backups.map((each) => isBackupOf(world.state, each))).toEqual([false, true, true]);
-  const from = (value: string) => () => granted(checkNotExpiring(world.state, { kind: "directory", value }));
+  const from = (value: string) => () =>
+    requireGranted(checkNotExpiring(world.state, { kind: "directory", value }));
   expect(from("/backup/day-1/")).toThrow(wording("is-being-removed", "day-1"));
   expect(from("pgbackrest --set=day-1 restore")).toThrow(wording("is-being-removed", "day-1"));
   expect(from("/backup/day-10")).not.toThrow();

@@ -1,16 +1,16 @@
 import { expect, test } from "bun:test";
-import { RetryLater } from "../../../src/agent/retry-later.ts";
+import { RetryBackoff } from "../../../src/agent/retry-later.ts";
 
 test("a new plan is carried out at once", () => {
-  expect(new RetryLater().delayMs("promote", 1_000)).toBe(0);
+  expect(new RetryBackoff().delayMs("promote", 1_000)).toBe(0);
 });
 
 test("the same plan waits twice as long after each failure, ten seconds at most", () => {
-  const retry = new RetryLater();
+  const retry = new RetryBackoff();
   const waits: number[] = [];
   let nowMs = 0;
   for (let round = 0; round < 10; round += 1) {
-    retry.done("promote", nowMs);
+    retry.recordRun("promote", nowMs);
     waits.push(retry.delayMs("promote", nowMs));
     nowMs += 60_000;
   }
@@ -18,31 +18,31 @@ test("the same plan waits twice as long after each failure, ten seconds at most"
 });
 
 test("another plan does not wait, and resets the first one's delay", () => {
-  const retry = new RetryLater();
-  retry.done("promote", 0);
-  retry.done("promote", 0);
+  const retry = new RetryBackoff();
+  retry.recordRun("promote", 0);
+  retry.recordRun("promote", 0);
   expect(retry.delayMs("stop", 0)).toBe(0);
-  retry.done("stop", 0);
+  retry.recordRun("stop", 0);
   expect(retry.delayMs("promote", 0)).toBe(0);
-  retry.done("promote", 0);
+  retry.recordRun("promote", 0);
   expect(retry.delayMs("promote", 20)).toBe(30);
 });
 
 test("long work that failed waits longer than it took, and twice as long each time, whatever runs in between", () => {
-  const retry = new RetryLater();
+  const retry = new RetryBackoff();
   const waits: number[] = [];
   let nowMs = 0;
   for (let round = 0; round < 8; round += 1) {
     nowMs += 5_000;
-    retry.done("clone", nowMs, 5_000, "no room");
-    retry.done("start", nowMs);
-    expect(retry.whyHeld("clone", nowMs)).toBe("no room");
+    retry.recordRun("clone", nowMs, 5_000, "no room");
+    retry.recordRun("start", nowMs);
+    expect(retry.whyDelayed("clone", nowMs)).toBe("no room");
     waits.push(retry.delayMs("clone", nowMs));
     nowMs += waits.at(-1) ?? 0;
-    expect(retry.whyHeld("clone", nowMs)).toBeNull();
+    expect(retry.whyDelayed("clone", nowMs)).toBeNull();
   }
   expect(waits).toEqual([10_000, 20_000, 40_000, 80_000, 160_000, 320_000, 600_000, 600_000]);
-  retry.done("clone", nowMs, 5_000);
-  retry.done("start", nowMs);
+  retry.recordRun("clone", nowMs, 5_000);
+  retry.recordRun("start", nowMs);
   expect(retry.delayMs("clone", nowMs)).toBe(0);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { type SideLoop, SideLoops } from "../../../src/agent/side-loops.ts";
-import { FOR_EVER } from "../../../src/agent/wakeable-loop.ts";
+import { IDLE_FOREVER } from "../../../src/agent/wakeable-loop.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { primary, status } from "../../support/situation.ts";
@@ -36,7 +36,7 @@ function running(clock: CountingClock, loop: SideLoop) {
 }
 
 test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
-  ["a turn", (mayFail) => ({ turn: () => mayFail() ?? FOR_EVER })],
+  ["a turn", (mayFail) => ({ turn: () => mayFail() ?? IDLE_FOREVER })],
   ["a listener", (mayFail) => ({ onChange: mayFail })],
   ["the text that wakes it", (mayFail) => ({ wakesOn: () => mayFail() ?? "" })],
   ["the end of its rest", (mayFail) => ({ turn: () => ({ until: () => mayFail() ?? false }) })],

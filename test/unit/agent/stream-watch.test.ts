@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { StreamWatch } from "../../../src/agent/replication/stream-watch.ts";
-import { patienceOf } from "../../../src/cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../../src/cluster/failover/patience.ts";
 import type { StandbyStatus } from "../../../src/cluster/observation.ts";
 import { clusterState, lsn, standby } from "../../support/situation.ts";
 
 const ADDRESS = "m1.test:5432";
-const PATIENCE = { ...patienceOf(clusterState().spec), hostMs: 1_000, streamMs: 2_000 };
+const PATIENCE = { ...failureTimeoutsOf(clusterState().spec), hostMs: 1_000, streamMs: 2_000 };
 
 interface Moment {
   readonly isHeard?: boolean;
@@ -36,14 +36,14 @@ function played(at: (nowMs: number) => Moment) {
     });
     const wal = isHeard ? { lsn: lsn(is.hasMore ? 200 : 100), atMs: nowMs } : null;
     const upstream = { address: ADDRESS, isFar: false, heardAtMs, wal, unacknowledgedMs };
-    const verdict = watch.note({ postgres, upstream, waitsForDisk, patience: PATIENCE }, nowMs);
+    const verdict = watch.observe({ postgres, upstream, waitsForDisk, patience: PATIENCE }, nowMs);
     const { walReceiver, unfedMs = 0 } = verdict.postgres as StandbyStatus;
     expect(walReceiver?.quiet).toBeUndefined();
-    if (verdict.asks) first.asked ??= nowMs;
-    if (verdict.asks && answers) watch.noteAnswer(ADDRESS, nowMs + 5);
+    if (verdict.shouldProbe) first.asked ??= nowMs;
+    if (verdict.shouldProbe && answers) watch.recordProbeAnswer(ADDRESS, nowMs + 5);
     if (walReceiver?.silentMs !== undefined) first.silent ??= nowMs;
     if (walReceiver?.status === "silent") first.over ??= nowMs;
-    if (verdict.whyRedial !== null) first.redial ??= nowMs;
+    if (verdict.whyReconnect !== null) first.redial ??= nowMs;
     if (unfedMs >= PATIENCE.streamMs) first.unfed ??= nowMs;
   }
   return first;

@@ -5,7 +5,7 @@ import { SubscriptionWatch } from "../../../src/agent/replication/subscription-w
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { err } from "../../../src/base/result.ts";
-import type { ExposedTables, SubscriptionTrouble } from "../../../src/cluster/replication/subscriptions.ts";
+import type { ExposedTables, SubscriptionProblem } from "../../../src/cluster/replication/subscriptions.ts";
 import { drive } from "../../support/drive.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -32,7 +32,7 @@ async function troublesAfter(featureLevel: number, looks: readonly (ExposedTable
   const { ports } = living({ featureLevel });
   const consensus = ports.consensus();
   if (consensus === null) throw new Error("the fixture has one");
-  const seen: (readonly SubscriptionTrouble[])[] = [];
+  const seen: (readonly SubscriptionProblem[])[] = [];
   const done = Promise.withResolvers<void>();
   const clock: Clock = {
     nowMs: () => 0,

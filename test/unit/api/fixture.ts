@@ -18,7 +18,7 @@ import type { ExistingServer } from "../../../src/cluster/adopt/existing-server.
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Command, Outcome } from "../../../src/cluster/command.ts";
 import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../../../src/cluster/consensus.ts";
-import type { Fork } from "../../../src/cluster/failover/fork.ts";
+import type { DivergedWal } from "../../../src/cluster/failover/fork.ts";
 import type { AnswerOf, HostMethod, RequestOf } from "../../../src/cluster/host-calls.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import { WalTimes } from "../../../src/cluster/monitoring/wal-times.ts";
@@ -32,7 +32,7 @@ import type {
 import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts.ts";
 import type { ServerSetting } from "../../../src/cluster/parameters/server-settings.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
-import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
+import type { ClusterState, EpochState } from "../../../src/cluster/state.ts";
 import { hostFactsOf } from "../../support/adopt/host-facts.ts";
 import { AnswerCheck } from "../../support/openapi-answers.ts";
 import type { OpenApi } from "../../support/openapi-requests.ts";
@@ -98,7 +98,7 @@ export function stateOf(over: Partial<ClusterState> = {}): ClusterState {
   };
 }
 
-export function reignOf(over: Partial<Reign> = {}): Reign {
+export function reignOf(over: Partial<EpochState> = {}): EpochState {
   return {
     epoch: 3 as Epoch,
     primaryId: M1,
@@ -213,7 +213,7 @@ export interface Fake {
   changed(): void;
   readonly listenerCount: () => number;
   /** What members m1 and m2 keep; m3 does not say. */
-  forks: readonly Fork[];
+  forks: readonly DivergedWal[];
   existing: Result<ExistingServer, string>;
   /** The answers to calls to a host, by method. */
   readonly hosts: Hosts;
@@ -316,8 +316,8 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       localStatus: () => fake.local,
       stalledReason: () => null,
       startFailure: () => null,
-      founding: () => null,
-      sharedHashes: async () => [],
+      bootstrapWait: () => null,
+      linkSecretHashes: async () => [],
       seenLsn: () => null,
       walTimes: () => fake.walTimes,
       ownRemoval: () => fake.ownRemoval,
@@ -348,7 +348,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
         show: () => ({ progress: "looking for the backup", failure: null, result: null }),
       },
       answerDiscovery: async (question) => (question === "sealed" ? "answered" : null),
-      succeedAuthority: async () => NEXT_AUTHORITY,
+      createNextAuthority: async () => NEXT_AUTHORITY,
       measureHost: async () => ({ disks: [], slots: [], lastBackupAtMs: null }),
       certificateListener: () => ({ port: null, problem: null }),
       signRole: async (_signer, { csrPem, role, expiresAtMs }) =>

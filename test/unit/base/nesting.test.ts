@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { DEPTH_MAX, isTooDeep, parseJson, TooDeepError } from "../../../src/base/nesting.ts";
+import { isTooDeep, NESTING_DEPTH_MAX, parseJson, TooDeepError } from "../../../src/base/nesting.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const inLists = (levels: number, inner = ""): string => `${"[".repeat(levels)}${inner}${"]".repeat(levels)}`;
@@ -8,8 +8,8 @@ const inObjects = (levels: number): string => `${'{"a":'.repeat(levels)}1${"}".r
 
 describe("JSON", () => {
   test.each([inLists, inObjects])("is read up to the limit, and no deeper", (nested) => {
-    expect(isTooDeep(parseJson(nested(DEPTH_MAX)))).toBe(false);
-    expect(() => parseJson(nested(DEPTH_MAX + 1))).toThrow(
+    expect(isTooDeep(parseJson(nested(NESTING_DEPTH_MAX)))).toBe(false);
+    expect(() => parseJson(nested(NESTING_DEPTH_MAX + 1))).toThrow(
       wording("json-too-deep", wording("is-nested-deeper-than-levels", "64")),
     );
   });
@@ -20,7 +20,7 @@ describe("JSON", () => {
   });
 
   test("hides no depth behind closing brackets or a backslash in a string", () => {
-    const text = `[${JSON.stringify(`${"]".repeat(500)}\\`)},${inLists(DEPTH_MAX)}]`;
+    const text = `[${JSON.stringify(`${"]".repeat(500)}\\`)},${inLists(NESTING_DEPTH_MAX)}]`;
     expect(() => parseJson(text)).toThrow(TooDeepError);
   });
 
@@ -30,7 +30,7 @@ describe("JSON", () => {
   });
 
   test("is refused as text exactly when its value is too deep", () => {
-    const levels = fc.integer({ min: DEPTH_MAX - 4, max: DEPTH_MAX + 1 });
+    const levels = fc.integer({ min: NESTING_DEPTH_MAX - 4, max: NESTING_DEPTH_MAX + 1 });
     fc.assert(
       fc.property(fc.json(), levels, (inner, count) => {
         const text = inLists(count, inner);

@@ -1,6 +1,6 @@
 /** Text as people save it: the same letters whatever the encoding, or the reason why not. */
 import { describe, expect, test } from "bun:test";
-import { decodeText, hiddenCharacter, plainText } from "../../../src/base/plain-text.ts";
+import { decodeText, describeHiddenCharacter, plainText } from "../../../src/base/plain-text.ts";
 import { recorded } from "../../support/wording/outputs.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -38,9 +38,9 @@ describe("text is refused", () => {
 });
 
 test("an invisible character is reported by its name", () => {
-  expect(hiddenCharacter("a\u00a0b")).toContain("U+00A0");
-  expect(hiddenCharacter("a\u00a0b")).toEqual(recorded("no-break-space"));
-  expect(hiddenCharacter("a\u200bb")).toContain("U+200B");
-  expect(hiddenCharacter("a\u200bb")).toEqual(recorded("zero-width-space"));
-  expect(hiddenCharacter("a b")).toBeNull();
+  expect(describeHiddenCharacter("a\u00a0b")).toContain("U+00A0");
+  expect(describeHiddenCharacter("a\u00a0b")).toEqual(recorded("no-break-space"));
+  expect(describeHiddenCharacter("a\u200bb")).toContain("U+200B");
+  expect(describeHiddenCharacter("a\u200bb")).toEqual(recorded("zero-width-space"));
+  expect(describeHiddenCharacter("a b")).toBeNull();
 });

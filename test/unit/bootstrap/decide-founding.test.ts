@@ -2,29 +2,33 @@
 import { describe, expect, test } from "bun:test";
 import { err, ok } from "../../../src/base/result.ts";
 import { decideAdmission } from "../../../src/bootstrap/decide-admission.ts";
-import { decideFounding, type FoundingView, type Heard } from "../../../src/bootstrap/decide-founding.ts";
+import {
+  type BootstrapView,
+  decideBootstrap,
+  type HostAnswer,
+} from "../../../src/bootstrap/decide-founding.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
-import type { Presence, Standing } from "../../../src/bootstrap/presence.ts";
+import type { HostState, Presence } from "../../../src/bootstrap/presence.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { stateOf } from "../api/fixture.ts";
 
-function presence(name: string, standing: Standing = { kind: "empty", appoints: "i1" }): Presence {
+function presence(name: string, standing: HostState = { kind: "empty", appoints: "i1" }): Presence {
   return { instance: name.replace("m", "i"), name, clusterName: "orders", standing };
 }
 
-function heard(said: Presence): Heard {
+function heard(said: Presence): HostAnswer {
   return { address: `${said.name}:8008`, presence: said, problem: null };
 }
 
-const SILENT: Heard = { address: "m3:8008", presence: null, problem: "nothing answers" };
+const SILENT: HostAnswer = { address: "m3:8008", presence: null, problem: "nothing answers" };
 const ALL = ["m1", "m2", "m3"].map((name) => heard(presence(name)));
-const member = (clusterId: string, isInitialized: boolean): Standing => ({
+const member = (clusterId: string, isInitialized: boolean): HostState => ({
   kind: "member",
   clusterId,
   isInitialized,
 });
 
-function decide(heardOf: readonly Heard[], over: Partial<FoundingView> = {}) {
+function decide(heardOf: readonly HostAnswer[], over: Partial<BootstrapView> = {}) {
   const view = {
     instance: "i1",
     clusterName: "orders",
@@ -32,7 +36,7 @@ function decide(heardOf: readonly Heard[], over: Partial<FoundingView> = {}) {
     formerCluster: null,
     heard: heardOf,
   };
-  return decideFounding({ ...view, ...over });
+  return decideBootstrap({ ...view, ...over });
 }
 
 describe("an empty member", () => {
@@ -60,7 +64,7 @@ describe("an empty member", () => {
     expect(decide([self, there, heard(presence("m3"))])).toMatchObject({ kind: "join" });
   });
 
-  test.each<[string, readonly Heard[], Partial<FoundingView>, object]>([
+  test.each<[string, readonly HostAnswer[], Partial<BootstrapView>, object]>([
     ["somebody is silent", [...ALL.slice(0, 2), SILENT], {}, { kind: "wait", appoints: null }],
     ["two addresses are of one member", [...ALL.slice(0, 2), ...ALL.slice(0, 1)], {}, { kind: "wait" }],
     ["it is not in the list", ALL, { instance: "i9" }, { kind: "wait" }],

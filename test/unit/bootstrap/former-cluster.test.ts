@@ -3,12 +3,12 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { holdForStorage, storagePlacesOf } from "../../../src/bootstrap/former-cluster.ts";
+import { holdForStorage, storageLocationsOf } from "../../../src/bootstrap/former-cluster.ts";
 import type { SitePlan } from "../../../src/bootstrap/founder-options.ts";
 import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
 import type { HostTool } from "../../../src/cluster/backup/backup-tool.ts";
 import type { MemberProcessOptions } from "../../../src/host/member-options.ts";
-import { StorageLook } from "../../../src/host/members/storage-look.ts";
+import { BackupStorageProbe } from "../../../src/host/members/storage-look.ts";
 import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
 import { findPostgres } from "../../support/postgres/find-postgres.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
@@ -24,7 +24,7 @@ const PGBACKREST = {
   repository: null,
 } as const;
 
-const placesOf = (tool: HostTool | null, plan: SitePlan | null) => storagePlacesOf(tool, plan, "orders");
+const placesOf = (tool: HostTool | null, plan: SitePlan | null) => storageLocationsOf(tool, plan, "orders");
 
 test("where no place is named, the stanza of the cluster's name is tried", () => {
   expect(placesOf(null, null)).toMatchObject({
@@ -132,7 +132,7 @@ describe("a look into the storage", () => {
       selfCommand: [],
       config: { postgres, watchdog: { mode: "off" } },
     };
-    const storage = new StorageLook(options as unknown as MemberProcessOptions);
+    const storage = new BackupStorageProbe(options as unknown as MemberProcessOptions);
     const findingsOf = async (stanza: string | null) => {
       const places = placesOf({ ...PGBACKREST, program: "/bin/false", stanza }, null);
       while (storage.findingsIn(places) === null) await Bun.sleep(10);

@@ -9,35 +9,35 @@ describe("sealed text", () => {
   const seal = new Seal(SECRET);
 
   test("is opened with the same secret, for the same context", () => {
-    const closed = seal.close("Grüße", "question");
+    const closed = seal.encrypt("Grüße", "question");
     expect(closed).toMatch(/^[A-Za-z0-9_-]+$/);
-    expect(new Seal(SECRET).open(closed, "question")).toBe("Grüße");
-    expect(seal.close("Grüße", "question")).not.toBe(closed);
+    expect(new Seal(SECRET).decrypt(closed, "question")).toBe("Grüße");
+    expect(seal.encrypt("Grüße", "question")).not.toBe(closed);
   });
 
   test("stays closed to another secret, in another context, and when it is damaged", () => {
-    const closed = seal.close("text", "question");
+    const closed = seal.encrypt("text", "question");
     const damaged = closed.replace(/.$/, (last) => (last === "A" ? "Q" : "A"));
-    expect(new Seal(`${SECRET}.`).open(closed, "question")).toBeNull();
-    expect(seal.open(closed, "another question")).toBeNull();
+    expect(new Seal(`${SECRET}.`).decrypt(closed, "question")).toBeNull();
+    expect(seal.decrypt(closed, "another question")).toBeNull();
     expect([damaged, closed.slice(0, 20), "", "no text of ours at all, but long enough"]).toSatisfy((all) =>
-      all.every((each) => seal.open(each, "question") === null),
+      all.every((each) => seal.decrypt(each, "question") === null),
     );
   });
 
   test("carries a question, and an answer that fits no other question", async () => {
-    const asked = seal.close(JSON.stringify({ kind: "presence" }), "question");
+    const asked = seal.encrypt(JSON.stringify({ kind: "presence" }), "question");
     const answered = await answerSealed(seal, asked, async ({ kind }) => ({ kind: "refused", why: kind }));
-    expect(seal.open(answered ?? "", asked)).toBe('{"kind":"refused","why":"presence"}');
-    expect(seal.open(answered ?? "", "question")).toBeNull();
+    expect(seal.decrypt(answered ?? "", asked)).toBe('{"kind":"refused","why":"presence"}');
+    expect(seal.decrypt(answered ?? "", "question")).toBeNull();
     // Its own answer, sent back as a question.
     expect(await answerSealed(seal, answered ?? "", async () => ({ kind: "refused", why: "" }))).toBeNull();
   });
 
   test("of another release is answered with what is wrong", async () => {
-    const asked = seal.close('{"kind":"later"}', "question");
+    const asked = seal.encrypt('{"kind":"later"}', "question");
     const answered = await answerSealed(seal, asked, async () => ({ kind: "join-token", token: "t" }));
-    expect(seal.open(answered ?? "", asked)).toContain(wording("another-release"));
+    expect(seal.decrypt(answered ?? "", asked)).toContain(wording("another-release"));
   });
 });
 

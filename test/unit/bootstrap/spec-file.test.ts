@@ -8,9 +8,9 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { decideFirstStart, type FirstStartView } from "../../../src/bootstrap/decide-first-start.ts";
 import { decideLink } from "../../../src/bootstrap/decide-link.ts";
-import type { FounderOptions, SitePlan } from "../../../src/bootstrap/founder-options.ts";
-import { LinkDoor } from "../../../src/bootstrap/link-door.ts";
-import type { FileNews, Presence, Question } from "../../../src/bootstrap/presence.ts";
+import type { BootstrapperOptions, SitePlan } from "../../../src/bootstrap/founder-options.ts";
+import { LinkResponder } from "../../../src/bootstrap/link-door.ts";
+import type { Presence, Question, SpecFileStatus } from "../../../src/bootstrap/presence.ts";
 import { Seal } from "../../../src/bootstrap/sealed.ts";
 import * as reader from "../../../src/cli/spec/read-spec.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -37,7 +37,7 @@ const PLAN: SitePlan = {
 };
 
 describe("the leader of a cluster without data", () => {
-  const host = (name: string, file: Partial<FileNews> | null = {}): Presence => ({
+  const host = (name: string, file: Partial<SpecFileStatus> | null = {}): Presence => ({
     instance: name,
     name,
     clusterName: "east",
@@ -48,16 +48,16 @@ describe("the leader of a cluster without data", () => {
     decideFirstStart({
       plan: ok(PLAN),
       own: host("m1"),
-      heard: [{ address: "m2:8008", presence: other, problem: other === null ? "silent" : null }],
+      hostAnswers: [{ address: "m2:8008", presence: other, problem: other === null ? "silent" : null }],
       size: 2,
-      appliedMark: "a",
+      appliedPlanHash: "a",
       ...view,
     });
   const holds = (words: string) => ({ why: expect.stringContaining(words) });
 
   test("applies the present file before it initializes", () => {
-    expect(decide(host("m2"), { appliedMark: null }).kind).toBe("apply");
-    expect(decide(host("m2"), { appliedMark: "earlier" }).kind).toBe("apply");
+    expect(decide(host("m2"), { appliedPlanHash: null }).kind).toBe("apply");
+    expect(decide(host("m2"), { appliedPlanHash: "earlier" }).kind).toBe("apply");
     expect(decide(host("m2")).kind).toBe("initialize");
     expect(decide(host("m2", null), { plan: ok(null), own: host("m1", null) }).kind).toBe("initialize");
   });
@@ -135,11 +135,11 @@ describe("a shared secret", () => {
   test("opens only the link's question, and shows an empty site only if that names this cluster", async () => {
     const state = { ...east, initialization: null, reign: null };
     const options = { member: () => ({ consensus: { state } }), log: { warn: () => {} } };
-    const door = new LinkDoor(options as unknown as FounderOptions, () => "");
+    const door = new LinkResponder(options as unknown as BootstrapperOptions, () => "");
     const ask = async (question: Question, seal = new Seal(WEST.secret, "link")) => {
-      const asked = seal.close(JSON.stringify(question), "question");
+      const asked = seal.encrypt(JSON.stringify(question), "question");
       const answer = await door.answer(asked, ok({ ...PLAN, followers: [WEST] }));
-      return answer === null ? null : JSON.parse(seal.open(answer, asked) ?? "").kind;
+      return answer === null ? null : JSON.parse(seal.decrypt(answer, asked) ?? "").kind;
     };
     expect(await ask(ASKED, new Seal("another secret", "link"))).toBeNull();
     expect(await ask({ kind: "join-token", instance: "i", name: "m9", address: "m9:8008" })).toBe("refused");

@@ -3,26 +3,26 @@
  * cluster state years later. They read like sentences, but they are formats: to show other words, translate them where they are printed.
  */
 import { expect, test } from "bun:test";
-import { KEPT_AS_IT_IS } from "../../../src/cluster/adopt/existing-data.ts";
+import { DATA_UNCHANGED_PHRASE } from "../../../src/cluster/adopt/existing-data.ts";
 import { completeMessage } from "../../../src/cluster/backup/backup.ts";
-import { placeOfStanza } from "../../../src/cluster/backup/backup-tool.ts";
-import { RESTORED_LOSS } from "../../../src/cluster/backup/restore.ts";
+import { describeStanzaLocation } from "../../../src/cluster/backup/backup-tool.ts";
+import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
 import { BY_PREFERRED_ZONE } from "../../../src/cluster/failover/placement.ts";
-import { BY_WINDOW } from "../../../src/cluster/members/window.ts";
-import { FROM_BACKUP } from "../../../src/cluster/replication/backup-clone.ts";
-import { AWAITS_CHECKPOINT, AWAITS_FILE_LIST } from "../../../src/cluster/replication/copies.ts";
-import { ENDS_AT_START } from "../../../src/cluster/status/start-failure.ts";
+import { WINDOW_AUTHOR } from "../../../src/cluster/members/window.ts";
+import { BACKUP_PHASE_PREFIX } from "../../../src/cluster/replication/backup-clone.ts";
+import { PHASE_AWAITING_CHECKPOINT, PHASE_LISTING_FILES } from "../../../src/cluster/replication/copies.ts";
+import { EXITS_AT_START_PREFIX } from "../../../src/cluster/status/start-failure.ts";
 
 test.each([
-  [RESTORED_LOSS, "the data was restored to an earlier time"],
-  [completeMessage("b1", placeOfStanza("orders")), "b1 is complete in pgBackRest's stanza orders"],
+  [RESTORE_LOSS_TEXT, "the data was restored to an earlier time"],
+  [completeMessage("b1", describeStanzaLocation("orders")), "b1 is complete in pgBackRest's stanza orders"],
   [BY_PREFERRED_ZONE, "preferred zone"],
-  [BY_WINDOW, "maintenance window"],
-  [FROM_BACKUP, "from backup "],
-  [AWAITS_CHECKPOINT, "waiting for a checkpoint"],
-  [AWAITS_FILE_LIST, "listing the source's files"],
-  [ENDS_AT_START, "PostgreSQL ends at each start"],
-  [KEPT_AS_IT_IS, "is kept as it is"],
+  [WINDOW_AUTHOR, "maintenance window"],
+  [BACKUP_PHASE_PREFIX, "from backup "],
+  [PHASE_AWAITING_CHECKPOINT, "waiting for a checkpoint"],
+  [PHASE_LISTING_FILES, "listing the source's files"],
+  [EXITS_AT_START_PREFIX, "PostgreSQL ends at each start"],
+  [DATA_UNCHANGED_PHRASE, "is kept as it is"],
 ])("'%s' is worded as release 0.5.0 writes and recognizes it", (present, released) => {
   expect(present).toBe(released);
 });

@@ -129,7 +129,7 @@ describe("a valid configuration", () => {
         listen: { host: "::", port: 5432 },
         advertise: "m1.example:5432",
         backupTool: null,
-        rehearsalDir: null,
+        restoreTestDir: null,
         socketDir: "/tmp",
         certificateNames: ["orders-db.example", "10.0.0.100"],
         user: "pg",

@@ -4,9 +4,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterId } from "../../../src/base/ids.ts";
-import type { Claim, FormerCluster, HeardFormer } from "../../../src/cluster/members/former-clusters.ts";
-import { FormerWatch } from "../../../src/consensus/former-watch.ts";
-import { LifeEvidence } from "../../../src/consensus/life-evidence.ts";
+import type {
+  FormerCluster,
+  ReplacementClaim,
+  RunningFormerMember,
+} from "../../../src/cluster/members/former-clusters.ts";
+import { FormerClusterWatch } from "../../../src/consensus/former-watch.ts";
+import { RecoveryEvidence } from "../../../src/consensus/life-evidence.ts";
 import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
 import { PeerTransport } from "../../../src/peer/transport.ts";
 import { clusterState, id } from "../../support/situation.ts";
@@ -39,25 +43,25 @@ async function host(
   const proof = { certificatePem: signed.value, privateKeyPem, authorityPem: authority.certificatePem };
   const seen = {
     formerClusters: [] as FormerCluster[],
-    heard: [] as readonly HeardFormer[],
+    heard: [] as readonly RunningFormerMember[],
     isStopped: false,
     nowMs: 0,
     wallMs: 2 * RECOVERED_AT_MS,
     hasLeader: false,
     isConnected: false,
   };
-  const watch: FormerWatch = new FormerWatch({
+  const watch: FormerClusterWatch = new FormerClusterWatch({
     clusterId,
     selfId: memberId,
     workedAtMs,
-    evidence: new LifeEvidence(disk, log),
+    evidence: new RecoveryEvidence(disk, log),
     state: () => ({ members: clusterState().members, formerClusters: seen.formerClusters }),
     credentials: () => transport.credentials(),
     isConnected: () => seen.isConnected,
     hasLeader: () => seen.hasLeader,
     nowMs: () => seen.nowMs,
     wallMs: () => seen.wallMs,
-    onHeard: (heard) => Object.assign(seen, { heard }),
+    onFormerMembersChanged: (heard) => Object.assign(seen, { heard }),
     onReplaced: () => Object.assign(seen, { isStopped: true }),
     log,
   });
@@ -66,7 +70,9 @@ async function host(
     identity: { clusterId, memberId, recoveryEpoch: 0, ...proof },
     listen: "127.0.0.1:0",
     log,
-    ...(isOldRelease ? {} : { onStranger: (socket, stranger) => void watch.meet(socket, stranger) }),
+    ...(isOldRelease
+      ? {}
+      : { onStranger: (socket, stranger) => void watch.handleForeignMember(socket, stranger) }),
     events: {
       onMessage: nothing,
       onStatus: nothing,
@@ -74,8 +80,8 @@ async function host(
       onCall: noCall,
       onBulkCall: noCall,
       onRemoved: nothing,
-      onOtherDisk: nothing,
-      onHeard: nothing,
+      onDiskMismatch: nothing,
+      onContact: nothing,
       onConnected: nothing,
     },
   });
@@ -90,7 +96,11 @@ async function host(
 
 type Host = Awaited<ReturnType<typeof host>>;
 
-async function survivorOf(formers: readonly Host[], claim: Claim, disk = newDisk()): Promise<Host> {
+async function survivorOf(
+  formers: readonly Host[],
+  claim: ReplacementClaim,
+  disk = newDisk(),
+): Promise<Host> {
   const survivor = await host("m2", NEW, { disk });
   const members = formers.map(({ id, name, peerAddress }) => ({ id, name, peerAddress }));
   survivor.formerClusters = [
@@ -101,7 +111,7 @@ async function survivorOf(formers: readonly Host[], claim: Claim, disk = newDisk
 
 function lookUntil(survivor: Host, what: string, isSo: () => boolean) {
   return untilTrue(what, async () => {
-    await survivor.watch.look();
+    await survivor.watch.poll();
     return isSo();
   });
 }
@@ -136,7 +146,7 @@ test("one objection keeps all running, also while that member is away, until an 
   objecting.close();
   survivor.nowMs += 60_000;
   await lookUntil(survivor, "one is heard", () => reasons(survivor) === "m1 lived-on");
-  await survivor.watch.look();
+  await survivor.watch.poll();
   expect([agreeing.isStopped, objecting.isStopped]).toEqual([false, false]);
   survivor.formerClusters = survivor.formerClusters.map((each) => ({ ...each, claim: "confirmed" }));
   await lookUntil(survivor, "it stops", () => agreeing.isStopped);
@@ -145,7 +155,7 @@ test("one objection keeps all running, also while that member is away, until an 
 /** The verdict on a member, after as many rounds as stop one that agrees. */
 async function fateOf(former: Host, drill: Host): Promise<string> {
   await lookUntil(drill, "it answers", () => former.isStopped || /lived-on|survivor-/.test(reasons(drill)));
-  await drill.watch.look();
+  await drill.watch.poll();
   return former.isStopped ? "stopped" : reasons(drill);
 }
 
@@ -183,7 +193,7 @@ test("a drill that is first heard after a pause stops nobody", async () => {
   former.hasLeader = true;
   for (const sinceMs of [-500, 500, 20_000]) {
     former.wallMs = RECOVERED_AT_MS + sinceMs;
-    await former.watch.look();
+    await former.watch.poll();
   }
   expect(await fateOf(former, await survivorOf([former], "presumed"))).toBe("m1 lived-on");
 });
@@ -195,8 +205,11 @@ test.each([
   "a member that last had a leader at %d ms, and first hears of the recovery after a boot: %s",
   async (wallMs, fate) => {
     const before = Object.assign(await host("m1", OLD), { hasLeader: true, wallMs });
-    await before.watch.look();
-    await untilTrue("it is noted", async () => new LifeEvidence(before.disk, log).ledBeforeMs === wallMs);
+    await before.watch.poll();
+    await untilTrue(
+      "it is noted",
+      async () => new RecoveryEvidence(before.disk, log).lastHadLeaderAtMs === wallMs,
+    );
     const booted = await host("m1", OLD, { disk: before.disk });
     expect(await fateOf(booted, await survivorOf([booted], "presumed"))).toBe(fate);
   },
@@ -212,14 +225,14 @@ test("objections that cannot be read are no consent", async () => {
 test("an objection that the disk refuses holds, and is written later", () => {
   const disk = join(newDisk(), "missing");
   const warned: string[] = [];
-  const evidence = new LifeEvidence(disk, { ...log, warn: (event) => void warned.push(event) });
+  const evidence = new RecoveryEvidence(disk, { ...log, warn: (event) => void warned.push(event) });
   const recovery = { clusterId: OLD, survivorId: id("m2"), recoveredAtMs: RECOVERED_AT_MS };
-  evidence.keep(recovery, "lived-on");
+  evidence.recordObjection(recovery, "lived-on");
   evidence.flush();
   expect([evidence.objectionTo(recovery), warned]).toEqual(["lived-on", ["member.evidence-not-kept"]]);
   mkdirSync(disk);
   evidence.flush();
-  expect(new LifeEvidence(disk, log).objectionTo(recovery)).toBe("lived-on");
+  expect(new RecoveryEvidence(disk, log).objectionTo(recovery)).toBe("lived-on");
 });
 
 test("a drill tells nobody, and reports who runs", async () => {

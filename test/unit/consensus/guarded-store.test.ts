@@ -56,7 +56,11 @@ test("on a full disk the same batch is written into the reserve; the same holds 
   const compact = () => {
     compacted += 1;
   };
-  expect([guarded.keepRoom(compact), guarded.keepRoom(compact), compacted]).toEqual([true, false, 1]);
+  expect([guarded.checkFreeSpace(compact), guarded.checkFreeSpace(compact), compacted]).toEqual([
+    true,
+    false,
+    1,
+  ]);
   const compacting = world([full(), "taken"]);
   compacting.guarded.compact(5 as LogIndex);
   expect([compacting.at.reused, compacting.guarded.isFull]).toEqual([1, true]);
@@ -75,7 +79,7 @@ test("a full disk is noticed before a write fails, and so is room on it, by one 
   const { at, lines, guarded } = world([]);
   const after = (ms: number) => {
     at.nowMs += ms;
-    return [guarded.keepRoom(() => lines.push("compacted")), guarded.isFull];
+    return [guarded.checkFreeSpace(() => lines.push("compacted")), guarded.isFull];
   };
   expect(after(0)).toEqual([false, false]);
   at.hasRoom = false;
@@ -99,5 +103,7 @@ test("the duration of commits is measured", () => {
     at.commitMs = commitMs;
     guarded.commit(BATCH);
   }
-  expect([guarded.commits.worstMs(at.nowMs), guarded.commits.slowCount(at.nowMs)]).toEqual([400, 1]);
+  expect([guarded.commitDurations.worstMs(at.nowMs), guarded.commitDurations.slowCount(at.nowMs)]).toEqual([
+    400, 1,
+  ]);
 });

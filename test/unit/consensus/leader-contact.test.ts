@@ -10,17 +10,17 @@ async function gone(id: MemberId, ask: (contact: LeaderContact) => boolean): Pro
     nowMs: () => 0,
     leaderId: () => M1,
     isRefusing: async () => ask(contact),
-    onGone: (each) => ids.push(each),
+    onLeaderExited: (each) => ids.push(each),
   });
-  await contact.missed(id, "while its connection stands");
-  contact.broke();
-  await contact.missed(id, "afterwards");
+  await contact.onConnectionFailed(id, "while its connection stands");
+  contact.recordDisconnect();
+  await contact.onConnectionFailed(id, "afterwards");
   return ids;
 }
 
 test("a leader is gone when its connection broke, its port refuses, and it was not heard meanwhile", async () => {
   const heardMeanwhile = (contact: LeaderContact) => {
-    contact.heard();
+    contact.recordContact();
     return true;
   };
   expect(await gone(M1, () => true)).toEqual([M1]);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
-import { CALM_MS } from "../../../src/consensus/leadership/hand-over.ts";
+import { TRANSFER_COOLDOWN_MS } from "../../../src/consensus/leadership/hand-over.ts";
 import { LeaderWatch, type LeaderWatchPorts } from "../../../src/consensus/leadership/leader-watch.ts";
 import type { HashReport } from "../../../src/consensus/status/compare-hashes.ts";
 import type { NodeStatus } from "../../../src/raft/node.ts";
@@ -31,8 +31,8 @@ function world(ports: Partial<LeaderWatchPorts> = {}) {
       told.push(`to ${to}`);
       return null;
     },
-    accuse: (id, index, hash) => told.push(`accuse ${id} ${index} ${hash}`),
-    endSelf: (index) => told.push(`end ${index}`),
+    notifyDiverged: (id, index, hash) => told.push(`accuse ${id} ${index} ${hash}`),
+    failAsDiverged: (index) => told.push(`end ${index}`),
     ...ports,
   });
   return { at, told, look: () => watch.look(STATUS, 0), watch };
@@ -51,7 +51,7 @@ test("a slow leader transfers the leadership once, waits, and tries again", () =
   at.nowMs += 500;
   look();
   expect(told).toEqual([`to ${M2}`, "raft.handing-over"]);
-  for (const endMs = at.nowMs + CALM_MS - 1000; at.nowMs < endMs; ) {
+  for (const endMs = at.nowMs + TRANSFER_COOLDOWN_MS - 1000; at.nowMs < endMs; ) {
     at.nowMs += 1000;
     look();
   }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { EventLoopDelay } from "../../../src/consensus/status/event-loop-delay.ts";
-import { RECENT_MS, SlidingMax } from "../../../src/consensus/status/sliding-max.ts";
+import { SLIDING_WINDOW_MS, SlidingMax } from "../../../src/consensus/status/sliding-max.ts";
 
 test("the maximum of the last ten seconds, and how often it was slow", () => {
   const recent = new SlidingMax(250);
@@ -9,7 +9,9 @@ test("the maximum of the last ten seconds, and how often it was slow", () => {
   recent.add(3, 150);
   recent.add(300, 4000);
   expect([recent.worstMs(4000), recent.slowCount(4000), recent.count(4000)]).toEqual([900, 2, 3]);
-  expect([recent.worstMs(100 + RECENT_MS), recent.slowCount(100 + RECENT_MS)]).toEqual([300, 1]);
+  expect([recent.worstMs(100 + SLIDING_WINDOW_MS), recent.slowCount(100 + SLIDING_WINDOW_MS)]).toEqual([
+    300, 1,
+  ]);
   expect(recent.worstMs(60_000)).toBe(0);
   for (let nowMs = 0; nowMs < 100_000; nowMs += 10) recent.add(nowMs / 1000, nowMs);
   expect(recent.worstMs(100_000)).toBeCloseTo(99.99);

@@ -14,13 +14,13 @@ const seen = (board: ObservationBoard, id: MemberId = M2) =>
 
 test("a status counts from when it was true, and an older one never replaces it", () => {
   const board = new ObservationBoard(M1);
-  expect(board.takeStatus(M2, aged(5, 30), 100)).toBe(true);
+  expect(board.recordStatus(M2, aged(5, 30), 100)).toBe(true);
   expect(seen(board)).toMatchObject({ statusAtMs: 70, status: { sequence: 5 } });
-  expect(board.takeStatus(M2, aged(4), 110)).toBe(false);
+  expect(board.recordStatus(M2, aged(4), 110)).toBe(false);
   expect(seen(board)?.status.sequence).toBe(5);
   // The same one again: true for longer, but no news.
   const { version } = board;
-  expect(board.takeStatus(M2, aged(5, 10), 120)).toBe(false);
+  expect(board.recordStatus(M2, aged(5, 10), 120)).toBe(false);
   expect(seen(board)?.statusAtMs).toBe(110);
   expect(board.version).toBe(version);
 });
@@ -28,21 +28,21 @@ test("a status counts from when it was true, and an older one never replaces it"
 test("a repeated status is not a change, until another member leads", () => {
   const board = new ObservationBoard(M1);
   const again = (sequence: number) => ({ status: status(M2, sequence, "idle"), ageMs: 0 });
-  board.takeStatus(M2, again(1), 100);
-  const { version, news } = board;
-  expect(board.takeStatus(M2, again(2), 200)).toBe(false);
-  expect([board.version, board.news]).toEqual([version, news]);
+  board.recordStatus(M2, again(1), 100);
+  const { version, significantVersion: news } = board;
+  expect(board.recordStatus(M2, again(2), 200)).toBe(false);
+  expect([board.version, board.significantVersion]).toEqual([version, news]);
   expect(seen(board)).toMatchObject({ statusAtMs: 200, status: { sequence: 2 } });
   board.setLeader(M3);
-  expect(board.takeStatus(M2, again(3), 300)).toBe(true);
+  expect(board.recordStatus(M2, again(3), 300)).toBe(true);
 });
 
 test("a restarted member's status replaces the old one for good", () => {
   const board = new ObservationBoard(M1);
-  board.takeStatus(M2, aged(50), 100);
-  board.takeStatus(M2, aged(1, 0, "b"), 200);
+  board.recordStatus(M2, aged(50), 100);
+  board.recordStatus(M2, aged(1, 0, "b"), 200);
   expect(seen(board)).toMatchObject({ statusAtMs: 200, status: { sequence: 1, bootId: "b" } });
-  board.takeStatus(M2, aged(51), 300);
+  board.recordStatus(M2, aged(51), 300);
   expect(seen(board)?.status.bootId).toBe("b");
 });
 
@@ -55,7 +55,7 @@ test("a leader trusts its own connections, and the others trust the leader's, ex
     isConnected: true,
   });
   board.setLeader(M3);
-  board.takeDigest([entry(M2), entry(M3), entry(M1)], 100);
+  board.recordDigest([entry(M2), entry(M3), entry(M1)], 100);
   expect(seen(board)).toMatchObject({ isConnected: true, statusAtMs: 80, heardAtMs: 95 });
   expect(seen(board, M3)?.isConnected).toBe(false);
   // What others say of us we know better.
@@ -73,16 +73,16 @@ test("a leader trusts its own connections, and the others trust the leader's, ex
 test("a status from before a broken connection does not count until the member is heard again", () => {
   const board = new ObservationBoard(M1);
   board.setConnected(M2, true);
-  board.takeStatus(M2, aged(1), 100);
+  board.recordStatus(M2, aged(1), 100);
   expect(seen(board)?.isPast).toBeUndefined();
   board.setConnected(M2, false);
   board.setConnected(M2, true);
   expect(seen(board)).toMatchObject({ isConnected: true, isPast: true });
   // Told again by somebody else, it is no newer.
-  board.takeStatus(M2, aged(1, 50), 200);
+  board.recordStatus(M2, aged(1, 50), 200);
   expect(seen(board)?.isPast).toBe(true);
   const { version } = board;
-  board.takeStatus(M2, aged(2), 300);
+  board.recordStatus(M2, aged(2), 300);
   expect(seen(board)?.isPast).toBeUndefined();
   expect(board.version).toBeGreaterThan(version);
 });
@@ -92,18 +92,18 @@ test("a status that the leader told of as unreachable does not count when the me
   const told = (sequence: number, isConnected: boolean) => [
     { status: aged(sequence).status, statusAgeMs: 0, heardAgeMs: 0, isConnected },
   ];
-  board.takeDigest(told(2, false), 100);
-  board.takeDigest(told(2, true), 200);
+  board.recordDigest(told(2, false), 100);
+  board.recordDigest(told(2, true), 200);
   expect(seen(board)).toMatchObject({ isConnected: true, isPast: true });
-  board.takeDigest(told(3, true), 300);
+  board.recordDigest(told(3, true), 300);
   expect(seen(board)?.isPast).toBeUndefined();
 });
 
 test("hearing a member again is not a change, and a removed member is forgotten", () => {
   const board = new ObservationBoard(M1);
-  board.takeStatus(M2, aged(1), 100);
+  board.recordStatus(M2, aged(1), 100);
   const { version } = board;
-  board.heard(M2, 400);
+  board.recordContact(M2, 400);
   expect(seen(board)?.heardAtMs).toBe(400);
   expect(board.version).toBe(version);
   board.keepOnly(new Set([M1]));
@@ -112,11 +112,11 @@ test("hearing a member again is not a change, and a removed member is forgotten"
 
 test("a late status from before a restart does not replace the present one", () => {
   const board = new ObservationBoard(M1);
-  board.takeStatus(M2, aged(1, 0, "second"), 1_000);
+  board.recordStatus(M2, aged(1, 0, "second"), 1_000);
   const late = { ...aged(9, 500, "first"), statusAgeMs: 500, heardAgeMs: 500, isConnected: true };
-  board.takeDigest([late], 1_100);
+  board.recordDigest([late], 1_100);
   expect(seen(board)?.status.bootId).toBe("second");
-  board.takeStatus(M2, aged(2, 0, "second"), 1_200);
+  board.recordStatus(M2, aged(2, 0, "second"), 1_200);
   expect(seen(board)?.status.sequence).toBe(2);
 });
 
@@ -127,12 +127,12 @@ test("a restarted member's status wins over every older one, whatever age that c
     ageMs,
   });
   // Read all at once by a process that was frozen: the ages are of when it was sent.
-  board.takeStatus(M2, lived(1, 90, 10), 9_000);
-  board.takeStatus(M2, lived(2, 1, 50), 9_000);
+  board.recordStatus(M2, lived(1, 90, 10), 9_000);
+  board.recordStatus(M2, lived(2, 1, 50), 9_000);
   expect(seen(board)?.status).toMatchObject({ life: 2, sequence: 1 });
-  board.takeStatus(M2, lived(1, 91, 0), 9_100);
+  board.recordStatus(M2, lived(1, 91, 0), 9_100);
   expect(seen(board)?.status).toMatchObject({ life: 2, sequence: 1 });
-  board.takeStatus(M2, lived(2, 2, 0), 9_200);
+  board.recordStatus(M2, lived(2, 2, 0), 9_200);
   expect(seen(board)?.status).toMatchObject({ life: 2, sequence: 2 });
 });
 
@@ -141,10 +141,10 @@ test("a joining member that replays old configurations does not forget who is co
   board.setLeader(M1);
   board.setConnected(M2, true);
   board.keepOnly(new Set([M1]));
-  board.takeStatus(M2, aged(1), 100);
+  board.recordStatus(M2, aged(1), 100);
   expect(seen(board)?.isConnected).toBe(true);
   board.setConnected(M2, false);
   board.keepOnly(new Set([M1]));
-  board.takeStatus(M2, aged(2), 100);
+  board.recordStatus(M2, aged(2), 100);
   expect(seen(board)?.isConnected).toBe(false);
 });

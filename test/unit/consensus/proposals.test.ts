@@ -36,12 +36,12 @@ function newWorld(ports: Partial<ProposalPorts> = {}, countMax = 100) {
   const proposals = new Proposals(
     {
       leader: () => null,
-      proposeHere: (data): Acceptance => {
+      proposeLocally: (data): Acceptance => {
         asked.push(inWords(data));
         return { ok: true, id: at(asked.length) };
       },
       newClientId: () => clients.shift() ?? "none",
-      proposeThere: () => Promise.reject(new PeerError("unreachable", "gone")),
+      proposeToLeader: () => Promise.reject(new PeerError("unreachable", "gone")),
       nowMs: () => 0,
       ...ports,
     },
@@ -59,12 +59,12 @@ function world(ports: Partial<ProposalPorts> = {}, countMax = 100) {
   const { proposals, add } = newWorld(
     {
       leader: () => (isOpen && ports.leader !== undefined ? ports.leader() : null),
-      proposeHere: (data) => {
-        if (isOpen && ports.proposeHere !== undefined) return ports.proposeHere(data);
+      proposeLocally: (data) => {
+        if (isOpen && ports.proposeLocally !== undefined) return ports.proposeLocally(data);
         if (isOpen) commandIds.push(data.kind === "command" ? data.command.id : data.client);
         return { ok: true, id: at(commandIds.length) };
       },
-      ...(ports.proposeThere === undefined ? {} : { proposeThere: ports.proposeThere }),
+      ...(ports.proposeToLeader === undefined ? {} : { proposeToLeader: ports.proposeToLeader }),
     },
     countMax,
   );
@@ -82,7 +82,10 @@ test("without a leader nothing was proposed; if a leader accepted the command, t
   expect(await silent.add("a", 1)).toMatchObject({ kind: "unknown" });
   const unreachable = world({ leader: () => M2 });
   expect(await unreachable.add("a", 1)).toEqual({ kind: "not-proposed", reason: "gone" });
-  const lost = world({ leader: () => M2, proposeThere: () => Promise.reject(new PeerError("lost", "cut")) });
+  const lost = world({
+    leader: () => M2,
+    proposeToLeader: () => Promise.reject(new PeerError("lost", "cut")),
+  });
   expect(await lost.add("a", 1)).toEqual({ kind: "unknown", reason: "cut" });
 });
 
@@ -101,7 +104,7 @@ test("an entry that was lost with its leader is proposed again, and answered onc
 });
 
 test("a final refusal ends the proposal at once", async () => {
-  const { add } = world({ proposeHere: () => ({ ok: false, reason: "too large", isFinal: true }) });
+  const { add } = world({ proposeLocally: () => ({ ok: false, reason: "too large", isFinal: true }) });
   expect(await add("a", 60_000)).toEqual({ kind: "not-proposed", reason: "too large" });
 });
 
@@ -111,7 +114,7 @@ test("a new leader is asked although the old one has not answered, and the old o
   const asked: MemberId[] = [];
   const { proposals, add } = world({
     leader: () => leader,
-    proposeThere: (to) => {
+    proposeToLeader: (to) => {
       asked.push(to);
       return new Promise((resolve) => answers.push(resolve));
     },
@@ -143,12 +146,12 @@ test("too many waiting commands are refused, and so are those that the leader ha
   expect(await add("c", 60_000)).toMatchObject({ kind: "overloaded" });
   await Promise.all(waiting);
   const full = world({
-    proposeHere: () => ({ ok: false, reason: "overloaded", isFinal: false, isOverloaded: true }),
+    proposeLocally: () => ({ ok: false, reason: "overloaded", isFinal: false, isOverloaded: true }),
   });
   expect(await full.add("a", 60_000)).toEqual({ kind: "overloaded", reason: "overloaded" });
   const busy = world({
     leader: () => M2,
-    proposeThere: () => Promise.reject(new PeerError("overloaded", "many calls")),
+    proposeToLeader: () => Promise.reject(new PeerError("overloaded", "many calls")),
   });
   expect(await busy.add("a", 60_000)).toEqual({ kind: "overloaded", reason: "many calls" });
 });

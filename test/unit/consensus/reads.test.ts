@@ -17,11 +17,11 @@ function world(ports: Partial<ReadPorts> = {}, countMax = 10) {
     {
       leader: () => at.leader,
       appliedIndex: () => index(at.applied),
-      readHere: (id) => {
+      requestLocalIndex: (id) => {
         asked.push(id);
         return null;
       },
-      readThere: () => Promise.reject(new Error("gone")),
+      requestLeaderIndex: () => Promise.reject(new Error("gone")),
       ...ports,
     },
     countMax,
@@ -36,7 +36,7 @@ test("a read waits until everything that was committed before it is applied here
   at.applied = 4;
   const read = add();
   expect(asked).toEqual([1]);
-  reads.confirmed([{ id: 1, index: index(6) }]);
+  reads.onLocalIndexes([{ id: 1, index: index(6) }]);
   await settled();
   at.applied = 5;
   reads.raftChanged();
@@ -52,23 +52,23 @@ test("reads that arrive during a question to the leader share the next one, neve
   const first = add();
   const later = [add(), add()];
   expect(asked).toEqual([1]);
-  reads.confirmed([{ id: 1, index: index(5) }]);
+  reads.onLocalIndexes([{ id: 1, index: index(5) }]);
   expect((await first).kind).toBe("reached");
   await settled();
   expect(asked).toEqual([1, 2]);
-  reads.confirmed([{ id: 2, index: index(5) }]);
+  reads.onLocalIndexes([{ id: 2, index: index(5) }]);
   expect((await Promise.all(later)).map(({ kind }) => kind)).toEqual(["reached", "reached"]);
 });
 
 test("a failed attempt is repeated under another number, and a late answer to the first confirms nothing", async () => {
   const { at, asked, reads, add } = world();
   const read = add();
-  reads.confirmed([{ id: 1, index: null }]);
+  reads.onLocalIndexes([{ id: 1, index: null }]);
   while (asked.length < 2) await settled();
   expect(asked).toEqual([1, 2]);
-  reads.confirmed([{ id: 1, index: index(0) }]);
+  reads.onLocalIndexes([{ id: 1, index: index(0) }]);
   expect(await Promise.race([read, settled().then(() => "waits")])).toBe("waits");
-  reads.confirmed([{ id: 2, index: index(3) }]);
+  reads.onLocalIndexes([{ id: 2, index: index(3) }]);
   await settled();
   at.applied = 3;
   reads.raftChanged();
@@ -78,7 +78,7 @@ test("a failed attempt is repeated under another number, and a late answer to th
 test("after a change of the leader the new one is asked, and late answers of the old one do not count", async () => {
   const answers = new Map<MemberId, (value: LogIndex) => void>();
   const { at, reads, add } = world({
-    readThere: (leader) => new Promise((resolve) => answers.set(leader, resolve)),
+    requestLeaderIndex: (leader) => new Promise((resolve) => answers.set(leader, resolve)),
   });
   at.leader = M1;
   at.applied = 10;
@@ -99,7 +99,7 @@ test("without an answer in time a read is unknown, with the reason", async () =>
   const gone = world();
   gone.at.leader = M2;
   expect(await gone.add(1)).toEqual({ kind: "unknown", reason: "gone" });
-  const refused = world({ readHere: () => "too many" });
+  const refused = world({ requestLocalIndex: () => "too many" });
   expect(await refused.add(1)).toEqual({ kind: "unknown", reason: "too many" });
 });
 

@@ -18,7 +18,7 @@ test("a certificate of the cluster's CA for nobody who is a member can propose, 
     isMember: (id: MemberId) => id === MEMBER,
   } as unknown as RequestPorts;
   const handler = new RequestHandler(ports);
-  const call = (from: MemberId, method: string) => handler.fromMember(from, method, { data: "AA==" });
+  const call = (from: MemberId, method: string) => handler.handleMemberCall(from, method, { data: "AA==" });
   for (const method of [PROPOSE_METHOD, READ_INDEX_METHOD, "reload"])
     await expect(call(STRANGER, method)).rejects.toThrow(wording("is-not-member"));
   await call(MEMBER, READ_INDEX_METHOD);

@@ -15,9 +15,9 @@ import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import {
   type DownloadPorts,
-  removeStale,
+  PARTIAL_DOWNLOAD_AGE_MS_MAX,
+  removeStaleDownloads,
   SnapshotDownload,
-  STALE_MS,
 } from "../../../src/consensus/snapshots/snapshot-download.ts";
 import {
   CHUNK_BYTES,
@@ -26,8 +26,8 @@ import {
 } from "../../../src/consensus/snapshots/snapshot-offer.ts";
 import {
   SnapshotUploads,
-  STALLED_MS,
   type StoredSnapshot,
+  UPLOAD_STALL_TIMEOUT_MS,
   UPLOADS_MAX,
 } from "../../../src/consensus/snapshots/snapshot-uploads.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -92,7 +92,7 @@ describe("the leader's side", () => {
 
   test("one snapshot file serves many followers, a few at a time, and is deleted when nobody needs it", () => {
     const { at, offers, ended, path, uploads } = world();
-    for (const to of [2, 3, 4]) uploads.wanted(id(to));
+    for (const to of [2, 3, 4]) uploads.onSnapshotNeeded(id(to));
     expect(offers.map(([to]) => to)).toEqual([id(2), id(3)]);
     expect(UPLOADS_MAX).toBe(2);
     const [[, name] = [id(2), ""]] = offers;
@@ -103,26 +103,26 @@ describe("the leader's side", () => {
     expect(() => uploads.read(id(4), name, 0)).toThrow(wording("not-offered"));
     expect(() => uploads.read(id(2), "another", 0)).toThrow(wording("not-offered"));
     expect(() => uploads.read(id(2), name, content.byteLength)).toThrow(wording("snapshot-has-bytes"));
-    uploads.done(id(2), name, null);
+    uploads.onDoneReport(id(2), name, null);
     expect(offers.map(([to]) => to)).toEqual([id(2), id(3), id(4)]);
-    uploads.done(id(3), name, null);
+    uploads.onDoneReport(id(3), name, null);
     expect(existsSync(path)).toBe(true);
-    uploads.done(id(4), name, null);
+    uploads.onDoneReport(id(4), name, null);
     expect([at.writes, existsSync(path), ended]).toEqual([1, false, [id(2), id(3), id(4)]]);
   });
 
   test("a follower that downloads nothing loses its place to the next", () => {
     const { at, offers, ended, uploads } = world();
-    for (const to of [2, 3, 4]) uploads.wanted(id(to));
+    for (const to of [2, 3, 4]) uploads.onSnapshotNeeded(id(to));
     const name = offers[0]?.[1] ?? "";
-    at.nowMs = STALLED_MS - 1;
+    at.nowMs = UPLOAD_STALL_TIMEOUT_MS - 1;
     uploads.read(id(3), name, 0);
-    at.nowMs = STALLED_MS;
-    uploads.look();
+    at.nowMs = UPLOAD_STALL_TIMEOUT_MS;
+    uploads.checkTimeouts();
     expect(offers.map(([to]) => to)).toEqual([id(2), id(3), id(4)]);
     expect(ended).toEqual([]);
     at.nowMs += 500;
-    uploads.look();
+    uploads.checkTimeouts();
     expect(ended).toEqual([id(2)]);
     expect(() => uploads.read(id(2), name, 0)).toThrow(wording("not-offered"));
   });
@@ -130,51 +130,51 @@ describe("the leader's side", () => {
   test("a failed transfer is tried again at growing intervals, and at once when the member is back", async () => {
     const { at, ended, refuses, uploads } = world();
     refuses.add(id(2));
-    uploads.wanted(id(2));
+    uploads.onSnapshotNeeded(id(2));
     await Promise.resolve();
     await Promise.resolve();
     const waitedMs: number[] = [];
     for (let round = 0; round < 3; round += 1) {
       const sinceMs = at.nowMs;
-      for (const before = ended.length; ended.length === before; at.nowMs += 100) uploads.look();
+      for (const before = ended.length; ended.length === before; at.nowMs += 100) uploads.checkTimeouts();
       waitedMs.push(at.nowMs - sinceMs);
-      uploads.wanted(id(2));
+      uploads.onSnapshotNeeded(id(2));
       await Promise.resolve();
       await Promise.resolve();
     }
     expect(waitedMs).toEqual([600, 1100, 2100]);
-    uploads.reconnected(id(2));
+    uploads.onReconnected(id(2));
     expect(ended).toHaveLength(4);
   });
 
   test("a full disk is treated like any other failure", () => {
     const { at, ended, uploads } = world();
     at.isFull = true;
-    uploads.wanted(id(2));
+    uploads.onSnapshotNeeded(id(2));
     at.nowMs = 500;
-    uploads.look();
+    uploads.checkTimeouts();
     expect(ended).toEqual([id(2)]);
   });
 
   test("an outdated snapshot file is written again; one from before a restart is used", () => {
     const { at, offers, uploads } = world();
-    uploads.wanted(id(2));
+    uploads.onSnapshotNeeded(id(2));
     at.isUsable = false;
-    uploads.wanted(id(3));
+    uploads.onSnapshotNeeded(id(3));
     expect(at.writes).toBe(2);
     expect(offers[0]?.[1]).not.toBe(offers[1]?.[1]);
     uploads.close();
     const again = world();
-    again.uploads.wanted(id(2));
+    again.uploads.onSnapshotNeeded(id(2));
     expect(again.at.writes).toBe(0);
     expect(again.offers[0]?.[1]).toBe(offers[1]?.[1] ?? "");
   });
 
   test("a restarted follower is offered the same file again; a former leader serves nobody", () => {
     const { offers, uploads } = world();
-    uploads.wanted(id(2));
-    uploads.reconnected(id(2));
-    uploads.reconnected(id(3));
+    uploads.onSnapshotNeeded(id(2));
+    uploads.onReconnected(id(2));
+    uploads.onReconnected(id(3));
     expect(offers.map(([to]) => to)).toEqual([id(2), id(2)]);
     uploads.stop();
     expect(() => uploads.read(id(2), offers[0]?.[1] ?? "", 0)).toThrow(wording("not-offered"));
@@ -291,15 +291,15 @@ describe("the follower's side", () => {
 
   test("deletes files that were left long ago", () => {
     for (const [name, ageMs] of [
-      ["incoming-old", STALE_MS + 1000],
+      ["incoming-old", PARTIAL_DOWNLOAD_AGE_MS_MAX + 1000],
       ["incoming-new", 1000],
-      ["outgoing", STALE_MS * 2],
+      ["outgoing", PARTIAL_DOWNLOAD_AGE_MS_MAX * 2],
     ] as const) {
       const path = join(directory, name);
       writeFileSync(path, "x");
       utimesSync(path, (1e12 - ageMs) / 1000, (1e12 - ageMs) / 1000);
     }
-    removeStale(directory, 1e12);
+    removeStaleDownloads(directory, 1e12);
     expect(readdirSync(directory).toSorted()).toEqual(["incoming-new", "outgoing"]);
   });
 });

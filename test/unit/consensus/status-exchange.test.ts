@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
-import { REPEAT_MS, StatusExchange } from "../../../src/consensus/status/status-exchange.ts";
+import { STATUS_REPEAT_INTERVAL_MS, StatusExchange } from "../../../src/consensus/status/status-exchange.ts";
 import { type AgedStatus, type HostReport, parseAges } from "../../../src/peer/status-codec.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
 import { M1, M2 } from "../store/sample.ts";
@@ -61,10 +61,10 @@ test("a new leader gets each member's status at once, with its age and the host'
 test("a leader whose port cannot be reached gets news over its own connection, and again over a new one", () => {
   const { at, sent, exchange } = world();
   at.leaderId = M2;
-  exchange.connected(M2, false);
+  exchange.onConnectionChanged(M2, false);
   exchange.publish(status(M1, 1), 900);
   expect(sent).toEqual([`status to ${M2}`]);
-  exchange.connected(M2, true);
+  exchange.onConnectionChanged(M2, true);
   expect(sent).toHaveLength(2);
 });
 
@@ -76,12 +76,12 @@ test("a changed status is sent at once, an unchanged one to an older release now
   expect(sent).toHaveLength(1);
   exchange.publish(status(M1, 3, "news"), 1000);
   expect(sent).toHaveLength(2);
-  exchange.agesBeside(answer(M1, M2));
-  at.nowMs += REPEAT_MS - 1;
-  exchange.agesBeside(answer(M1, M2));
+  exchange.agesToSendWith(answer(M1, M2));
+  at.nowMs += STATUS_REPEAT_INTERVAL_MS - 1;
+  exchange.agesToSendWith(answer(M1, M2));
   expect(sent).toHaveLength(2);
   at.nowMs += 1;
-  exchange.agesBeside(answer(M1, M2));
+  exchange.agesToSendWith(answer(M1, M2));
   expect(sent).toHaveLength(3);
 });
 
@@ -89,21 +89,21 @@ test("a leader forwards what it knows: changes with the next heartbeat, everythi
   const { at, sent, exchange } = world();
   at.leaderId = M1;
   exchange.leaderChanged();
-  exchange.takeStatus(M2, { status: status(M2, 1), ageMs: 0, host: null });
+  exchange.receiveStatus(M2, { status: status(M2, 1), ageMs: 0, host: null });
   exchange.sendDigest(75);
   expect(sent).toEqual([`digest of 1 to ${M2}`, `digest of 1 to ${M3}`]);
   at.nowMs += 75;
   exchange.sendDigest(75);
   expect(sent).toHaveLength(2);
-  exchange.connected(M3, true);
+  exchange.onConnectionChanged(M3, true);
   exchange.sendDigest(75);
   expect(sent).toHaveLength(4);
 });
 
 test("reports about hosts and states are kept as long as the member exists; old releases send none", () => {
   const { at, exchange } = world();
-  exchange.takeStatus(M2, { status: status(M2, 1), ageMs: 0, host: HOST });
-  exchange.takeStatus(M3, { status: status(M3, 1), ageMs: 0, host: null });
+  exchange.receiveStatus(M2, { status: status(M2, 1), ageMs: 0, host: HOST });
+  exchange.receiveStatus(M3, { status: status(M3, 1), ageMs: 0, host: null });
   const { stateHash: _stateHash, ...health } = HOST;
   expect(exchange.health).toEqual([expect.objectContaining({ ...health, memberId: M2, atMs: at.nowMs })]);
   expect(exchange.hashes).toEqual([{ memberId: M2, index: 7 as LogIndex, hash: "ab" }]);
@@ -115,9 +115,9 @@ test("a digest from a member that is not the leader is ignored", () => {
   const { at, exchange } = world();
   at.leaderId = M2;
   const digest = [{ status: status(M3, 1), statusAgeMs: 0, heardAgeMs: 0, isConnected: true }];
-  exchange.takeDigest(M3, digest);
+  exchange.receiveDigest(M3, digest);
   expect(exchange.board.observations(at.nowMs)).toEqual([]);
-  exchange.takeDigest(M2, digest);
+  exchange.receiveDigest(M2, digest);
   expect(exchange.board.observations(at.nowMs)).toHaveLength(1);
 });
 
@@ -138,14 +138,14 @@ function trio() {
         otherIds: () => ids.filter((id) => id !== selfId),
         host: () => HOST,
         takesAges: () => true,
-        sendStatus: (to, said) => travel(() => of(to).takeStatus(selfId, said)),
-        sendDigest: (to, digest) => travel(() => of(to).takeDigest(selfId, digest)),
+        sendStatus: (to, said) => travel(() => of(to).receiveStatus(selfId, said)),
+        sendDigest: (to, digest) => travel(() => of(to).receiveDigest(selfId, digest)),
       }),
   );
   const of = (id: MemberId) => all[ids.indexOf(id)] ?? expect.unreachable();
   const carry = (message: Message) => {
-    const ages = of(message.from).agesBeside(message);
-    if (ages !== null) of(message.to).takeAges(message.from, parseAges(JSON.parse(JSON.stringify(ages))));
+    const ages = of(message.from).agesToSendWith(message);
+    if (ages !== null) of(message.to).receiveAges(message.from, parseAges(JSON.parse(JSON.stringify(ages))));
   };
   const beat = (times: number) => {
     for (let round = 0; round < times; round += 1) {
@@ -161,7 +161,7 @@ function trio() {
     of(by)
       .board.observations(at.nowMs)
       .find(({ status }) => status.memberId === id);
-  for (const id of [M2, M3]) of(M1).connected(id, true);
+  for (const id of [M2, M3]) of(M1).onConnectionChanged(id, true);
   for (const id of ids) of(id).publish(status(id, 1), at.nowMs);
   beat(2);
   at.wholes = 0;
@@ -200,7 +200,7 @@ test.each([0, 2])(
 
 test("the age of a later look counts after a broken connection, as a whole status does", () => {
   const { at, of, beat, seen } = trio();
-  for (const isConnected of [false, true]) of(M1).connected(M2, isConnected);
+  for (const isConnected of [false, true]) of(M1).onConnectionChanged(M2, isConnected);
   beat(2);
   expect([seen(M1, M2)?.isPast, seen(M3, M2)?.status.sequence]).toEqual([true, 1]);
   of(M2).publish(2, at.nowMs);
@@ -212,7 +212,7 @@ test("a status that has only moved is no news, and the others get it with the ne
   const { at, of, beat, seen } = trio();
   of(M2).publish({ ...status(M2, 2), logIndex: 5 as LogIndex }, at.nowMs);
   beat(1);
-  const news = () => [M1, M3].map((id) => of(id).board.news);
+  const news = () => [M1, M3].map((id) => of(id).board.significantVersion);
   const before = news();
   of(M2).publish({ ...status(M2, 3), logIndex: 6 as LogIndex }, at.nowMs);
   beat(1);

@@ -4,7 +4,7 @@ import type { Change } from "../../../src/cluster/command.ts";
 import type { EntryData } from "../../../src/cluster/command-codec.ts";
 import { IncomingCalls } from "../../../src/consensus/incoming-calls.ts";
 import { PendingConfigChange } from "../../../src/consensus/pending-config-change.ts";
-import { ProposalQueue, type QueuePorts } from "../../../src/consensus/proposals/proposal-queue.ts";
+import { ProposalQueue, type ProposalQueuePorts } from "../../../src/consensus/proposals/proposal-queue.ts";
 import {
   formatProposal,
   parseAcceptance,
@@ -52,7 +52,7 @@ test("the main thread gets a limited number of questions at a time, and each has
   const passed: number[] = [];
   const calls = new IncomingCalls((requestId) => passed.push(requestId), 2);
   const ask = () =>
-    calls.ask(M2, "m", null).then(
+    calls.forwardCall(M2, "m", null).then(
       (value) => value,
       (error: Error) => error.message,
     );
@@ -68,7 +68,7 @@ test("the main thread gets a limited number of questions at a time, and each has
   ]);
 });
 
-function desk(ports: Partial<QueuePorts> = {}) {
+function desk(ports: Partial<ProposalQueuePorts> = {}) {
   const taken: string[] = [];
   const made = new ProposalQueue({
     state: () => null,
@@ -84,10 +84,10 @@ function desk(ports: Partial<QueuePorts> = {}) {
 
 test("the leader writes no entry that a member could not read, and says why", () => {
   const wish: EntryData = { kind: "command", command: tokenCommand("a"), session: null };
-  expect(desk().made.take(wish)).toMatchObject({ ok: true });
+  expect(desk().made.submit(wish)).toMatchObject({ ok: true });
   const onFullDisk = desk({ isDiskFull: () => true }).made;
-  expect(onFullDisk.take(wish)).toMatchObject({ ok: true });
-  expect(onFullDisk.take({ ...wish, command: tokenCommand("a".repeat(10_000)) })).toMatchObject({
+  expect(onFullDisk.submit(wish)).toMatchObject({ ok: true });
+  expect(onFullDisk.submit({ ...wish, command: tokenCommand("a".repeat(10_000)) })).toMatchObject({
     isFinal: false,
     reason: expect.stringContaining(wording("disk-of-leader-is-full")),
   });
@@ -96,17 +96,17 @@ test("the leader writes no entry that a member could not read, and says why", ()
     command: { ...wish.command, change: { kind: "unheard-of" } as unknown as Change },
   };
   for (const featureLevel of [4, 5])
-    expect(desk({ state: () => clusterState({ featureLevel }) }).made.take(unheard)).toMatchObject({
+    expect(desk({ state: () => clusterState({ featureLevel }) }).made.submit(unheard)).toMatchObject({
       isFinal: true,
       reason: expect.stringContaining("unheard-of"),
     });
   const { made, taken } = desk();
   const large = tokenCommand("x".repeat(2 ** 20));
-  expect(made.take({ ...wish, command: large })).toMatchObject({ isFinal: true });
+  expect(made.submit({ ...wish, command: large })).toMatchObject({ isFinal: true });
   expect(taken).toEqual([]);
-  expect(made.take({ kind: "open-session", client: "c" })).toMatchObject({ ok: true });
+  expect(made.submit({ kind: "open-session", client: "c" })).toMatchObject({ ok: true });
   const refuse = () => ({ ok: false, reason: "overloaded", leaderId: M1 }) as const;
-  expect(desk({ propose: refuse }).made.take(wish)).toMatchObject({ isFinal: false, isOverloaded: true });
+  expect(desk({ propose: refuse }).made.submit(wish)).toMatchObject({ isFinal: false, isOverloaded: true });
 });
 
 test("a desired configuration is tried until it is in effect, replaced, or the leadership is lost", () => {
@@ -122,7 +122,7 @@ test("a desired configuration is tried until it is in effect, replaced, or the l
     ({ role, isConfigPending, config: { outgoing: [] } }) as unknown as NodeStatus;
   const wish = new PendingConfigChange();
   expect(wish.attempt(node, status("leader"))).toBe(false);
-  wish.want({ voters: [M1, M2], learners: [] });
+  wish.setTarget({ voters: [M1, M2], learners: [] });
   answers.push({ ok: false, reason: "quorum-unreachable", leaderId: M1 });
   expect(wish.attempt(node, status("leader"))).toBe(true);
   expect(wish.refusal).toContain(wording("too-few-of-new-voters"));
@@ -133,7 +133,7 @@ test("a desired configuration is tried until it is in effect, replaced, or the l
   wish.attempt(node, status("leader"));
   wish.attempt(node, status("leader"));
   expect(asked).toHaveLength(4);
-  wish.want({ voters: [M1], learners: [] });
+  wish.setTarget({ voters: [M1], learners: [] });
   wish.attempt(node, status("follower"));
   wish.attempt(node, status("leader"));
   expect([asked.length, wish.refusal]).toEqual([4, null]);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../src/api/http/problem.ts";
 import { err, ok } from "../../../src/base/result.ts";
-import { outcomeOf } from "../../../src/console/acting/outcome.ts";
+import { writeOutcomeOf } from "../../../src/console/acting/outcome.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const RESUME = { kind: "resume", reason: "a" } as const;
@@ -22,16 +22,16 @@ test.each([
   ["a refusal", problemOf(409), "refused"],
   ["no leader", problemOf(503), "refused"],
 ] as const)("X4: %s", (_what, problem, kind) => {
-  expect(outcomeOf(RESUME, err({ problem, text: "" })).kind).toBe(kind);
+  expect(writeOutcomeOf(RESUME, err({ problem, text: "" })).kind).toBe(kind);
 });
 
 test("failover is called on only if the answer has no pause", () => {
-  expect(outcomeOf(RESUME, ok([]))).toMatchObject({ text: wording("automatic-failover-is-on") });
-  expect(outcomeOf(RESUME, ok([{ reason: "b", by: "local", since: "" }]))).toMatchObject({
+  expect(writeOutcomeOf(RESUME, ok([]))).toMatchObject({ text: wording("automatic-failover-is-on") });
+  expect(writeOutcomeOf(RESUME, ok([{ reason: "b", by: "local", since: "" }]))).toMatchObject({
     text: wording("automatic-failover-is-paused", "b"),
   });
 });
 
 test("X4: a member without a leader does not end the doubt about an earlier attempt", () => {
-  expect(outcomeOf(RESUME, err({ problem: problemOf(503), text: "" }), true).kind).toBe("unknown");
+  expect(writeOutcomeOf(RESUME, err({ problem: problemOf(503), text: "" }), true).kind).toBe("unknown");
 });

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { placeMembers } from "../../../src/console/now/place-members.ts";
-import { OTHER_SITE, withSite } from "../../../src/console/site/with-site.ts";
+import { membersWithOtherSite, OTHER_SITE } from "../../../src/console/site/with-site.ts";
 import { HEALTHY, memberWith } from "./cluster-of.ts";
 
 const PRIMARY = memberWith("m1", { role: "primary", state: "running", follows: null });
@@ -60,7 +60,7 @@ test("a source stands before the head, and the site that follows behind the prim
     text: "",
   };
   const sourcesOf = (cluster: ClusterDocument) =>
-    placeMembers(withSite(cluster)).map(({ member, source }) => [member.name, source]);
+    placeMembers(membersWithOtherSite(cluster)).map(({ member, source }) => [member.name, source]);
   const following = [memberWith("m1", { follows: null }), memberWith("m2")];
   expect(
     sourcesOf({ ...HEALTHY, members: following, site: { ...site, role: "standby", head: "m1" } }),

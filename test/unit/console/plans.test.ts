@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CONSOLE_WRITES } from "../../../src/api/console/console-writes.ts";
 import { type AnyParts, targetOf } from "../../../src/api/server/typed-request.ts";
-import { type Act, commandOf, planOf, whyNoAction } from "../../../src/console/acting/plans.ts";
+import { type ConsoleAction, commandOf, planOf, whyNoAction } from "../../../src/console/acting/plans.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { startFakeMember } from "../cli/fake-member.ts";
 import { HEALTHY, memberWith } from "./cluster-of.ts";
@@ -19,7 +19,7 @@ const CLUSTER = {
   members: [PRIMARY, memberWith("m2", { pendingRestart: ["port"] }), memberWith("m3", { stopped: AWAY })],
 };
 
-const ACTS: readonly Act[] = [
+const ACTS: readonly ConsoleAction[] = [
   { kind: "switchover", to: null, interrupt: false },
   { kind: "switchover", to: "m2", interrupt: true },
   { kind: "unschedule" },

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { shellWord } from "../../../src/cluster/replication/slot-advice.ts";
+import { quoteShellArgument } from "../../../src/cluster/replication/slot-advice.ts";
 import { renderSpan, splitAdvice } from "../../../src/console/parts/words.ts";
 
 test.each([
@@ -12,7 +12,7 @@ test.each([
 ])("%d ms are %s", (durationMs, text) => expect(renderSpan(durationMs)).toBe(text));
 
 test("a command is cut out of advice whole, whatever its arguments hold", () => {
-  const command = `guacamole role show ${shellWord(`o'neil "jr"`)}`;
+  const command = `guacamole role show ${quoteShellArgument(`o'neil "jr"`)}`;
   expect(splitAdvice(`The primary's log, or '${command}', says why.`)).toEqual([
     "The primary's log, or ",
     command,

@@ -749,7 +749,7 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     clusterView(
       PROMOTING,
       { m1: APPOINTED },
-      { replaySeen: { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: NOW_MS - 1_000 } },
+      { promotionProgress: { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: NOW_MS - 1_000 } },
     ),
     "hold promotion-under-way",
   ],
@@ -758,7 +758,7 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     clusterView(
       PROMOTING,
       { m1: APPOINTED },
-      { replaySeen: { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: NOW_MS, hasEnded: true } },
+      { promotionProgress: { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: NOW_MS, hasEnded: true } },
     ),
     "fence 1 postmaster-died",
   ],

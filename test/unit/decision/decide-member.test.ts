@@ -5,9 +5,9 @@ import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/c
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { primarySettings } from "../../../src/decision/desired-settings.ts";
-import { mustSendClientsAway, settingsIfCutOff } from "../../../src/decision/failover/cut-off.ts";
+import { settingsIfCutOff, shouldDisconnectClients } from "../../../src/decision/failover/cut-off.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
-import { decideHandOver } from "../../../src/decision/members/planned-stops.ts";
+import { decideSwitchoverStop } from "../../../src/decision/members/planned-stops.ts";
 import type { Plan } from "../../../src/decision/plan.ts";
 import {
   clusterState,
@@ -521,7 +521,7 @@ test("only the stop for a major upgrade waits for consumers to confirm", () => {
   const switchover = { operationId: "op", epoch: epoch(1), targetId: id("m1") };
   const awaitsConsumers = (more: object) => {
     const state = { ...clusterState({ switchover }), ...more };
-    const plan = decideHandOver(view(primary(1, ["m2", "m3"]), state, { selfId: id("m1") }), reign());
+    const plan = decideSwitchoverStop(view(primary(1, ["m2", "m3"]), state, { selfId: id("m1") }), reign());
     return plan?.actions.some((action) => action.kind === "stop" && action.awaitsConsumers === true);
   };
   expect(awaitsConsumers({})).toBe(false);
@@ -666,7 +666,7 @@ describe("a primary that is cut off", () => {
   test("disconnects its clients a second later, when load balancers have heard of it", () => {
     const sendsAway = (extra: Partial<MemberView>) => {
       const seen = view(primary(1, ["m2", "m3"]), clusterState(), { ...own, ...LONG, ...extra });
-      return mustSendClientsAway(seen, decideMember(seen));
+      return shouldDisconnectClients(seen, decideMember(seen));
     };
     expect(sendsAway({})).toBe(false);
     expect(sendsAway({ settingsHash: hashReadOnly, unwitnessedMs: 2_999 })).toBe(false);

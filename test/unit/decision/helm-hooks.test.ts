@@ -6,9 +6,9 @@ import { decideRollout, type PodView } from "../../../src/decision/kubernetes/de
 import {
   decideSpecWait,
   newSpecWatch,
-  type SpecLook,
+  type SpecObservation,
 } from "../../../src/decision/kubernetes/decide-spec-wait.ts";
-import { isPoolerOut } from "../../../src/decision/kubernetes/pooler-out.ts";
+import { isUnreadyForPooler } from "../../../src/decision/kubernetes/pooler-out.ts";
 import { clusterState, clusterView, id, standby } from "../../support/situation.ts";
 
 /** By ordinal. `O`: outdated, `N`: of the new template; a small letter is down. `-`: missing. */
@@ -58,7 +58,7 @@ describe("a change by Helm", () => {
 
 describe("the wait for a spec", () => {
   /** Each look has its second, the pods, and the time of a refusal or other fields. */
-  function reasonsOf(...looks: readonly [number, string, (number | Partial<SpecLook>)?][]) {
+  function reasonsOf(...looks: readonly [number, string, (number | Partial<SpecObservation>)?][]) {
     let watch = newSpecWatch(0);
     return looks.map(([second, letters, more = {}]) => {
       const fields = typeof more === "number" ? { verdict: { atMs: more, refusal: "no" } } : more;
@@ -109,7 +109,7 @@ test.each<[PoolerState, PoolerState, boolean]>([
   const view = clusterView(clusterState(), { m1: inPod(own), m2: inPod(other) });
   const selfStatus = view.observations.get(id("m1"))?.status;
   const snapshot = { ...view, selfId: id("m1"), selfStatus } as unknown as ClusterSnapshot;
-  expect(isPoolerOut(snapshot)).toBe(isOut);
+  expect(isUnreadyForPooler(snapshot)).toBe(isOut);
   const { pod: _pod, ...onHost } = snapshot.selfStatus ?? {};
-  expect(isPoolerOut({ ...snapshot, selfStatus: onHost } as ClusterSnapshot)).toBe(false);
+  expect(isUnreadyForPooler({ ...snapshot, selfStatus: onHost } as ClusterSnapshot)).toBe(false);
 });

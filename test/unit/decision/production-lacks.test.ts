@@ -2,22 +2,22 @@ import { expect, test } from "bun:test";
 import { ScrapeWatch } from "../../../src/agent/monitoring/scrape-watch.ts";
 import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
-import type { Following } from "../../../src/cluster/site/following.ts";
+import type { StandbyClusterState } from "../../../src/cluster/site/following.ts";
 import type { Link } from "../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { productionLacks } from "../../../src/decision/monitoring/production-lacks.ts";
+import { productionGaps } from "../../../src/decision/monitoring/production-lacks.ts";
 import { clusterState, primary, status } from "../../support/situation.ts";
 
 const BARE = clusterState({ featureLevel: 7 });
 
 function commandFor(code: string, over: Partial<ClusterState>, more: Partial<MemberStatus> = {}) {
-  return productionLacks({ ...BARE, ...over }, [status("m1", { postgres: primary(1, []), more })]).find(
+  return productionGaps({ ...BARE, ...over }, [status("m1", { postgres: primary(1, []), more })]).find(
     (each) => each.code === code,
   )?.command;
 }
 
 test("a site that follows is not told of rules or of rehearsals, and a drill of nothing", () => {
-  const follows = { reign: null, following: {} as Following, link: {} as Link };
+  const follows = { reign: null, following: {} as StandbyClusterState, link: {} as Link };
   const cluster = { archive_mode: "on", archive_command: "push %p", restore_command: "get %f %p" };
   const spec = { ...BARE.spec, postgres: { parameters: { cluster } } };
   expect([commandFor("tls", follows), commandFor("tls", { ...follows, link: null })]).toEqual([
@@ -28,7 +28,7 @@ test("a site that follows is not told of rules or of rehearsals, and a drill of 
   const scheduled = { ...spec, backups: { schedule: { full: "@daily" } } };
   expect(commandFor("rehearsed-backup", { ...follows, spec: scheduled })).toBeUndefined();
   expect(commandFor("rehearsed-backup", { spec: scheduled })).toBe("guacamole backup create");
-  expect(productionLacks({ ...BARE, isDrill: true }, [])).toEqual([]);
+  expect(productionGaps({ ...BARE, isDrill: true }, [])).toEqual([]);
 });
 
 test("an archive of one's own is not replaced for want of a restore_command", () => {
@@ -64,7 +64,7 @@ test("a receiver counts while it accepts, and metrics while they are fetched aga
   let nowMs = 0;
   const watch = new ScrapeWatch({ nowMs: () => nowMs });
   const scrape = () => {
-    watch.note();
+    watch.recordScrape();
     return watch.reports().isScraped;
   };
   expect([scrape(), scrape()]).toEqual([null, true]);

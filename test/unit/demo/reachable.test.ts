@@ -12,7 +12,11 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
-import { makeReachablePlace, reachableBinDirectory, reachableCommand } from "../../../src/demo/reachable.ts";
+import {
+  createReachableDirectory,
+  reachableBinDirectory,
+  reachableCommand,
+} from "../../../src/demo/reachable.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const IS_ROOT = process.getuid?.() === 0;
@@ -49,7 +53,7 @@ function program(path: string, text: string): string {
 describe("the directory of a demo cluster", () => {
   test("is in the first base directory that exists, and PostgreSQL's user can enter it whatever the umask", () => {
     const open = directory("open", 0o777);
-    const place = makeReachablePlace(user, "trial-", [join(root, "missing"), open, root]);
+    const place = createReachableDirectory(user, "trial-", [join(root, "missing"), open, root]);
     expect(dirname(place)).toBe(open);
     expect(statSync(place).mode & 0o777).toBe(0o755);
     expect(succeedsAs(user, ["test", "-x", place])).toBe(true);
@@ -59,13 +63,13 @@ describe("the directory of a demo cluster", () => {
     const long = directory("l".repeat(60), 0o777);
     const comma = directory("a,b", 0o777);
     const open = directory("open", 0o777);
-    expect(dirname(makeReachablePlace(user, "trial-", [long, comma, open]))).toBe(open);
+    expect(dirname(createReachableDirectory(user, "trial-", [long, comma, open]))).toBe(open);
   });
 
   test("that is impossible is explained, parent by parent, and nothing is left behind", () => {
     const comma = directory("a,b", 0o777);
     const missing = join(root, "missing");
-    const make = (): string => makeReachablePlace(user, "trial-", [comma, missing]);
+    const make = (): string => createReachableDirectory(user, "trial-", [comma, missing]);
     expect(make).toThrow(`${comma}: ${wording("comma-in-path-of-unix")}`);
     expect(make).toThrow(`${missing}: ENOENT`);
     expect(make).toThrow(wording("set-tmpdir"));
@@ -75,7 +79,7 @@ describe("the directory of a demo cluster", () => {
   test.skipIf(!IS_ROOT)("is not in a directory that only root can enter", () => {
     const closed = directory("closed", 0o700);
     const open = directory("open", 0o755);
-    expect(dirname(makeReachablePlace(user, "trial-", [closed, open]))).toBe(open);
+    expect(dirname(createReachableDirectory(user, "trial-", [closed, open]))).toBe(open);
     expect(readdirSync(closed)).toEqual([]);
   });
 });

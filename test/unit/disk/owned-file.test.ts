@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { writeDurably } from "../../../src/disk/durable-file.ts";
-import { makeOwned, openOwned } from "../../../src/disk/owned-file.ts";
+import { createOwnedDirectory, openOwned } from "../../../src/disk/owned-file.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const isRoot = process.getuid?.() === 0;
@@ -24,7 +24,7 @@ let theirs: string;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "owned-file-"));
   theirs = join(directory, "theirs");
-  makeOwned(theirs, isRoot ? OTHER : null, 0o700);
+  createOwnedDirectory(theirs, isRoot ? OTHER : null, 0o700);
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -37,7 +37,7 @@ test("a link to another file is neither written through nor given a new owner", 
   linkSync(secret, join(theirs, "other"));
   expect(() => openOwned(join(theirs, "other"), OTHER)).toThrow(wording("has-other-names"));
   symlinkSync(directory, join(theirs, "state"));
-  expect(() => makeOwned(join(theirs, "state"), OTHER, 0o777)).toThrow(
+  expect(() => createOwnedDirectory(join(theirs, "state"), OTHER, 0o777)).toThrow(
     wording("is-symbolic-link-and-is-not-followed"),
   );
   expect(readFileSync(secret, "utf8")).toBe("of root\n");

@@ -4,8 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import type { RoleCertificate } from "../../../src/cluster/roles/role-certificate.ts";
-import { CertificateKeeper, type CertificateTaker } from "../../../src/host/identity/certificate-keeper.ts";
-import { OwnCertificateFiles } from "../../../src/host/identity/own-certificate.ts";
+import {
+  type CertificateConsumer,
+  CertificateManager,
+} from "../../../src/host/identity/certificate-keeper.ts";
+import { CustomCertificateFiles } from "../../../src/host/identity/own-certificate.ts";
 import {
   certificatesIn,
   createAuthority,
@@ -26,7 +29,7 @@ const log = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} }
 const authority = await createAuthority(CLUSTER, NOW);
 const next = await createAuthority(CLUSTER, NOW, authority.certificatePem);
 
-type Agreed = ReturnType<ConstructorParameters<typeof CertificateKeeper>[0]["cluster"]>;
+type Agreed = ReturnType<ConstructorParameters<typeof CertificateManager>[0]["cluster"]>;
 
 let directory: string;
 let nowMs: number;
@@ -44,7 +47,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 function taker(name: string, showsOwn: boolean, refusals = 0) {
   const taken: string[] = [];
   let left = refusals;
-  const take: CertificateTaker["take"] = async (tls, own): Promise<Result<void, string>> => {
+  const take: CertificateConsumer["take"] = async (tls, own): Promise<Result<void, string>> => {
     left -= 1;
     if (left >= 0) return err("not now");
     taken.push(own?.cert ?? tls.certificatePem);
@@ -54,8 +57,8 @@ function taker(name: string, showsOwn: boolean, refusals = 0) {
 }
 
 async function keeper(
-  takers: readonly CertificateTaker[],
-  own: OwnCertificateFiles | null = null,
+  takers: readonly CertificateConsumer[],
+  own: CustomCertificateFiles | null = null,
   installed: (() => MemberTls | null) | null = null,
 ) {
   const { certificatePem, privateKeyPem } = await identityFor(authority, CLUSTER, M1);
@@ -66,11 +69,11 @@ async function keeper(
 
 /** Of a member whose files are there. */
 function keeperAgain(
-  takers: readonly CertificateTaker[],
-  own: OwnCertificateFiles | null = null,
+  takers: readonly CertificateConsumer[],
+  own: CustomCertificateFiles | null = null,
   installed: (() => MemberTls | null) | null = null,
 ) {
-  return new CertificateKeeper({
+  return new CertificateManager({
     dataDirectory: directory,
     subject: { memberId: M1, name: "m", hosts: ["127.0.0.1"] },
     cluster: () => agreed,
@@ -89,7 +92,7 @@ describe("a member's own certificate", () => {
     const postgres = taker("PostgreSQL", false);
     const kept = await keeper([postgres]);
     const before = readMemberTls(directory);
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory)).toEqual(before);
     expect(postgres.taken).toEqual([]);
     expect(kept.status?.problems).toEqual([]);
@@ -100,8 +103,8 @@ describe("a member's own certificate", () => {
     const kept = await keeper(all);
     const before = readMemberTls(directory);
     nowMs = NOW + 300 * DAY;
-    await kept.look();
-    await kept.look();
+    await kept.check();
+    await kept.check();
     const after = readMemberTls(directory);
     expect(after.privateKeyPem).toBe(before.privateKeyPem);
     expect(readCertificate(after.certificatePem).notAfterMs).toBeGreaterThan(NOW + 660 * DAY);
@@ -115,7 +118,7 @@ describe("a member's own certificate", () => {
   test("is also renewed long after it has expired", async () => {
     const kept = await keeper([]);
     nowMs = NOW + 1_000 * DAY;
-    await kept.look();
+    await kept.check();
     expect(readCertificate(readMemberTls(directory).certificatePem).notAfterMs).toBeGreaterThan(nowMs);
   });
 
@@ -123,9 +126,9 @@ describe("a member's own certificate", () => {
     const postgres = taker("PostgreSQL", false, 1);
     const kept = await keeper([postgres]);
     nowMs = NOW + 300 * DAY;
-    await kept.look();
+    await kept.check();
     expect(kept.status?.problems).toEqual([wording("has-not-taken-new-certificate", "PostgreSQL")]);
-    await kept.look();
+    await kept.check();
     expect(postgres.taken).toHaveLength(1);
     expect(kept.status?.problems).toEqual([]);
   });
@@ -136,10 +139,10 @@ describe("a member's own certificate", () => {
     rmSync(join(directory, "tls"), { recursive: true });
     writeFileSync(join(directory, "tls"), "in the way");
     nowMs = NOW + 300 * DAY;
-    await kept.look();
+    await kept.check();
     expect(kept.status?.problems.join()).toContain(wording("its-certificate-was-not-renewed"));
     rmSync(join(directory, "tls"));
-    await kept.look();
+    await kept.check();
     expect(kept.status?.problems).toEqual([]);
     expect(readMemberTls(directory).privateKeyPem).toBe(before.privateKeyPem);
   });
@@ -176,20 +179,20 @@ describe("the trusted CAs", () => {
   test("follow the cluster state, and the member gets a new certificate when the next CA signs", async () => {
     const peers = taker("peers", false);
     const kept = await keeper([peers]);
-    await kept.look();
+    await kept.check();
     const { fingerprint: present, otherFingerprint } = change;
     expect(kept.status).toMatchObject({ trusted: [present], issuer: present });
 
     agreed = trusting;
     const before = readMemberTls(directory);
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory)).toEqual({ ...before, caPem: both() });
     expect(kept.status).toMatchObject({ trusted: [present, otherFingerprint], issuer: present });
     expect(peers.taken).toHaveLength(1);
 
     agreed = signing;
-    await kept.look();
-    await kept.look();
+    await kept.check();
+    await kept.check();
     const after = readMemberTls(directory);
     expect(issuerOf(after.certificatePem)).toBe("next");
     expect(after.privateKeyPem).toBe(before.privateKeyPem);
@@ -197,7 +200,7 @@ describe("the trusted CAs", () => {
     expect(kept.status?.problems).toEqual([]);
 
     agreed = replaced;
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory).caPem).toBe(next.certificatePem);
     expect(kept.status).toMatchObject({ trusted: [otherFingerprint], issuer: otherFingerprint });
   });
@@ -206,40 +209,40 @@ describe("the trusted CAs", () => {
     const postgres = taker("PostgreSQL", false, 1);
     let installed: MemberTls | null = null;
     const kept = await keeper([postgres], null, () => installed);
-    await kept.look();
+    await kept.check();
     expect(kept.status?.trusted).toBeUndefined();
     installed = readMemberTls(directory);
-    await kept.look();
+    await kept.check();
     expect(kept.status?.trusted).toHaveLength(1);
 
     agreed = trusting;
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory).caPem).toBe(both());
     expect(kept.status?.trusted).toHaveLength(1);
-    await kept.look();
+    await kept.check();
     expect(kept.status?.trusted).toHaveLength(1);
     installed = readMemberTls(directory);
-    await kept.look();
+    await kept.check();
     expect(kept.status?.trusted).toHaveLength(2);
   });
 
   test("are never dropped by a member that has an older state than its own disk", async () => {
     const kept = await keeper([]);
     agreed = trusting;
-    await kept.look();
+    await kept.check();
     agreed = signing;
-    await kept.look();
+    await kept.check();
     const before = readMemberTls(directory);
     // A host that lost its power, and begins with what was agreed a moment earlier.
     agreed = trusting;
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory).certificatePem).toBe(before.certificatePem);
     agreed = { clusterId: CLUSTER, authority };
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory).certificatePem).toBe(before.certificatePem);
     expect(certificatesIn(readMemberTls(directory).caPem)).toHaveLength(2);
     agreed = replaced;
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory)).toEqual({ ...before, caPem: next.certificatePem });
   });
 
@@ -251,22 +254,22 @@ describe("the trusted CAs", () => {
     };
     for (const each of [trusting, signing, goingBack]) {
       agreed = each;
-      await kept.look();
+      await kept.check();
     }
     expect(kept.status).toMatchObject({ issuer: change.fingerprint, step: "back" });
     // Its host loses power, and the others forget the next one, on its word.
     agreed = signing;
     isUpToDate = false;
-    await kept.look();
+    await kept.check();
     expect(issuerOf(readMemberTls(directory).certificatePem)).toBe("present");
     // What ends is renewed all the same, or nobody would let it in to hear the rest.
     nowMs = NOW + 400 * DAY;
-    await kept.look();
+    await kept.check();
     const { certificatePem } = readMemberTls(directory);
     expect(readCertificate(certificatePem).notAfterMs).toBeGreaterThan(nowMs);
     expect(issuerOf(certificatePem)).toBe("present");
     isUpToDate = true;
-    await kept.look();
+    await kept.check();
     expect(issuerOf(readMemberTls(directory).certificatePem)).toBe("next");
   });
 
@@ -275,22 +278,22 @@ describe("the trusted CAs", () => {
     const before = readMemberTls(directory);
     const ended: Agreed = { clusterId: CLUSTER, authority, formerAuthorities: [next.certificatePem] };
     agreed = trusting;
-    await kept.look();
+    await kept.check();
     agreed = ended;
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory)).toEqual(before);
 
     for (const each of [trusting, signing]) {
       agreed = each;
-      await kept.look();
+      await kept.check();
     }
     expect(issuerOf(readMemberTls(directory).certificatePem)).toBe("next");
     agreed = { ...trusting, authorityChange: { ...change, step: "sign", cancelledBy: "ann" } };
-    await kept.look();
+    await kept.check();
     expect(issuerOf(readMemberTls(directory).certificatePem)).toBe("present");
     expect(certificatesIn(readMemberTls(directory).caPem)).toHaveLength(2);
     agreed = ended;
-    await kept.look();
+    await kept.check();
     expect(readMemberTls(directory).caPem).toBe(before.caPem);
   });
 });
@@ -334,27 +337,27 @@ describe("revoked certificates of roles", () => {
     const [peers, postgres] = [taker("peers", false), taker("PostgreSQL", false)];
     const kept = await keeper([peers, { ...postgres, refusesRevoked: true }]);
     agreed = { ...agreed, roleCertificates: [known("41", present, false)] };
-    await kept.look();
+    await kept.check();
     expect([await refused(), kept.status?.revocations]).toEqual([null, undefined]);
     revoke(known("41", present, true), known("42", present, false));
-    await kept.look();
+    await kept.check();
     const { revocationsPem } = readMemberTls(directory);
-    await kept.look();
+    await kept.check();
     expect([await refused(), kept.status?.revocations]).toEqual([[["41"]], 1]);
     expect(readMemberTls(directory).revocationsPem).toBe(revocationsPem);
     expect([peers.taken.length, postgres.taken.length]).toEqual([0, 1]);
     nowMs = NOW + DAY;
-    await kept.look();
+    await kept.check();
     expect([await refused(), postgres.taken.length]).toEqual([null, 2]);
   });
 
   test("are not signed again after a restart of the member", async () => {
     revoke(known("41", present, true));
-    await (await keeper([])).look();
+    await (await keeper([])).check();
     const { revocationsPem } = readMemberTls(directory);
     const postgres = taker("PostgreSQL", false);
     const again = keeperAgain([{ ...postgres, refusesRevoked: true }]);
-    await again.look();
+    await again.check();
     expect([readMemberTls(directory).revocationsPem === revocationsPem, postgres.taken]).toEqual([true, []]);
     expect(again.status?.revocations).toBe(1);
   });
@@ -364,32 +367,32 @@ describe("revoked certificates of roles", () => {
     const kept = await keeper([], null, () => installed);
     installed = readMemberTls(directory);
     revoke(known("41", present, true));
-    await kept.look();
+    await kept.check();
     // A supervisor of an earlier release takes the certificates, and refuses nobody.
     expect([kept.status?.trusted?.length, kept.status?.revocations]).toEqual([1, undefined]);
     installed = readMemberTls(directory);
-    await kept.look();
+    await kept.check();
     expect(kept.status?.revocations).toBe(1);
   });
 
   test("are in a list for each trusted CA, or there is no list", async () => {
     revoke(known("41", present, true));
     const kept = await keeper([]);
-    await kept.look();
+    await kept.check();
     agreed = { ...agreed, authorityChange: both("trust") };
-    await kept.look();
+    await kept.check();
     expect(await refused()).toEqual([["41"], []]);
     // A host that lost its power knows less than its disk: the next authority's list stays, whose key it has not.
     agreed = { ...agreed, authorityChange: null };
-    await kept.look();
+    await kept.check();
     expect(await refused()).toEqual([["41"], []]);
     const { certificatePem, privateKeyPem, caPem } = readMemberTls(directory);
     writeMemberTls(directory, { certificatePem, privateKeyPem, caPem, revocationsPem: null });
     const again = keeperAgain([]);
-    await again.look();
+    await again.check();
     expect([await refused(), again.status?.revocations]).toEqual([null, undefined]);
     agreed = { ...agreed, authorityChange: both("trust") };
-    await again.look();
+    await again.check();
     expect([await refused(), again.status?.revocations]).toEqual([[["41"], []], 1]);
   });
 });
@@ -404,14 +407,14 @@ describe("the owner's certificate for the API", () => {
     return certificatePem;
   }
 
-  function read(): OwnCertificateFiles {
-    const own = OwnCertificateFiles.read(place());
+  function read(): CustomCertificateFiles {
+    const own = CustomCertificateFiles.read(place());
     if (!own.ok) throw new Error(own.error);
     return own.value;
   }
 
   const whyNot = () => {
-    const own = OwnCertificateFiles.read(place());
+    const own = CustomCertificateFiles.read(place());
     return own.ok ? "" : own.error;
   };
 
@@ -442,11 +445,11 @@ describe("the owner's certificate for the API", () => {
     await put();
     const [peers, api] = [taker("peers", false), taker("API", true)];
     const kept = await keeper([peers, api], read());
-    await kept.look();
+    await kept.check();
     expect(api.taken).toEqual([]);
     const next = await put();
-    await kept.look();
-    await kept.look();
+    await kept.check();
+    await kept.check();
     expect(api.taken).toEqual([next]);
     expect(peers.taken).toEqual([]);
     expect(kept.status?.apiEndsAtMs).toBe(readCertificate(next).notAfterMs);
@@ -457,11 +460,11 @@ describe("the owner's certificate for the API", () => {
     const api = taker("API", true);
     const kept = await keeper([api], read());
     writeFileSync(place().keyFile, "half a ke");
-    await kept.look();
+    await kept.check();
     expect(api.taken).toEqual([]);
     expect(kept.status?.problems.join()).toContain(wording("has-no-private-key", "own.key"));
     const next = await put();
-    await kept.look();
+    await kept.check();
     expect(api.taken).toEqual([next]);
     expect(kept.status?.problems).toEqual([]);
   });

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import type { ShownCertificate } from "../../../src/api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../../src/api/identity/shown-certificate.ts";
 import type { Api } from "../../../src/api/server/create-api.ts";
 import type { TlsMaterial } from "../../../src/api/server/listen-api.ts";
 import type { Log } from "../../../src/base/log.ts";
@@ -22,8 +22,8 @@ const bob = await authority.issue({ subject: [{ CN: ["bob"] }] });
 
 const OK: Api = {
   handle: async () => new Response("ok"),
-  turnedAway() {},
-  view: async () => new Response("ok"),
+  recordRejectedConnection() {},
+  getAsViewer: async () => new Response("ok"),
   health: () => ({ view: null, body: {} }),
 };
 
@@ -47,13 +47,13 @@ beforeEach(() => {
   told = [];
   answer = () => new Response("ok");
   const api: Api = {
-    async handle(request, _origin, addressOf = () => null, shown: ShownCertificate | null = null) {
+    async handle(request, _origin, addressOf = () => null, shown: PresentedCertificate | null = null) {
       seen.push({ who: shown?.attributes.cn[0], address: addressOf(), body: await request.text() });
       return answer(request);
     },
     health: () => ({ view: null, body: {} }),
-    view: OK.view,
-    turnedAway: (address, why) => void told.push(`${address} ${why()}`),
+    getAsViewer: OK.getAsViewer,
+    recordRejectedConnection: (address, why) => void told.push(`${address} ${why()}`),
   };
   const note = (event: string, fields?: object) => void told.push(`${event} ${JSON.stringify(fields)}`);
   const log: Log = { error: note, warn: note, info: () => undefined, debug: () => undefined };
@@ -71,7 +71,7 @@ afterEach(() => {
 });
 
 function open(): void {
-  listener.show(own.cert, own.key);
+  listener.setServerCertificate(own.cert, own.key);
   listener.trust(authority.pem);
 }
 
@@ -207,7 +207,7 @@ describe("a client with a certificate", () => {
 
 describe("the port for client certificates", () => {
   test("is open only while a CA is trusted", async () => {
-    listener.show(own.cert, own.key);
+    listener.setServerCertificate(own.cert, own.key);
     expect(listener.port).toBeNull();
     listener.trust(authority.pem);
     const { port } = listener;
@@ -239,7 +239,7 @@ describe("the port for client certificates", () => {
     const client = standing(ann);
     await client.ask("/");
     const next = await selfSigned("m1-next");
-    listener.show(next.cert, next.key);
+    listener.setServerCertificate(next.cert, next.key);
     await client.ask("/again");
     expect((await get(ann, { ca: next.cert })).status).toBe(200);
     expect(
@@ -263,7 +263,7 @@ describe("the port for client certificates", () => {
       clock: { ...realClock, nowMs: () => nowMs },
       log,
     });
-    shut.show(own.cert, own.key);
+    shut.setServerCertificate(own.cert, own.key);
     shut.trust(authority.pem);
     shut.trust(authority.pem);
     expect([shut.port, shut.problem]).toEqual([

@@ -49,7 +49,12 @@ async function holder(isStandIn: boolean): Promise<Bun.Subprocess> {
 async function lock(isStandIn: boolean) {
   const asked: number[] = [];
   const onTakeOver = (pid: number) => void asked.push(pid);
-  const locked = await lockDataDirectory({ dataDir, isStandIn, clock: realClock, onTakeOver });
+  const locked = await lockDataDirectory({
+    dataDir,
+    isStandIn,
+    clock: realClock,
+    onReplaceStandIn: onTakeOver,
+  });
   if (locked.ok) open.push(locked.value);
   return { isTaken: locked.ok, asked };
 }

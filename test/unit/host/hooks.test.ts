@@ -66,9 +66,9 @@ function hooksWith(over: Partial<HooksConfig>, place = "this boot"): Hooks {
     user: "postgres",
     member: "m1",
     cluster: () => "orders",
-    toldRoleFile: join(directory, "told-role"),
+    notifiedRoleFile: join(directory, "told-role"),
     place,
-    toldChangesFile: join(directory, "told-changes"),
+    notifiedChangesFile: join(directory, "told-changes"),
     onResult: (result) => own.push(result),
     clock: hastyClock,
     log: newLog(),
@@ -85,9 +85,9 @@ describe("the hook on-role-change", () => {
 
   test("runs once for each new role, with Patroni's arguments, and not as root", async () => {
     const hooks = hooksWith({ onRoleChange: told() });
-    for (const role of ["replica", null, "replica"] as const) hooks.tellRole(role);
+    for (const role of ["replica", null, "replica"] as const) hooks.notifyRole(role);
     await until("the first is told", async () => (hooks.status.last === null ? null : true));
-    hooks.tellRole("primary");
+    hooks.notifyRole("primary");
     await until("the second is told", async () => (toldRole() === "primary" ? true : null));
     const uid = process.getuid?.() === 0 ? Bun.spawnSync(["id", "-u", "postgres"]).stdout : null;
     const user = uid?.toString().trim() ?? String(process.getuid?.());
@@ -100,8 +100,8 @@ describe("the hook on-role-change", () => {
   test("does not run again after a restart, and runs for a change that it missed", async () => {
     writeFileSync(join(directory, "told-role"), "replica\nthis boot\n");
     const hooks = hooksWith({ onRoleChange: told() });
-    hooks.tellRole("replica");
-    hooks.tellRole("primary");
+    hooks.notifyRole("replica");
+    hooks.notifyRole("primary");
     await until("it is told", async () => (toldRole() === "primary" ? true : null));
     expect(said()).toStartWith("on_role_change primary orders");
     expect(logged).toEqual(["hook.ran"]);
@@ -115,15 +115,15 @@ describe("the hook on-role-change on a host that had the primary", () => {
 
   test("is told `none` before it is told its next role", async () => {
     const hooks = hooksWith({ onRoleChange: tells() });
-    hooks.tellRole("primary");
+    hooks.notifyRole("primary");
     await untilSaid("primary\n");
-    for (const role of ["none", null, "none"] as const) hooks.tellRole(role);
+    for (const role of ["none", null, "none"] as const) hooks.notifyRole(role);
     await untilSaid("primary\nnone\n");
-    hooks.tellRole("replica");
+    hooks.notifyRole("replica");
     await untilSaid("primary\nnone\nreplica\n");
     // It streams from nobody for a while: there is nothing to let go.
-    hooks.tellRole("none");
-    hooks.tellRole("replica");
+    hooks.notifyRole("none");
+    hooks.notifyRole("replica");
     await hooks.beforeSwitchover("m2");
     expect(said()).toBe("primary\nnone\nreplica\n");
   });
@@ -141,9 +141,9 @@ describe("the hook on-role-change on a host that had the primary", () => {
     [["none", "primary"], "primary\nprimary\n"],
   ] as const)("is ended if it still runs for `primary` when the role becomes %j", async (roles, expected) => {
     const hooks = hooksWith(lingering());
-    hooks.tellRole("primary");
+    hooks.notifyRole("primary");
     await untilLingering();
-    for (const role of roles) hooks.tellRole(role);
+    for (const role of roles) hooks.notifyRole(role);
     await untilTrue("both have ended", () => results.length === 2);
     expect(said()).toBe(expected);
     expect(results).toMatchObject([
@@ -155,23 +155,23 @@ describe("the hook on-role-change on a host that had the primary", () => {
   test("is told `none` by the next member, if this one dies while it runs for `primary`", async () => {
     writeFileSync(join(directory, "told-role"), "replica\nthis boot\n");
     const dying = hooksWith(lingering());
-    dying.tellRole("primary");
+    dying.notifyRole("primary");
     await untilLingering();
-    hooksWith({ onRoleChange: script("next", `echo "$2" >> ${join(directory, "said")}`) }).tellRole("none");
+    hooksWith({ onRoleChange: script("next", `echo "$2" >> ${join(directory, "said")}`) }).notifyRole("none");
     await untilSaid("primary\nnone\n");
-    dying.tellRole("none");
+    dying.notifyRole("none");
     await untilTrue("both have ended", () => results.length === 1 && dying.status.last?.isOk === true);
   });
 
   test("is told its role again after a reboot, also when it is the same", async () => {
     writeFileSync(join(directory, "told-role"), "primary\nthe boot before\n");
-    hooksWith({ onRoleChange: tells() }).tellRole("primary");
+    hooksWith({ onRoleChange: tells() }).notifyRole("primary");
     await untilSaid("primary\n");
   });
 
   test("is told `none` after a reboot, and by a file of release 0.2.0, when it is no primary any more", async () => {
     writeFileSync(join(directory, "told-role"), "primary\n");
-    hooksWith({ onRoleChange: tells() }).tellRole("none");
+    hooksWith({ onRoleChange: tells() }).notifyRole("none");
     await untilSaid("none\n");
   });
 });
@@ -239,7 +239,7 @@ describe("the hooks after a change of the primary", () => {
     const last = { atMs: 0, code: "switchover.appointed", fields: { member: "m2" } };
     const switchover = change("switchover a", { detail: last });
     const both = [switchover, change("failover 2", { ...failover, epoch: 5 as Epoch })];
-    for (const seen of [both.slice(0, 1), both, both]) hooks.tellChanges(seen);
+    for (const seen of [both.slice(0, 1), both, both]) hooks.notifyPrimaryChanges(seen);
     await untilTold(2);
     expect(said()).toBe(
       `after_switchover none orders m1 m2 4 succeeded m2 succeeded: ${wording("is-appointed-primary", "m2")}\n` +
@@ -256,7 +256,7 @@ describe("the hooks after a change of the primary", () => {
     writeFileSync(join(directory, "told-changes"), "switchover a\n");
     const hooks = hooksWith({ afterSwitchover: tells() });
     const old = change("switchover 0", { atMs: Date.now() - 3_600_000 });
-    hooks.tellChanges([
+    hooks.notifyPrimaryChanges([
       old,
       change("switchover a"),
       change("switchover b", { result: "failed", primary: "m1" }),
@@ -271,11 +271,11 @@ describe("the hooks after a change of the primary", () => {
       "third",
       `echo x >> ${join(directory, "said")}; [ $(wc -l < ${join(directory, "said")}) -ge 3 ]`,
     );
-    hooksWith({ afterSwitchover: third, attempts: 5 }).tellChanges([change("switchover a")]);
+    hooksWith({ afterSwitchover: third, attempts: 5 }).notifyPrimaryChanges([change("switchover a")]);
     await untilTold(1);
     expect(results).toMatchObject([{ hook: "after-switchover", isOk: true, attempts: 3 }]);
     expect(slept).toEqual([1_000, 2_000]);
-    hooksWith({ afterSwitchover: script("never", "exit 1"), attempts: 2 }).tellChanges([
+    hooksWith({ afterSwitchover: script("never", "exit 1"), attempts: 2 }).notifyPrimaryChanges([
       change("switchover b"),
     ]);
     await untilTold(1);
@@ -289,8 +289,8 @@ describe("the hooks after a change of the primary", () => {
       onRoleChange: roles,
       afterSwitchover: script("after", `echo change >> ${file}`),
     });
-    hooks.tellRole("primary");
-    hooks.tellChanges([change("switchover a")]);
+    hooks.notifyRole("primary");
+    hooks.notifyPrimaryChanges([change("switchover a")]);
     await untilTold(2);
     expect(said()).toBe("role\nchange\n");
   });

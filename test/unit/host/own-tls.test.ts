@@ -2,15 +2,18 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { listProblems, ownTlsProblems } from "../../../src/agent/identity/own-tls-problems.ts";
-import { whyClientsWait, whyShownWaits } from "../../../src/agent/identity/own-tls-validity.ts";
+import { customTlsProblems, revocationListProblems } from "../../../src/agent/identity/own-tls-problems.ts";
+import {
+  whyDeferClientCas,
+  whyDeferServerCertificate,
+} from "../../../src/agent/identity/own-tls-validity.ts";
 import { describeDifferentRoots } from "../../../src/api/identity/describe-own-tls.ts";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { Result } from "../../../src/base/result.ts";
-import { NO_OWN_TLS, type OwnTls } from "../../../src/cluster/identity/own-tls.ts";
+import { type CustomTls, NO_CUSTOM_TLS } from "../../../src/cluster/identity/own-tls.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
-import { readClients, readShown } from "../../../src/host/custom-tls/files.ts";
+import { readClientCas, readServerCertificate } from "../../../src/host/custom-tls/files.ts";
 import { renderConninfo } from "../../../src/postgres/conninfo.ts";
 import { memberPasswordOf } from "../../../src/postgres/member-password.ts";
 import { memberFilesOf, TlsFiles } from "../../../src/supervisor/identity/tls-files.ts";
@@ -32,23 +35,27 @@ function fileWith(name: string, text: string): string {
 describe("the owner's certificate for PostgreSQL", () => {
   test("is shown with its intermediate CA, whatever its own key is", () => {
     const issued = ca.issue("db", { key: ["ed25519"] });
-    expect(readShown(issued)).toMatchObject({ value: { certificatePem: read(issued.certificateFile) } });
+    expect(readServerCertificate(issued)).toMatchObject({
+      value: { certificatePem: read(issued.certificateFile) },
+    });
   });
 
   test("is refused if PostgreSQL would not start with it, or members could not connect", () => {
-    expect(errorOf(readShown(ca.issue("db", { key: ["rsa:1024"] })))).toContain("1024 bits");
-    expect(errorOf(readShown(ca.issue("db", { signature: ["-sha1"] })))).toContain("SHA-1");
+    expect(errorOf(readServerCertificate(ca.issue("db", { key: ["rsa:1024"] })))).toContain("1024 bits");
+    expect(errorOf(readServerCertificate(ca.issue("db", { signature: ["-sha1"] })))).toContain("SHA-1");
     const edwards = new CompanyCa(join(directory, "edwards"), ["ed25519"]);
-    expect(errorOf(readShown(edwards.issue("db")))).toContain(wording("cannot-bind-members-password"));
+    expect(errorOf(readServerCertificate(edwards.issue("db")))).toContain(
+      wording("cannot-bind-members-password"),
+    );
   });
 
   test("is refused if PostgreSQL would load it, and no handshake would succeed", () => {
     const onCurve = (curve: string) =>
       ca.issue("db", { key: ["ec", "-pkeyopt", `ec_paramgen_curve:${curve}`] });
-    expect(errorOf(readShown(onCurve("P-224")))).toContain(wording("kind-of-key"));
-    for (const curve of ["P-384", "P-521"]) expect(errorOf(readShown(onCurve(curve)))).toBe("");
+    expect(errorOf(readServerCertificate(onCurve("P-224")))).toContain(wording("kind-of-key"));
+    for (const curve of ["P-384", "P-521"]) expect(errorOf(readServerCertificate(onCurve(curve)))).toBe("");
     const parameters = fileWith("dsa", Bun.spawnSync(["openssl", "dsaparam", "2048"]).stdout.toString());
-    expect(errorOf(readShown(ca.issue("db", { key: [`dsa:${parameters}`] })))).toContain(
+    expect(errorOf(readServerCertificate(ca.issue("db", { key: [`dsa:${parameters}`] })))).toContain(
       wording("kind-of-key"),
     );
     const issued = ca.issue("db");
@@ -56,7 +63,9 @@ describe("the owner's certificate for PostgreSQL", () => {
       "bundle.crt",
       read(issued.certificateFile) + read(ca.rootFile).repeat(200),
     );
-    expect(errorOf(readShown({ ...issued, certificateFile }))).toContain(wording("too-much-for-handshake"));
+    expect(errorOf(readServerCertificate({ ...issued, certificateFile }))).toContain(
+      wording("too-much-for-handshake"),
+    );
   });
 
   test("is refused with a key that has a passphrase", () => {
@@ -71,17 +80,19 @@ describe("the owner's certificate for PostgreSQL", () => {
       "pass:word",
     ]);
     const keyFile = fileWith("locked.key", locked.stdout.toString());
-    expect(errorOf(readShown({ ...issued, keyFile }))).toContain("passphrase ([postgres] certificate-file");
+    expect(errorOf(readServerCertificate({ ...issued, keyFile }))).toContain(
+      "passphrase ([postgres] certificate-file",
+    );
   });
 });
 
 describe("the owner's CAs for clients", () => {
   test("need a root, and whole lists", () => {
-    expect(errorOf(readClients({ caFile: ca.issue("db").certificateFile, crlFile: null }))).toContain(
+    expect(errorOf(readClientCas({ caFile: ca.issue("db").certificateFile, crlFile: null }))).toContain(
       wording("no-root"),
     );
     const crlFile = fileWith("cut.crl", ca.lists().slice(0, -60));
-    expect(errorOf(readClients({ caFile: ca.rootFile, crlFile }))).toContain(wording("cut-off"));
+    expect(errorOf(readClientCas({ caFile: ca.rootFile, crlFile }))).toContain(wording("cut-off"));
   });
 
   test("are refused if a handshake cannot name them all", () => {
@@ -89,19 +100,21 @@ describe("the owner's CAs for clients", () => {
       "many.crt",
       read(ca.rootFile) + read(ca.issue(`a${`/OU=${"b".repeat(60)}`.repeat(20)}`).certificateFile).repeat(50),
     );
-    expect(errorOf(readClients({ caFile, crlFile: null }))).toContain(wording("more-cas-than-handshake-can"));
+    expect(errorOf(readClientCas({ caFile, crlFile: null }))).toContain(
+      wording("more-cas-than-handshake-can"),
+    );
   });
 
   test("are reported without a list, or with one that has expired", () => {
-    const clients = readClients({
+    const clients = readClientCas({
       caFile: ca.rootFile,
       crlFile: fileWith("half.crl", ca.lists(["issuing"])),
     });
     if (!clients.ok) throw new Error(clients.error);
-    expect(listProblems(clients.value, 0)).toEqual([
+    expect(revocationListProblems(clients.value, 0)).toEqual([
       expect.stringContaining(wording("no-list-of", "CN=Company Root")),
     ]);
-    expect(listProblems(clients.value, Number.MAX_SAFE_INTEGER)[1]).toContain(
+    expect(revocationListProblems(clients.value, Number.MAX_SAFE_INTEGER)[1]).toContain(
       wording("list-in-client-crl-file"),
     );
   });
@@ -115,7 +128,7 @@ describe("the owner's CAs for clients", () => {
     );
     writeFileSync(join(directory, "large", "issuing.index"), rows.join(""));
     expect(
-      errorOf(readClients({ caFile: large.rootFile, crlFile: fileWith("large.crl", large.lists()) })),
+      errorOf(readClientCas({ caFile: large.rootFile, crlFile: fileWith("large.crl", large.lists()) })),
     ).toBe("");
   });
 });
@@ -127,40 +140,40 @@ function valueIn<T>(result: Result<T, string>): T {
 
 describe("dates", () => {
   const DAY_MS = 86_400_000;
-  const shownFor = (days: number) => valueIn(readShown(ca.issue("db", { days })));
-  const using = (days: number) => ({ ...NO_OWN_TLS, shown: { issuer: "", ...shownFor(days) } });
+  const shownFor = (days: number) => valueIn(readServerCertificate(ca.issue("db", { days })));
+  const using = (days: number) => ({ ...NO_CUSTOM_TLS, shown: { issuer: "", ...shownFor(days) } });
 
   test("keep a certificate waiting until it is valid, and an expired one while the old one is valid", () => {
     const next = shownFor(1);
     const { startsAtMs } = next.path;
-    expect(whyShownWaits(next, using(9), startsAtMs - 1)).toContain(wording("valid-only-from"));
-    expect(whyShownWaits(next, using(9), startsAtMs)).toBeNull();
-    expect(whyShownWaits(next, using(9), startsAtMs + 5 * DAY_MS)).toContain(
+    expect(whyDeferServerCertificate(next, using(9), startsAtMs - 1)).toContain(wording("valid-only-from"));
+    expect(whyDeferServerCertificate(next, using(9), startsAtMs)).toBeNull();
+    expect(whyDeferServerCertificate(next, using(9), startsAtMs + 5 * DAY_MS)).toContain(
       wording("expired-at-replace-it"),
     );
-    expect(whyShownWaits(next, using(2), startsAtMs + 5 * DAY_MS)).toBeNull();
+    expect(whyDeferServerCertificate(next, using(2), startsAtMs + 5 * DAY_MS)).toBeNull();
   });
 
   test("do the same with revocation lists", () => {
-    const next = valueIn(readClients({ caFile: ca.rootFile, crlFile: fileWith("dated.crl", ca.lists()) }));
+    const next = valueIn(readClientCas({ caFile: ca.rootFile, crlFile: fileWith("dated.crl", ca.lists()) }));
     const endsAtMs = next.listsEndAtMs ?? 0;
-    const until = (listsEndAtMs: number) => ({ ...NO_OWN_TLS, hasClientRevocations: true, listsEndAtMs });
-    expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 31 * DAY_MS)).toContain(
+    const until = (listsEndAtMs: number) => ({ ...NO_CUSTOM_TLS, hasClientRevocations: true, listsEndAtMs });
+    expect(whyDeferClientCas(next, until(endsAtMs), endsAtMs - 31 * DAY_MS)).toContain(
       wording("valid-only-from"),
     );
-    expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 1)).toBeNull();
-    expect(whyClientsWait(next, until(endsAtMs + 1), endsAtMs)).toContain(
+    expect(whyDeferClientCas(next, until(endsAtMs), endsAtMs - 1)).toBeNull();
+    expect(whyDeferClientCas(next, until(endsAtMs + 1), endsAtMs)).toContain(
       wording("own-tls-validity-expired-at-replace-it"),
     );
-    expect(whyClientsWait(next, until(endsAtMs), endsAtMs)).toBeNull();
+    expect(whyDeferClientCas(next, until(endsAtMs), endsAtMs)).toBeNull();
   });
 
   test("of an intermediate CA are warned of", () => {
     const inUse = using(300);
     const situation = { state: { featureLevel: 6 }, isConfigured: true, inUse };
     const { startsAtMs } = inUse.shown.path;
-    expect(ownTlsProblems(situation, startsAtMs)).toEqual([]);
-    expect(ownTlsProblems(situation, startsAtMs + 80 * DAY_MS)).toEqual([
+    expect(customTlsProblems(situation, startsAtMs)).toEqual([]);
+    expect(customTlsProblems(situation, startsAtMs + 80 * DAY_MS)).toEqual([
       expect.stringContaining(wording("intermediate-ca")),
     ]);
   });
@@ -176,7 +189,7 @@ describe.each([
   test("needs a list of its own", () => {
     const caFile = fileWith("both.crt", read(old.rootFile) + read(renewed.rootFile));
     const problemsWith = (lists: string) =>
-      listProblems(valueIn(readClients({ caFile, crlFile: fileWith("both.crl", lists) })), 0);
+      revocationListProblems(valueIn(readClientCas({ caFile, crlFile: fileWith("both.crl", lists) })), 0);
     expect(problemsWith(old.lists())).toEqual([expect.stringContaining(wording("another-key"))]);
     expect(problemsWith(old.lists() + renewed.lists())).toEqual([]);
   });
@@ -184,7 +197,7 @@ describe.each([
   test("is another root to clients", () => {
     const host = (by: CompanyCa) => ({
       name: "m",
-      shown: { issuer: "", ...valueIn(readShown(by.issue("db"))) },
+      shown: { issuer: "", ...valueIn(readServerCertificate(by.issue("db"))) },
     });
     expect(describeDifferentRoots([host(old), host(old)])).toEqual([]);
     expect(describeDifferentRoots([host(old), host(renewed)])[0]?.text).toContain(
@@ -208,13 +221,13 @@ describe("PostgreSQL's files", () => {
   const shown = { certificatePem: read(ca.issue("db").certificateFile), privateKeyPem: "their key" };
   const member = { caPem: "our CA\n", certificatePem: "our certificate", privateKeyPem: "our key" };
 
-  function installed(name: string, own: OwnTls, revocationsPem: string | null = null) {
+  function installed(name: string, own: CustomTls, revocationsPem: string | null = null) {
     const paths = statePaths(join(directory, name));
     mkdirSync(paths.stateDirectory, { recursive: true });
     const files = new TlsFiles(paths, log);
     files.install({ kind: "install-certificates", ...member, revocationsPem, own });
     const arranged = (asksPassword: boolean) => {
-      files.arrange(asksPassword);
+      files.applyCustomTls(asksPassword);
       const lists = existsSync(paths.revocationsFile) ? read(paths.revocationsFile) : null;
       return { key: read(paths.keyFile), trusted: read(paths.caFile), lists };
     };
@@ -225,7 +238,7 @@ describe("PostgreSQL's files", () => {
     const { files, arranged } = installed("asked", { shown, clients: { caPem: root, revocationsPem: null } });
     expect(arranged(false)).toEqual({ key: "our key", trusted: "our CA\n", lists: null });
     expect(arranged(true)).toEqual({ key: "their key", trusted: `our CA\n${root}`, lists: null });
-    expect([files.ofMember.caFile, files.ofMember.keyFile].map(read)).toEqual(["our CA\n", "our key"]);
+    expect([files.memberFiles.caFile, files.memberFiles.keyFile].map(read)).toEqual(["our CA\n", "our key"]);
     expect(installed("asked", {}).arranged(true).key).toBe("their key");
     expect(installed("asked", { shown: null, clients: null }).arranged(true).key).toBe("our key");
   });
@@ -243,7 +256,7 @@ describe("PostgreSQL's files", () => {
   test("keep the owner's CAs while lists come and go", () => {
     const clients = (revocationsPem: string | null) => ({ clients: { caPem: root, revocationsPem } });
     const { files, arranged } = installed("changing", clients(null));
-    const listsAfter = (own: OwnTls, revocationsPem: string | null) => {
+    const listsAfter = (own: CustomTls, revocationsPem: string | null) => {
       files.install({ kind: "install-certificates", ...member, revocationsPem, own });
       const { trusted, lists } = arranged(true);
       expect(trusted).toContain(root);

@@ -1,13 +1,13 @@
 /** A member with new addresses, and no way to the leader but through another member. */
 
 import { expect, test } from "bun:test";
-import { addressLoop, REPORT_METHOD } from "../../../src/agent/members/address-loop.ts";
+import { addressLoop, REPORT_ADDRESSES_METHOD } from "../../../src/agent/members/address-loop.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { MemberAddresses } from "../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { reportFor } from "../../../src/host/members/report-addresses.ts";
+import { handleAddressReport } from "../../../src/host/members/report-addresses.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -49,10 +49,10 @@ test("a member that finds no leader has its addresses reported by one that has o
   const led = consensusOf(id("m3"));
   const reports: Promise<unknown>[] = [];
   const alone = consensusOf(null, (to, method, payload) => {
-    expect(method).toBe(REPORT_METHOD);
+    expect(method).toBe(REPORT_ADDRESSES_METHOD);
     // Also one that it does not know yet.
     expect(to).toBeNull();
-    const report = reportFor(ownMember(led.consensus), id("m2"), payload);
+    const report = handleAddressReport(ownMember(led.consensus), id("m2"), payload);
     reports.push(report);
     return report;
   });
@@ -68,7 +68,7 @@ test("a member that finds no leader has its addresses reported by one that has o
 test("what the cluster knows already is not reported again", async () => {
   const state = clusterState({ members: [member("m1"), { ...member("m2"), ...MOVED }] });
   const { consensus, proposed } = consensusOf(id("m1"), undefined, state);
-  await reportFor(ownMember(consensus), id("m2"), MOVED);
+  await handleAddressReport(ownMember(consensus), id("m2"), MOVED);
   expect(proposed).toEqual([]);
 });
 
@@ -78,6 +78,6 @@ test.each([
   ["with what is no address", id("m1"), { ...MOVED, peerAddress: "10.0.1.2" }, wording("without-addresses")],
 ])("a report %s is refused", async (_, leaderId, payload, why) => {
   const { consensus, proposed } = consensusOf(leaderId);
-  await expect(reportFor(ownMember(consensus), id("m2"), payload)).rejects.toThrow(why);
+  await expect(handleAddressReport(ownMember(consensus), id("m2"), payload)).rejects.toThrow(why);
   expect(proposed).toEqual([]);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parseMemberConfig } from "../../../src/config/config.ts";
-import { namedAddressesOf } from "../../../src/host/members/membership.ts";
-import { ServerPlaces, whyNotMoved } from "../../../src/host/members/server-place.ts";
+import { addressesToRecord } from "../../../src/host/members/membership.ts";
+import { ListenLocations, whyNotRelocate } from "../../../src/host/members/server-place.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const KNOWN = { apiAddress: "10.0.0.1:8008", peerAddress: "10.0.0.1:8009", postgresAddress: "10.0.0.1:5432" };
@@ -23,30 +23,30 @@ test.each([
   "with %s, a server on %s keeps the address %s, and the next one gets %s",
   (lines, listenAddresses, now, next) => {
     const config = configOf(lines);
-    const places = new ServerPlaces(config.postgres, true, null);
-    const address = () => namedAddressesOf(config, KNOWN, places).postgresAddress;
+    const places = new ListenLocations(config.postgres, true, null);
+    const address = () => addressesToRecord(config, KNOWN, places).postgresAddress;
     expect(address()).toBe(KNOWN.postgresAddress);
-    places.saw({ postmaster: { pid: 7, startedAtMs: 0, place: { ...RUNNING, listenAddresses } } });
+    places.update({ postmaster: { pid: 7, startedAtMs: 0, place: { ...RUNNING, listenAddresses } } });
     expect(address()).toBe(now);
-    places.saw({ postmaster: null });
+    places.update({ postmaster: null });
     expect(address()).toBe(next);
   },
 );
 
 test("the server that was found at the start counts while an older supervisor does not say where it listens", () => {
   const found = { pid: 7, place: { ...RUNNING, socketDirectory: "/old" } };
-  const places = new ServerPlaces(configOf('socket-dir = "/nowhere/run"').postgres, false, found);
-  places.saw({ postmaster: { pid: 7, startedAtMs: 0 } });
+  const places = new ListenLocations(configOf('socket-dir = "/nowhere/run"').postgres, false, found);
+  places.update({ postmaster: { pid: 7, startedAtMs: 0 } });
   expect(places.withSocket({}).socketDirectory).toBe("/old");
   expect(places.next.socketDirectory).toBe("/old");
 });
 
 test("a server does not move away from the port that its file still advertises", () => {
   const { postgres } = configOf('listen = "0.0.0.0:5433"\nadvertise = "10.0.0.1:5432"');
-  expect(whyNotMoved(postgres, RUNNING)).toContain(wording("advertise-still", "5432"));
+  expect(whyNotRelocate(postgres, RUNNING)).toContain(wording("advertise-still", "5432"));
 });
 
 test("an address that is guessed keeps its host, and takes the port of listen", () => {
   const config = configOf('[peer]\nlisten = "0.0.0.0:9009"');
-  expect(namedAddressesOf(config, KNOWN)).toEqual({ ...KNOWN, peerAddress: "10.0.0.1:9009" });
+  expect(addressesToRecord(config, KNOWN)).toEqual({ ...KNOWN, peerAddress: "10.0.0.1:9009" });
 });

@@ -89,7 +89,7 @@ test("a member whose offer of the ports gets no answer in time offers them again
     offers === 0 ? deadline.promise : patientClock.sleep(ms, signal);
   const link = linkTo(socketPath, { ...patientClock, sleep });
   try {
-    await link.connectAsStranger();
+    await link.connectWithoutCluster();
     await untilTrue("the ports are offered again", () => {
       link.shareHealth({ secure: null, plain: null, program: "guacamole" }, { view: null, body: {} });
       return offers > 1;

@@ -63,26 +63,26 @@ function member(outcome: Result<number, string>) {
 test("a supervisor of the member's release stays, one of another or an unknown release is replaced", async () => {
   const { release, tries } = member(ok(8));
   expect(release.status).toBeNull();
-  release.saw(ofRelease("new"));
+  release.handleReport(ofRelease("new"));
   expect(tries()).toBe(0);
-  release.saw(LOOK);
-  release.saw(LOOK);
+  release.handleReport(LOOK);
+  release.handleReport(LOOK);
   await release.settled();
   expect(tries()).toBe(1);
   expect(release.status).toEqual({ release: wording("or-older") });
-  release.saw(ofRelease("new"));
+  release.handleReport(ofRelease("new"));
   expect(release.status).toEqual({ release: "new" });
 });
 
 test("the replacement waits for long work, and is retried at growing intervals, with the reason of a failure", async () => {
   const { release, tries, wait } = member(err("another user's"));
-  release.saw({ ...ofRelease("old"), work: CLONING });
+  release.handleReport({ ...ofRelease("old"), work: CLONING });
   expect(tries()).toBe(0);
   expect(release.status?.whyKept).toContain("clone");
   const triedAfter: number[] = [];
   for (let seconds = 0; seconds < 40; seconds += 1) {
     const before = tries();
-    release.saw(ofRelease("old"));
+    release.handleReport(ofRelease("old"));
     await release.settled();
     if (tries() > before) triedAfter.push(seconds);
     wait(1_000);
@@ -93,7 +93,7 @@ test("the replacement waits for long work, and is retried at growing intervals, 
 
 test("a supervisor that somebody else starts stays, and the message says what to do", () => {
   const release = new SupervisorRelease({ release: "new", wanted, replace: null, clock: realClock, log });
-  release.saw(ofRelease("old"));
+  release.handleReport(ofRelease("old"));
   expect(release.status?.whyKept).toContain(wording("restart-that-container"));
 });
 
@@ -104,32 +104,32 @@ test.each([
 ])("a supervisor with another value of %s is replaced after its work, and only once", async (name, other) => {
   const { release, tries, wait } = member(ok(8));
   const busy = "a backup";
-  release.saw({ ...startedWith(other), busy });
+  release.handleReport({ ...startedWith(other), busy });
   expect(release.notInForce).toEqual([
     wording("its-supervisor-has-other-values", name, wording("it-is-replaced-once", busy)),
   ]);
   for (let looks = 0; looks < 3; looks += 1) {
-    release.saw(startedWith(other));
+    release.handleReport(startedWith(other));
     await release.settled();
     wait(3_600_000);
   }
   expect(tries()).toBe(1);
   expect(release.notInForce[0]).toEndWith(wording("restart-guacamole"));
-  release.saw(startedWith({}));
+  release.handleReport(startedWith({}));
   expect(release.notInForce).toEqual([]);
 });
 
 test("the programs of a major upgrade are no other setting, whether the member started before or after it", () => {
   const { release, tries } = member(ok(8));
-  release.saw(startedWith({}, "/18/bin"));
-  release.saw(startedWith({ binDirectory: "/14/bin" }, "/15/bin"));
+  release.handleReport(startedWith({}, "/18/bin"));
+  release.handleReport(startedWith({ binDirectory: "/14/bin" }, "/15/bin"));
   expect(tries()).toBe(0);
 });
 
 test("a supervisor that somebody else starts has settings of its own, unless the file names others", () => {
   const separate = startedWith({ binDirectory: "/other/bin", watchdog: WATCHDOG, environment: null });
   const silent = member(ok(8));
-  silent.release.saw(separate);
+  silent.release.handleReport(separate);
   expect([silent.tries(), silent.release.notInForce]).toEqual([0, []]);
   const named = { ...wanted, watchdog: { ...WATCHDOG, device: "/dev/watchdog2" }, environment: null };
   const sidecar = new SupervisorRelease({
@@ -139,7 +139,7 @@ test("a supervisor that somebody else starts has settings of its own, unless the
     clock: realClock,
     log,
   });
-  sidecar.saw(separate);
+  sidecar.handleReport(separate);
   expect(sidecar.notInForce[0]).toContain(
     wording("its-supervisor-has-other-values-of", "[watchdog]", wording("it-was-started-separately")),
   );

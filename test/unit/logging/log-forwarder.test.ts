@@ -67,7 +67,7 @@ test.each([20_000, 65_535, 65_536, 200_000])(
   async (bytes) => {
     write(`${"a word\n\t".repeat(bytes).slice(0, bytes - 2)}..\nnext\n`);
     const tail = new LogTail(null, 0);
-    await tail.look(paths.postgresLogFile);
+    await tail.poll(paths.postgresLogFile);
     const read: unknown[] = [];
     while (await tail.read(({ text, isCut }) => read.push([text.length, isCut]) > 0, false));
     await tail.close();

@@ -14,7 +14,7 @@ import { LoopDriver, SideLoops } from "../../../src/agent/side-loops.ts";
 import { HealthRelay } from "../../../src/agent/status/health-relay.ts";
 import type { ApiListener } from "../../../src/api/server/listen-api.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
-import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { MemberConfig } from "../../../src/config/config.ts";
 import { Notifier } from "../../../src/host/monitoring/notifier.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
@@ -92,10 +92,10 @@ test.each([
   const leaderLoop = new LeaderLoop({
     ...common,
     newId: () => "id",
-    grantHere: () => {},
+    grantLocally: () => {},
     isRefusing: () => Promise.reject(new Error("no port is asked at rest")),
     gatherFacts: () => expect.unreachable(),
-    mayHandOver: () => new Promise(() => {}),
+    runBeforeSwitchoverHook: () => new Promise(() => {}),
   });
   const memberLoop = new MemberLoop({
     ...common,
@@ -109,7 +109,7 @@ test.each([
   });
   const config = { dataDir: root, notify: null, pooler: null, kubernetes: null } as unknown as MemberConfig;
   const { loops } = declareLoops(config, {
-    keepAddresses: () => expect.unreachable(),
+    storeAddresses: () => expect.unreachable(),
     self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
     wakeMember: () => memberLoop.wake(),
     local,
@@ -182,15 +182,15 @@ test("the timers of a supervisor that hears its member stay within their budget"
   });
   const place = { secure: null, plain: null, program: process.execPath };
   const timing = { ...STATE.spec.timing, suspectMs: 6_500, isPatient: true } as const;
-  const [state, calmMs] = [{ ...STATE, spec: { ...STATE.spec, timing } }, calmMsOf(timing)];
+  const [state, calmMs] = [{ ...STATE, spec: { ...STATE.spec, timing } }, idleCheckIntervalMsOf(timing)];
   responder.share(place, 1, calmMs);
-  disks.pace(calmMs);
+  disks.setIdleInterval(calmMs);
   const relay = new HealthRelay({
     supervisor: {
-      hearing: "looks",
+      livenessSource: "looks",
       shareHealth: (_, notice) => {
         clock.count("notices");
-        responder.hear(() => notice, 1);
+        responder.receiveNotice(() => notice, 1);
       },
     },
     listener: { place } as unknown as ApiListener,
@@ -205,8 +205,8 @@ test("the timers of a supervisor that hears its member stay within their budget"
   const driver = new LoopDriver(relay, { clock, log: QUIET });
   driver.start(null);
   const looks = setInterval(() => {
-    relay.noteLook();
-    responder.hearLook(1);
+    relay.recordObservationRequest();
+    responder.recordObservationRequest(1);
     disks.offer();
     void supervisor.handle({ kind: "look", since: 0 });
   }, calmMs);

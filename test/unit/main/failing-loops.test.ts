@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
 import { snapshotOf } from "../../../src/agent/own-member.ts";
 import { SideLoops } from "../../../src/agent/side-loops.ts";
-import { FOR_EVER } from "../../../src/agent/wakeable-loop.ts";
+import { IDLE_FOREVER } from "../../../src/agent/wakeable-loop.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
-import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { MemberConfig } from "../../../src/config/config.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
@@ -57,7 +57,7 @@ test.each([
     const config = { dataDir: root, ...features } as unknown as MemberConfig;
     const never = () => expect.unreachable();
     const { loops } = declareLoops(config, {
-      keepAddresses: () => expect.unreachable(),
+      storeAddresses: () => expect.unreachable(),
       self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
       wakeMember: () => memberLoop.wake(),
       local,
@@ -66,7 +66,7 @@ test.each([
     });
     let isBroken = true;
     for (const loop of loops)
-      loop.turn = () => (isBroken ? Promise.reject(new Error(`planted in ${loop.name}.`)) : FOR_EVER);
+      loop.turn = () => (isBroken ? Promise.reject(new Error(`planted in ${loop.name}.`)) : IDLE_FOREVER);
     const told = () => {
       const snapshot = snapshotOf({ ...common, newId: never, status: () => memberLoop.status });
       return findWarnings(snapshot, new Date(NOW_MS).toISOString()).filter(({ text }) =>
@@ -85,7 +85,9 @@ test.each([
     expect(
       told().flatMap(({ code, member, about }) => (code === "loop-failing" ? `${member} ${about}` : [])),
     ).toEqual(loops.flatMap(({ name, failureEvent }) => (failureEvent === undefined ? `m1 ${name}` : [])));
-    expect(clock.nowMs() - (memberLoop.turnedAtMs ?? 0)).toBeLessThanOrEqual(calmMsOf(STATE.spec.timing));
+    expect(clock.nowMs() - (memberLoop.iteratedAtMs ?? 0)).toBeLessThanOrEqual(
+      idleCheckIntervalMsOf(STATE.spec.timing),
+    );
     isBroken = false;
     // The retention waits longest.
     await clock.pass(900_000);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { giveBackWhenQuiet } from "../../../src/main/process/give-back.ts";
+import { releaseMemoryWhenIdle } from "../../../src/main/process/give-back.ts";
 import { watchRequestLoad } from "../../../src/main/process/request-load.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 
@@ -10,7 +10,7 @@ const AT_REST = 0.005;
 function threadOn(clock: CountingClock, compileEagerly = (_: boolean): void => undefined) {
   let [usedMs, sinceMs, share, shrunk] = [0, clock.nowMs(), 0, 0];
   const used = () => usedMs + share * (clock.nowMs() - sinceMs);
-  void giveBackWhenQuiet(clock, { usedMs: used, compileEagerly, shrink: () => void shrunk++ });
+  void releaseMemoryWhenIdle(clock, { cpuTimeMs: used, compileEagerly, shrink: () => void shrunk++ });
   return async (durationMs: number, nextShare: number) => {
     [usedMs, sinceMs, share, shrunk] = [used(), clock.nowMs(), nextShare, 0];
     await clock.pass(durationMs);

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { err, ok } from "../../../src/base/result.ts";
-import { BEFORE_SWITCHOVER, LIST_FORKS } from "../../../src/cluster/failover/calls.ts";
+import { BEFORE_SWITCHOVER, LIST_DIVERGED_WAL } from "../../../src/cluster/failover/calls.ts";
 import { HOST_CALLS } from "../../../src/cluster/host-calls.ts";
-import { answerMember, askFrom, type CalledMember } from "../../../src/main/member-calls.ts";
+import { answerMember, askFrom, type CallContext } from "../../../src/main/member-calls.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { verbatim, wording } from "../../support/wording/wording.ts";
 import { M1, M2, stateOf } from "../api/fixture.ts";
 
-const witness: CalledMember = {
+const witness: CallContext = {
   ...ownMember({ state: stateOf(), call: (_to, method, request) => answerMember(witness, method, request) }),
   config: { name: "m1", postgres: null },
   supervisor: null,
@@ -44,6 +44,6 @@ test("an unknown method is refused", async () => {
 });
 
 test.each([M1, M2])("a call to %s has its request checked, and its answer unwrapped", async (id) => {
-  expect(await ask(id, LIST_FORKS, null)).toEqual(ok([]));
+  expect(await ask(id, LIST_DIVERGED_WAL, null)).toEqual(ok([]));
   expect(await ask(id, BEFORE_SWITCHOVER, { to: "$(x)" })).toEqual(err(wording("switchover-goes-to-member")));
 });

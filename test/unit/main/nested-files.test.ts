@@ -1,7 +1,7 @@
 /** Each way to nest in each kind of file ends at the same limit. */
 
 import { describe, expect, test } from "bun:test";
-import { DEPTH_MAX } from "../../../src/base/nesting.ts";
+import { NESTING_DEPTH_MAX } from "../../../src/base/nesting.ts";
 import { parseSpecFile } from "../../../src/cli/spec/read-spec.ts";
 import { parseToml } from "../../../src/config/config.ts";
 import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
@@ -24,8 +24,8 @@ describe("a spec", () => {
     ["merge keys", (n) => `a0: &a0 {}\n${lines(n - 1, (i) => `a${i + 1}: &a${i + 1} {a: {<<: *a${i}}}`)}`],
   ];
   test.each(ways)("nested by %s", (_name, write) => {
-    expect(() => parseSpecFile(write(DEPTH_MAX - 1), "spec.yaml")).not.toThrow();
-    for (const levels of [DEPTH_MAX, 2_000])
+    expect(() => parseSpecFile(write(NESTING_DEPTH_MAX - 1), "spec.yaml")).not.toThrow();
+    for (const levels of [NESTING_DEPTH_MAX, 2_000])
       expect(() => parseSpecFile(write(levels), "spec.yaml")).toThrow(
         regex`^spec.yaml: line \d+, column \d+:${wording("spec-too-deep", TOO_DEEP)}$`,
       );
@@ -46,8 +46,8 @@ describe("a TOML file", () => {
     ["dots in a section", (n) => `[${"a.".repeat(n - 1)}a]`],
   ];
   test.each(ways)("nested by %s", (_name, write) => {
-    expect(parseToml(write(DEPTH_MAX - 1)).ok).toBe(true);
-    for (const levels of [DEPTH_MAX, 100_000])
+    expect(parseToml(write(NESTING_DEPTH_MAX - 1)).ok).toBe(true);
+    for (const levels of [NESTING_DEPTH_MAX, 100_000])
       expect(parseToml(write(levels))).toEqual({ ok: false, error: expect.stringContaining(TOO_DEEP) });
   });
 });

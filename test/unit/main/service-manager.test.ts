@@ -71,8 +71,8 @@ async function all(): Promise<readonly string[]> {
 
 test("the service manager is told once that the process has started, and that it stops", async () => {
   const own = managed({});
-  own.ready(() => true);
-  own.stopping();
+  own.notifyReady(() => true);
+  own.notifyStopping();
   expect(await all()).toEqual(["READY=1", "STOPPING=1"]);
 });
 
@@ -80,14 +80,14 @@ test("the service manager gets signs of life in time, but not while the loop han
   const stepped = clock();
   const own = managed(WATCHED, stepped);
   let isAlive = true;
-  own.ready(() => isAlive);
+  own.notifyReady(() => isAlive);
   await stepped.step();
   isAlive = false;
   await stepped.step();
   await stepped.step();
   isAlive = true;
   await stepped.step();
-  own.stopping();
+  own.notifyStopping();
   expect(await all()).toEqual(["READY=1", "WATCHDOG=1", "WATCHDOG=1", "WATCHDOG=1", "STOPPING=1"]);
   expect(stepped.asked).toEqual([10, 10, 10, 10, 10]);
 });
@@ -99,24 +99,24 @@ test.each([
 ])("a service manager that %s gets none", async (_what, environment) => {
   const stepped = clock();
   const own = managed(environment, stepped);
-  own.ready(() => true);
-  own.stopping();
+  own.notifyReady(() => true);
+  own.notifyStopping();
   expect(await all()).toEqual(["READY=1", "STOPPING=1"]);
   expect(stepped.asked).toEqual([]);
 });
 
 test("a member that the supervisor started sends nothing to the service manager", async () => {
   const own = managed({ ...WATCHED, [STAND_IN_VARIABLE]: "1" });
-  own.ready(() => true);
-  own.stopping();
-  managed({}).stopping();
+  own.notifyReady(() => true);
+  own.notifyStopping();
+  managed({}).notifyStopping();
   expect(await all()).toEqual(["STOPPING=1"]);
 });
 
 test("a missing service manager is logged once", () => {
   const environment = { NOTIFY_SOCKET: join(directory, "nobody") };
   const own = new ServiceManager({ environment, processId: 7, clock: clock(), log });
-  own.ready(() => true);
-  own.stopping();
+  own.notifyReady(() => true);
+  own.notifyStopping();
   expect(logged).toEqual(["service-manager.not-told"]);
 });

@@ -68,7 +68,7 @@ function forwarderTo(config: SyslogConfig, isAttached = true): SyslogForwarder {
     facility: config.facility,
     describeChange,
     open: () => openSyslog(config, realClock),
-    sentFile: join(directory, "audit-sent"),
+    positionFile: join(directory, "audit-sent"),
     hostName: "db1",
     version: "0.2.0",
     processId: 7,
@@ -97,7 +97,7 @@ async function ask(
   fake.selfId = member;
   const ports = {
     ...fake.ports,
-    ...(asked === null ? {} : { onAttempt: (record: AuditRecordDocument) => asked.tell(record) }),
+    ...(asked === null ? {} : { onAttempt: (record: AuditRecordDocument) => asked.enqueue(record) }),
   };
   const request = new Request(`http://localhost${path}`, {
     method,
@@ -274,7 +274,7 @@ describe("a syslog daemon that does not answer", () => {
     const forwarder = forwarderTo(configFor(`unix:${path}`), false);
     const record = { at: "2026-01-01T00:00:00.000Z", outcome: "refused", values: [], untold: 0 };
     for (let at = 0; at < 1_003; at += 1)
-      forwarder.tell({ ...record, id: `attempt-${at}`, code: `c${at}` } as never);
+      forwarder.enqueue({ ...record, id: `attempt-${at}`, code: `c${at}` } as never);
     expect(forwarder.status).toMatchObject({ waiting: 1_000, lost: 3 });
     await when("it is told", () => forwarder.status.problem !== null);
     const receiver = kept(receiveUnix(path));
@@ -304,7 +304,7 @@ describe("a syslog daemon that does not answer", () => {
     const receiver = kept(receiveUnix(join(directory, "log"), false));
     const forwarder = forwarderTo(configFor(receiver.target), false);
     const record = { at: "2026-01-01T00:00:00.000Z", outcome: "refused", values: [], untold: 0 };
-    for (let at = 0; at < 900; at += 1) forwarder.tell({ ...record, id: `attempt-${at}` } as never);
+    for (let at = 0; at < 900; at += 1) forwarder.enqueue({ ...record, id: `attempt-${at}` } as never);
     await when("it is full", () => forwarder.status.waiting > 0);
     await drivers.get(forwarder)?.stop();
     expect(forwarder.status.waiting).toBeGreaterThan(0);

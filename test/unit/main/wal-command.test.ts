@@ -5,10 +5,10 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { directoryCommands, quoted } from "../../../src/cluster/backup/archive-setting.ts";
-import { runsWal, runWal } from "../../../src/main/wal-command.ts";
-import { markArchive, unmarkArchive } from "../../../src/postgres/backup/directory-archive.ts";
-import { shellCommands } from "../../../src/postgres/backup/shell-archive.ts";
-import { linkOwnProgram, pathWithOwnProgram } from "../../../src/supervisor/process/own-program.ts";
+import { isWalCommand, runWal } from "../../../src/main/wal-command.ts";
+import { createArchiveMarker, removeArchiveMarker } from "../../../src/postgres/backup/directory-archive.ts";
+import { shellArchiveCommands } from "../../../src/postgres/backup/shell-archive.ts";
+import { linkGuacamoleExecutable, pathWithGuacamole } from "../../../src/supervisor/process/own-program.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const NAME = "000000010000000000000007";
@@ -135,11 +135,11 @@ test("an empty directory is a mount point without its disk", () => {
 });
 
 test("a mark is taken back only from a directory that has nothing else", () => {
-  unmarkArchive(at("wal"));
+  removeArchiveMarker(at("wal"));
   expect(archive()).toBe(1);
-  markArchive(at("wal"));
+  createArchiveMarker(at("wal"));
   expect(archive()).toBe(0);
-  unmarkArchive(at("wal"));
+  removeArchiveMarker(at("wal"));
   expect(fs.existsSync(at("wal", ".incoming"))).toBe(true);
 });
 
@@ -159,12 +159,12 @@ test("the archive of another cluster takes nothing, unless it has WAL of this on
 
 describe.each([
   ["after a removal of the executable", directoryCommands],
-  ["after a release", (directory: string) => shellCommands(quoted(directory))],
+  ["after a release", (directory: string) => shellArchiveCommands(quoted(directory))],
 ])("%s", (_name, commandsFor) => {
   test("the commands archive and fetch, overwrite nothing, and write below no mount point", () => {
     const directory = at("it's 100% $odd");
     const commands = commandsFor(directory);
-    linkOwnProgram(at("data"), at("removed"));
+    linkGuacamoleExecutable(at("data"), at("removed"));
     // The tools that the commands need, and no guacamole that this host may have.
     fs.mkdirSync(at("tools"));
     for (const tool of ["cp", "mv", "rm", "cmp", "sync"])
@@ -172,7 +172,7 @@ describe.each([
     const run = (command: string, p: string) => {
       const values: Record<string, string> = { p, f: NAME, "%": "%" };
       const line = command.replaceAll(/%([pf%])/g, (_all, name) => values[name] ?? "");
-      const env = { PATH: pathWithOwnProgram(at("tools"), at("data")) };
+      const env = { PATH: pathWithGuacamole(at("tools"), at("data")) };
       return Bun.spawnSync(["/bin/sh", "-c", line], { cwd: root, env }).exitCode;
     };
     const give = () => run(commands.archive_command, NAME);
@@ -204,5 +204,9 @@ test("a fetch returns the whole file, or leaves none", () => {
 
 test("a wrong command line ends no recovery, and help is left to the other commands", () => {
   expect([runWal(["wal", "fetch", at("wal")]), runWal(["wal", "archive"])]).toEqual([200, 1]);
-  expect([["wal", "fetch"], ["wal", "fetch", "--help"], ["wal"]].map(runsWal)).toEqual([true, false, false]);
+  expect([["wal", "fetch"], ["wal", "fetch", "--help"], ["wal"]].map(isWalCommand)).toEqual([
+    true,
+    false,
+    false,
+  ]);
 });

@@ -3,9 +3,9 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
-import { TRANSACTION_POOLING_BREAKS } from "../../../src/cluster/pooler/mode-notices.ts";
+import { TRANSACTION_POOLING_CAVEATS } from "../../../src/cluster/pooler/mode-notices.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
-import { CHART_SECRETS, readChartSpec } from "../../../src/host/members/read-plan.ts";
+import { CHART_SECRETS_DIRECTORY, readChartSpec } from "../../../src/host/members/read-plan.ts";
 import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -58,7 +58,7 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
   });
 
   test("says what transaction pooling breaks in the words of the command", () => {
-    expect(read("src/packaging/helm/guacamole/templates/NOTES.txt")).toContain(TRANSACTION_POOLING_BREAKS);
+    expect(read("src/packaging/helm/guacamole/templates/NOTES.txt")).toContain(TRANSACTION_POOLING_CAVEATS);
   });
 
   test("passes a spec that is text as it is", () => {
@@ -74,7 +74,11 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
       name,
       secret: { secretName: "passwords", optional: true, defaultMode: 0o440 },
     });
-    expect(initContainers[0].volumeMounts).toContainEqual({ name, mountPath: CHART_SECRETS, readOnly: true });
+    expect(initContainers[0].volumeMounts).toContainEqual({
+      name,
+      mountPath: CHART_SECRETS_DIRECTORY,
+      readOnly: true,
+    });
     expect(JSON.stringify([containers, podOf({})])).not.toContain(name);
   });
 

@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { commonNameOf, memberIdOf } from "../../../src/cluster/identity/common-name.ts";
 import {
+  alternativeNamesOf,
   certificatesIn,
   createAuthority,
   createKeyAndRequest,
   fingerprint,
   isSignedBy,
-  namesOf,
   readCertificate,
   renewMember,
   selfSigned,
@@ -118,7 +118,7 @@ test("a renewed certificate has the same key, and never outlives its CA", async 
   expect(key(renewed)).toBe(key(certificatePem));
   expect(renewed).not.toBe(certificatePem);
   expect(isSignedBy(renewed, authority.certificatePem)).toBe(true);
-  expect(readCertificate(renewed).names).toEqual([...namesOf(subject)]);
+  expect(readCertificate(renewed).names).toEqual([...alternativeNamesOf(subject)]);
   const { notAfterMs } = readCertificate(authority.certificatePem);
   const last = await renewMember(authority, { certificatePem, privateKeyPem }, subject, notAfterMs - 1_000);
   expect(readCertificate(last).notAfterMs).toBe(notAfterMs);

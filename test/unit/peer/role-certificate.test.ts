@@ -9,10 +9,10 @@ import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
 import {
   createAuthority,
   createKeyAndRequest,
-  requestFor,
+  createRequestForKey,
   signMember,
 } from "../../../src/peer/certificates.ts";
-import { whoIs } from "../../../src/peer/dial-member.ts";
+import { memberIdOfSocket } from "../../../src/peer/dial-member.ts";
 import { signRole } from "../../../src/peer/role-certificate.ts";
 import type { SecureSocket } from "../../../src/peer/secure-socket.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -65,7 +65,7 @@ const rsa = (modulusLength: number): KeyKind => ({
 /** As the peer transport sees whoever shows a certificate that the authority signed. */
 function asPeer(certificate: X509Certificate) {
   const fields = Object.fromEntries(certificate.subject.split("\n").map((line) => line.split("=")));
-  return whoIs({ certificate: { subject: fields } } as unknown as SecureSocket, CLUSTER);
+  return memberIdOfSocket({ certificate: { subject: fields } } as unknown as SecureSocket, CLUSTER);
 }
 
 describe("a role's certificate", () => {
@@ -118,7 +118,7 @@ describe("a role's certificate", () => {
   test("is renewed for the existing key", async () => {
     const { privateKeyPem } = await createKeyAndRequest("app");
     const spki = (key: ReturnType<typeof createPublicKey>) => key.export({ type: "spki", format: "pem" });
-    const renewed = await signed("app", await requestFor("app", privateKeyPem));
+    const renewed = await signed("app", await createRequestForKey("app", privateKeyPem));
     expect(spki(renewed.publicKey)).toBe(spki(createPublicKey(privateKeyPem)));
   });
 });

@@ -51,7 +51,7 @@ async function serve(deadlineMs: number, countMax = 100): Promise<Server> {
     {
       onSecure: (socket) => {
         secure.push(socket);
-        socket.take({
+        socket.setEvents({
           onData: (chunk) => heard.push(chunk.byteLength),
           onDrain: () => undefined,
           onClose: () => undefined,
@@ -111,7 +111,7 @@ test("data for a slow receiver is kept in order", async () => {
     dialSecurely({ host, port: server.port }, own, {
       onFailed: (reason) => reject(new Error(reason)),
       onSecure: (socket) => {
-        socket.take({
+        socket.setEvents({
           onData: () => undefined,
           onDrain: () => resolve(wrote),
           onClose: (reason) => reject(new Error(reason)),

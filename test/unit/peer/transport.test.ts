@@ -6,7 +6,7 @@ import type { ClusterId, LogIndex, MemberId, Term } from "../../../src/base/ids.
 import type { Log } from "../../../src/base/log.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
-import { type ConnectionLimits, looksBeforeClose } from "../../../src/peer/connection.ts";
+import { type ConnectionLimits, checksBeforeClose } from "../../../src/peer/connection.ts";
 import { encodeFrame, FRAME_BYTES_MAX, FrameReader } from "../../../src/peer/frame.ts";
 import { decodeMessage } from "../../../src/peer/message-codec.ts";
 import type { DiskFacts } from "../../../src/peer/other-disk.ts";
@@ -81,8 +81,8 @@ async function start(
       return new Uint8Array((payload as { count: number }).count).fill(7);
     },
     onRemoved: (from, index) => journal.add(`removed ${from} ${index}`),
-    onOtherDisk: ({ hadIndex }) => journal.add(`other disk ${hadIndex}`),
-    onHeard: () => undefined,
+    onDiskMismatch: ({ hadIndex }) => journal.add(`other disk ${hadIndex}`),
+    onContact: () => undefined,
     onConnected: (id, isConnected) => journal.add(`${isConnected ? "connected" : "disconnected"} ${id}`),
   };
   const transport = new PeerTransport({
@@ -264,7 +264,7 @@ describe("a silent member", () => {
     const diskOf = (life: string): DiskFacts => ({
       life,
       logIndex: () => 9 as LogIndex,
-      knownOf: () => 9 as LogIndex,
+      recordedLogIndexOf: () => 9 as LogIndex,
     });
     const one = await start(await identityFor(authority, CLUSTER, M1), freePort(), {}, diskOf("a"));
     const two = await start(await identityFor(authority, CLUSTER, M2), freePort(), {}, diskOf("b"));
@@ -289,7 +289,7 @@ describe("a silent member", () => {
   });
 
   test("keeps its connection beyond the patience, also if that was idle before", () => {
-    expect([0, 1_000, 6_500, 30_000].map(looksBeforeClose)).toEqual([5, 5, 10, 33]);
+    expect([0, 1_000, 6_500, 30_000].map(checksBeforeClose)).toEqual([5, 5, 10, 33]);
   });
 });
 
@@ -416,7 +416,7 @@ describe("a member that is not its own disk", () => {
   const disk = (life: string, logIndex: number, known = 0): DiskFacts => ({
     life,
     logIndex: () => logIndex as LogIndex,
-    knownOf: () => known as LogIndex,
+    recordedLogIndexOf: () => known as LogIndex,
   });
 
   test("a copy is told so while the original answers, and nothing it says counts", async () => {

@@ -7,10 +7,10 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import {
   firstAfterGap,
-  readArchiveMarks,
-  setArchiveMark,
+  lastWalOnHistory,
+  readArchiveStatusFiles,
+  setArchiveStatusFile,
   unarchivedAmong,
-  vouchedWal,
 } from "../../../src/postgres/backup/archive-status.ts";
 import { type ArchiveFetch, fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { compareWalFiles } from "../../../src/postgres/wal/compare-wal.ts";
@@ -60,7 +60,7 @@ test("a file of a timeline that was given up vouches for the whole segments befo
     ends.map(([timeline, end]) => ({ timeline: timeline as TimelineId, endLsn: (end * SEGMENT) as Lsn }));
   const own = { timeline: 4 as TimelineId, ancestors: parents([1, 3], [2, 5.5]), segmentBytes: SEGMENT };
   const vouched = (...ends: readonly (readonly [number, number])[]) =>
-    vouchedWal({ ...own, lastWal: name(5, 20), lastAncestors: parents(...ends) });
+    lastWalOnHistory({ ...own, lastWal: name(5, 20), lastAncestors: parents(...ends) });
   // It left the common timeline first, or this server did, or this server is still on it.
   expect(vouched([1, 3], [2, 4.5])).toBe(name(2, 3));
   expect(vouched([1, 3], [2, 9])).toBe(name(2, 4));
@@ -68,17 +68,17 @@ test("a file of a timeline that was given up vouches for the whole segments befo
   expect(vouched([1, 3], [3, 9])).toBe(name(1, 2));
   // Two sites may each have a timeline 2.
   expect(vouched([1, 2.5], [2, 5.5])).toBe(name(1, 1));
-  expect(vouchedWal({ ...own, lastWal: name(5, 20) })).toBeNull();
-  expect(vouchedWal({ ...own, lastWal: name(2, 9), lastAncestors: parents([1, 3]) })).toBe(name(2, 9));
+  expect(lastWalOnHistory({ ...own, lastWal: name(5, 20) })).toBeNull();
+  expect(lastWalOnHistory({ ...own, lastWal: name(2, 9), lastAncestors: parents([1, 3]) })).toBe(name(2, 9));
 });
 
 test("a file has one mark at a time", () => {
   for (const mark of ["done", "ready", "ready", null, "ready", "done"] as const) {
-    setArchiveMark(directory, name(1, 1), mark);
+    setArchiveStatusFile(directory, name(1, 1), mark);
     expect(readdirSync(join(directory, "archive_status"))).toEqual(
       mark === null ? [] : [`${name(1, 1)}.${mark}`],
     );
-    expect(readArchiveMarks(directory).get(name(1, 1)) ?? null).toBe(mark);
+    expect(readArchiveStatusFiles(directory).get(name(1, 1)) ?? null).toBe(mark);
   }
 });
 

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn } from "../../../src/base/lsn.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
-import { completeBegunSegments } from "../../../src/postgres/backup/begun-segments.ts";
+import { completeTimelineStartSegments } from "../../../src/postgres/backup/begun-segments.ts";
 import { WalStream } from "../../support/wal-stream.ts";
 
 const PAGE = 8_192;
@@ -41,7 +41,7 @@ function history(timeline: number, ...ends: readonly number[]): void {
 
 const loseSector = (path: string, at: number) =>
   writeFileSync(path, readFileSync(path).fill(0, at, at + 512));
-const complete = async (isStopped = true) => completeBegunSegments(directory, FORM, isStopped);
+const complete = async (isStopped = true) => completeTimelineStartSegments(directory, FORM, isStopped);
 const names = (...paths: readonly string[]) => paths.map((path) => basename(path));
 
 function isSameUpTo(one: string, other: string, lsn: number): boolean {

@@ -13,17 +13,17 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PostgresConfig } from "../../../src/config/config.ts";
-import { examineFormerWays } from "../../../src/doctor/former-ways.ts";
+import { examineFormerService } from "../../../src/doctor/former-ways.ts";
 import {
   baseFilesOf,
   installBaseFiles,
-  replaceKeeping,
+  replaceKeepingOriginal,
   stageBaseFiles,
 } from "../../../src/postgres/adopt/base-file.ts";
 import { guardPointerOf, isDataGuarded, writeGuard } from "../../../src/postgres/adopt/start-guard.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { makeDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
-import { GuardKeeper } from "../../../src/supervisor/former-service/guard-keeper.ts";
+import { createDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
+import { StartGuardManager } from "../../../src/supervisor/former-service/guard-keeper.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { stateOf } from "../api/fixture.ts";
@@ -70,7 +70,7 @@ test.each([
   touchDataFile(inside("promote"));
   const names = readdirSync(paths.dataDirectory);
   expect(names.filter((name) => modeOf(inside(name)) !== fileMode)).toEqual([]);
-  makeDataDirectory(inside("pg_wal"), paths.dataDirectory);
+  createDataDirectory(inside("pg_wal"), paths.dataDirectory);
   expect(modeOf(inside("pg_wal"))).toBe(mode);
 });
 
@@ -78,15 +78,15 @@ test("a secret is not opened to the group", () => {
   const closed = takenOver("closed", 0o750, 0o600);
   expect(modeOf(closed.inside("postgresql.auto.conf.before-guacamole"))).toBe(0o600);
   const file = takenOver("from-elsewhere", 0o750).inside("postgresql.conf");
-  replaceKeeping(file, "archive_command = 'send --password secret'\n");
+  replaceKeepingOriginal(file, "archive_command = 'send --password secret'\n");
   expect(modeOf(file)).toBe(0o600);
 });
 
 test("a guard that was taken away is a warning, until it is written again into the file at rest", async () => {
   const { paths, inside } = takenOver("replaced", 0o700);
-  const warnings = () => examineFormerWays({ dataDir: paths.dataDirectory } as PostgresConfig);
-  const keeper = new GuardKeeper(paths, stderrLog);
-  keeper.keep();
+  const warnings = () => examineFormerService({ dataDir: paths.dataDirectory } as PostgresConfig);
+  const keeper = new StartGuardManager(paths, stderrLog);
+  keeper.ensure();
   const template = Buffer.from("# caf\xe9\nport = 1\n", "latin1");
   const file = inside("postgresql.conf");
   for (const takeAway of [
@@ -95,9 +95,9 @@ test("a guard that was taken away is a warning, until it is written again into t
     () => writeFileSync(file, template),
   ]) {
     takeAway();
-    await keeper.look(() => true);
+    await keeper.check(() => true);
     expect(await warnings()).toMatchObject([{ state: "doubtful" }]);
-    await keeper.look(() => true);
+    await keeper.check(() => true);
     expect(await isDataGuarded(paths)).toBe(true);
     expect(await warnings()).toEqual([]);
   }
@@ -106,8 +106,8 @@ test("a guard that was taken away is a warning, until it is written again into t
 
 test("only guacamole's own, complete options are cut off postmaster.opts, and the file is neither made nor removed", async () => {
   const { paths, inside } = takenOver("options", 0o700);
-  const keeper = new GuardKeeper(paths, stderrLog);
-  keeper.keep();
+  const keeper = new StartGuardManager(paths, stderrLog);
+  keeper.ensure();
   const file = inside("postmaster.opts");
   await keeper.dropOptions();
   expect(readdirSync(paths.dataDirectory)).not.toContain("postmaster.opts");
@@ -120,7 +120,7 @@ test("only guacamole's own, complete options are cut off postmaster.opts, and th
     [`${own}\n`, `${program}\n`],
   ] as const) {
     writeFileSync(file, before);
-    await keeper.look(() => true);
+    await keeper.check(() => true);
     expect(readFileSync(file, "utf8")).toBe(after);
   }
 });

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readControlData } from "../../../src/postgres/control-data.ts";
-import { BRIEF_MS_MAX } from "../../../src/system/program.ts";
+import { SHORT_PROGRAM_MS_MAX } from "../../../src/system/program.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 test("a pg_controldata that hangs gives no verdict on the data, as one that fails does", async () => {
@@ -16,7 +16,7 @@ test("a pg_controldata that hangs gives no verdict on the data, as one that fail
     install("exec sleep 1000");
     jest.useFakeTimers();
     const read = readControlData(directory, directory);
-    jest.advanceTimersByTime(BRIEF_MS_MAX);
+    jest.advanceTimersByTime(SHORT_PROGRAM_MS_MAX);
     jest.useRealTimers();
     await expect(read).rejects.toThrow(wording("took-longer-than", "60"));
   } finally {

@@ -3,8 +3,8 @@ import { afterAll, expect, test } from "bun:test";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { listForks, runsOf } from "../../../src/postgres/failover/forks.ts";
-import { archiveFork } from "../../../src/postgres/replication/rewind.ts";
+import { listDivergedWal, segmentRunsOf } from "../../../src/postgres/failover/forks.ts";
+import { archiveDivergedWal } from "../../../src/postgres/replication/rewind.ts";
 import { samplesOf } from "../../../src/postgres/site/compare-with-source.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { history } from "../../support/site/site-situation.ts";
@@ -41,17 +41,22 @@ test("the samples end with what was written, and are named as the source's newes
 test("a fork is read only where its files are", () => {
   const names = [nameOf(1, 1024), nameOf(1, 2048), nameOf(1, 4096), nameOf(2, 5120)];
   expect(
-    runsOf(names, FORM.segmentBytes, lsn(1100)).map((run) => [run.timeline, run.lsn, run.endLsn].join()),
+    segmentRunsOf(names, FORM.segmentBytes, lsn(1100)).map((run) =>
+      [run.timeline, run.lsn, run.endLsn].join(),
+    ),
   ).toEqual(["1,1100,3072", "1,4096,5120", "2,5120,6144"]);
 });
 
 test("later forks do not push a lasting one out, and one without its beginning says so", async () => {
   const forkedDirectory = join(dataDirectory, "forked");
   const place = { dataDirectory, forkedDirectory, timeline: timeline(9), ...FORM, keep: 1 };
-  for (const at of [1, 2, 3, 4]) await archiveFork({ ...place, forkLsn: lsn(at), isLasting: at === 1 });
+  for (const at of [1, 2, 3, 4])
+    await archiveDivergedWal({ ...place, forkLsn: lsn(at), isLasting: at === 1 });
   expect(readdirSync(forkedDirectory)).toHaveLength(2);
   expect(readdirSync(forkedDirectory)).toContain("9-0_1");
-  expect((await listForks(forkedDirectory, ""))[0]?.problem).toContain(wording("removed-before-it-could"));
+  expect((await listDivergedWal(forkedDirectory, ""))[0]?.problem).toContain(
+    wording("removed-before-it-could"),
+  );
 });
 
 test("a fork has the segments that were written, and no spare ones", async () => {
@@ -60,7 +65,12 @@ test("a fork has the segments that were written, and no spare ones", async () =>
   writePages(3072, 0);
   copyFileSync(join(walDirectory, nameOf(1, 1024)), join(walDirectory, nameOf(1, 4096)));
   const place = { dataDirectory, forkedDirectory: join(dataDirectory, "small"), ...FORM, keep: 1 };
-  const fork = await archiveFork({ ...place, timeline: timeline(1), forkLsn: lsn(1100), isLasting: false });
+  const fork = await archiveDivergedWal({
+    ...place,
+    timeline: timeline(1),
+    forkLsn: lsn(1100),
+    isLasting: false,
+  });
   expect(readdirSync(fork).sort()).toEqual([nameOf(1, 1024), nameOf(1, 2048)]);
 });
 
@@ -77,7 +87,7 @@ test("other WAL from the same place does not replace a lasting fork", async () =
   };
   for (const pages of [1, 1, 2]) {
     writePages(1024, pages);
-    await archiveFork(fork);
+    await archiveDivergedWal(fork);
   }
   expect(readdirSync(forkedDirectory).sort()).toEqual(["1-0_400", "1-0_400.2"]);
 });

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { runArchiveCommand } from "../../../src/postgres/backup/run-archive-command.ts";
-import { saidOf } from "../../../src/postgres/parameters/try-config.ts";
+import { failureMessagesOf } from "../../../src/postgres/parameters/try-config.ts";
 import { verbatim, wording } from "../../support/wording/wording.ts";
 
 test("what a failed archive_command says is in PostgreSQL's log only", async () => {
@@ -31,7 +31,7 @@ test("the end of PostgreSQL's log is passed on without commands, their output an
     "[9] PANIC:  could not locate a valid checkpoint record",
     "/usr/bin/postgres: error while loading shared libraries: libicu.so",
   ];
-  expect(saidOf(log.join("\n")).split("; ")).toEqual([
+  expect(failureMessagesOf(log.join("\n")).split("; ")).toEqual([
     'parameter "archive_command" changed to ***',
     verbatim("The failed archive command was: ***"),
     "recovery_end_command ***",

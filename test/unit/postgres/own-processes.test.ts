@@ -5,7 +5,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
   allPostgresIn,
-  childOf,
   type DirectoryId,
   directoryId,
   killGroup,
@@ -15,6 +14,7 @@ import {
   readProcess,
   signalOwn,
   signalProcess,
+  startedProcessOf,
 } from "../../../src/system/own-processes.ts";
 import { untilTrue } from "../../support/until.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -128,7 +128,7 @@ test("a program is ended together with all its children, even after it has ended
   for (const how of ["stays", "goes"]) {
     const shell = Bun.spawn(["sh", "-c", script, "sh", how], { cwd: root, stdout: "pipe", detached: true });
     children.push(shell);
-    const leader = childOf(shell.pid);
+    const leader = startedProcessOf(shell.pid);
     if (leader === null) throw new Error("it ended at once");
     const { value } = await shell.stdout.getReader().read();
     const pid = Number(Buffer.from(value ?? []).toString());

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterId } from "../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
-import { renderReleasedConf, usualPlaces } from "../../../src/postgres/adopt/released-config.ts";
+import { renderReleasedConf, usualConfigPaths } from "../../../src/postgres/adopt/released-config.ts";
 
 const SETTINGS: ManagedSettings = {
   memberName: "m1",
@@ -23,7 +23,7 @@ function inForce(text: string): ReadonlyMap<string, string> {
 test("a released server keeps what was in force, and waits for no standby", () => {
   const base =
     "data_directory = '/data'\nport = 1\nwork_mem = '1MB'\nwal_keep_size = '2GB'\nsynchronous_standby_names = '*'\n";
-  const settings = inForce(renderReleasedConf(SETTINGS, base, usualPlaces("/data", 17, false)));
+  const settings = inForce(renderReleasedConf(SETTINGS, base, usualConfigPaths("/data", 17, false)));
   expect(Object.fromEntries(settings)).toMatchObject({
     port: "'5433'",
     work_mem: "'64MB'",
@@ -42,7 +42,7 @@ test("a released server keeps what was in force, and waits for no standby", () =
 test("a released standby looks its primary's name up, because nobody keeps the address up to date", () => {
   const upstream = { host: "db1.test", port: 5432, addresses: ["10.0.0.1"] };
   const settings = inForce(
-    renderReleasedConf({ ...SETTINGS, upstream }, "", usualPlaces("/data", 17, false)),
+    renderReleasedConf({ ...SETTINGS, upstream }, "", usualConfigPaths("/data", 17, false)),
   );
   expect(settings.get("primary_conninfo")).toContain("db1.test");
   expect(settings.get("primary_conninfo")).not.toContain("hostaddr");

@@ -1,16 +1,21 @@
 import { describe, expect, test } from "bun:test";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
-import { FIXED, isGuarded, isSetAnyway, ownerOf } from "../../../src/cluster/parameters/parameter-rules.ts";
+import {
+  FIXED_PARAMETERS,
+  isAdminOnly,
+  isFixedValue,
+  whyManagedByGuacamole,
+} from "../../../src/cluster/parameters/parameter-rules.ts";
 import { parametersOf } from "../../../src/cluster/parameters/parameters.ts";
 import { renderHba, renderIdent } from "../../../src/postgres/hba/render-hba.ts";
 import {
-  type ConfigPlaces,
+  type ConfigPaths,
+  forbiddenInAutoConf,
   hashSettings,
   ownedSettings,
   renderCommandLine,
   renderPostgresqlConf,
-  settledSettings,
 } from "../../../src/postgres/parameters/render-config.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -24,7 +29,7 @@ const SETTINGS: ManagedSettings = {
   synchronousStandbyNames: { k: 1, names: ["m3", "m2"] },
 };
 
-const PLACES: ConfigPlaces = {
+const PLACES: ConfigPaths = {
   dataDirectory: "/data/it's here",
   configFile: "/state/postgresql.conf",
   hbaFile: "/state/pg_hba.conf",
@@ -72,7 +77,9 @@ describe("the parameters of the spec", () => {
       for (const synchronousStandbyNames of [null, { k: 1, names: ["m2"] }]) {
         const owned = ownedSettings({ ...SETTINGS, upstream, synchronousStandbyNames }, PLACES);
         expect(
-          FIXED.flatMap(({ names }) => names).filter((name) => !isSetAnyway(name, owned.get(name) ?? "")),
+          FIXED_PARAMETERS.flatMap(({ names }) => names).filter(
+            (name) => !isFixedValue(name, owned.get(name) ?? ""),
+          ),
         ).toEqual([]);
       }
   });
@@ -80,9 +87,9 @@ describe("the parameters of the spec", () => {
   test("never include guacamole's own: the list of refused parameters is the list of written ones", () => {
     const owned = [...ownedSettings(SETTINGS, { ...PLACES, major: 15 }).keys()];
     // Operators set it for guacamole, which gives PostgreSQL none.
-    expect(owned.filter((name) => ownerOf(name) === null)).toEqual(["restore_command"]);
-    expect(isGuarded("restore_command")).toBe(true);
-    expect(settledSettings(wanted, PLACES).has("work_mem")).toBe(true);
+    expect(owned.filter((name) => whyManagedByGuacamole(name) === null)).toEqual(["restore_command"]);
+    expect(isAdminOnly("restore_command")).toBe(true);
+    expect(forbiddenInAutoConf(wanted, PLACES).has("work_mem")).toBe(true);
   });
 });
 
@@ -140,9 +147,9 @@ test("parameters that ALTER SYSTEM must not override are on the command line, an
 test("ALTER SYSTEM may override the spec only if the policy allows it, and never guacamole's own parameters", () => {
   const wanted: ManagedSettings = { ...SETTINGS, parameters: { work_mem: "8MB" } };
   const tolerant: ManagedSettings = { ...wanted, toleratesAlterSystem: true };
-  expect(settledSettings(wanted, PLACES).has("work_mem")).toBe(true);
-  expect(settledSettings(tolerant, PLACES).has("work_mem")).toBe(false);
-  expect(settledSettings(tolerant, PLACES).has("primary_conninfo")).toBe(true);
+  expect(forbiddenInAutoConf(wanted, PLACES).has("work_mem")).toBe(true);
+  expect(forbiddenInAutoConf(tolerant, PLACES).has("work_mem")).toBe(false);
+  expect(forbiddenInAutoConf(tolerant, PLACES).has("primary_conninfo")).toBe(true);
   expect(hashSettings(tolerant)).not.toBe(hashSettings(wanted));
 });
 

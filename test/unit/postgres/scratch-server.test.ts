@@ -52,5 +52,5 @@ test.each(["before", "after"])("cancelled %s its start, it has not ended cleanly
   const { server, up } = start(directory.path, cancel.signal);
   if (when === "after") await up;
   cancel.abort();
-  expect(await server.ended).toBe(false);
+  expect(await server.exited).toBe(false);
 });

@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { moveAside, namesAside, removeAside } from "../../../src/postgres/wal/spare-segments.ts";
-import { endOfWalPages, segmentsIn, sortWal } from "../../../src/postgres/wal/wal-pages.ts";
+import { classifySegments, endOfWalPages, segmentsIn } from "../../../src/postgres/wal/wal-pages.ts";
 import { segmentName, type WalSegment } from "../../../src/postgres/wal/wal-segments.ts";
 import { removeSeparateWal } from "../../../src/supervisor/replication/separate-wal.ts";
 import { lsn } from "../../support/situation.ts";
@@ -72,7 +72,7 @@ test("spare are the files from the fourth after the end of each timeline on", ()
       lay(1, 10, 5, 9);
       lay(2, 14, written, spare);
       const own = range(14 + written + 3, Math.max(0, spare - 3)).map((segment) => nameOf(2, segment));
-      expect(names(sortWal(directory, FORM, lsn(0)).spare)).toEqual([
+      expect(names(classifySegments(directory, FORM, lsn(0)).spare)).toEqual([
         ...range(18, 6).map((each) => nameOf(1, each)),
         ...own,
       ]);
@@ -90,7 +90,7 @@ test("wherever two files are wiped, or four have lost their first page, the WAL 
       empty();
       lay(1, 10, 16, 12);
       for (const segment of range(at, count)) write(1, segment, pages);
-      expect(names(sortWal(directory, FORM, lsn(0)).spare)[0]).toBe(nameOf(1, 29));
+      expect(names(classifySegments(directory, FORM, lsn(0)).spare)[0]).toBe(nameOf(1, 29));
     }
 });
 
@@ -100,7 +100,10 @@ test("however many files before the checkpoint are wiped, the WAL after them is 
     lay(1, 10, 40, 5);
     for (const segment of range(40 - count, count)) write(1, segment, []);
     const checkpoint = lsn(40 * FORM.segmentBytes + 100);
-    expect(names(sortWal(directory, FORM, checkpoint).spare)).toEqual([nameOf(1, 53), nameOf(1, 54)]);
+    expect(names(classifySegments(directory, FORM, checkpoint).spare)).toEqual([
+      nameOf(1, 53),
+      nameOf(1, 54),
+    ]);
     expect(endOfWalPages(directory, FORM, checkpoint)).toBe(lsn(49 * FORM.segmentBytes + FORM.pageBytes));
   }
 });
@@ -121,10 +124,10 @@ test("whichever renames a power cut keeps, all WAL is in its place, and the next
     const files = lay(1, 10, 4, 8);
     moveAside(
       directory,
-      sortWal(directory, FORM, lsn(0)).spare.filter((_, at) => (kept >> at) & 1),
+      classifySegments(directory, FORM, lsn(0)).spare.filter((_, at) => (kept >> at) & 1),
     );
     expectWhole(files);
-    moveAside(directory, sortWal(directory, FORM, lsn(0)).spare);
+    moveAside(directory, classifySegments(directory, FORM, lsn(0)).spare);
     expect(await removeAll()).toEqual(Array(5).fill("removed"));
     expectWhole(files);
     expect(segmentsIn(directory, FORM)).toHaveLength(7);

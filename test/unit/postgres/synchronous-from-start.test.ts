@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { waitsFromItsStart } from "../../../src/postgres/failover/synchronous-from-start.ts";
+import { isSynchronousFromStart } from "../../../src/postgres/failover/synchronous-from-start.ts";
 
 test.each([
   ["15.12", false],
@@ -15,5 +15,5 @@ test.each([
   ["19devel", true],
   ["nonsense", false],
 ] as const)("waitsFromItsStart() knows %s", (version, waits) => {
-  expect(waitsFromItsStart(version)).toBe(waits);
+  expect(isSynchronousFromStart(version)).toBe(waits);
 });

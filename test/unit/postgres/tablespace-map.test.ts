@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { linkMapped, locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
-import { failureIn } from "../../../src/postgres/backup/recovery-log.ts";
+import { linkMappedTablespaces, locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
+import { describeRecoveryFailure } from "../../../src/postgres/backup/recovery-log.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 
 test("a backup that was unpacked from tar gets its links before it is recovered", () => {
@@ -12,7 +12,7 @@ test("a backup that was unpacked from tar gets its links before it is recovered"
     mkdirSync(join(backup, "pg_tblspc"));
     writeFileSync(join(backup, "backup_label"), "");
     writeFileSync(join(backup, "tablespace_map"), "16385 /fast/guacamole-2\n16386 /a b\\\\c\n");
-    linkMapped(backup);
+    linkMappedTablespaces(backup);
     expect(Object.fromEntries(locationsOf(backup))).toEqual({ 16385: "/fast/guacamole-2", 16386: "/a b\\c" });
     expect(existsSync(join(backup, "tablespace_map"))).toBe(false);
   } finally {
@@ -24,9 +24,9 @@ test("only a replayed CREATE TABLESPACE gets the advice to clear its directory",
   const start = "2027-01-31 14:02:59.500 UTC postgres";
   const why = 'could not create symbolic link "pg_tblspc/16385": Permission denied';
   const log = `${start} FATAL:  ${why}\n`;
-  expect(failureIn(log, "Clear it")).toBe(why);
+  expect(describeRecoveryFailure(log, "Clear it")).toBe(why);
   const replayed = `${log}${start} CONTEXT:  WAL redo at 0/3000028 for Tablespace/CREATE: 16385 "/fast"\n`;
-  expect(failureIn(replayed, "Clear it")).toMatch(
+  expect(describeRecoveryFailure(replayed, "Clear it")).toMatch(
     regex`${wording("its-directory-may-have-files", "/fast")}.* Clear it$`,
   );
 });

@@ -7,16 +7,20 @@ import type { Lsn } from "../../../src/base/lsn.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
 import { quoteConninfoValue } from "../../../src/cluster/conninfo-value.ts";
 import { parseControlData } from "../../../src/postgres/control-data.ts";
-import { parseForkName, parseTransaction } from "../../../src/postgres/failover/forks.ts";
+import { parseDivergedWalName, parseTransaction } from "../../../src/postgres/failover/forks.ts";
 import {
   AutoConfWatch,
   cleanAutoConf,
   withoutOwnedSettings,
 } from "../../../src/postgres/parameters/auto-conf.ts";
-import { doubtfulLimits, neededLimits } from "../../../src/postgres/parameters/standby-limits.ts";
-import { fitsHugePages, fitsMemory, saidOf } from "../../../src/postgres/parameters/try-config.ts";
+import { neededLimits, possiblyTooLowLimits } from "../../../src/postgres/parameters/standby-limits.ts";
+import {
+  checkSharedMemory,
+  failureMessagesOf,
+  whyTooFewHugePages,
+} from "../../../src/postgres/parameters/try-config.ts";
 import { parseCopyProgress } from "../../../src/postgres/replication/clone.ts";
-import { mayGoElsewhere } from "../../../src/postgres/replication/rewind.ts";
+import { mayWorkInOtherDatabase } from "../../../src/postgres/replication/rewind.ts";
 import { parseServerVersion } from "../../../src/postgres/versions.ts";
 import { parseTimelineHistory } from "../../../src/postgres/wal/timeline-history.ts";
 import { parseWalSegment, segmentsFrom } from "../../../src/postgres/wal/wal-segments.ts";
@@ -34,20 +38,22 @@ const NEEDED = {
 
 describe("the minimum parameters for a standby's data", () => {
   test("are passed to PostgreSQL only if the files may have less", () => {
-    expect(doubtfulLimits(["max_connections = 200\n"], NEEDED)).toEqual([]);
-    expect(doubtfulLimits(["  Max_Connections 300 # many\n"], NEEDED)).toEqual([]);
-    expect(doubtfulLimits(["#max_connections = 200\n"], NEEDED)).toEqual(["max_connections"]);
-    expect(doubtfulLimits(["max_connections = '100'\n", "max_connections = 200\n"], NEEDED)).toEqual([
+    expect(possiblyTooLowLimits(["max_connections = 200\n"], NEEDED)).toEqual([]);
+    expect(possiblyTooLowLimits(["  Max_Connections 300 # many\n"], NEEDED)).toEqual([]);
+    expect(possiblyTooLowLimits(["#max_connections = 200\n"], NEEDED)).toEqual(["max_connections"]);
+    expect(possiblyTooLowLimits(["max_connections = '100'\n", "max_connections = 200\n"], NEEDED)).toEqual([
       "max_connections",
     ]);
-    expect(doubtfulLimits(["max_connections = 0xff\n"], NEEDED)).toEqual(["max_connections"]);
-    expect(doubtfulLimits(["max_connections = 200\nmax_wal_senders=5"], NEEDED)).toEqual(["max_wal_senders"]);
-    expect(doubtfulLimits(["max_connections = 200\ninclude_dir 'conf.d'\n"], NEEDED)).toHaveLength(4);
+    expect(possiblyTooLowLimits(["max_connections = 0xff\n"], NEEDED)).toEqual(["max_connections"]);
+    expect(possiblyTooLowLimits(["max_connections = 200\nmax_wal_senders=5"], NEEDED)).toEqual([
+      "max_wal_senders",
+    ]);
+    expect(possiblyTooLowLimits(["max_connections = 200\ninclude_dir 'conf.d'\n"], NEEDED)).toHaveLength(4);
   });
 
   test("always include WAL senders: without any, no commit waits for a standby (F1)", () => {
     expect(neededLimits({ ...NEEDED, max_wal_senders: 0 })).toEqual(NEEDED);
-    expect(doubtfulLimits(["max_wal_senders = 0\n"], neededLimits())).toEqual(["max_wal_senders"]);
+    expect(possiblyTooLowLimits(["max_wal_senders = 0\n"], neededLimits())).toEqual(["max_wal_senders"]);
   });
 });
 
@@ -154,18 +160,18 @@ test("a configuration check reports PostgreSQL's own words, and refuses more sha
     '2026-01-01 00:00:00.000 GMT [1] FATAL:  configuration file "/x/postgresql.conf" contains errors',
     "",
   ].join("\n");
-  expect(saidOf(stderr)).toBe(
+  expect(failureMessagesOf(stderr)).toBe(
     'invalid value for parameter "shared_buffers": "64TB"; Value exceeds integer range.',
   );
-  expect(saidOf("postgres: max_wal_senders (9) must be less than max_connections (9)\n")).toContain(
-    "must be less",
-  );
-  expect(fitsMemory(2 ** 30, 2 ** 31)).toEqual({ ok: true, value: null });
-  expect(fitsHugePages(80, 80)).toBeNull();
-  expect(fitsHugePages(81, 80)).toContain(wording("needs-huge-pages-and-host", "81", "80"));
-  expect(fitsMemory(2 ** 31, 2 ** 30)).toMatchObject({ ok: false });
+  expect(
+    failureMessagesOf("postgres: max_wal_senders (9) must be less than max_connections (9)\n"),
+  ).toContain("must be less");
+  expect(checkSharedMemory(2 ** 30, 2 ** 31)).toEqual({ ok: true, value: null });
+  expect(whyTooFewHugePages(80, 80)).toBeNull();
+  expect(whyTooFewHugePages(81, 80)).toContain(wording("needs-huge-pages-and-host", "81", "80"));
+  expect(checkSharedMemory(2 ** 31, 2 ** 30)).toMatchObject({ ok: false });
   // A number that PostgreSQL did not say in the form that is known is no reason to refuse.
-  expect(fitsMemory(Number.NaN, 2 ** 30).ok).toBe(true);
+  expect(checkSharedMemory(Number.NaN, 2 ** 30).ok).toBe(true);
 });
 
 test("ALTER SYSTEM changes of owned parameters are found, named and removed; only a changed file is read", () => {
@@ -203,9 +209,13 @@ test("the progress of pg_basebackup and pg_rewind is read", () => {
 
 test("only a rewind that got nowhere in one database tries another", () => {
   const refused = 'pg_rewind: error: connection to server at "127.0.0.1", port 1 failed: Connection refused';
-  expect(mayGoElsewhere(refused)).toBe(true);
-  expect(mayGoElsewhere(`pg_rewind: servers diverged at WAL location 0/3000000\n${refused}`)).toBe(false);
-  expect(mayGoElsewhere("pg_rewind: error: could not find previous WAL record at 0/3000000")).toBe(false);
+  expect(mayWorkInOtherDatabase(refused)).toBe(true);
+  expect(mayWorkInOtherDatabase(`pg_rewind: servers diverged at WAL location 0/3000000\n${refused}`)).toBe(
+    false,
+  );
+  expect(mayWorkInOtherDatabase("pg_rewind: error: could not find previous WAL record at 0/3000000")).toBe(
+    false,
+  );
 });
 
 test("versions are read as PostgreSQL's programs print them", () => {
@@ -223,8 +233,11 @@ test("a value cannot leave its quotes in a connection string", () => {
 
 describe("an archived fork", () => {
   test("is named after the position of the fork", () => {
-    expect(parseForkName("2-0_3000148")).toEqual({ timeline: 2 as TimelineId, forkLsn: 0x3000148 as Lsn });
-    expect(parseForkName("2-0_3000148.tmp")).toBeNull();
+    expect(parseDivergedWalName("2-0_3000148")).toEqual({
+      timeline: 2 as TimelineId,
+      forkLsn: 0x3000148 as Lsn,
+    });
+    expect(parseDivergedWalName("2-0_3000148.tmp")).toBeNull();
   });
 
   const line = (desc: string) =>

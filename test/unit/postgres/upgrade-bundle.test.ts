@@ -16,8 +16,12 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { ControlData } from "../../../src/postgres/control-data.ts";
-import { describeUpgraded, writeBundle } from "../../../src/postgres/major-upgrade/bundle.ts";
-import { lendEntries, moveEntries, removeLent } from "../../../src/postgres/major-upgrade/own-entries.ts";
+import { buildManifest, writeBundle } from "../../../src/postgres/major-upgrade/bundle.ts";
+import {
+  linkCarriedOverEntries,
+  moveCarriedOverEntries,
+  removeCarriedOverLinks,
+} from "../../../src/postgres/major-upgrade/own-entries.ts";
 import { relink } from "../../../src/postgres/major-upgrade/relink.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -61,7 +65,7 @@ const standby = lay("standby", {
   "conf.d/own.conf": "work_mem = 8MB",
   "postmaster.opts": "",
 });
-const { manifest, synced } = await describeUpgraded(old, made, CONTROL as ControlData, 2n ** 62n);
+const { manifest, synced } = await buildManifest(old, made, CONTROL as ControlData, 2n ** 62n);
 await synced;
 const bundle = join(root, "bundle");
 const bundleHash = await writeBundle(bundle, made, manifest);
@@ -91,7 +95,7 @@ test("a bundle with another checksum is refused", async () => {
 });
 
 test("a file that was written after the shutdown is no standby's to link", async () => {
-  const later = await describeUpgraded(old, made, CONTROL as ControlData, 0n);
+  const later = await buildManifest(old, made, CONTROL as ControlData, 0n);
   await later.synced;
   expect(new Set(later.manifest.links.map(({ mark }) => mark))).toEqual(new Set([wording("written-since")]));
 });
@@ -100,7 +104,7 @@ test("new WAL inside the old WAL directory is copied, and not linked", async () 
   const before = lay("nested-old", { PG_VERSION: "15", [SEGMENT.replace("/", "/wal.upgrade/")]: "new" });
   const after = lay("nested-made", { PG_VERSION: "18" });
   symlinkSync(join(before, "pg_wal", "wal.upgrade"), join(after, "pg_wal"));
-  const nested = await describeUpgraded(before, after, CONTROL as ControlData, 2n ** 62n);
+  const nested = await buildManifest(before, after, CONTROL as ControlData, 2n ** 62n);
   await nested.synced;
   expect(nested.manifest.links).toEqual([]);
   expect(nested.manifest.copies.map(({ path }) => path)).toEqual(["PG_VERSION", SEGMENT]);
@@ -115,12 +119,12 @@ test("people's own entries are lent, and then moved as they are at last", () => 
     "postmaster.pid": "",
   });
   const to = lay("to", { PG_VERSION: "18", "postgresql.conf": "of initdb" });
-  lendEntries(from, to);
+  linkCarriedOverEntries(from, to);
   expect(readFileSync(join(to, "postgresql.conf"), "utf8")).toBe("before");
   lay("from", { "postgresql.conf": "at last", "backup_key.pem": "" });
   rmSync(join(from, "gone"));
-  removeLent(to);
-  for (const _time of [1, 2]) moveEntries(from, to);
+  removeCarriedOverLinks(to);
+  for (const _time of [1, 2]) moveCarriedOverEntries(from, to);
   expect(readdirSync(to, { recursive: true }).sort()).toEqual([
     "PG_VERSION",
     "backup_key.pem",

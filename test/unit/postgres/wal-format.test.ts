@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { ControlData } from "../../../src/postgres/control-data.ts";
 import { oldSegments } from "../../../src/postgres/wal/old-segments.ts";
-import { endTornRecord } from "../../../src/postgres/wal/torn-record.ts";
+import { terminateTornRecord } from "../../../src/postgres/wal/torn-record.ts";
 import { requireKnownFormat, UnknownWalFormat } from "../../../src/postgres/wal/wal-format.ts";
 import { lsn } from "../../support/situation.ts";
 
@@ -42,7 +42,7 @@ test("a missing, an unwritten and a damaged file are left to their readers", () 
 
 test("no page is written after a torn record", async () => {
   const fork = { timeline: 1 as TimelineId, lsn: lsn(FORM.segmentBytes + FIRST_RECORD_AT) };
-  const end = () => endTornRecord(join(data, "pg_wal"), fork, FORM, () => true);
+  const end = () => terminateTornRecord(join(data, "pg_wal"), fork, FORM, () => true);
   const before = write(LATER);
   await expect(end()).rejects.toBeInstanceOf(UnknownWalFormat);
   expect(readFileSync(segment()).equals(before)).toBe(true);

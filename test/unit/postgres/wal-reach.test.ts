@@ -6,11 +6,11 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import {
-  forgetCommonWal,
-  keepCommonWal,
-  putCommonWalBack,
+  preserveCommonWal,
+  removeCommonWalLinks,
+  restoreCommonWal,
 } from "../../../src/postgres/replication/common-wal.ts";
-import { ASIDE } from "../../../src/postgres/wal/spare-segments.ts";
+import { ASIDE_PREFIX } from "../../../src/postgres/wal/spare-segments.ts";
 import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal/wal-held.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
@@ -93,14 +93,14 @@ describe("a rewind", () => {
   const names = () => readdirSync(walDirectory).filter((name) => name !== "archive_status");
   const statuses = () => readdirSync(join(walDirectory, "archive_status")).sort();
   const keep = (forkLsn: Lsn) =>
-    keepCommonWal({
+    preserveCommonWal({
       dataDirectory,
       keptDirectory: keptDirectory(),
       segmentBytes: FORM.segmentBytes,
       forkTimeline: 2 as TimelineId,
       forkLsn,
     });
-  const putBack = () => putCommonWalBack({ dataDirectory, keptDirectory: keptDirectory() });
+  const putBack = () => restoreCommonWal({ dataDirectory, keptDirectory: keptDirectory() });
 
   test("keeps the common segments from before the fork, with their archive status", () => {
     write(3);
@@ -118,12 +118,12 @@ describe("a rewind", () => {
     expect(names().sort()).toEqual([nameOf(3), nameOf(4, 2), nameOf(5, 3)]);
     expect(statuses()).toEqual([`${nameOf(3)}.done`, `${nameOf(4, 2)}.ready`]);
     expect(readFileSync(join(walDirectory, nameOf(4, 2))).equals(own)).toBe(true);
-    forgetCommonWal(keptDirectory());
+    removeCommonWalLinks(keptDirectory());
     expect(putBack()).toBe(0);
   });
 
   test("leaves the spare segments that are aside to be deleted later", () => {
-    const aside = `${ASIDE}${nameOf(9, 2)}`;
+    const aside = `${ASIDE_PREFIX}${nameOf(9, 2)}`;
     writeFileSync(join(walDirectory, aside), "");
     keep(lsn(5));
     rmSync(join(walDirectory, aside));

@@ -10,7 +10,7 @@ import {
   becomeLeader,
   becomePreCandidate,
 } from "../../../src/raft/engine/roles.ts";
-import { type Body, EngineState, type Role } from "../../../src/raft/engine/state.ts";
+import { EngineState, type MessageBody, type Role } from "../../../src/raft/engine/state.ts";
 import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import {
   Bench,
@@ -352,7 +352,7 @@ describe("in each role", () => {
     ]),
   )("a later term makes a follower of a $role that learns of it by $type", ({ role, type, leaderId }) => {
     const bench = bringTo[role]();
-    const bodies: Record<typeof type, Body> = {
+    const bodies: Record<typeof type, MessageBody> = {
       append: { type: "append", previous: id(0, 0), entries: [], commit: 0 as LogIndex },
       heartbeat: { type: "heartbeat", commit: 0 as LogIndex, round: 1 },
       "append-response": { type: "append-response", index: 0 as LogIndex, rejection: null },

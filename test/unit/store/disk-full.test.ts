@@ -146,7 +146,7 @@ describe.skipIf(cannotMount)("a full disk", () => {
           hard: { term: 1 as Term, vote: M1, commit: (first + 99) as LogIndex },
         });
       };
-      const keepRoom = () => guarded.keepRoom(() => guarded.compact(store.appliedIndex));
+      const keepRoom = () => guarded.checkFreeSpace(() => guarded.compact(store.appliedIndex));
       for (let turn = 0; turn < 40; turn += 1) {
         grow();
         expect(keepRoom()).toBe(false);

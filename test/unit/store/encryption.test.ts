@@ -20,7 +20,7 @@ import { formStore } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { inspectStore } from "../../../src/store/recover.ts";
 import { RowCipher } from "../../../src/store/row-cipher.ts";
-import { closeKeyToGroup, keyKeptElsewhere, storeKeyPathOf } from "../../../src/store/store-key.ts";
+import { readSymlinkedKey, revokeGroupAccessToKey, storeKeyPathOf } from "../../../src/store/store-key.ts";
 import { wording } from "../../support/wording/wording.ts";
 import {
   CLUSTER,
@@ -64,7 +64,7 @@ describe("an encrypted value", () => {
         expect(cipher.decrypt("raft_log 8 1 command", sealed)).toBeNull();
         const other = new RowCipher(new Uint8Array(32));
         expect(other.decrypt(PLACE, sealed)).toBeNull();
-        expect([other.isOfOtherKey(sealed), cipher.isOfOtherKey(sealed)]).toEqual([true, false]);
+        expect([other.usesOtherKey(sealed), cipher.usesOtherKey(sealed)]).toEqual([true, false]);
       }),
     );
   });
@@ -139,7 +139,7 @@ describe("an encryption key", () => {
       const elsewhere = join(directory, "credential");
       renameSync(key, elsewhere);
       symlinkSync(elsewhere, key);
-      const lent = keyKeptElsewhere(key);
+      const lent = readSymlinkedKey(key);
       expect(lent).toMatch(/^[0-9a-f]{64}$/);
       rmSync(elsewhere);
       expect(() => openStore(path)).toThrow(wording("is-gone-and-without-it-cannot"));
@@ -156,10 +156,10 @@ describe("an encryption key", () => {
       const path = formIn(directory);
       chmodSync(storeKeyPathOf(path), 0o440);
       openStore(path).close();
-      expect(closeKeyToGroup(storeKeyPathOf(path))).toBe(false);
+      expect(revokeGroupAccessToKey(storeKeyPathOf(path))).toBe(false);
       chownSync(storeKeyPathOf(path), 1, 1);
       expect(() => openStore(path)).toThrow(wording("can-be-read-by-other-users"));
-      expect(closeKeyToGroup(storeKeyPathOf(path))).toBe(false);
+      expect(revokeGroupAccessToKey(storeKeyPathOf(path))).toBe(false);
       // Root reads for the member.
       chownSync(directory, 1, 1);
       openStore(path).close();
@@ -173,7 +173,7 @@ describe("an encryption key", () => {
       chmodSync(key, 0o660);
       expect(inspectStore(path).flaws).toEqual([]);
       expect(statSync(key).mode & 0o777).toBe(0o660);
-      expect([closeKeyToGroup(key), closeKeyToGroup(key)]).toEqual([true, false]);
+      expect([revokeGroupAccessToKey(key), revokeGroupAccessToKey(key)]).toEqual([true, false]);
       expect(statSync(key).mode & 0o777).toBe(0o600);
     }));
 

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { chmodSync, copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
-import { isOlder, openDatabase } from "../../../src/store/database.ts";
+import { isSqliteTooOld, openDatabase } from "../../../src/store/database.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -125,6 +125,6 @@ test("a failed forming leaves the directory free", () =>
   }));
 
 test("SQLite before 3.51.3 is too old", () => {
-  expect(["3.51.2", "3.50.9", "2.99.99"].map(isOlder)).toEqual([true, true, true]);
-  expect(["3.51.3", "3.54.1", "4.0.0"].map(isOlder)).toEqual([false, false, false]);
+  expect(["3.51.2", "3.50.9", "2.99.99"].map(isSqliteTooOld)).toEqual([true, true, true]);
+  expect(["3.51.3", "3.54.1", "4.0.0"].map(isSqliteTooOld)).toEqual([false, false, false]);
 });

@@ -7,7 +7,12 @@ import { apply } from "../../../src/cluster/apply.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import { loadIdentity } from "../../../src/store/identity.ts";
 import { readMarker, storePaths, writeMarker } from "../../../src/store/marker.ts";
-import { type FollowUp, inspectStore, recoverGroup, restoreGroup } from "../../../src/store/recover.ts";
+import {
+  type FollowUpCommands,
+  inspectStore,
+  recoverGroup,
+  restoreGroup,
+} from "../../../src/store/recover.ts";
 import { storeKeyPathOf } from "../../../src/store/store-key.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { historyOf, live } from "./history.ts";
@@ -33,7 +38,7 @@ const M9 = "00000000-0000-4000-8000-000000000009" as MemberId;
 const index = (value: number) => value as LogIndex;
 const term = (value: number) => value as Term;
 
-const followUp: FollowUp = (state) => [
+const followUp: FollowUpCommands = (state) => [
   encodeCommand(tokenCommand("recovered", `after-${state?.tokens.length}`)),
 ];
 const input = (databasePath: string, isDryRun = false) => ({
@@ -291,7 +296,7 @@ describe("recovering a group from one member", () => {
   test("changes nothing if it fails half way", () =>
     inDirectory((directory) => {
       const path = survivorIn(directory);
-      const failing: FollowUp = () => {
+      const failing: FollowUpCommands = () => {
         throw new Error("no follow-up");
       };
       expect(() => recoverGroup({ ...input(path), followUp: failing })).toThrow("no follow-up");
@@ -313,7 +318,7 @@ describe("recovering a group from one member", () => {
       const { marker } = storePaths(directory);
       const cut = join(directory, "cut");
       mkdirSync(cut);
-      const followUpAndCut: FollowUp = (state) => {
+      const followUpAndCut: FollowUpCommands = (state) => {
         // What a kill at this moment leaves.
         for (const name of readdirSync(directory)) {
           if (name !== "cut") cpSync(join(directory, name), join(cut, name));

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { encodeCommand, encodeOpenSession } from "../../../src/cluster/command-codec.ts";
 import { type CommandReply, commandReply } from "../../../src/store/command-reply.ts";
-import { OPEN_REPLIES_MAX, SESSIONS_MAX } from "../../../src/store/sessions.ts";
+import { SESSIONS_MAX, UNACKNOWLEDGED_REPLIES_MAX } from "../../../src/store/sessions.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import {
   command,
@@ -156,11 +156,11 @@ describe("a session of a client", () => {
   test("holds a limited number of unacknowledged answers, until the client acknowledges", () =>
     withStore((first, again) => {
       apply(first, open());
-      for (let at = 0; at < OPEN_REPLIES_MAX; at += 100) {
+      for (let at = 0; at < UNACKNOWLEDGED_REPLIES_MAX; at += 100) {
         apply(first, ...Array.from({ length: 100 }, (_, offset) => note(at + offset + 1, 0)));
       }
       const store = again();
-      const beyond = OPEN_REPLIES_MAX + 1;
+      const beyond = UNACKNOWLEDGED_REPLIES_MAX + 1;
       expect(apply(store, note(beyond, 0))).toEqual([
         { kind: "session-full", commandId: `one-s${beyond}`, client: "one", sequence: beyond },
       ]);

@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { commandReply } from "../../../src/store/command-reply.ts";
 import { openDatabase } from "../../../src/store/database.ts";
-import { sealRows } from "../../../src/store/row-checksum.ts";
+import { recomputeChecksums } from "../../../src/store/row-checksum.ts";
 import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { REPLIES_MAX } from "../../../src/store/state-machine.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -300,7 +300,7 @@ describe("damage", () => {
       const raw = new Database(path);
       raw.run(statement);
       // Damage that a checksum does not see.
-      sealRows(raw);
+      recomputeChecksums(raw);
       raw.close();
       const database = openDatabase(path);
       expect(() => {

@@ -7,7 +7,7 @@ import { apply } from "../../../src/cluster/apply.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import { openDatabase } from "../../../src/store/database.ts";
 import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
-import { HASHES_MAX } from "../../../src/store/state-hash.ts";
+import { RECENT_HASHES_MAX } from "../../../src/store/state-hash.ts";
 import type { Rules } from "../../../src/store/state-machine.ts";
 import { historyOf, live } from "./history.ts";
 import { entry, formIn, inDirectory, inMemory, joinIn, openStore, tokenCommand, write } from "./sample.ts";
@@ -45,7 +45,7 @@ describe("the hash of the applied entries", () => {
     inDirectory((directory) => {
       const store = openStore(formIn(directory));
       live(store, [token(3), ...Array.from({ length: 1100 }, (_, at) => entry(at + 4, 1, "noop"))], 100);
-      const oldest = store.appliedIndex - HASHES_MAX + 1;
+      const oldest = store.appliedIndex - RECENT_HASHES_MAX + 1;
       expect(store.stateHashAt(index(oldest))).not.toBeNull();
       expect(store.stateHashAt(index(oldest - 1))).toBeNull();
       store.close();

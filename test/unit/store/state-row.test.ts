@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import { openDatabase, type StoreDatabase } from "../../../src/store/database.ts";
-import { STATE_PLACE } from "../../../src/store/encrypted-places.ts";
-import { sealRows } from "../../../src/store/row-checksum.ts";
+import { STATE_LOCATION } from "../../../src/store/encrypted-places.ts";
+import { recomputeChecksums } from "../../../src/store/row-checksum.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { readStateText } from "../../../src/store/state-row.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -88,9 +88,9 @@ test("a state that an earlier build wrote as one row is read, and split by the n
     store.close();
     looked(path, (database) => {
       const text = new TextEncoder().encode(readStateText(database) ?? "");
-      database.raw.run("UPDATE sm_state SET state = ?", [database.cipher.encrypt(STATE_PLACE, text)]);
+      database.raw.run("UPDATE sm_state SET state = ?", [database.cipher.encrypt(STATE_LOCATION, text)]);
       database.raw.run("DELETE FROM sm_part");
-      sealRows(database.raw);
+      recomputeChecksums(database.raw);
     });
     store = openStore(path);
     expect(store.state).toEqual(state);
@@ -109,7 +109,7 @@ test("a long part of another state, or an incomplete one, is refused", () =>
     for (const damage of ["name = 'tokens'", "part = zeroblob(length(part))"]) {
       looked(path, ({ raw }) => {
         raw.run(`UPDATE sm_part SET ${damage}`);
-        sealRows(raw);
+        recomputeChecksums(raw);
       });
       expect(() => openStore(path)).toThrow(wording("database-is-damaged-row", "sm_part"));
     }

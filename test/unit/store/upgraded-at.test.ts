@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { beginIncarnation } from "../../../src/store/incarnation.ts";
-import { noteUpgrade } from "../../../src/store/upgraded-at.ts";
+import { startIncarnation } from "../../../src/store/incarnation.ts";
+import { recordUpgradeTime } from "../../../src/store/upgraded-at.ts";
 
 let directory: string;
 beforeEach(() => {
@@ -12,9 +12,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-const start = (wallMs: number): number => noteUpgrade(directory, beginIncarnation(directory, wallMs), wallMs);
+const start = (wallMs: number): number =>
+  recordUpgradeTime(directory, startIncarnation(directory, wallMs), wallMs);
 /** As a member of release 0.2.0 does it. */
-const startOlder = (wallMs: number): void => void beginIncarnation(directory, wallMs);
+const startOlder = (wallMs: number): void => void startIncarnation(directory, wallMs);
 
 test("a member that never ran an older release counts as upgraded for ever", () => {
   expect([start(1_000), start(2_000)]).toEqual([0, 0]);
@@ -32,7 +33,7 @@ test("after a release of the level before, that day starts anew, whatever that r
     const noted = {
       featureLevel: FEATURE_LEVEL - 1,
       atMs: 0,
-      life: beginIncarnation(directory, wallMs).number,
+      life: startIncarnation(directory, wallMs).number,
     };
     writeFileSync(join(directory, "upgraded.json"), JSON.stringify(noted));
   };

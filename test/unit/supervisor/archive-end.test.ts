@@ -2,14 +2,14 @@ import { expect, test } from "bun:test";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import type { Lineage } from "../../../src/cluster/state.ts";
-import type { Miss } from "../../../src/postgres/backup/fetch-from-archive.ts";
+import type { FetchFailure } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {
   type Archive,
+  divergedAncestors,
   timelinesIn,
-  timelinesThatWentOn,
   whyMoreTimelines,
-  whyNotTheEnd,
+  whyNotArchiveEnd,
 } from "../../../src/supervisor/backup/archive-end.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -17,13 +17,13 @@ const segmentBytes = 2 ** 24;
 const timeline = (number: number) => number as TimelineId;
 const at = (segments: number) => (segments * segmentBytes) as Lsn;
 const wal = (number: number, segment: number) => segmentName(timeline(number), at(segment), segmentBytes);
-const failure = (name: string, words = "404 Not Found", exitCode: number | null = 1): Miss => ({
+const failure = (name: string, words = "404 Not Found", exitCode: number | null = 1): FetchFailure => ({
   exitCode,
   said: `${performance.now()} GET /wal/${name}: ${words}`,
 });
 const archiveOf = (
   files: readonly string[],
-  texts: Readonly<Record<string, string | Miss>> = {},
+  texts: Readonly<Record<string, string | FetchFailure>> = {},
 ): Archive => ({
   segmentBytes,
   fetch: async (name: string) => texts[name] ?? (files.includes(name) ? "" : failure(name)),
@@ -41,8 +41,8 @@ test("timelines are found behind numbers that were left out", async () => {
 
 test("a timeline that a failover has ended did not go on, and one that a restore has left did", async () => {
   const ended = archiveOf([wal(1, 6), `${wal(1, 7)}.partial`]);
-  expect(await timelinesThatWentOn(ended, SECOND, timeline(1))).toEqual([]);
-  expect(await timelinesThatWentOn(archiveOf([wal(1, 7)]), SECOND, timeline(1))).toEqual(SECOND.ancestors);
+  expect(await divergedAncestors(ended, SECOND, timeline(1))).toEqual([]);
+  expect(await divergedAncestors(archiveOf([wal(1, 7)]), SECOND, timeline(1))).toEqual(SECOND.ancestors);
 });
 
 test.each<[string, Lineage, readonly string[], string | null, number, string | null]>([
@@ -81,7 +81,7 @@ test.each<[string, Lineage, readonly string[], string | null, number, string | n
 ])("replay that ends at %s", async (_what, history, files, highestWal, end, why) => {
   const replayed = { highestWal, endLsn: Math.floor(at(end)) as Lsn };
   const timelines = { highest: history.timeline, taken: history.timeline };
-  const found = await whyNotTheEnd(archiveOf([...files, highestWal ?? ""]), history, timelines, replayed);
+  const found = await whyNotArchiveEnd(archiveOf([...files, highestWal ?? ""]), history, timelines, replayed);
   expect(found?.why ?? null).toEqual(why === null ? null : expect.stringContaining(why));
 });
 
@@ -132,12 +132,12 @@ test.each<[string, Archive, string | null]>([
   ],
 ])("the end of an archive that %s", async (_what, archive, why) => {
   const timelines = { highest: timeline(1), taken: timeline(1) };
-  const found = await whyNotTheEnd(archive, FIRST, timelines, { highestWal: LAST, endLsn: at(6) });
+  const found = await whyNotArchiveEnd(archive, FIRST, timelines, { highestWal: LAST, endLsn: at(6) });
   expect(found?.why ?? null).toEqual(why === null ? null : expect.stringContaining(why));
 });
 
 const endOf = (archive: Archive) =>
-  whyNotTheEnd(
+  whyNotArchiveEnd(
     archive,
     FIRST,
     { highest: timeline(1), taken: timeline(1) },

@@ -3,14 +3,14 @@ import { expect, test } from "bun:test";
 import type { PgBackRest } from "../../../src/cluster/backup/backup-tool.ts";
 import {
   backupsInInfo,
-  beginOfLabel,
   localRepositoryIn,
   parseBackupLine,
   StanzaMissing,
+  startTimeOfLabel,
   whyNoBackups,
 } from "../../../src/postgres/backup/pgbackrest.ts";
 import type { BackupJob } from "../../../src/supervisor/backup/backup-driver.ts";
-import { type BackupOrder, BackupRun } from "../../../src/supervisor/backup/backup-run.ts";
+import { BackupRun, type BackupRunOptions } from "../../../src/supervisor/backup/backup-run.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 
@@ -96,8 +96,10 @@ test("progress, the repository's directory and a label's time are read", () => {
   expect(begin('--repo1-type=s3 --repo2-path="/a b" --stanza=s')).toBe("/a b");
   expect(begin("--stanza=s")).toBe("/var/lib/pgbackrest");
   expect(begin("--repo2-path=/a --repo2-type=s3")).toBeNull();
-  expect(beginOfLabel("20270101-000000F_20270131-140301I")).toBe(new Date(2027, 0, 31, 14, 3, 1).getTime());
-  expect(beginOfLabel("backup.history")).toBeNull();
+  expect(startTimeOfLabel("20270101-000000F_20270131-140301I")).toBe(
+    new Date(2027, 0, 31, 14, 3, 1).getTime(),
+  );
+  expect(startTimeOfLabel("backup.history")).toBeNull();
 });
 
 test("a backup that stands still is given up, also if its tool never returns", async () => {
@@ -109,11 +111,11 @@ test("a backup that stands still is given up, also if its tool never returns", a
     clock,
     log,
     isSameServer: () => true,
-  } as unknown as BackupOrder;
+  } as unknown as BackupRunOptions;
   const begun = Promise.withResolvers<BackupJob>();
   const make = (job: BackupJob) => new Promise<string>(() => begun.resolve(job));
   const run = new BackupRun(
-    { place: "/b", list: async () => [], make },
+    { place: "/b", list: async () => [], create: make },
     order,
     Promise.resolve(),
     new AbortController(),

@@ -4,9 +4,9 @@ import type { GuardedGrant } from "../../../src/cluster/roles/break-glass.ts";
 import {
   breakGlassRules,
   type Clocks,
-  judged,
-  type KeptGrant,
-  keptAfter,
+  endIfExpired,
+  mergeGrants,
+  type StoredGrant,
   statusOf,
 } from "../../../src/supervisor/roles/break-glass-grants.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -30,64 +30,66 @@ const wanted = (over: Partial<GuardedGrant> = {}): GuardedGrant => ({
   ...over,
 });
 
-function only(kept: readonly KeptGrant[]): KeptGrant {
+function only(kept: readonly StoredGrant[]): StoredGrant {
   const [grant] = kept;
   if (grant === undefined || kept.length > 1) throw new Error(`there are ${kept.length} grants`);
   return grant;
 }
 
-const isOver = (grant: KeptGrant) => grant.over !== null;
+const isOver = (grant: StoredGrant) => grant.over !== null;
 
 describe("the time of a grant", () => {
   test("is counted from when this host first learnt of it, minus the time that its member knew it", () => {
-    expect(only(keptAfter([], [wanted()], at(0))).untilMs).toBe(HOUR);
-    expect(only(keptAfter([], [wanted({ knownMs: 600_000 })], at(1_000))).untilMs).toBe(
+    expect(only(mergeGrants([], [wanted()], at(0))).untilMs).toBe(HOUR);
+    expect(only(mergeGrants([], [wanted({ knownMs: 600_000 })], at(1_000))).untilMs).toBe(
       1_000 + HOUR - 600_000,
     );
   });
 
   test("does not start again when the grant is repeated, and the next supervisor of this boot finds it", () => {
-    const first = keptAfter([], [wanted()], at(0));
+    const first = mergeGrants([], [wanted()], at(0));
     const found = JSON.parse(JSON.stringify(first)) as typeof first;
-    expect(only(keptAfter(found, [wanted()], at(600_000))).untilMs).toBe(HOUR);
-    expect(isOver(judged(only(found), at(HOUR - 1)))).toBe(false);
-    expect(isOver(judged(only(found), at(HOUR)))).toBe(true);
+    expect(only(mergeGrants(found, [wanted()], at(600_000))).untilMs).toBe(HOUR);
+    expect(isOver(endIfExpired(only(found), at(HOUR - 1)))).toBe(false);
+    expect(isOver(endIfExpired(only(found), at(HOUR)))).toBe(true);
   });
 
   test("ends earlier if the wall clock says so, and not later if that is set back", () => {
-    const grant = only(keptAfter([], [wanted()], at(0)));
-    expect(isOver(judged(grant, at(1_000, WALL + HOUR)))).toBe(true);
-    expect(isOver(judged(grant, at(HOUR, WALL - 24 * HOUR)))).toBe(true);
+    const grant = only(mergeGrants([], [wanted()], at(0)));
+    expect(isOver(endIfExpired(grant, at(1_000, WALL + HOUR)))).toBe(true);
+    expect(isOver(endIfExpired(grant, at(HOUR, WALL - 24 * HOUR)))).toBe(true);
     expect(statusOf(grant, at(HOUR / 2, WALL - HOUR)).remainingMs).toBe(HOUR / 2);
     expect(statusOf(grant, at(1_000, WALL + HOUR - 5)).remainingMs).toBe(5);
   });
 
   test("is over after a reboot, because nobody knows how long the host was down", () => {
-    const grant = only(keptAfter([], [wanted()], at(0)));
-    expect(judged(grant, at(10, WALL + 10, "boot-2")).over?.why).toContain(wording("host-was-rebooted"));
+    const grant = only(mergeGrants([], [wanted()], at(0)));
+    expect(endIfExpired(grant, at(10, WALL + 10, "boot-2")).over?.why).toContain(
+      wording("host-was-rebooted"),
+    );
   });
 
   test("grows only by an extension", () => {
-    const before = keptAfter([], [wanted()], at(0));
+    const before = mergeGrants([], [wanted()], at(0));
     const longer = wanted({ durationMs: 2 * HOUR, expiresAtMs: WALL + 2 * HOUR });
-    const after = keptAfter(before, [longer], at(HOUR / 2));
+    const after = mergeGrants(before, [longer], at(HOUR / 2));
     expect(only(after).untilMs).toBe(2 * HOUR);
-    expect(only(keptAfter(after, [longer], at(HOUR))).untilMs).toBe(2 * HOUR);
+    expect(only(mergeGrants(after, [longer], at(HOUR))).untilMs).toBe(2 * HOUR);
   });
 
   test("is over for good: no extension and no clock restores it", () => {
-    const over = [judged(only(keptAfter([], [wanted()], at(0))), at(HOUR))];
+    const over = [endIfExpired(only(mergeGrants([], [wanted()], at(0))), at(HOUR))];
     const longer = wanted({ durationMs: 5 * HOUR, expiresAtMs: WALL + 5 * HOUR });
-    expect(isOver(only(keptAfter(over, [longer], at(HOUR + 1))))).toBe(true);
-    expect(isOver(judged(only(over), at(10, WALL)))).toBe(true);
+    expect(isOver(only(mergeGrants(over, [longer], at(HOUR + 1))))).toBe(true);
+    expect(isOver(endIfExpired(only(over), at(10, WALL)))).toBe(true);
   });
 
   test("is over when the grant is revoked, or when nobody knows it any more; then it is forgotten", () => {
-    const before = keptAfter([], [wanted()], at(0));
-    expect(isOver(only(keptAfter(before, [wanted({ isOver: true })], at(5))))).toBe(true);
-    const unknown = keptAfter(before, [], at(5));
+    const before = mergeGrants([], [wanted()], at(0));
+    expect(isOver(only(mergeGrants(before, [wanted({ isOver: true })], at(5))))).toBe(true);
+    const unknown = mergeGrants(before, [], at(5));
     expect(isOver(only(unknown))).toBe(true);
-    expect(keptAfter(unknown, [], at(6))).toEqual([]);
+    expect(mergeGrants(unknown, [], at(6))).toEqual([]);
   });
 
   test("is never more than was granted in all, whatever happens to clocks, supervisors and messages", () => {
@@ -99,16 +101,16 @@ describe("the time of a grant", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         let hostMs = 0;
-        let kept = keptAfter([], [wanted()], at(0));
+        let kept = mergeGrants([], [wanted()], at(0));
         let jumpMs = 0;
         for (const { passedMs, wallJumpMs, what } of steps) {
           hostMs += passedMs;
           jumpMs += wallJumpMs;
           const clocks = at(hostMs, WALL + hostMs + jumpMs);
           if (what === "restart") kept = JSON.parse(JSON.stringify(kept)) as typeof kept;
-          if (what === "tell") kept = keptAfter(kept, [wanted()], clocks);
+          if (what === "tell") kept = mergeGrants(kept, [wanted()], clocks);
           const before = kept.map(isOver);
-          kept = kept.map((grant) => judged(grant, clocks));
+          kept = kept.map((grant) => endIfExpired(grant, clocks));
           kept.forEach((grant, index) => {
             if (hostMs >= HOUR || before[index] === true) expect(isOver(grant)).toBe(true);
           });
@@ -119,7 +121,7 @@ describe("the time of a grant", () => {
 });
 
 test("the rules of a grant let the role in from its address over TLS only; after its end they let it in nowhere", () => {
-  const grant = only(keptAfter([], [wanted()], at(0)));
+  const grant = only(mergeGrants([], [wanted()], at(0)));
   const refusals = [
     "host all guacamole_bg_1 all reject",
     "host replication guacamole_bg_1 all reject",
@@ -130,5 +132,5 @@ test("the rules of a grant let the role in from its address over TLS only; after
     "hostssl all guacamole_bg_1 10.0.0.7/32 scram-sha-256",
     ...refusals,
   ]);
-  expect(breakGlassRules([judged(grant, at(HOUR))])).toEqual(refusals);
+  expect(breakGlassRules([endIfExpired(grant, at(HOUR))])).toEqual(refusals);
 });

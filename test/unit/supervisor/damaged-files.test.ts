@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { PromotionMark } from "../../../src/supervisor/failover/promotion-mark.ts";
+import { PromotionRecord } from "../../../src/supervisor/failover/promotion-mark.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
 import { Programs } from "../../../src/supervisor/programs.ts";
@@ -121,12 +121,12 @@ describe.each(DAMAGES)("a file that holds %s", (_name, contents) => {
     writeFileSync(paths.promotionFile, contents);
     const running = { pid: 7, startedAtMs: 1, startTicks: 70 };
     for (const found of [running, null]) {
-      const mark = new PromotionMark(paths.promotionFile, found, log);
+      const mark = new PromotionRecord(paths.promotionFile, found, log);
       expect(mark.isOn(running)).toBe(true);
       expect(mark.isOn({ ...running, startTicks: 71 })).toBe(false);
     }
     writeFileSync(paths.promotionFile, contents);
-    expect(new PromotionMark(paths.promotionFile, null, log).isOn(running)).toBe(false);
+    expect(new PromotionRecord(paths.promotionFile, null, log).isOn(running)).toBe(false);
     expect(existsSync(paths.promotionFile)).toBe(false);
   });
 });

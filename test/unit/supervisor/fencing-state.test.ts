@@ -10,10 +10,10 @@ import {
   maySyncLater,
   refusePledged,
   refuseStale,
-  withNewest,
+  withNewestEpoch,
   withPledge,
   withSettings,
-  withWal,
+  withWalEpoch,
 } from "../../../src/supervisor/failover/fencing-state.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -22,7 +22,7 @@ const epoch = (value: number): Epoch => value as Epoch;
 
 describe("the rules for pledges", () => {
   const timelines = [{ timeline: 2 as TimelineId, epoch: epoch(1) }];
-  const pledged = withPledge(withWal(INITIAL_FENCING_STATE, { epoch: epoch(3), timelines }), epoch(5));
+  const pledged = withPledge(withWalEpoch(INITIAL_FENCING_STATE, { epoch: epoch(3), timelines }), epoch(5));
 
   test("a pledge also sets the newest epoch, and does not change the WAL's", () => {
     expect(pledged).toEqual({ newestEpoch: epoch(5), pledgedEpoch: epoch(5), walEpoch: epoch(3), timelines });
@@ -43,13 +43,13 @@ describe("the rules for pledges", () => {
     const promoting = { ...request, promotes: { needsLease: false } };
     expect(withSettings(pledged, promoting)).toEqual(pledged);
     expect(withSettings(pledged, request).newestEpoch).toBe(epoch(7));
-    expect(withSettings(withNewest(pledged, epoch(6)), promoting).newestEpoch).toBe(epoch(7));
+    expect(withSettings(withNewestEpoch(pledged, epoch(6)), promoting).newestEpoch).toBe(epoch(7));
   });
 
   test("epochs in pledges never go back", () => {
     expect(withPledge(pledged, epoch(1))).toEqual(pledged);
-    expect(withWal(pledged, { epoch: epoch(1), timelines: [] })).toEqual(pledged);
-    expect(withNewest(pledged, epoch(1))).toEqual(pledged);
+    expect(withWalEpoch(pledged, { epoch: epoch(1), timelines: [] })).toEqual(pledged);
+    expect(withNewestEpoch(pledged, epoch(1))).toEqual(pledged);
   });
 
   test.each([
@@ -71,7 +71,7 @@ describe("pledges on disk", () => {
 
   test("F3: a recorded pledge is there after a crash", () => {
     const file = join(directory, "promises.json");
-    new FencingStore(file).keep(withPledge(INITIAL_FENCING_STATE, epoch(7)));
+    new FencingStore(file).save(withPledge(INITIAL_FENCING_STATE, epoch(7)));
     expect(new FencingStore(file).current.pledgedEpoch).toBe(epoch(7));
     expect(existsSync(`${file}.new`)).toBe(false);
   });
@@ -82,11 +82,11 @@ describe("pledges on disk", () => {
     try {
       const file = join(disk.directory, "promises.json");
       const book = new FencingStore(file);
-      book.keep(withNewest(book.current, epoch(1)));
+      book.save(withNewestEpoch(book.current, epoch(1)));
       disk.fill();
       expect(() => writeFileSync(join(disk.directory, "more"), "x")).toThrow("ENOSPC");
       for (const value of [1, 2, 3, 4, 5]) {
-        book.keep(withPledge(book.current, epoch(value)));
+        book.save(withPledge(book.current, epoch(value)));
         expect(new FencingStore(file).current.pledgedEpoch).toBe(epoch(value));
       }
     } finally {

@@ -13,27 +13,38 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/adopt/former-starts.ts";
-import { planFormerWays } from "../../../src/cluster/adopt/former-ways.ts";
-import { formerOf, giveToDebian, liftGuards } from "../../../src/host/adopt/release-former.ts";
+import {
+  type FormerStartMethods,
+  hazardsForRoot,
+  remainingStartHazards,
+} from "../../../src/cluster/adopt/former-starts.ts";
+import { planFormerStarts } from "../../../src/cluster/adopt/former-ways.ts";
+import {
+  formerConfigurationsOf,
+  giveToDebian,
+  removeStartGuards,
+} from "../../../src/host/adopt/release-former.ts";
 import { isGuarded } from "../../../src/postgres/adopt/start-guard.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { quoteSetting } from "../../../src/postgres/parameters/render-config.ts";
-import { completeClosing, prepareClosing } from "../../../src/supervisor/former-service/closing.ts";
 import {
-  closeConfiguration,
+  completeDisabling,
+  recordFormerStartMethods,
+} from "../../../src/supervisor/former-service/closing.ts";
+import {
+  disableConfiguration,
+  enableStartConf,
   findConfigurations,
-  openStartConf,
   unguardedText,
 } from "../../../src/supervisor/former-service/configurations.ts";
 import {
-  debiansReach,
-  debiansStamp,
-  keepFromDebian,
+  debianFilesStamp,
+  debianPurgeRisks,
+  protectFromDebianPurge,
 } from "../../../src/supervisor/former-service/debians-reach.ts";
 import { managerCommandOf, mayManage } from "../../../src/supervisor/former-service/manager-command.ts";
 import { readSettings } from "../../../src/supervisor/former-service/others-files.ts";
-import { formerUnitsIn, type UnitSigns } from "../../../src/supervisor/former-service/units.ts";
+import { formerUnitsIn, type UnitCriteria } from "../../../src/supervisor/former-service/units.ts";
 import { findLockHolder } from "../../../src/supervisor/process/lock-holder.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { NO_FORMER_WAYS } from "../../support/adopt/host-facts.ts";
@@ -120,7 +131,7 @@ describe("a unit of systemd", () => {
   function remedies(
     start: string,
     more: Readonly<Record<string, string>> = {},
-    signs: Partial<UnitSigns> = {},
+    signs: Partial<UnitCriteria> = {},
   ) {
     const properties = {
       ExecStart: `{ path=${start.split(" ")[0]} ; argv[]=${start} ; ignore_errors=no ; pid=0 }`,
@@ -138,7 +149,7 @@ describe("a unit of systemd", () => {
     const configFiles = ["/etc/postgresql/15/main/postgresql.conf"];
     const all = { dataDirectory: DATA, configFiles, known: [], server: null, ...signs };
     const units = formerUnitsIn(`Id=cron.service\n\n${shown.join("")}`, all);
-    return leftToRoot({ ...NO_FORMER_WAYS, units }).map(({ remedy }) =>
+    return hazardsForRoot({ ...NO_FORMER_WAYS, units }).map(({ remedy }) =>
       remedy.replace(regex`.*${AS_ROOT}`, ""),
     );
   }
@@ -215,7 +226,7 @@ describe("a former configuration", () => {
     write(`${name}/etc/15/other/postgresql.conf`, `data_directory = '${paths.dataDirectory}2'\n`);
     if (start !== null) write(`${name}/etc/15/main/start.conf`, start);
     const find = () => findConfigurations(paths, [], join(ROOT, name, "etc"));
-    const ways = (): FormerWays => ({ ...NO_FORMER_WAYS, configurations: find() });
+    const ways = (): FormerStartMethods => ({ ...NO_FORMER_WAYS, configurations: find() });
     return { paths, file, text, find, ways };
   }
 
@@ -227,20 +238,20 @@ describe("a former configuration", () => {
     const { paths, file, text, find, ways } = debianHost(`closed-${start?.length}`, start);
     expect(find()).toMatchObject([{ file, isGuarded: false, start: { mode } }]);
     const { mode: before } = statSync(file);
-    expect(openWays(ways(), true)).toHaveLength(2);
-    for (const _ of [1, 2]) for (const found of find()) closeConfiguration(paths, found);
+    expect(remainingStartHazards(ways(), true)).toHaveLength(2);
+    for (const _ of [1, 2]) for (const found of find()) disableConfiguration(paths, found);
     expect(find()).toMatchObject([{ isGuarded: true, start: { mode: "disabled" } }]);
-    expect(openWays(ways(), true)).toEqual([]);
+    expect(remainingStartHazards(ways(), true)).toEqual([]);
     expect(statSync(file).mode).toBe(before);
     expect(unguardedText(paths, file)).toBe(text.toString("latin1"));
-    for (const found of find()) if (found.start !== null) openStartConf(found.start);
+    for (const found of find()) if (found.start !== null) enableStartConf(found.start);
     expect(find()).toMatchObject([{ start: { mode } }]);
   });
 
   test("that was disabled does not start at boot after a release", () => {
     const { paths, find } = debianHost("disabled", "disabled\n");
-    for (const found of find()) closeConfiguration(paths, found);
-    expect(find().map(({ start }) => start && openStartConf(start))).toEqual(["manual"]);
+    for (const found of find()) disableConfiguration(paths, found);
+    expect(find().map(({ start }) => start && enableStartConf(start))).toEqual(["manual"]);
   });
 
   test("is given back with its secrets in postgresql.auto.conf, and no path from a copy to the original", () => {
@@ -277,7 +288,7 @@ describe("a former configuration", () => {
     // As after a release: the next takeover replaces that file.
     expect(find()).toMatchObject([{ isGuarded: false }]);
     markDataDirectory(paths.dataDirectory, stateOf().clusterId);
-    for (const found of find()) closeConfiguration(paths, found);
+    for (const found of find()) disableConfiguration(paths, found);
     expect(readFileSync(file)).toEqual(text);
     expect(find()).toMatchObject([{ start: { mode: "disabled" } }]);
   });
@@ -285,11 +296,11 @@ describe("a former configuration", () => {
   test("is closed at the next start, if the takeover was interrupted after it marked the data", async () => {
     const { paths, file, text } = debianHost("interrupted");
     const options = write("interrupted/main/postmaster.opts", `postgres "-c" "config_file=${file}"\n`);
-    await prepareClosing(paths);
+    await recordFormerStartMethods(paths);
     expect(readFileSync(file)).toEqual(text);
     markDataDirectory(paths.dataDirectory, stateOf().clusterId);
     rmSync(options);
-    const start = () => completeClosing({ paths, clock: realClock, log: stderrLog });
+    const start = () => completeDisabling({ paths, clock: realClock, log: stderrLog });
     await start();
     expect(findConfigurations(paths, [file])).toMatchObject([
       { isGuarded: true, start: { mode: "disabled" } },
@@ -302,7 +313,7 @@ describe("a former configuration", () => {
 
   test("that guacamole may not write is an obstacle, whose commands close it", () => {
     const { ways } = debianHost("it's read-only");
-    const readOnly = (): FormerWays => ({
+    const readOnly = (): FormerStartMethods => ({
       ...ways(),
       guardLine: `include_if_exists = '${ROOT}/it''s read-only/main.guacamole/guard-former.conf'`,
       configurations: ways().configurations.map((each) => ({
@@ -311,7 +322,7 @@ describe("a former configuration", () => {
         start: each.start === null ? null : { ...each.start, isWritable: false },
       })),
     });
-    const plan = () => planFormerWays(takeoverOf({}, [null, null], [{}, {}, { former: readOnly() }]));
+    const plan = () => planFormerStarts(takeoverOf({}, [null, null], [{}, {}, { former: readOnly() }]));
     const { obstacles = [], changes = [] } = plan();
     expect(changes.filter(({ member }) => member !== null)).toEqual([]);
     expect(obstacles).toHaveLength(2);
@@ -324,7 +335,7 @@ describe("a former configuration", () => {
         ]).exitCode,
       ).toBe(0);
     expect(plan().obstacles).toEqual([]);
-    expect(ways().configurations.map(({ start }) => start && openStartConf(start))).toEqual(["auto"]);
+    expect(ways().configurations.map(({ start }) => start && enableStartConf(start))).toEqual(["auto"]);
   });
 });
 
@@ -336,7 +347,10 @@ describe("Debian's packaging", () => {
     mkdirSync(paths.stateDirectory);
     markDataDirectory(paths.dataDirectory, stateOf().clusterId);
     const file = write(`${name}/etc/15/main/postgresql.conf`, configure(paths.dataDirectory));
-    const [reach, keep] = [() => debiansReach(paths, debian), () => keepFromDebian(paths, debian)];
+    const [reach, keep] = [
+      () => debianPurgeRisks(paths, debian),
+      () => protectFromDebianPurge(paths, debian),
+    ];
     const mend = () =>
       Bun.spawnSync(["sh", "-c", reach()[0]?.remedy.replace(AS_ROOT, "") ?? "false"]).exitCode;
     return { debian, paths, file, pgdata: join(dirname(file), "pgdata"), reach, keep, mend };
@@ -355,10 +369,10 @@ describe("Debian's packaging", () => {
       expect(reach()).toEqual([]);
       // Nothing was taken over, so no clone waits for former services.
       expect(isGuarded(paths)).toBe(false);
-      const stamp = await debiansStamp(paths, debian);
+      const stamp = await debianFilesStamp(paths, debian);
       keep();
-      expect(await debiansStamp(paths, debian)).toBe(stamp);
-      const former = formerOf(paths, debian.configurations).debian;
+      expect(await debianFilesStamp(paths, debian)).toBe(stamp);
+      const former = formerConfigurationsOf(paths, debian.configurations).debian;
       if (former !== null) giveToDebian(paths, former, "");
       expect(readSettings(file)?.settings.get("data_directory")).toBe(paths.dataDirectory);
       expect(existsSync(pgdata)).toBe(false);
@@ -394,7 +408,7 @@ describe("Debian's packaging", () => {
     keep();
     expect(reach()).toEqual([]);
     expect(readSettings(file)?.settings.get("data_directory")).toStartWith(paths.stateDirectory);
-    expect(formerOf(paths, debian.configurations).debian).toBeNull();
+    expect(formerConfigurationsOf(paths, debian.configurations).debian).toBeNull();
   });
 
   test.each([
@@ -435,9 +449,9 @@ describe("Debian's packaging", () => {
     const { debian, paths, file, keep } = host("upgraded");
     keep();
     write("upgraded/lib/15/main/PG_VERSION", "18\n");
-    const former = formerOf(paths, debian.configurations);
+    const former = formerConfigurationsOf(paths, debian.configurations);
     expect(former.debian).toBeNull();
-    liftGuards(paths, former);
+    removeStartGuards(paths, former);
     expect(existsSync(file)).toBe(false);
   });
 });

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch } from "../../../src/base/ids.ts";
 import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
-import { HandOver } from "../../../src/supervisor/process/hand-over.ts";
+import { SupervisorHandover } from "../../../src/supervisor/process/hand-over.ts";
 import type { SupervisorReport, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import { StateLock, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
@@ -47,16 +47,16 @@ describe("the place of a supervisor", () => {
     ["a clone is under way", { work: WORK }, "clone"],
     ["PostgreSQL is being promoted", { postmaster: PROMOTED, hasStandbySignal: true }, "promoted"],
   ])("is not given up while %s", async (_what, changes, why) => {
-    const handOver = new HandOver(lock, realClock);
-    const answer = await handOver.during(ASKED, async () => handOver.answer(seen(changes)));
+    const handOver = new SupervisorHandover(lock, realClock);
+    const answer = await handOver.runRequest(ASKED, async () => handOver.answer(seen(changes)));
     expect(answer).toMatchObject({ ok: false, message: expect.stringContaining(why) });
-    expect(await handOver.during({ kind: "reload" }, async () => seen())).toEqual(seen());
+    expect(await handOver.runRequest({ kind: "reload" }, async () => seen())).toEqual(seen());
   });
 
   test("is not given up during a change, and no change begins afterwards", async () => {
-    const handOver = new HandOver(lock, realClock);
+    const handOver = new SupervisorHandover(lock, realClock);
     const pledging = Promise.withResolvers<SupervisorResponse>();
-    const pledged = handOver.during({ kind: "pledge", epoch: 1 as Epoch }, () => pledging.promise);
+    const pledged = handOver.runRequest({ kind: "pledge", epoch: 1 as Epoch }, () => pledging.promise);
     expect(handOver.answer(seen())).toMatchObject({ ok: false });
     pledging.resolve(seen());
     await pledged;
@@ -69,24 +69,26 @@ describe("the place of a supervisor", () => {
       isBegun = true;
       return seen();
     };
-    expect(await handOver.during({ kind: "pledge", epoch: 2 as Epoch }, begin)).toMatchObject({ ok: false });
+    expect(await handOver.runRequest({ kind: "pledge", epoch: 2 as Epoch }, begin)).toMatchObject({
+      ok: false,
+    });
     expect(isBegun).toBe(false);
   });
 
   test("is taken back with the lock if the next supervisor has crashed", async () => {
-    const handOver = new HandOver(lock, realClock);
+    const handOver = new SupervisorHandover(lock, realClock);
     expect(handOver.answer(seen())).toMatchObject({ ok: true });
-    handOver.answered();
+    handOver.onAnswerSent();
     expect(await handOver.granted).toBe("granted");
     const next = new StateLock(paths);
     const tried = Promise.withResolvers<void>();
-    const takenBack = handOver.untilNeeded(tried.resolve);
+    const takenBack = handOver.standByUntilNeeded(tried.resolve);
     expect(next.take()).toBe(true);
     await tried.promise;
     next.release();
     await takenBack;
 
     expect(next.take()).toBe(false);
-    expect(await handOver.during({ kind: "reload" }, async () => seen())).toEqual(seen());
+    expect(await handOver.runRequest({ kind: "reload" }, async () => seen())).toEqual(seen());
   });
 });

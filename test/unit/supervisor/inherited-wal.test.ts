@@ -9,7 +9,7 @@ import { recordedAncestors } from "../../../src/cluster/backup/histories.ts";
 import type { Ancestor } from "../../../src/cluster/failover/timelines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideArchive } from "../../../src/decision/backup/decide-archive.ts";
-import { type ArchiveMark, setArchiveMark } from "../../../src/postgres/backup/archive-status.ts";
+import { setArchiveStatusFile, type WalArchiveStatus } from "../../../src/postgres/backup/archive-status.ts";
 import { InheritedWal } from "../../../src/supervisor/backup/inherited-wal.ts";
 import type { LocalData } from "../../../src/supervisor/local-data.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
@@ -34,14 +34,14 @@ const data = {
   }),
 } as unknown as LocalData;
 
-function serverWith(marks: Record<string, ArchiveMark>) {
+function serverWith(marks: Record<string, WalArchiveStatus>) {
   const paths = statePaths(join(mkdtempSync(join(root, "member-")), "data"));
   const walDirectory = join(paths.dataDirectory, "pg_wal");
   mkdirSync(join(walDirectory, "archive_status"), { recursive: true });
   mkdirSync(`${paths.dataDirectory}.guacamole`);
   for (const [wal, mark] of Object.entries(marks)) {
     writeFileSync(join(walDirectory, wal), "");
-    setArchiveMark(walDirectory, wal, mark);
+    setArchiveStatusFile(walDirectory, wal, mark);
   }
   return { paths, data, log: stderrLog };
 }
@@ -50,9 +50,13 @@ describe.each([
   ["with a restore_command", true, "ask"],
   ["without one", false, "offer"],
 ])("%s", (_what, canAsk, tried) => {
-  async function steps(lastWal: string, marks: Record<string, ArchiveMark>, failedWal: string | null = null) {
+  async function steps(
+    lastWal: string,
+    marks: Record<string, WalArchiveStatus>,
+    failedWal: string | null = null,
+  ) {
     const inherited = new InheritedWal(serverWith(marks));
-    inherited.note({ lastWal, fromWal: null });
+    inherited.recordArchive({ lastWal, fromWal: null });
     const archiver = { failedWal, failedCount: 1, takenCount: 0 } as ArchiverReport;
     const view = { files: await inherited.list(), archiver, trials: new Map(), lastWal, canAsk, nowMs: 0 };
     return decideArchive(view).map(({ what, wal }) => `${what} ${wal}`);
@@ -98,43 +102,43 @@ describe("a standby that knows only a file of a timeline that was given up", () 
   const ALL = ["00000004.history", name(4, 2), name(4, 3), name(4, 4), name(4, 5)];
 
   async function tried(inherited: InheritedWal, isRecovered = false) {
-    await inherited.unmark(isRecovered);
+    await inherited.clearDoneStatuses(isRecovered);
     return (await inherited.list()).map(({ wal, isDoubted }) => (isDoubted ? wal : `${wal} by its name`));
   }
 
   test("tries what it received since the histories parted, and no more", async () => {
     const inherited = new InheritedWal(received(...ALL));
-    inherited.note({ ...noted, lastAncestors: parents(4.5) });
+    inherited.recordArchive({ ...noted, lastAncestors: parents(4.5) });
     expect(await tried(inherited)).toEqual([name(4, 4), name(4, 5)]);
     expect(inherited.fromWal).toBeNull();
   });
 
   test("tries the history of a timeline that began since", async () => {
     const inherited = new InheritedWal(received(...ALL));
-    inherited.note({ ...noted, lastAncestors: parents(4.5).slice(0, 1) });
+    inherited.recordArchive({ ...noted, lastAncestors: parents(4.5).slice(0, 1) });
     expect(await tried(inherited)).toEqual(ALL);
   });
 
   test("sees a gap if it has removed some of that", async () => {
     const inherited = new InheritedWal(received(name(4, 5)));
-    inherited.note({ ...noted, lastAncestors: parents(4.5) });
-    await inherited.unmark(false);
+    inherited.recordArchive({ ...noted, lastAncestors: parents(4.5) });
+    await inherited.clearDoneStatuses(false);
     expect(inherited.fromWal).toBe(name(4, 5));
   });
 
   test("tries all segments if nobody says where they parted", async () => {
     const inherited = new InheritedWal(received(...ALL));
-    inherited.note(noted);
+    inherited.recordArchive(noted);
     expect(await tried(inherited)).toEqual(ALL.slice(1));
   });
 
   test("remembers where they parted, through a restart, and for that timeline only", async () => {
     const server = received(...ALL);
-    new InheritedWal(server).note({ ...noted, lastAncestors: parents(4.5) });
+    new InheritedWal(server).recordArchive({ ...noted, lastAncestors: parents(4.5) });
     const inherited = new InheritedWal(server);
-    inherited.note({ ...noted, lastWal: name(5, 10) });
+    inherited.recordArchive({ ...noted, lastWal: name(5, 10) });
     expect(await tried(inherited)).toEqual([name(4, 4), name(4, 5)]);
-    inherited.note({ ...noted, lastWal: name(7, 10) });
+    inherited.recordArchive({ ...noted, lastWal: name(7, 10) });
     expect(await tried(inherited)).toEqual(ALL.slice(1));
   });
 
@@ -142,7 +146,7 @@ describe("a standby that knows only a file of a timeline that was given up", () 
     "tries nothing, and sees no gap, as a recovered backup: %j",
     async (told) => {
       const inherited = new InheritedWal(received(name(4, 4), name(4, 5)));
-      inherited.note({ ...noted, ...told });
+      inherited.recordArchive({ ...noted, ...told });
       expect(await tried(inherited, true)).toEqual([]);
       expect(inherited.fromWal).toBeNull();
     },

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
-import { endLeftProgram, noteProgram } from "../../../src/supervisor/process/left-program.ts";
+import { killLeftoverProgram, recordProgram } from "../../../src/supervisor/process/left-program.ts";
 import { workingDirectoryOf } from "../../../src/system/own-processes.ts";
 import { until } from "../../support/until.ts";
 
@@ -22,20 +22,20 @@ test("the child of a program that has ended is ended, too", async () => {
     detached: true,
     stdin: "pipe",
   });
-  noteProgram(file, program.pid, log);
+  recordProgram(file, program.pid, log);
   await program.stdin.end();
   const child = Number(await program.stdout.text());
   await program.exited;
   expect(workingDirectoryOf(child)).not.toBeNull();
-  endLeftProgram(file, log);
+  killLeftoverProgram(file, log);
   await until("the child has ended", async () => (workingDirectoryOf(child) === null ? true : null));
   expect(existsSync(file)).toBe(false);
 });
 
 test("a program that works elsewhere is left alone", async () => {
   const program = Bun.spawn(["cat"], { cwd: "/", detached: true, stdin: "pipe" });
-  noteProgram(file, program.pid, log);
-  endLeftProgram(file, log);
+  recordProgram(file, program.pid, log);
+  killLeftoverProgram(file, log);
   await program.stdin.end();
   expect(await program.exited).toBe(0);
 });

@@ -3,7 +3,11 @@ import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LocalAccess } from "../../../src/cluster/roles/local-access.ts";
-import { leaveTrace, moveTold, readTrace } from "../../../src/supervisor/roles/local-trace.ts";
+import {
+  moveReportedRecords,
+  readLocalAccessRecords,
+  writeLocalAccessRecord,
+} from "../../../src/supervisor/roles/local-trace.ts";
 
 let root: string;
 let directory: string;
@@ -25,27 +29,27 @@ const access = (id: string, atMs = 5): LocalAccess => ({
 });
 
 test("records of local access are read unchanged, oldest first, from files for their owner only", () => {
-  expect(readTrace(directory)).toEqual([]);
-  leaveTrace(directory, access("b", 7));
-  leaveTrace(directory, access("a", 9));
-  expect(readTrace(directory)).toEqual([access("b", 7), access("a", 9)]);
+  expect(readLocalAccessRecords(directory)).toEqual([]);
+  writeLocalAccessRecord(directory, access("b", 7));
+  writeLocalAccessRecord(directory, access("a", 9));
+  expect(readLocalAccessRecords(directory)).toEqual([access("b", 7), access("a", 9)]);
   expect(statSync(join(directory, "a.json")).mode & 0o777).toBe(0o600);
 });
 
 test("a record that is in the audit trail is moved aside, and others stay", () => {
-  for (const id of ["a", "b"]) leaveTrace(directory, access(id));
-  moveTold(directory, new Set(["a", "../../b", "c"]));
-  moveTold(directory, new Set(["a"]));
-  expect(readTrace(directory)).toEqual([access("b")]);
-  expect(readTrace(join(directory, "told"))).toEqual([access("a")]);
+  for (const id of ["a", "b"]) writeLocalAccessRecord(directory, access(id));
+  moveReportedRecords(directory, new Set(["a", "../../b", "c"]));
+  moveReportedRecords(directory, new Set(["a"]));
+  expect(readLocalAccessRecords(directory)).toEqual([access("b")]);
+  expect(readLocalAccessRecords(join(directory, "told"))).toEqual([access("a")]);
 });
 
 test("a file that is no record is ignored, and stays", () => {
-  leaveTrace(directory, access("a"));
+  writeLocalAccessRecord(directory, access("a"));
   writeFileSync(join(directory, "b.json"), '{"id":"b","sess');
   writeFileSync(join(directory, "c.json"), JSON.stringify(access("d")));
   writeFileSync(join(directory, "e.json"), "[]");
-  expect(readTrace(directory)).toEqual([access("a")]);
-  moveTold(directory, new Set(["a", "b", "c", "d"]));
+  expect(readLocalAccessRecords(directory)).toEqual([access("a")]);
+  moveReportedRecords(directory, new Set(["a", "b", "c", "d"]));
   expect(readdirSync(directory).toSorted()).toEqual(["b.json", "c.json", "e.json", "told"]);
 });

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir, totalmem } from "node:os";
 import { dirname, join } from "node:path";
-import { cacheRoom, machineFacts } from "../../../src/supervisor/parameters/machine.ts";
+import { machineFacts, pageCacheCapacityBytes } from "../../../src/supervisor/parameters/machine.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-machine-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -68,11 +68,11 @@ test("cacheRoom() counts a control group's free memory and its cached files, but
     "fs/cgroup/a/memory.current": `${90 * MB}\n`,
     "fs/cgroup/a/memory.stat": `file ${70 * MB}\ninactive_file ${20 * MB}\nactive_file ${5 * MB}\n`,
   });
-  expect(cacheRoom(unified)).toBe(35 * MB);
+  expect(pageCacheCapacityBytes(unified)).toBe(35 * MB);
   const older = places("room-v1", "4:memory:/c\n", {
     "fs/cgroup/memory/c/memory.limit_in_bytes": `${100 * MB}\n`,
     "fs/cgroup/memory/c/memory.usage_in_bytes": `${100 * MB}\n`,
     "fs/cgroup/memory/c/memory.stat": `active_file 1\ntotal_active_file ${7 * MB}\n`,
   });
-  expect(cacheRoom(older)).toBe(7 * MB);
+  expect(pageCacheCapacityBytes(older)).toBe(7 * MB);
 });

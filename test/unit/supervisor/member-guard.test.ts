@@ -25,14 +25,14 @@ test("a member that has ended and cannot be restarted is reported once, and the 
     },
   });
   try {
-    guard.introduce({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
-    guard.heard();
-    guard.consider(LEASE_MS);
+    guard.register({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
+    guard.recordContact();
+    guard.check(LEASE_MS);
   } finally {
     member.kill("SIGKILL");
     await member.exited;
   }
-  for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.consider(LEASE_MS);
+  for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.check(LEASE_MS);
   expect(startsTried).toBe(1);
   expect(errors).toEqual(["supervisor.member.not-started"]);
 });
@@ -49,14 +49,14 @@ test("the next member gets the key of the one before, whose file the service man
   });
   try {
     const startTicks = defined(processStartTicks(member.pid), "it runs");
-    guard.introduce({ pid: member.pid, startTicks, storeKey: "abc" });
-    guard.heard();
-    guard.consider(LEASE_MS);
+    guard.register({ pid: member.pid, startTicks, storeKey: "abc" });
+    guard.recordContact();
+    guard.check(LEASE_MS);
   } finally {
     member.kill("SIGKILL");
     await member.exited;
   }
-  for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.consider(LEASE_MS);
+  for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.check(LEASE_MS);
   expect(started).toEqual(["abc"]);
 });
 
@@ -76,9 +76,9 @@ test.each([
     mainThreadOf: () => ({ usedMs: nowMs * share, wantsToRun }),
   });
   try {
-    guard.introduce({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
-    guard.heard();
-    for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.consider(LEASE_MS);
+    guard.register({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
+    guard.recordContact();
+    for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.check(LEASE_MS);
     expect(warnings.includes("supervisor.member.hung")).toBe(isKilled);
   } finally {
     member.kill("SIGKILL");
@@ -98,15 +98,15 @@ test("a member that runs in circles is killed no later because the lease's keepe
     mainThreadOf: () => ({ usedMs: nowMs, wantsToRun: true }),
   });
   try {
-    guard.introduce({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
-    guard.heard();
-    guard.consider(LEASE_MS);
-    guard.heard();
+    guard.register({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
+    guard.recordContact();
+    guard.check(LEASE_MS);
+    guard.recordContact();
     nowMs = LEASE_MS / 6;
-    guard.consider(LEASE_MS, nowMs);
+    guard.check(LEASE_MS, nowMs);
     expect(warnings).toEqual([]);
     nowMs = LEASE_MS / 5;
-    guard.consider(LEASE_MS);
+    guard.check(LEASE_MS);
     expect(warnings).toEqual(["supervisor.member.hung"]);
   } finally {
     member.kill("SIGKILL");

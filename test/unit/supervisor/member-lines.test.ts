@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { MemberLines } from "../../../src/supervisor/socket/member-lines.ts";
+import { MemberConnections } from "../../../src/supervisor/socket/member-lines.ts";
 
 describe("the connection that speaks for a member", () => {
   test("is that of the newest member process, from its first request on", () => {
-    const lines = new MemberLines();
+    const lines = new MemberConnections();
     const [first, second] = [lines.open(), lines.open()];
     lines.claim(first);
     expect(lines.isCurrentMember(first)).toBe(true);
@@ -13,7 +13,7 @@ describe("the connection that speaks for a member", () => {
   });
 
   test("is not replaced by an earlier process whose request is read late", () => {
-    const lines = new MemberLines();
+    const lines = new MemberConnections();
     const [first, second] = [lines.open(), lines.open()];
     lines.claim(second);
     lines.claim(first);
@@ -22,7 +22,7 @@ describe("the connection that speaks for a member", () => {
   });
 
   test("is not replaced by a person who connects meanwhile, and whose requests are answered", () => {
-    const lines = new MemberLines();
+    const lines = new MemberConnections();
     const member = lines.open();
     lines.claim(member);
     expect(lines.isCurrentMember(lines.open())).toBe(true);

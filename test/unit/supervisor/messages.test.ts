@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
-import { TRY_UPSTREAM_MS_MAX } from "../../../src/postgres/replication/try-upstream.ts";
+import { PROBE_UPSTREAM_MS_MAX } from "../../../src/postgres/replication/try-upstream.ts";
 import { ask } from "../../../src/supervisor/socket/ask.ts";
 import { connectSupervisor } from "../../../src/supervisor/socket/client.ts";
 import { LineFraming } from "../../../src/supervisor/socket/line-framing.ts";
@@ -105,7 +105,7 @@ describe("the declarations", () => {
     [{ kind: "stop", deadlineMs: 2_000 }, 60_000],
     [{ kind: "stop", deadlineMs: 300_000 }, 320_000],
     [{ kind: "drain-pooler", withinMs: 30_000 }, 31_000],
-    [{ kind: "try-upstream" }, 2 * TRY_UPSTREAM_MS_MAX],
+    [{ kind: "try-upstream" }, 2 * PROBE_UPSTREAM_MS_MAX],
   ] as const)("slow work has its time: %j", (request, leastMs) => {
     expect(deadlineMsOf(request)).toBeGreaterThanOrEqual(leastMs);
   });

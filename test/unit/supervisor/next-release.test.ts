@@ -14,7 +14,7 @@ function install(name: string, version: string, mode = 0o755): string {
 }
 
 async function sharesPorts(next: NextRelease, program: string): Promise<boolean> {
-  await next.look(program);
+  await next.check(program);
   return next.sharesPorts;
 }
 
@@ -34,7 +34,7 @@ test("a program that is being installed is asked again until it runs", async () 
   const file = openSync(program, "a");
   expect(await sharesPorts(next, program)).toBe(true);
   chmodSync(program, 0o755);
-  await next.look(program);
+  await next.check(program);
   closeSync(file);
   expect(await sharesPorts(next, program)).toBe(false);
 });

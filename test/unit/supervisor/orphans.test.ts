@@ -1,7 +1,7 @@
 import { dlopen, FFIType } from "bun:ffi";
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Log } from "../../../src/base/log.ts";
-import { OrphanUndertaker } from "../../../src/supervisor/process/orphans.ts";
+import { OrphanReaper } from "../../../src/supervisor/process/orphans.ts";
 import { zombiesOf } from "../../../src/supervisor/process/process-table.ts";
 import { untilTrue } from "../../support/until.ts";
 
@@ -24,21 +24,21 @@ async function orphan(): Promise<number> {
 }
 
 test("an orphan that is dead at two looks is reaped, once", async () => {
-  const undertaker = new OrphanUndertaker(process.pid, silent);
+  const undertaker = new OrphanReaper(process.pid, silent);
   const pid = await orphan();
-  expect(undertaker.look()).not.toContain(pid);
+  expect(undertaker.reap()).not.toContain(pid);
   expect(zombiesOf(process.pid)).toContain(pid);
-  expect(undertaker.look()).toContain(pid);
+  expect(undertaker.reap()).toContain(pid);
   expect(zombiesOf(process.pid)).not.toContain(pid);
-  expect(undertaker.look()).toEqual([]);
+  expect(undertaker.reap()).toEqual([]);
 });
 
 test("children of Bun are left to Bun, so that their exit codes are not lost", async () => {
-  const undertaker = new OrphanUndertaker(process.pid, silent);
+  const undertaker = new OrphanReaper(process.pid, silent);
   const child = Bun.spawn(["sh", "-c", "exit 7"]);
-  undertaker.look();
+  undertaker.reap();
   expect(await child.exited).toBe(7);
-  expect(undertaker.look()).not.toContain(child.pid);
+  expect(undertaker.reap()).not.toContain(child.pid);
 });
 
 test("so are those of a thread that stands still", async () => {
@@ -55,9 +55,9 @@ test("so are those of a thread that stands still", async () => {
   worker.postMessage(gate);
   try {
     await untilTrue("its child is dead", () => zombiesOf(process.pid).includes(told[0] ?? 0));
-    const undertaker = new OrphanUndertaker(process.pid, silent);
-    undertaker.look();
-    undertaker.look();
+    const undertaker = new OrphanReaper(process.pid, silent);
+    undertaker.reap();
+    undertaker.reap();
   } finally {
     Atomics.store(gate, 0, 1);
     Atomics.notify(gate, 0);

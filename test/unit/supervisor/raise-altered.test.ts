@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { raiseAltered } from "../../../src/supervisor/parameters/kept-wal.ts";
+import { raiseInAutoConf } from "../../../src/supervisor/parameters/kept-wal.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-altered-"));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -12,7 +12,7 @@ const OWN = "wal_keep_size = '0'\napplication_name = 'caf\xe9'\n";
 
 async function after(text: string, ...values: readonly (number | null)[]): Promise<string> {
   writeFileSync(file, text, { encoding: "latin1", mode: 0o640 });
-  for (const megabytes of values) await raiseAltered(file, megabytes);
+  for (const megabytes of values) await raiseInAutoConf(file, megabytes);
   return readFileSync(file, "latin1");
 }
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
-import { describedBytes } from "../../../src/supervisor/backup/basebackup-driver.ts";
+import { recordedBackupBytes } from "../../../src/supervisor/backup/basebackup-driver.ts";
 import { RestoreProgress } from "../../../src/supervisor/backup/restore-progress.ts";
 import type { StatePaths } from "../../../src/supervisor/state-directory.ts";
 import { systemClock } from "../../../src/system/system-clock.ts";
@@ -28,9 +28,9 @@ test("the log of the recovery before may go while it is read", async () => {
 
 test("a backup's size is read from its description, if that is sound", async () => {
   const backup = join(stateDirectory, "backup");
-  expect(await describedBytes(backup)).toBeNull();
+  expect(await recordedBackupBytes(backup)).toBeNull();
   writeFileSync(`${backup}.json`, "{");
-  expect(await describedBytes(backup)).toBeNull();
+  expect(await recordedBackupBytes(backup)).toBeNull();
   writeFileSync(`${backup}.json`, JSON.stringify({ name: "backup", startWal: "", endedAtMs: 1, bytes: 7 }));
-  expect(await describedBytes(`${backup}/`)).toBe(7);
+  expect(await recordedBackupBytes(`${backup}/`)).toBe(7);
 });

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removeData } from "../../../src/supervisor/replication/clone-room.ts";
-import { type Swap, swapData } from "../../../src/supervisor/swap-data.ts";
+import { type DataSwap, swapData } from "../../../src/supervisor/swap-data.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const durable = await import("../../../src/disk/durable-file.ts");
@@ -56,7 +56,7 @@ function prepare(
   [from, to]: readonly [string, string],
   oldWal: string | null,
   newWal: string | null,
-): Swap {
+): DataSwap {
   const dataDirectory = join(home, "data");
   const walDirectory = newWal && join(home, newWal);
   makeData(dataDirectory, "old", oldWal && join(home, oldWal));
@@ -67,12 +67,12 @@ function prepare(
     incoming: dataDirectory + from,
     keepOldAt: dataDirectory + to,
     walDirectory,
-    beforeOldLeaves,
+    beforeOldDataMoves: beforeOldLeaves,
   };
 }
 
 /** Nothing reaches the disk after so many steps. @returns whether the swap got to its end. */
-function swapFor(steps: number, swap: Swap): boolean {
+function swapFor(steps: number, swap: DataSwap): boolean {
   let left = steps;
   const step = () => {
     left -= 1;
@@ -138,7 +138,9 @@ test("a swap that is continued before the WAL disk is mounted waits for it, at a
     const swap = prepare(home, [".restored", ".before-restore"], "disk/wal", "disk/wal");
     isDone = swapFor(steps, swap);
     renameSync(join(home, "disk"), join(home, "away"));
-    expect(() => swapData({ ...swap, beforeOldLeaves: () => undefined })).toThrow(wording("mount-its-disk"));
+    expect(() => swapData({ ...swap, beforeOldDataMoves: () => undefined })).toThrow(
+      wording("mount-its-disk"),
+    );
     renameSync(join(home, "away"), join(home, "disk"));
     swapData(swap);
     expect([namesIn(swap.dataDirectory), namesIn(swap.keepOldAt)]).toEqual(["new new new", "old old old"]);

@@ -52,9 +52,9 @@ describe("a watchdog device that works", () => {
     const device = new RecordedDevice();
     const watchdog = watchdogOn(() => device);
     watchdog.arm(LEASE_MS);
-    await watchdog.offDuring(async () => {
+    await watchdog.disarmDuring(async () => {
       watchdog.arm(LEASE_MS);
-      watchdog.keep(LEASE_MS);
+      watchdog.feedIfSafe(LEASE_MS);
     });
     watchdog.arm(LEASE_MS);
     expect(device.asked).toEqual(["timeout 2", "disarm", "timeout 2"]);
@@ -64,7 +64,7 @@ describe("a watchdog device that works", () => {
     const device = new RecordedDevice();
     const watchdog = watchdogOn(() => device);
     expect(watchdog.arm(LEASE_MS)).toBe(true);
-    for (const remainingMs of [3_000, 2_500, 2_001, 2_000, 1_999, 100, -5]) watchdog.keep(remainingMs);
+    for (const remainingMs of [3_000, 2_500, 2_001, 2_000, 1_999, 100, -5]) watchdog.feedIfSafe(remainingMs);
     expect(device.asked).toEqual(["timeout 2", "feed", "feed", "feed"]);
   });
 
@@ -75,7 +75,7 @@ describe("a watchdog device that works", () => {
     watchdog.arm(LEASE_MS);
     watchdog.release();
     watchdog.release();
-    watchdog.keep(LEASE_MS);
+    watchdog.feedIfSafe(LEASE_MS);
     expect(device.asked).toEqual(["timeout 2", "disarm"]);
   });
 
@@ -105,7 +105,7 @@ describe("a watchdog device that waits longer than a lease lasts", () => {
     const device = new RecordedDevice(60);
     const watchdog = watchdogOn(() => device, mode);
     expect(watchdog.arm(LEASE_MS)).toBe(mayReign);
-    watchdog.keep(LEASE_MS);
+    watchdog.feedIfSafe(LEASE_MS);
     expect(device.asked).toEqual(["timeout 2", "disarm"]);
     expect(events).toContain("supervisor.watchdog.unusable");
   });
@@ -133,7 +133,7 @@ describe("a file that is not a watchdog device", () => {
     expect([automatic.arm(LEASE_MS), automatic.arm(LEASE_MS)]).toEqual([true, true]);
     expect(events.filter((event) => event === "supervisor.watchdog.unusable")).toHaveLength(1);
     expect(watchdogOn(() => openWatchdogDevice(path), "required").arm(LEASE_MS)).toBe(false);
-    automatic.keep(LEASE_MS);
+    automatic.feedIfSafe(LEASE_MS);
     // Each that was opened was closed with the sign that this is meant, and never fed.
     expect(readFileSync(path, "utf8")).toMatch(/^V+$/);
   });

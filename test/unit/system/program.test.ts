@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import {
-  childOf,
   processStat,
   type StartedProcess,
   signalProcess,
+  startedProcessOf,
 } from "../../../src/system/own-processes.ts";
 import { runBlocking, runProgram } from "../../../src/system/program.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -59,7 +59,7 @@ test("a cancelled run waits for a child outside its group, but not beyond its de
   const ran = await runProgram({
     command: shell("setsid sh -c 'echo $$; exec sleep 1000' & wait"),
     onOutputLine(line) {
-      left.push(...[childOf(Number(line)) ?? []].flat());
+      left.push(...[startedProcessOf(Number(line)) ?? []].flat());
       cancel.abort();
     },
     signal: cancel.signal,

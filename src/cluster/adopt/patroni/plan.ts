@@ -3,12 +3,12 @@
  * configured feature that guacamole does not carry over is reported.
  */
 import { DEFAULT_TAGS, type MemberTags } from "../../member.ts";
-import { standbyHosts, type Takeover, type TakeoverHost } from "../host.ts";
+import { type Adoption, type AdoptionHost, standbyHosts } from "../host.ts";
 import type { PlanPart } from "../part.ts";
 import type { PatroniFeature, PatroniLocal, PatroniTags } from "./facts.ts";
 
 /** The message for each feature, as the end of a sentence that starts with the feature's name. */
-const FEATURES: Readonly<Record<PatroniFeature, string>> = {
+const FEATURE_MESSAGES: Readonly<Record<PatroniFeature, string>> = {
   callbacks:
     "no longer run. Put the program of on_role_change into guacamole.toml ([hooks] on-role-change, with the same arguments), and restart guacamole; the others have no counterpart",
   pre_promote: "no longer runs: a former primary is fenced without a script",
@@ -31,59 +31,61 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
 };
 
 /** The features that prevent an adoption. All others cause only a warning. */
-const IN_THE_WAY: readonly PatroniFeature[] = ["citus", "standby_cluster"];
+const BLOCKING_FEATURES: readonly PatroniFeature[] = ["citus", "standby_cluster"];
 
-const SYNCHRONOUS_POOLS =
+const SYNC_HEALTH_CHECK_WARNING =
   "Load balancers that check /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
 
 /**
  * Plans Patroni's tags and features. `durability.ts` plans its replication mode, and `following.ts` its
  * cascading replication.
  */
-export function planPatroni(takeover: Takeover): PlanPart {
-  const { primary } = takeover;
-  const hosts = [primary, ...standbyHosts(takeover)];
-  const read = hosts.flatMap((host) => {
+export function planPatroni(adoption: Adoption): PlanPart {
+  const { primary } = adoption;
+  const hosts = [primary, ...standbyHosts(adoption)];
+  const memberConfigs = hosts.flatMap((host) => {
     const local = host.facts.patroni?.local;
     return local?.ok === true ? [{ member: host.member, local: local.value }] : [];
   });
-  const hasPriorities = read.some(({ local }) => local.tags.failoverPriority !== null);
-  const tagged = read.map((each) => ({
+  const hasPriorities = memberConfigs.some(({ local }) => local.tags.failoverPriority !== null);
+  const taggedMembers = memberConfigs.map((each) => ({
     ...each,
     tags: tagsToAdd(each.member.tags, each.local.tags, hasPriorities),
   }));
   const dynamic = primary.facts.patroni?.dynamic;
-  const features = (isInTheWay: boolean) =>
-    (Object.keys(FEATURES) as PatroniFeature[])
-      .filter((feature) => IN_THE_WAY.includes(feature) === isInTheWay)
+  const featureMessages = (isBlocking: boolean) =>
+    (Object.keys(FEATURE_MESSAGES) as PatroniFeature[])
+      .filter((feature) => BLOCKING_FEATURES.includes(feature) === isBlocking)
       .flatMap((feature) => {
-        const names = read.flatMap(({ member, local }) =>
+        const names = memberConfigs.flatMap(({ member, local }) =>
           local.features.includes(feature) ? member.name : [],
         );
-        const isOfAll = dynamic?.ok === true && dynamic.value.features.includes(feature);
-        const where = isOfAll ? "" : `On ${names.join(", ")}: `;
-        return isOfAll || names.length > 0 ? [`${where}Patroni's ${feature} ${FEATURES[feature]}.`] : [];
+        const isClusterWide = dynamic?.ok === true && dynamic.value.features.includes(feature);
+        const where = isClusterWide ? "" : `On ${names.join(", ")}: `;
+        return isClusterWide || names.length > 0
+          ? [`${where}Patroni's ${feature} ${FEATURE_MESSAGES[feature]}.`]
+          : [];
       });
-  const isAnyLeft = takeover.others.some(({ member }) => {
-    const added = tagged.find((each) => each.member === member)?.tags;
-    return !{ ...member.tags, ...added }.isNoFailover;
+  const hasPromotableStandby = adoption.others.some(({ member }) => {
+    const addedTags = taggedMembers.find((each) => each.member === member)?.tags;
+    return !{ ...member.tags, ...addedTags }.isNoFailover;
   });
   return {
-    changes: tagged.flatMap(({ member, local, tags }) => {
-      const [before, after] = [describe(member.tags), describe({ ...member.tags, ...tags })];
+    changes: taggedMembers.flatMap(({ member, local, tags }) => {
+      const [before, after] = [formatTags(member.tags), formatTags({ ...member.tags, ...tags })];
       const why = `Patroni's, from ${local.source}`;
       return before === after ? [] : [{ member: member.name, subject: "tags", before, after, why }];
     }),
     warnings: [
-      ...read.flatMap(({ member, local }) => lostTags(member.name, member.tags, local)),
-      ...(read.length === 0 || isAnyLeft || takeover.others.length === 0
+      ...memberConfigs.flatMap(({ member, local }) => lostTagWarnings(member.name, member.tags, local)),
+      ...(memberConfigs.length === 0 || hasPromotableStandby || adoption.others.length === 0
         ? []
         : ["Every standby has the tag no-failover, so none is ever promoted."]),
-      ...(dynamic?.ok === true && dynamic.value.synchronous !== null ? [SYNCHRONOUS_POOLS] : []),
-      ...features(false),
+      ...(dynamic?.ok === true && dynamic.value.synchronous !== null ? [SYNC_HEALTH_CHECK_WARNING] : []),
+      ...featureMessages(false),
     ],
-    obstacles: [...hosts.flatMap(unread), ...features(true)],
-    tags: tagged.flatMap(({ member, tags }) =>
+    obstacles: [...hosts.flatMap(unreadConfigObstacles), ...featureMessages(true)],
+    tags: taggedMembers.flatMap(({ member, tags }) =>
       Object.keys(tags).length === 0 ? [] : [{ memberId: member.id, tags }],
     ),
   };
@@ -93,28 +95,39 @@ export function planPatroni(takeover: Takeover): PlanPart {
  * Returns the Patroni tags to add to a member. The tags that an operator has already given the member are not
  * changed.
  */
-function tagsToAdd(own: MemberTags, theirs: PatroniTags, hasPriorities: boolean): Partial<MemberTags> {
+function tagsToAdd(
+  memberTags: MemberTags,
+  patroniTags: PatroniTags,
+  hasPriorities: boolean,
+): Partial<MemberTags> {
   // A member without the tag has the priority 1 in Patroni, but would have 0 in guacamole.
-  const failoverPriority = theirs.failoverPriority ?? 1;
-  const takesPriority =
-    hasPriorities && !theirs.isNoFailover && own.failoverPriority === DEFAULT_TAGS.failoverPriority;
-  const hasNew = Object.keys(theirs.custom).some((name) => !Object.hasOwn(own.custom ?? {}, name));
+  const failoverPriority = patroniTags.failoverPriority ?? 1;
+  const shouldCopyPriority =
+    hasPriorities &&
+    !patroniTags.isNoFailover &&
+    memberTags.failoverPriority === DEFAULT_TAGS.failoverPriority;
+  const hasNewCustomTags = Object.keys(patroniTags.custom).some(
+    (name) => !Object.hasOwn(memberTags.custom ?? {}, name),
+  );
   return {
-    ...(takesPriority ? { failoverPriority } : {}),
-    ...(theirs.isNoFailover && !own.isNoFailover ? { isNoFailover: true } : {}),
-    ...(theirs.isNoSync && own.isNoSync !== true ? { isNoSync: true } : {}),
-    ...(theirs.isCloneFrom && own.isCloneSource !== true ? { isCloneSource: true } : {}),
-    ...(theirs.isNoLoadBalance && own.isNoLoadBalance !== true ? { isNoLoadBalance: true } : {}),
-    ...(hasNew ? { custom: { ...theirs.custom, ...own.custom } } : {}),
+    ...(shouldCopyPriority ? { failoverPriority } : {}),
+    ...(patroniTags.isNoFailover && !memberTags.isNoFailover ? { isNoFailover: true } : {}),
+    ...(patroniTags.isNoSync && memberTags.isNoSync !== true ? { isNoSync: true } : {}),
+    ...(patroniTags.isCloneFrom && memberTags.isCloneSource !== true ? { isCloneSource: true } : {}),
+    ...(patroniTags.isNoLoadBalance && memberTags.isNoLoadBalance !== true ? { isNoLoadBalance: true } : {}),
+    ...(hasNewCustomTags ? { custom: { ...patroniTags.custom, ...memberTags.custom } } : {}),
   };
 }
 
-function lostTags(name: string, own: MemberTags, { tags }: PatroniLocal): readonly string[] {
+function lostTagWarnings(name: string, memberTags: MemberTags, { tags }: PatroniLocal): readonly string[] {
   const { failoverPriority, unusable } = tags;
-  const isOverruled = failoverPriority !== null && ![0, failoverPriority].includes(own.failoverPriority);
+  const isOverruled =
+    failoverPriority !== null && ![0, failoverPriority].includes(memberTags.failoverPriority);
   return [
     ...(isOverruled
-      ? [`${name} keeps its failover-priority ${own.failoverPriority}; Patroni's is ${failoverPriority}.`]
+      ? [
+          `${name} keeps its failover-priority ${memberTags.failoverPriority}; Patroni's is ${failoverPriority}.`,
+        ]
       : []),
     ...(unusable.length === 0
       ? []
@@ -124,15 +137,15 @@ function lostTags(name: string, own: MemberTags, { tags }: PatroniLocal): readon
   ];
 }
 
-function unread({ member: { name }, facts: { patroni } }: TakeoverHost): readonly string[] {
+function unreadConfigObstacles({ member: { name }, facts: { patroni } }: AdoptionHost): readonly string[] {
   if (patroni === null || patroni.local.ok) return [];
   return [
     `Patroni has managed the data on ${name}, and its tags are not known: ${patroni.local.error}. On that host, copy patroni.yml to ${patroni.copyFile}, readable by PostgreSQL's system user. Its section 'tags' is enough, and an empty file says that there are none.`,
   ];
 }
 
-function describe(tags: MemberTags): string {
-  const set = [
+function formatTags(tags: MemberTags): string {
+  const labels = [
     tags.isNoFailover ? "no-failover" : "",
     tags.failoverPriority === DEFAULT_TAGS.failoverPriority
       ? ""
@@ -143,5 +156,5 @@ function describe(tags: MemberTags): string {
     tags.zone === undefined ? "" : `zone ${tags.zone}`,
     ...Object.entries(tags.custom ?? {}).map(([name, value]) => `${name}=${value}`),
   ].filter((tag) => tag !== "");
-  return set.length === 0 ? "none" : set.join(", ");
+  return labels.length === 0 ? "none" : labels.join(", ");
 }

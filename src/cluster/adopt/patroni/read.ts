@@ -27,12 +27,12 @@ export function readDynamic(document: Section): PatroniDynamic {
     slots: slotsOf(document),
     features: [
       ...featuresOfPostgres(document),
-      ...those({
+      ...enabledFeatures({
         check_timeline: isOn(document["check_timeline"]),
         failsafe_mode: isOn(document["failsafe_mode"]),
         maximum_lag_on_syncnode: (integerOf(document["maximum_lag_on_syncnode"]) ?? 0) > 0,
         primary_start_timeout: "primary_start_timeout" in document || "master_start_timeout" in document,
-        standby_cluster: ["host", "port", "restore_command"].some((key) => isSet(standbyCluster[key])),
+        standby_cluster: ["host", "port", "restore_command"].some((key) => isTruthy(standbyCluster[key])),
         ttl: ["ttl", "loop_wait", "retry_timeout"].some((key) => key in document),
       }),
     ],
@@ -50,12 +50,12 @@ export function readLocal(document: Section, source: string): PatroniLocal {
     tags: tagsOf(tags),
     features: [
       ...featuresOfPostgres(document),
-      ...those({
-        citus: isSet(document["citus"]),
+      ...enabledFeatures({
+        citus: isTruthy(document["citus"]),
         nostream: isOn(tags["nostream"]),
-        "restapi.certfile": isSet(sectionOf(document["restapi"])["certfile"]),
+        "restapi.certfile": isTruthy(sectionOf(document["restapi"])["certfile"]),
         sync_priority: (integerOf(tags["sync_priority"]) ?? 0) > 1,
-        watchdog: isSet(watchdog) && isSet(sectionOf(watchdog)["mode"] ?? "automatic"),
+        watchdog: isTruthy(watchdog) && isTruthy(sectionOf(watchdog)["mode"] ?? "automatic"),
       }),
     ],
   };
@@ -77,10 +77,10 @@ export function memberSlotOfPatroni(name: string): string {
 function featuresOfPostgres(document: Section): readonly PatroniFeature[] {
   const postgres = sectionOf(document["postgresql"]);
   const methods = postgres["create_replica_methods"];
-  return those({
-    callbacks: isSet(postgres["callbacks"]),
-    pre_promote: isSet(postgres["pre_promote"]),
-    before_stop: isSet(postgres["before_stop"]),
+  return enabledFeatures({
+    callbacks: isTruthy(postgres["callbacks"]),
+    pre_promote: isTruthy(postgres["pre_promote"]),
+    before_stop: isTruthy(postgres["before_stop"]),
     create_replica_methods: Array.isArray(methods) && methods.some((method) => method !== "basebackup"),
     "settings by role": Object.keys(postgres).some((key) =>
       /^(parameters|pg_hba|pg_ident)_(primary|replica|standby_leader)$/.test(key),
@@ -88,24 +88,26 @@ function featuresOfPostgres(document: Section): readonly PatroniFeature[] {
   });
 }
 
-function those(found: Partial<Record<PatroniFeature, boolean>>): readonly PatroniFeature[] {
-  return (Object.keys(found) as PatroniFeature[]).filter((feature) => found[feature]);
+function enabledFeatures(flags: Partial<Record<PatroniFeature, boolean>>): readonly PatroniFeature[] {
+  return (Object.keys(flags) as PatroniFeature[]).filter((feature) => flags[feature]);
 }
 
 function slotsOf(document: Section): readonly PatroniSlot[] {
   if (!isOn(sectionOf(document["postgresql"])["use_slots"] ?? true)) return [];
-  const said = ["permanent_replication_slots", "permanent_slots", "slots"].map((key) => document[key]);
-  return Object.entries(sectionOf(said.find(isSet))).flatMap(([name, value]): PatroniSlot[] => {
+  const slotSections = ["permanent_replication_slots", "permanent_slots", "slots"].map(
+    (key) => document[key],
+  );
+  return Object.entries(sectionOf(slotSections.find(isTruthy))).flatMap(([name, value]): PatroniSlot[] => {
     const { type, ...slot } = sectionOf(value);
     const [database, plugin] = [textOf(slot["database"]), textOf(slot["plugin"])];
     if ((type ?? "logical") === "logical" && database !== null && plugin !== null)
       return [{ name, type: "logical", database, plugin }];
-    const isPhysical = isRecord(value) ? (type ?? "physical") === "physical" : !isSet(value);
+    const isPhysical = isRecord(value) ? (type ?? "physical") === "physical" : !isTruthy(value);
     return isPhysical ? [{ name, type: "physical", database: null, plugin: null }] : [];
   });
 }
 
-const PATRONIS_TAGS: ReadonlySet<string> = new Set([
+const PATRONI_BUILT_IN_TAGS: ReadonlySet<string> = new Set([
   "clonefrom",
   "failover_priority",
   "nofailover",
@@ -119,22 +121,22 @@ const PATRONIS_TAGS: ReadonlySet<string> = new Set([
 function tagsOf(tags: Section): PatroniTags {
   // `nofailover` and `nosync` override the corresponding priority. Without the tag, a priority of 0 or less
   // means the same as the tag.
-  const isNever = (tag: string, priority: string) =>
-    tags[tag] == null ? (integerOf(tags[priority]) ?? 1) <= 0 : isSet(tags[tag]);
+  const isOptedOut = (tag: string, priority: string) =>
+    tags[tag] == null ? (integerOf(tags[priority]) ?? 1) <= 0 : isTruthy(tags[tag]);
   const priority = integerOf(tags["failover_priority"]) ?? 0;
-  const isNoFailover = isNever("nofailover", "failover_priority");
-  const own = Object.entries(tags).filter(([name]) => !PATRONIS_TAGS.has(name));
+  const isNoFailover = isOptedOut("nofailover", "failover_priority");
+  const customTags = Object.entries(tags).filter(([name]) => !PATRONI_BUILT_IN_TAGS.has(name));
   const isUsable = ([name, value]: readonly [string, unknown]) =>
     typeof value !== "object" && CUSTOM_TAG.test(`${name}=${String(value)}`);
   return {
     isNoFailover,
     failoverPriority: priority > 0 && !isNoFailover ? priority : null,
-    isNoSync: isNever("nosync", "sync_priority"),
-    isNoLoadBalance: isSet(tags["noloadbalance"]),
-    isCloneFrom: isSet(tags["clonefrom"]),
+    isNoSync: isOptedOut("nosync", "sync_priority"),
+    isNoLoadBalance: isTruthy(tags["noloadbalance"]),
+    isCloneFrom: isTruthy(tags["clonefrom"]),
     replicateFrom: textOf(tags["replicatefrom"]),
-    custom: Object.fromEntries(own.filter(isUsable).map(([name, value]) => [name, String(value)])),
-    unusable: own.filter((tag) => !isUsable(tag)).map(([name]) => name),
+    custom: Object.fromEntries(customTags.filter(isUsable).map(([name, value]) => [name, String(value)])),
+    unusable: customTags.filter((tag) => !isUsable(tag)).map(([name]) => name),
   };
 }
 
@@ -147,7 +149,7 @@ function isOn(value: unknown): boolean {
  * Checks whether a value is true for Python's `bool`, so the string "false" is true. Patroni reads YAML 1.1,
  * in which `no` and `off` are false, but guacamole's parser delivers them as strings.
  */
-function isSet(value: unknown): boolean {
+function isTruthy(value: unknown): boolean {
   if (typeof value === "string") return !/^(|no|No|NO|off|Off|OFF)$/.test(value);
   return typeof value === "object" && value !== null ? Object.keys(value).length > 0 : Boolean(value);
 }

@@ -83,7 +83,7 @@ export class GuacamoleServers implements Rival {
       binDirectory,
       environment: process.env,
       clock,
-      integer,
+      randomInteger: integer,
       pgbouncer,
       prefix: "guacamole-bench-",
       // As the systemd unit has it: PostgreSQL's user, so that the supervisor may start a member again that hangs.

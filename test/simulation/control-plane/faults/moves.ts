@@ -5,7 +5,7 @@
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import { memberById } from "../../../../src/cluster/state.ts";
 import { readMoves } from "../../../../src/recovery/set-address-command.ts";
-import { withPeers } from "../../../../src/store/identity.ts";
+import { mergePeers } from "../../../../src/store/identity.ts";
 import { addressesOf, type Host, isAlive } from "../host.ts";
 import type { World } from "../world.ts";
 
@@ -135,7 +135,7 @@ export class Moves {
       const moves = readMoves(this.#world.knownTo(host), host.id, addresses);
       if (!moves.ok) this.#world.broken("F10", `${host.name} refuses the command: ${moves.error}`);
       else if (this.#world.sabotage !== "forget-where-others-are")
-        host.peers = withPeers(host.peers, moves.value.moved);
+        host.peers = mergePeers(host.peers, moves.value.moved);
       this.#restart(host);
     }
     for (const host of reading) this.#followed.add(host);

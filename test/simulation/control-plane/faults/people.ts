@@ -7,7 +7,7 @@ import type { Lsn } from "../../../../src/base/lsn.ts";
 import { whyNotDelays } from "../../../../src/cluster/replication/delays.ts";
 import { whyNotUpstreams } from "../../../../src/cluster/replication/upstreams.ts";
 import { DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec/spec.ts";
-import { isNamedByReign, type Reign } from "../../../../src/cluster/state.ts";
+import { type EpochState, isNeededByEpoch } from "../../../../src/cluster/state.ts";
 import { member } from "../../../support/situation.ts";
 import type { Group } from "../group.ts";
 import type { Host } from "../host.ts";
@@ -106,7 +106,7 @@ export class People {
   }
 
   /** By force, in good order, or later. */
-  #changePrimary({ epoch, primaryId }: Reign): void {
+  #changePrimary({ epoch, primaryId }: EpochState): void {
     const { chance, latest, leader } = this.#world;
     const { id } = chance.pick(latest.members);
     const operationId = this.#world.newOperationId();
@@ -126,7 +126,7 @@ export class People {
   }
 
   /** Somebody takes the loss of what a member lacks, as it was shown a moment ago. */
-  #acceptLoss({ epoch, primaryId }: Reign): void {
+  #acceptLoss({ epoch, primaryId }: EpochState): void {
     const world = this.#world;
     const host = world.chance.pick(world.hosts);
     if (host.id === primaryId || !host.postgres.isOpen) return;
@@ -181,7 +181,7 @@ export class People {
   nameOutsider(): void {
     const { latest } = this.#world;
     const { reign, members } = latest;
-    const outsider = members.find((each) => !isNamedByReign(latest, each.id) && !each.isLeaving);
+    const outsider = members.find((each) => !isNeededByEpoch(latest, each.id) && !each.isLeaving);
     if (reign === null || outsider === undefined || !this.#group.isLed) return;
     const named = { reason: "operator", preferredId: outsider.id };
     this.#group.agree({ kind: "fence", epoch: reign.epoch, ...named }, ASKED);

@@ -3,9 +3,9 @@
  * log is as it was. Such data must not count (F12), and must stay until an operator decides (F7).
  */
 
-import { doubtOfMember } from "../../../../src/cluster/failover/known-data.ts";
+import { whyMemberDataUnknown } from "../../../../src/cluster/failover/known-data.ts";
 import { epochOfTimeline } from "../../../../src/cluster/failover/timelines.ts";
-import { memberById, rulesOf } from "../../../../src/cluster/state.ts";
+import { commitRulesOf, memberById } from "../../../../src/cluster/state.ts";
 import { areEnoughPledged } from "../../../../src/decision/failover/quorum.ts";
 import type { Group } from "../group.ts";
 import type { Host } from "../host.ts";
@@ -67,7 +67,7 @@ export class Volumes {
     const primary = hosts.find(({ id }) => id === reign?.primaryId);
     if (reign === null || primary === undefined || this.#last === "over") return;
     if (reign.fence !== null || this.#away.size > 0 || this.#planned.size > 0) return;
-    if (rulesOf(reign).some(({ k }) => k === 0) || !hosts.every((host) => this.#isInOrder(host))) {
+    if (commitRulesOf(reign).some(({ k }) => k === 0) || !hosts.every((host) => this.#isInOrder(host))) {
       this.#last = "over";
     } else if (this.#last?.epoch !== reign.epoch) {
       if (primary.postgres.kind !== "primary" || reign.lineage === null) return;
@@ -151,7 +151,7 @@ export class Volumes {
     if (reign?.primaryId !== host.id || reign.fence === null) return false;
     const seen = leader.process?.board.observations(0) ?? [];
     const observations = new Map(seen.map((each) => [each.status.memberId, each]));
-    if (doubtOfMember({ state, observations }, host.id) === null) return false;
+    if (whyMemberDataUnknown({ state, observations }, host.id) === null) return false;
     const able = hosts.filter((each) => each !== host && each.postgres.consistentAt === null);
     const last = (reign.appointedAt?.lsn ?? 0) - 1;
     const hasBeginning = able.some(({ postgres }) => postgres.wal[last] === host.postgres.wal[last]);

@@ -5,7 +5,7 @@
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { isReason } from "../../../../src/decision/reasons.ts";
-import { wayOutOf } from "../../../../src/decision/ways-out.ts";
+import { holdRemedyOf } from "../../../../src/decision/ways-out.ts";
 import type { Group } from "../group.ts";
 import { type Host, isAlive } from "../host.ts";
 import type { World } from "../world.ts";
@@ -77,7 +77,7 @@ export class WaysOut {
   run(passedMs: number): void {
     const { leader } = this.#world;
     const reason = this.#group.isLed && isAlive(leader) ? (leader.process.decision?.reason ?? "") : "";
-    const wayOut = isReason(reason) ? wayOutOf(reason, true) : null;
+    const wayOut = isReason(reason) ? holdRemedyOf(reason, true) : null;
     if (reason !== this.#reason) {
       this.#reason = reason;
       this.#waitedMs = 0;

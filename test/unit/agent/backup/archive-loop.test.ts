@@ -2,8 +2,8 @@
 import { expect, test } from "bun:test";
 import { ArchiveLoop } from "../../../../src/agent/backup/archive-loop.ts";
 import type { SupervisorPort } from "../../../../src/agent/ports.ts";
-import type { ArchiverReport, NotedArchive } from "../../../../src/cluster/backup/archive.ts";
-import type { Following } from "../../../../src/cluster/site/following.ts";
+import type { ArchiverReport, RecordedArchive } from "../../../../src/cluster/backup/archive.ts";
+import type { StandbyClusterState } from "../../../../src/cluster/site/following.ts";
 import { answering } from "../../../support/answering.ts";
 import { ownMember } from "../../../support/own-member.ts";
 import { clusterState, observation, standby } from "../../../support/situation.ts";
@@ -17,14 +17,14 @@ const ARCHIVER = { segmentBytes: 2 ** 24, tablespaceMark: "" } as ArchiverReport
  * @param known the supervisor's word on the archive's last file.
  */
 async function turns(known: { readonly lastWal?: string | null }, ...archivers: (ArchiverReport | null)[]) {
-  const notes: (NotedArchive | null)[] = [];
+  const notes: (RecordedArchive | null)[] = [];
   let askCount = 0;
   const request = answering(async (asked) => {
     if (asked.kind === "note-archive") notes.push(asked.archive);
     else askCount += 1;
     return { ok: true, look: null as never, inheritedWal: { files: [], fromWal: null, ...known } };
   });
-  const state = clusterState({ reign: null, following: {} as Following });
+  const state = clusterState({ reign: null, following: {} as StandbyClusterState });
   const loop = new ArchiveLoop({
     ...ownMember({ state, observations: new Map() }),
     status: () => observation("m1", { postgres: standby() }).status,

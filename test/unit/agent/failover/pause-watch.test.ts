@@ -1,6 +1,6 @@
 /** Who stands back while writes wait for the next primary, and for how long. */
 import { expect, test } from "bun:test";
-import { isBystander, PauseWatch } from "../../../../src/agent/failover/pause-watch.ts";
+import { canPostponeCheck, DowntimeStartWatch } from "../../../../src/agent/failover/pause-watch.ts";
 import type { MemberStatus, Observation } from "../../../../src/cluster/observation.ts";
 import { clusterState, epoch, id, reign } from "../../../support/situation.ts";
 
@@ -31,25 +31,25 @@ test.each([
   ["a fence", FENCED, null, true],
   ["a promotion", APPOINTED, null, true],
 ])("%s", (_, state, primary, expected) => {
-  expect(new PauseWatch().isYoung(state, primary, 0)).toBe(expected);
+  expect(new DowntimeStartWatch().hasJustStarted(state, primary, 0)).toBe(expected);
 });
 
 test("a pause is young for half a second over all its steps, and the next one again", () => {
-  const watch = new PauseWatch();
-  expect(watch.isYoung(FENCED, null, 0)).toBe(true);
-  expect(watch.isYoung(APPOINTED, null, 500)).toBe(false);
-  expect(watch.isYoung(SERVING, heard("primary"), 600)).toBe(false);
-  expect(watch.isYoung(FENCED, null, 700)).toBe(true);
+  const watch = new DowntimeStartWatch();
+  expect(watch.hasJustStarted(FENCED, null, 0)).toBe(true);
+  expect(watch.hasJustStarted(APPOINTED, null, 500)).toBe(false);
+  expect(watch.hasJustStarted(SERVING, heard("primary"), 600)).toBe(false);
+  expect(watch.hasJustStarted(FENCED, null, 700)).toBe(true);
 });
 
 test("nobody stands back who has a step to take", () => {
   const promises = { pledgedEpoch: 1, walEpoch: 1 };
-  expect(isBystander(status("m3", "standby"), SERVING, SERVING)).toBe(true);
-  expect(isBystander(status("m3", "standby"), FENCED, SERVING)).toBe(false);
-  expect(isBystander(status("m2", "standby"), APPOINTED, APPOINTED)).toBe(false);
-  expect(isBystander(status("m1", "stopped", { promises }), APPOINTED, FENCED)).toBe(true);
-  expect(isBystander(status("m3", "stopped", { promises }), FENCED, SERVING)).toBe(false);
+  expect(canPostponeCheck(status("m3", "standby"), SERVING, SERVING)).toBe(true);
+  expect(canPostponeCheck(status("m3", "standby"), FENCED, SERVING)).toBe(false);
+  expect(canPostponeCheck(status("m2", "standby"), APPOINTED, APPOINTED)).toBe(false);
+  expect(canPostponeCheck(status("m1", "stopped", { promises }), APPOINTED, FENCED)).toBe(true);
+  expect(canPostponeCheck(status("m3", "stopped", { promises }), FENCED, SERVING)).toBe(false);
   const unpledged = { promises: { ...promises, pledgedEpoch: 0 } };
-  expect(isBystander(status("m1", "stopped", unpledged), APPOINTED, FENCED)).toBe(false);
-  expect(isBystander(status("m1", "primary", { promises }), APPOINTED, FENCED)).toBe(false);
+  expect(canPostponeCheck(status("m1", "stopped", unpledged), APPOINTED, FENCED)).toBe(false);
+  expect(canPostponeCheck(status("m1", "primary", { promises }), APPOINTED, FENCED)).toBe(false);
 });

@@ -9,7 +9,11 @@ import { EventQueue } from "../../../../src/agent/monitoring/event-queue.ts";
 import { MajorityWatch } from "../../../../src/agent/monitoring/majority-watch.ts";
 import { snapshotOf } from "../../../../src/agent/own-member.ts";
 import { describeFailingReceivers } from "../../../../src/api/monitoring/describe-receivers.ts";
-import { type Choice, isChosen, notificationOf } from "../../../../src/api/monitoring/notification.ts";
+import {
+  isChosen,
+  type NotificationFilter,
+  notificationOf,
+} from "../../../../src/api/monitoring/notification.ts";
 import { describeLostMajority } from "../../../../src/api/status/warnings.ts";
 import type { ClusterEvent } from "../../../../src/cluster/command.ts";
 import type { Notification } from "../../../../src/cluster/monitoring/notification.ts";
@@ -19,7 +23,7 @@ import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
 import { NOW_MS } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 
-const USUAL: Choice = { events: [], minSeverity: "info" };
+const USUAL: NotificationFilter = { events: [], minSeverity: "info" };
 const ID = "webhook-1";
 
 let clock: CountingClock;
@@ -175,8 +179,8 @@ test.each([5, 6])(
 test("the keys choose by name and severity, and never the audit trail", () => {
   const event = (name: string, fields = {}): ClusterEvent => ({ name, atMs: 0, fields });
   const audit = { kind: "pause", byName: null, address: null, request: "", values: [], untold: 0 } as const;
-  const all: Choice = { events: ["*"], minSeverity: "info" };
-  const critical: Choice = { events: [], minSeverity: "critical" };
+  const all: NotificationFilter = { events: ["*"], minSeverity: "info" };
+  const critical: NotificationFilter = { events: [], minSeverity: "critical" };
   expect([USUAL, all].map((choice) => isChosen(choice, event("spec.changed")))).toEqual([false, true]);
   expect(isChosen(all, { ...event("audit.pause"), audit })).toBe(false);
   expect(

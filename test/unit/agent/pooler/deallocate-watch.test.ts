@@ -17,7 +17,7 @@ import { LogFollower, READ_BYTES_MAX } from "../../../../src/agent/pooler/log-fo
 import { adviceOnUnwatched, describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
-import type { Ask } from "../../../../src/cluster/host-calls.ts";
+import type { CallHost } from "../../../../src/cluster/host-calls.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
 import { DEFAULT_POOLER, type PoolerSpec } from "../../../../src/cluster/pooler/pooler-spec.ts";
@@ -98,7 +98,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
         given.asked += 1;
         return given.backends;
       },
-      ask: (async () => ok({ pools: [pool()] })) as unknown as Ask,
+      ask: (async () => ok({ pools: [pool()] })) as unknown as CallHost,
     });
   let watch = start();
   const look = (text = "", afterMs = 1_000, path = file) => {

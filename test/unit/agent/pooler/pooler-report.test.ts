@@ -37,7 +37,7 @@ function startLoop(): (said: PoolerState | null) => Promise<PoolerState> {
     return { ok: true, pooler: { ...REPORT, version: "1.24.1", state } };
   };
   loop = new PoolerLoop({
-    names: { addressesOf: () => undefined, standInsFor: () => undefined },
+    names: { addressesOf: () => undefined, fallbackAddressesOf: () => undefined },
     ...ownMember(defined(fake.ports.consensus(), "it is formed")),
     supervisor: { request } as unknown as SupervisorPort,
     host: { program: null, listen: { host: "m1", port: 6432 }, advertise: "m1:6432" },

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { HotListLoop } from "../../../../src/agent/replication/hot-list-loop.ts";
 import { WarmLoop } from "../../../../src/agent/replication/warm-loop.ts";
 import { ok } from "../../../../src/base/result.ts";
-import type { FilePart, Run } from "../../../../src/cluster/replication/hot-blocks.ts";
+import type { BlockRun, FilePart } from "../../../../src/cluster/replication/hot-blocks.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { clusterState, id, primary, reign, standby } from "../../../support/situation.ts";
 
@@ -27,7 +27,7 @@ function world(fileCount: number, roomBytes = Infinity) {
     blockBytes: BLOCK,
   }));
   const supervisorWith = (bitsOf: (path: string) => number) => ({
-    request: async (asked: { parts?: FilePart[]; path: string; runs?: Run[] }) => {
+    request: async (asked: { parts?: FilePart[]; path: string; runs?: BlockRun[] }) => {
       for (const { offset } of asked.runs ?? []) {
         seen.reads.push(`${asked.path}:${offset / BLOCK}`);
         cached.set(asked.path, bitsOf(asked.path) | (1 << (offset / BLOCK)));

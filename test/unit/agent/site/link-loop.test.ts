@@ -9,7 +9,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
-import { newsIn, wordOf } from "../../../../src/cluster/site/exchange.ts";
+import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import { mirrorHashOf, mirrorOf } from "../../../../src/cluster/site/mirror.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
@@ -54,10 +54,10 @@ function linked(own: ClusterState, theirs: ClusterState) {
       if (isDead) return err({ why: "no answer in time", isRefusal: false });
       other.state = after(
         other.state,
-        ...newsIn(defined(other.state.link, "linked"), request, other.state.featureLevel),
+        ...changesFromMessage(defined(other.state.link, "linked"), request, other.state.featureLevel),
       );
       const raft = { role: address === other.leader ? "leader" : "follower", isReady: true };
-      const word = defined(wordOf({ state: other.state, observations: new Map(), raft }), "linked");
+      const word = defined(siteMessageOf({ state: other.state, observations: new Map(), raft }), "linked");
       return ok({ ...word, ...(request.wantsMirror === true ? { mirror: mirrorOf(other.state) } : {}) });
     },
     newId: () => `id-${committed.length}`,

@@ -14,7 +14,7 @@ test("a standby's member that starts after an unlink ends the other site's sessi
     ...ownMember({ state }),
     selfId: M2,
     status: () => status,
-    role: { keep: unused, drop: unused, close: unused, endSessions: async () => ++looks === 1 },
+    role: { ensure: unused, drop: unused, close: unused, terminateSessions: async () => ++looks === 1 },
   });
   for (let turn = 0; turn < 5; turn += 1) await loop.turn();
   status = statusOf(M2, STANDBY);

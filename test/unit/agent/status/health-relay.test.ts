@@ -3,19 +3,19 @@ import { LoopDriver } from "../../../../src/agent/side-loops.ts";
 import { HealthRelay } from "../../../../src/agent/status/health-relay.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { HealthView } from "../../../../src/cluster/status/health.ts";
-import type { Hearing } from "../../../../src/cluster/status/health-notice.ts";
+import type { LivenessSource } from "../../../../src/cluster/status/health-notice.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
 import { STATE } from "../../../support/resting-member.ts";
 
 const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
 
-function relayTo(hearing: Hearing, clock: CountingClock, isPatient = true) {
+function relayTo(hearing: LivenessSource, clock: CountingClock, isPatient = true) {
   const timing = { ...STATE.spec.timing, suspectMs: 6_500, isPatient };
   const state = { ...STATE, spec: { ...STATE.spec, timing } } as typeof STATE;
   let status = { postgres: { kind: "standby", replayedLsn: 1 }, instance: "first" } as MemberStatus;
   const told: number[] = [];
   const relay = new HealthRelay({
-    supervisor: { hearing, shareHealth: () => void told.push(clock.nowMs()) },
+    supervisor: { livenessSource: hearing, shareHealth: () => void told.push(clock.nowMs()) },
     listener: { place: { secure: null, plain: null } },
     health: () => ({ view: { self: { postgres: status.postgres } } as HealthView, body: {} }),
     state: () => state,
@@ -25,7 +25,7 @@ function relayTo(hearing: Hearing, clock: CountingClock, isPatient = true) {
   const driver = new LoopDriver(relay, { clock, log: QUIET });
   driver.start(null);
   const look = (seen: object) => {
-    relay.noteLook();
+    relay.recordObservationRequest();
     status = { ...status, ...seen };
     relay.onChange();
   };

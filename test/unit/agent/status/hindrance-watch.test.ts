@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { HindranceWatch } from "../../../../src/agent/status/hindrance-watch.ts";
+import { DiskImpairmentWatch } from "../../../../src/agent/status/hindrance-watch.ts";
 import type { DiskStatus } from "../../../../src/cluster/observation.ts";
 import type { CheckResult } from "../../../../src/cluster/probed-server.ts";
 
@@ -24,15 +24,15 @@ const passed = (waiting: readonly string[] = [], rollbacks = 0): CheckResult => 
 
 /** The trouble is first seen at 0, and one test follows each second. @returns the hindrance a second after the last. */
 function after(disk: DiskStatus, tests: readonly CheckResult[]) {
-  const watch = new HindranceWatch();
-  watch.look([disk], 0);
-  for (const [at, result] of tests.entries()) watch.noteTest(result, 1_000 * (at + 1));
-  return watch.look([disk], 1_000 * (tests.length + 1)).hindrance;
+  const watch = new DiskImpairmentWatch();
+  watch.update([disk], 0);
+  for (const [at, result] of tests.entries()) watch.recordTest(result, 1_000 * (at + 1));
+  return watch.update([disk], 1_000 * (tests.length + 1)).hindrance;
 }
 
 test("sound disks, and the supervisor's own, are not watched", () => {
-  const watch = new HindranceWatch();
-  expect(watch.look([SOUND, { ...FULL, place: "state" }], 0)).toEqual({});
+  const watch = new DiskImpairmentWatch();
+  expect(watch.update([SOUND, { ...FULL, place: "state" }], 0)).toEqual({});
   expect(watch.isWatching).toBe(false);
 });
 
@@ -61,8 +61,8 @@ test("rollbacks count beside a disk that refuses writes, and not beside one that
 });
 
 test("a disk that has recovered begins the next trouble with nothing against it", () => {
-  const watch = new HindranceWatch();
-  watch.look([FULL], 0);
-  watch.look([SOUND], 5_000);
-  expect(watch.look([FULL], 6_000).hindrance?.forMs).toBe(0);
+  const watch = new DiskImpairmentWatch();
+  watch.update([FULL], 0);
+  watch.update([SOUND], 5_000);
+  expect(watch.update([FULL], 6_000).hindrance?.forMs).toBe(0);
 });

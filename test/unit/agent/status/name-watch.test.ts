@@ -68,16 +68,16 @@ test("a name keeps its addresses when it fails, and their order when it rotates"
   expect(watch.unresolved).toEqual([]);
   await answer(null);
   expect(watch.unresolved).toMatchObject([{ host: "db2", isRemembered: true }]);
-  expect(watch.standInsFor("db2")).toEqual(["fd00::2", "10.0.0.2"]);
+  expect(watch.fallbackAddressesOf("db2")).toEqual(["fd00::2", "10.0.0.2"]);
 });
 
 test("a look-up that hangs is not repeated, the pooler stops waiting first, and a late answer counts", async () => {
   const { watch, questions, answer, wait } = watching("db2");
   await answer(["10.0.0.2"]);
   watch.turn();
-  expect(watch.standInsFor("db2")).toBeUndefined();
+  expect(watch.fallbackAddressesOf("db2")).toBeUndefined();
   await wait();
-  expect([watch.standInsFor("db2"), watch.unresolved]).toEqual([["10.0.0.2"], []]);
+  expect([watch.fallbackAddressesOf("db2"), watch.unresolved]).toEqual([["10.0.0.2"], []]);
   await wait();
   expect(watch.unresolved).toMatchObject([{ host: "db2", isRemembered: true }]);
   await answer(["10.0.0.7"]);

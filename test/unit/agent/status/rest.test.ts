@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { PrimaryWatch } from "../../../../src/agent/failover/primary-watch.ts";
-import { type LocalStatus, NOTHING_SEEN } from "../../../../src/agent/local-status.ts";
-import { RestingChecks } from "../../../../src/agent/status/health-checks.ts";
-import { RestWatch } from "../../../../src/agent/status/rest-watch.ts";
+import { EMPTY_LOCAL_STATUS, type LocalStatus } from "../../../../src/agent/local-status.ts";
+import { IdleCheckSchedule } from "../../../../src/agent/status/health-checks.ts";
+import { IdleWatch } from "../../../../src/agent/status/rest-watch.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../../src/cluster/consensus.ts";
 import type { MemberStatus, WalSender } from "../../../../src/cluster/observation.ts";
-import type { Signs } from "../../../../src/cluster/probed-server.ts";
+import type { ChangeIndicators } from "../../../../src/cluster/probed-server.ts";
 import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { wait } from "../../../../src/decision/plan.ts";
@@ -48,21 +48,21 @@ function clusterOf({ m1, isLed, unheardMs = 0 }: Scene, nowMs: number) {
 
 /** The standby m2, after ten seconds in which nothing has happened. */
 function rested() {
-  const watch = new RestWatch(id("m2"));
+  const watch = new IdleWatch(id("m2"));
   let nowMs = NOW_MS;
   const look = (scene: Scene = {}, afterMs = CALM_MS) => {
     nowMs += afterMs;
-    const status = { ...NOTHING_SEEN, postgres: STANDBY, ...scene.own };
-    watch.noteLook(status, wait("streaming"), clusterOf(scene, nowMs), false, nowMs);
+    const status = { ...EMPTY_LOCAL_STATUS, postgres: STANDBY, ...scene.own };
+    watch.recordProbe(status, wait("streaming"), clusterOf(scene, nowMs), false, nowMs);
     return watch.isAtRest(nowMs);
   };
-  const hear = (scene: Scene) => watch.noteOthers(clusterOf(scene, nowMs), nowMs);
+  const hear = (scene: Scene) => watch.recordOtherMembers(clusterOf(scene, nowMs), nowMs);
   hear({});
   expect([look(), look({}, 10_000)]).toEqual([false, true]);
   return { look, hear, isEvent: (after: ClusterState) => watch.isEvent(STATE, after, nowMs) };
 }
 
-describe("RestWatch", () => {
+describe("IdleWatch", () => {
   test("takes WAL for no event", () => {
     const { look, hear } = rested();
     expect(hear({ m1: { postgres: { ...PRIMARY, writtenLsn: lsn(900) } } })).toBe(false);
@@ -99,8 +99,8 @@ describe("RestWatch", () => {
   });
 });
 
-describe("RestingChecks", () => {
-  const SIGNS: Signs = {
+describe("IdleCheckSchedule", () => {
+  const SIGNS: ChangeIndicators = {
     wal: "1",
     files: "1",
     settings: "1",
@@ -110,12 +110,12 @@ describe("RestingChecks", () => {
   };
 
   /** What each look after the first is asked, by its signs. */
-  function questions(looks: readonly Partial<Signs>[], first: Partial<Signs> = {}) {
-    const checks = new RestingChecks();
+  function questions(looks: readonly Partial<ChangeIndicators>[], first: Partial<ChangeIndicators> = {}) {
+    const checks = new IdleCheckSchedule();
     return [first, ...looks]
       .map((signs, at) => {
         const look = { isPrimary: true, signs: { ...SIGNS, ...signs }, isWarning: false, paceMs: CALM_MS };
-        return checks.questionDue(look, at * CALM_MS);
+        return checks.dueCheck(look, at * CALM_MS);
       })
       .slice(1);
   }
@@ -166,7 +166,8 @@ describe("PrimaryWatch at the calm pace", () => {
 
   test("misses the reply of a standby that is owed no WAL, until that one is gone", () => {
     const watch = new PrimaryWatch();
-    const isMute = (replied: string, nowMs: number) => watch.observe(seen(replied), nowMs) && watch.isAnyMute;
+    const isMute = (replied: string, nowMs: number) =>
+      watch.observe(seen(replied), nowMs) && watch.isAnyReplyOverdue;
     expect([isMute("a", 0), isMute("b", 1_300), isMute("b", 2_600), isMute("b", 20_000)]).toEqual([
       false,
       false,

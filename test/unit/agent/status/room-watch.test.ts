@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { LoopDriver } from "../../../../src/agent/side-loops.ts";
 import type { MemberPaths } from "../../../../src/agent/status/disk-places.ts";
-import { RoomWatch } from "../../../../src/agent/status/room-watch.ts";
+import { DiskSpaceWatch } from "../../../../src/agent/status/room-watch.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import type { LowDisk } from "../../../../src/cluster/status/disk-room.ts";
 import { statePaths } from "../../../../src/supervisor/state-directory.ts";
@@ -18,7 +18,7 @@ const MB = 2 ** 20;
 describe.skipIf(mountRefusal() !== null)("the watch of a host's disks", () => {
   let root: string;
   let disks: TinyDisk[];
-  let watch: RoomWatch;
+  let watch: DiskSpaceWatch;
   let driver: LoopDriver;
   let events: string[];
   beforeEach(() => {
@@ -47,7 +47,7 @@ describe.skipIf(mountRefusal() !== null)("the watch of a host's disks", () => {
     const note = (event: string) => events.push(event);
     const hurried = { ...realClock, sleep: (_: number, signal?: AbortSignal) => realClock.sleep(5, signal) };
     const log = { error: note, warn: note, info: note, debug: note };
-    watch = new RoomWatch({ ...ownMember({ raft: {} as RaftStatus }), paths, clock: hurried, log });
+    watch = new DiskSpaceWatch({ ...ownMember({ raft: {} as RaftStatus }), paths, clock: hurried, log });
     driver = new LoopDriver(watch, { clock: hurried, log });
     driver.start(null);
   }

@@ -13,7 +13,7 @@ import type { AuditPageDocument, AuditRecordDocument } from "../../../../src/api
 import type { Origin } from "../../../../src/api/http/access.ts";
 import type { ApiPorts } from "../../../../src/api/http/ports.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import type { ShownCertificate } from "../../../../src/api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../../../src/api/identity/shown-certificate.ts";
 import type { Api } from "../../../../src/api/server/create-api.ts";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
@@ -80,7 +80,7 @@ interface Options {
   readonly on?: Api;
   readonly origin?: Origin;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly shown?: ShownCertificate;
+  readonly shown?: PresentedCertificate;
 }
 
 function ask(route: string, token: string | null, options: Options = {}): Promise<Response> {

@@ -212,7 +212,7 @@ describe("the audit trail over HTTP", () => {
     const living = new Living();
     let asked = 0;
     const knock = (address: string) =>
-      living.api.turnedAway(address, () => {
+      living.api.recordRejectedConnection(address, () => {
         asked += 1;
         return "certificate has expired: CN=eve";
       });

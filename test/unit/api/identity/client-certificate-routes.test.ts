@@ -4,9 +4,9 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import type { AuditPageDocument } from "../../../../src/api/history/event-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClientCertificatesRequest } from "../../../../src/api/identity/client-certificate-documents.ts";
-import type { ShownCertificate } from "../../../../src/api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../../../src/api/identity/shown-certificate.ts";
 import type { SpecHistoryDocument } from "../../../../src/api/spec/spec-documents.ts";
-import { readShownCertificate } from "../../../../src/peer/shown-certificate.ts";
+import { readClientCertificate } from "../../../../src/peer/shown-certificate.ts";
 import {
   ClientAuthority,
   type Issued,
@@ -18,7 +18,7 @@ import { ADMIN, applyCommands, checkedApi, createFake, type Fake, stateOf, VIEWE
 const PATH = "/v1/access/client-certificates";
 const NOW = Date.parse("2026-06-01");
 const authority = await ClientAuthority.create([{ CN: ["Corp CA"] }, { O: ["Corp"] }]);
-const shownOf = ({ der }: Issued): ShownCertificate => readShownCertificate(der);
+const shownOf = ({ der }: Issued): PresentedCertificate => readClientCertificate(der);
 const issue = async (over: Partial<IssueOptions> = {}) =>
   authority.issue({ subject: [{ CN: ["ann"] }, { OU: ["dba"] }, { O: ["Corp"] }], ...over });
 
@@ -28,7 +28,7 @@ type Options = { token?: string | null; body?: unknown; headers?: Record<string,
 let ask: (
   method: string,
   path: string,
-  shown: ShownCertificate | null,
+  shown: PresentedCertificate | null,
   options?: Options,
 ) => Promise<Response>;
 
@@ -70,7 +70,12 @@ const set = async (over: Partial<ClientCertificatesRequest> = {}) => {
   expect([answer.status, await answer.text()]).toMatchObject([200, expect.any(String)]);
 };
 
-async function outcome(shown: ShownCertificate, method = "GET", path = "/v1/cluster", options: Options = {}) {
+async function outcome(
+  shown: PresentedCertificate,
+  method = "GET",
+  path = "/v1/cluster",
+  options: Options = {},
+) {
   const answer = await ask(method, path, shown, options);
   if (answer.ok) return String(answer.status);
   const { status, code } = (await answer.json()) as ProblemDocument;

@@ -5,11 +5,11 @@ import { join } from "node:path";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ConsensusDocument } from "../../../../src/api/members/consensus-documents.ts";
-import type { ForkDocument, MemberDocument } from "../../../../src/api/members/member-documents.ts";
+import type { DivergedWalDocument, MemberDocument } from "../../../../src/api/members/member-documents.ts";
 import type { JoinTokenDocument } from "../../../../src/api/members/setup-documents.ts";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
-import type { Fork } from "../../../../src/cluster/failover/fork.ts";
+import type { DivergedWal } from "../../../../src/cluster/failover/fork.ts";
 import { verbatim } from "../../../support/wording/wording.ts";
 import {
   request as ask,
@@ -217,7 +217,7 @@ test("too many requests at once get 503, with the time to wait", async () => {
 });
 
 describe("GET /v1/members/{name}/forks", () => {
-  const FORK: Fork = {
+  const FORK: DivergedWal = {
     timeline: 2 as TimelineId,
     forkLsn: 0x3000148 as Lsn,
     keptAtMs: 0,
@@ -233,7 +233,7 @@ describe("GET /v1/members/{name}/forks", () => {
     const fake = living();
     fake.forks = [FORK];
     const answer = await ask(fake, "GET", "/v1/members/m2/forks", undefined, {}, VIEWER);
-    expect(await read<ForkDocument[]>(answer)).toEqual([
+    expect(await read<DivergedWalDocument[]>(answer)).toEqual([
       {
         timeline: 2,
         forkedAt: "0/3000148",

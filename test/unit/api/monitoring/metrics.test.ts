@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { TROUBLES, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
+import { PROBLEM_DEFINITIONS, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 import {
   createFake,
   type Fake,
@@ -75,6 +75,6 @@ test("each code has its remedy on a page that needs no token", async () => {
   const page = await (
     await request(createFake(), "GET", "/remedies", undefined, { authorization: "" })
   ).text();
-  for (const code of Object.keys(TROUBLES)) expect(page).toContain(`<section id="${code}">`);
+  for (const code of Object.keys(PROBLEM_DEFINITIONS)) expect(page).toContain(`<section id="${code}">`);
   expect(page).not.toContain("<data-dir>");
 });

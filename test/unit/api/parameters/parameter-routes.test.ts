@@ -6,9 +6,9 @@ import type { MemberId } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import type {
+  ParameterTestResult,
   ServerSetting,
   ServerSettings,
-  TriedParameters,
 } from "../../../../src/cluster/parameters/server-settings.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
@@ -48,7 +48,7 @@ interface World {
   settings: readonly ServerSetting[];
   overrides: NonNullable<ServerSettings["overrides"]>;
   silent: readonly MemberId[];
-  trial: TriedParameters;
+  trial: ParameterTestResult;
 }
 
 function world(over: Partial<ClusterState> = {}): World {

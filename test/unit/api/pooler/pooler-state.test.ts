@@ -4,7 +4,7 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import { defined } from "../../../../src/base/assert.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { HEALTH_CHECKS } from "../../../../src/cluster/status/health.ts";
-import { viewAlone } from "../../../../src/supervisor/status/view-alone.ts";
+import { viewWithoutMember } from "../../../../src/supervisor/status/view-alone.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
@@ -81,7 +81,7 @@ test("the supervisor answers from what it sees, not from what it was told", () =
   const { promises } = statusOf(M1, PRIMARY);
   const known = { isSameServer: false, hasStandbySignal: false, promises, leasedEpoch: null, silentMs: 1 };
   const answers = (["serving", "down"] as const).map((pooler) => {
-    const view = viewAlone(told, { ...known, isSending: () => false, pooler });
+    const view = viewWithoutMember(told, { ...known, isSending: () => false, pooler });
     return HEALTH_CHECKS["/pooler"]?.(view, new URLSearchParams(), null).isOk;
   });
   expect(answers).toEqual([true, false]);

@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, test } from "bun:test";
-import type { Need } from "../../../../src/api/http/access.ts";
+import type { AccessRequirement } from "../../../../src/api/http/access.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { Scope } from "../../../../src/cluster/identity/identity.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -12,7 +12,7 @@ import { operationsOf } from "../../../support/openapi-requests.ts";
 import { answers, checkedApi, createFake, DOCUMENT, SCOPES, SECRET, stateOf } from "../fixture.ts";
 
 /** Under `/v1` and `/metrics`. What stands outside asks for nothing, and only reads. */
-const NEEDS: Readonly<Record<string, Need>> = {
+const NEEDS: Readonly<Record<string, AccessRequirement>> = {
   "get /metrics": "health",
   "get /v1/audit": "admin",
   "post /v1/site/source": "admin",
@@ -217,7 +217,7 @@ const LETS_IN: Readonly<Record<Scope, readonly Scope[]>> = {
 interface Endpoint {
   readonly method: string;
   readonly path: string;
-  readonly need: Need;
+  readonly need: AccessRequirement;
 }
 
 const fake = createFake();

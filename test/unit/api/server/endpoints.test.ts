@@ -12,7 +12,7 @@ function kinds(fake: Fake): readonly string[] {
 }
 
 test("only these writes are actions, which see to a repeated request themselves", () => {
-  const all: readonly Endpoint[] = endpointsOf({ watch: {} } as Services);
+  const all: readonly Endpoint[] = endpointsOf({ auditor: {} } as Services);
   expect(all.filter(({ kind }) => kind === "action").map(({ route }) => route)).toEqual([
     // Their answers have a secret.
     "POST /v1/site/link",

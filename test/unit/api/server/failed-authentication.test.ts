@@ -47,7 +47,7 @@ describe("failed attempts from one address", () => {
 describe("addresses", () => {
   const isLimited = (addresses: readonly string[]) => {
     const failed = new FailedAuthentication();
-    return addresses.map((address) => failed.note(address, 0) !== null);
+    return addresses.map((address) => failed.record(address, 0) !== null);
   };
 
   test("are counted separately, and together for one IPv6 network", () => {
@@ -62,7 +62,7 @@ describe("addresses", () => {
 
   test("are forgotten before they fill the memory", () => {
     const failed = new FailedAuthentication();
-    for (let at = 0; at < 10_000; at += 1) failed.note(`10.0.${at >> 8}.${at & 255}`, 0);
+    for (let at = 0; at < 10_000; at += 1) failed.record(`10.0.${at >> 8}.${at & 255}`, 0);
     expect(failed.size).toBe(4096);
   });
 

@@ -6,10 +6,10 @@ import { connect } from "node:tls";
 import type { AuditRecordDocument } from "../../../../src/api/history/event-documents.ts";
 import {
   type ApiListener,
-  type Behind,
   type ListenOptions,
   listenApi,
-  serveBehind,
+  type ProxiedClient,
+  serveProxiedConnection,
 } from "../../../../src/api/server/listen-api.ts";
 import { nextPort } from "../../../support/ports-in-turn.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -83,7 +83,7 @@ describe("a request", () => {
     if (!listener.ok) throw new Error(listener.error);
     open.push(listener.value);
     const behind = join(directory, "behind.sock");
-    open.push({ ...listener.value, stop: serveBehind(api, behind, {} as Behind) });
+    open.push({ ...listener.value, stop: serveProxiedConnection(api, behind, {} as ProxiedClient) });
     const ask = async (unix: string) => (await fetch("http://localhost/", { unix })).text();
     expect(await Promise.all([unixPath, behind].map(ask))).toEqual(["late", "late"]);
   });

@@ -2,7 +2,7 @@
 
 import { describe, expect, spyOn, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { DEPTH_MAX } from "../../../../src/base/nesting.ts";
+import { NESTING_DEPTH_MAX } from "../../../../src/base/nesting.ts";
 import type { OpenApi, Schema } from "../../../support/openapi-requests.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { living, read, request } from "../fixture.ts";
@@ -18,8 +18,8 @@ describe("a body", () => {
   ])("that is too deep is refused: %s %s, in %s", async (method, path, field) => {
     const ask = async (levels: number) =>
       read<ProblemDocument>(await request(fake, method, path, `{"${field}":${inLists(levels - 1)}}`));
-    expect(await ask(DEPTH_MAX)).toMatchObject({ status: 422, code: "invalid-request" });
-    for (const levels of [DEPTH_MAX + 1, 16_000])
+    expect(await ask(NESTING_DEPTH_MAX)).toMatchObject({ status: 422, code: "invalid-request" });
+    for (const levels of [NESTING_DEPTH_MAX + 1, 16_000])
       expect(await ask(levels)).toMatchObject({
         status: 400,
         code: "body-too-deep",
@@ -28,7 +28,7 @@ describe("a body", () => {
   });
 
   test("that is wrong is never written out, not even for an error that nobody sees", async () => {
-    const body = `{"reason":[${Array.from({ length: 200 }, () => inLists(DEPTH_MAX - 2))}]}`;
+    const body = `{"reason":[${Array.from({ length: 200 }, () => inLists(NESTING_DEPTH_MAX - 2))}]}`;
     const stringify = spyOn(JSON, "stringify");
     try {
       expect((await request(fake, "POST", "/v1/pause", body)).status).toBe(422);
@@ -81,5 +81,5 @@ test("no route accepts a body of more than a quarter of the limit's depth", asyn
     ),
   );
   expect(bodies.length).toBeGreaterThan(30);
-  expect(bodies.filter(({ depth }) => depth > DEPTH_MAX / 4)).toEqual([]);
+  expect(bodies.filter(({ depth }) => depth > NESTING_DEPTH_MAX / 4)).toEqual([]);
 });

@@ -5,14 +5,18 @@ import { createApi } from "../../../../src/api/server/create-api.ts";
 import { credentialOf } from "../../../../src/api/site/link-credential.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import { secretsOf } from "../../../../src/cluster/monitoring/without-secrets.ts";
-import { siteOf, wordOf } from "../../../../src/cluster/site/exchange.ts";
+import { siteMessageOf, siteOf } from "../../../../src/cluster/site/exchange.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { after, LINK_ID, LINK_SECRET, linkedStates } from "../../../support/site/linked-states.ts";
 import { living, read, request, stateOf } from "../fixture.ts";
 
 const { first, second } = linkedStates();
-const WORD = wordOf({ state: second, observations: new Map(), raft: { role: "leader", isReady: true } });
+const WORD = siteMessageOf({
+  state: second,
+  observations: new Map(),
+  raft: { role: "leader", isReady: true },
+});
 const OF_SECOND = credentialOf({ secret: LINK_SECRET }, false);
 const EXCHANGE = "/v1/site/exchange";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Following } from "../../../../src/cluster/site/following.ts";
+import type { StandbyClusterState } from "../../../../src/cluster/site/following.ts";
 import {
   ADMIN,
   applyCommands,
@@ -14,7 +14,7 @@ import {
 } from "../fixture.ts";
 
 const { epoch } = reignOf();
-const following: Following = {
+const following: StandbyClusterState = {
   epoch,
   sinceMs: 0,
   source: { hosts: ["elsewhere:5432"], user: "follower", password: null, tls: "disable" },

@@ -6,8 +6,8 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn, Position } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import type { Following, SourceHost } from "../../../../src/cluster/site/following.ts";
-import type { Sightings } from "../../../../src/cluster/site/sightings.ts";
+import type { SourceHost, StandbyClusterState } from "../../../../src/cluster/site/following.ts";
+import type { SourceProbeHistory } from "../../../../src/cluster/site/sightings.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
@@ -27,7 +27,7 @@ const { timeline } = STANDBY;
 function following(
   hosts: readonly SourceHost["state"][],
   isShutdown: boolean,
-  extra: Partial<Following> = {},
+  extra: Partial<StandbyClusterState> = {},
 ): Fake {
   const fake = createFake();
   const source = { hosts: ["a:5432"], user: "r", password: "secret", tls: "require" } as const;
@@ -118,7 +118,13 @@ test.each([
 ])("a host that %s", async (_what, seen, finding) => {
   const ancestors = [{ timeline: (timeline - 1) as TimelineId, endLsn: 1_024 as Lsn }];
   const fake = following(["refused"], true, { history: { timeline, ancestors, mark: null } });
-  const source = { epoch: 1 as Epoch, primary: null, hosts: [], lookedAtMs: 9, ...(seen as Sightings) };
+  const source = {
+    epoch: 1 as Epoch,
+    primary: null,
+    hosts: [],
+    lookedAtMs: 9,
+    ...(seen as SourceProbeHistory),
+  };
   fake.local = { ...statusOf(M1, STANDBY), source };
   const { wouldLose, findings } = await planOf(fake);
   expect(wouldLose === null).toBe(finding === null);

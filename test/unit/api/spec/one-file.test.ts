@@ -5,7 +5,7 @@ import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
-import { planTakeover } from "../../../../src/cluster/adopt/plan.ts";
+import { planAdoption } from "../../../../src/cluster/adopt/plan.ts";
 import type { MachineFacts } from "../../../../src/cluster/parameters/machine-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { after, linkedStates } from "../../../support/site/linked-states.ts";
@@ -193,7 +193,7 @@ describe("a spec before there is data", () => {
     const options = { encoding: "UTF8", locale: "C", isExisting: true } as const;
     const adopted = after(state, { kind: "initialize", memberId: M1, operationId: "adopt", options });
     expect(Object.values(adopted.dropTargets ?? {})).toEqual([null, null, null]);
-    expect(planTakeover({ ...takeoverOf(), state }).warnings.join()).toContain(
+    expect(planAdoption({ ...takeoverOf(), state }).warnings.join()).toContain(
       wording("cluster-spec-declares-those", "database old, database shop"),
     );
   });

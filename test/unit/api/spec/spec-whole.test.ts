@@ -10,7 +10,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { HbaRule } from "../../../../src/cluster/hba/hba-rule.ts";
 import type { Scope } from "../../../../src/cluster/identity/identity.ts";
-import type { SpecInForce } from "../../../../src/cluster/observation.ts";
+import type { AppliedSpecVersion } from "../../../../src/cluster/observation.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -121,7 +121,7 @@ describe("the whole spec", () => {
   });
 
   test("is shown with the members that have it in force", async () => {
-    const has = (spec: SpecInForce | undefined, id: MemberId, over = {}) =>
+    const has = (spec: AppliedSpecVersion | undefined, id: MemberId, over = {}) =>
       fake.observations.set(id, observed(statusOf(id, STANDBY, spec === undefined ? {} : { spec }), over));
     const states = async () =>
       (await read<SpecDocument>(await ask(fake, "GET", "/v1/spec"))).members.map(({ state }) => state);

@@ -1,18 +1,18 @@
 import { expect, test } from "bun:test";
-import { describeCrowding } from "../../../../src/api/status/describe-crowding.ts";
+import { describeResourceContention } from "../../../../src/api/status/describe-crowding.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { type Crowd, crowdingOf } from "../../../../src/cluster/status/crowding.ts";
+import { type ConnectionUsage, shortagesOf } from "../../../../src/cluster/status/crowding.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import {
-  claimsOn,
+  capacityClaimsOn,
   decideEvictions,
-  memberCrowdedOut,
+  memberRefusedForCapacity,
 } from "../../../../src/decision/replication/make-room.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 /** Of ten senders m3 has one. The consumer with the process id 1 is the newest. */
-function crowd(consumers: number, over: Partial<Crowd> = {}): Crowd {
+function crowd(consumers: number, over: Partial<ConnectionUsage> = {}): ConnectionUsage {
   return {
     senders: { allowed: 10, used: consumers + 1 },
     connections: { allowed: 97, used: 5 },
@@ -27,14 +27,14 @@ function crowd(consumers: number, over: Partial<Crowd> = {}): Crowd {
   };
 }
 
-function ended(m2: Partial<MemberStatus>, seen: Crowd, isConnected = true): readonly number[] {
+function ended(m2: Partial<MemberStatus>, seen: ConnectionUsage, isConnected = true): readonly number[] {
   const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
-  return decideEvictions(claimsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
+  return decideEvictions(capacityClaimsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
 }
 
 function warningsOf(m1: Partial<MemberStatus>) {
   const observations = new Map([[M1, observed(statusOf(M1, PRIMARY, m1))]]);
-  return describeCrowding({
+  return describeResourceContention({
     selfId: M3,
     selfStatus: null,
     state: stateOf(),
@@ -47,16 +47,16 @@ const refusal = (words: string) => `connection to server at "m1", port 5432 fail
 const FULL = { connections: { allowed: 97, used: 97 } };
 
 test("the warning comes when the standbys and a clone would not all find room", () => {
-  expect(crowdingOf(crowd(6), 2)).toBeNull();
-  expect(crowdingOf(crowd(0), 9)).toBeNull();
-  const crowding = crowdingOf(crowd(7, { connections: { allowed: 97, used: 95 } }), 2) ?? {};
+  expect(shortagesOf(crowd(6), 2)).toBeNull();
+  expect(shortagesOf(crowd(0), 9)).toBeNull();
+  const crowding = shortagesOf(crowd(7, { connections: { allowed: 97, used: 95 } }), 2) ?? {};
   expect(warningsOf({ crowding }).map(({ code }) => code)).toEqual(["wal-senders-low", "connections-low"]);
   expect(warningsOf({ crowding })[0]?.hint).toContain("max_wal_senders=11");
 });
 
 test("poolers that fill the server are named, and one is advised only where there is none", () => {
   const hint = (pooled: number, more: Partial<MemberStatus> = {}) =>
-    warningsOf({ crowding: crowdingOf(crowd(0, { ...FULL, pooled }), 2) ?? {}, ...more })[0]?.hint;
+    warningsOf({ crowding: shortagesOf(crowd(0, { ...FULL, pooled }), 2) ?? {}, ...more })[0]?.hint;
   const pooler = { state: "serving", address: "m1:6432", clients: 0, waiting: 0 } as const;
   expect(hint(0)).toContain(wording("use-pooler"));
   expect(hint(5, { pooler })).not.toContain(wording("use-pooler"));
@@ -98,7 +98,7 @@ test("an idle session goes only for a rewind that was refused, while the server 
 test("stalled logins are ended only for a member that the primary has refused", () => {
   const crowdedOut = (m2: Partial<MemberStatus>, isFull = false, isConnected = true) => {
     const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
-    return memberCrowdedOut(stateOf(), observations, M1, isFull);
+    return memberRefusedForCapacity(stateOf(), observations, M1, isFull);
   };
   const refused = (why: string) => ({ obstacles: { upstream: { address: "m1:5432", why } } });
   const tooMany = refusal("FATAL:  tut mir leid, schon zu viele Verbindungen");

@@ -3,7 +3,7 @@ import { parseByteSize } from "../../../../src/base/byte-size.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { PrimaryStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
-import type { Reign } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/state.ts";
 import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../../../src/cluster/status/health.ts";
 import {
   checkedApi,
@@ -195,7 +195,7 @@ describe("health checks on the primary", () => {
   });
 
   describe("while a commit would wait because too few standbys stream", () => {
-    const alone = (reign: Partial<Reign>): Fake => {
+    const alone = (reign: Partial<EpochState>): Fake => {
       const fake = createFake();
       fake.local = statusOf(M1, { ...PRIMARY, standbys: [] });
       fake.state = stateOf({ reign: reignOf(reign) });

@@ -5,29 +5,35 @@ import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { memberSlotOf } from "../../../../src/cluster/replication/logical-slots.ts";
 import { standbyNameOf } from "../../../../src/cluster/state.ts";
 import {
-  type Holder,
+  type HorizonHolder,
+  type HorizonStall,
   heldHorizonOf,
   type IdAges,
-  type Standstill,
-  seeStandstill,
+  trackHorizonStall,
 } from "../../../../src/cluster/status/obstacles.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 const HOUR_MS = 3_600_000;
-const SESSION: Holder = { kind: "session", name: "4711", database: "shop", role: "report", xid: "700" };
-const SLOT: Holder = { kind: "slot", name: "etl", database: null, xid: "700" };
-const FEEDBACK: Holder = { ...SLOT, kind: "standby", name: standbyNameOf(stateOf(), M2) };
+const SESSION: HorizonHolder = {
+  kind: "session",
+  name: "4711",
+  database: "shop",
+  role: "report",
+  xid: "700",
+};
+const SLOT: HorizonHolder = { kind: "slot", name: "etl", database: null, xid: "700" };
+const FEEDBACK: HorizonHolder = { ...SLOT, kind: "standby", name: standbyNameOf(stateOf(), M2) };
 
 /** After looks that are half an hour apart. */
 function isTold(...looks: readonly (readonly [xid: string, changedRows: number])[]): boolean {
   const young = { database: "shop", age: 5 };
-  let [still, isHeld] = [null as Standstill | null, false];
+  let [still, isHeld] = [null as HorizonStall | null, false];
   for (const [index, [xid, changedRows]] of looks.entries()) {
     const holder = { ...SESSION, xid, age: 5 };
     const ages: IdAges = { transaction: young, multixact: young, holder, changedRows, holdingSlots: [] };
-    still = seeStandstill(still, ages, (index * HOUR_MS) / 2);
+    still = trackHorizonStall(still, ages, (index * HOUR_MS) / 2);
     isHeld = heldHorizonOf(still, ages, (index * HOUR_MS) / 2) !== null;
   }
   return isHeld;
@@ -53,7 +59,7 @@ function told(m1: Partial<MemberStatus>, m2: Partial<MemberStatus> = {}): readon
     .map(({ code, text, hint }) => `${code}: ${text} ${hint}`);
 }
 
-const held = (holder: Holder) => ({ obstacles: { horizon: { forMs: HOUR_MS + 999, holder } } });
+const held = (holder: HorizonHolder) => ({ obstacles: { horizon: { forMs: HOUR_MS + 999, holder } } });
 const one = (pattern: RegExp) => [expect.stringMatching(pattern)];
 
 test("the warning names the holder, also behind a member's feedback", () => {

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { adviceOnAltered } from "../../../../src/api/parameters/describe-altered.ts";
+import { adviceOnAlterSystem } from "../../../../src/api/parameters/describe-altered.ts";
 import { describeLostSlots } from "../../../../src/api/replication/describe-lost-slots.ts";
-import { describeObstacles, wayPastObstacles } from "../../../../src/api/status/describe-obstacles.ts";
+import { describeObstacles, remedyForObstacles } from "../../../../src/api/status/describe-obstacles.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type IdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
-import { RUNS_AS_BEFORE } from "../../../../src/cluster/status/start-failure.ts";
+import { OLD_PARAMETERS_SUFFIX } from "../../../../src/cluster/status/start-failure.ts";
 import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
@@ -24,16 +24,16 @@ const upstream = { address: "m1.test:5432", why: "certificate has expired" };
 const names = [{ host: "m1.test", why: "ENOTFOUND" }];
 
 test("where commits wait for standbys, what keeps these away is the way out, and it is said once", () => {
-  expect(wayPastObstacles(seeing({}), "quorum-lost", "usual")).toBe("usual");
+  expect(remedyForObstacles(seeing({}), "quorum-lost", "usual")).toBe("usual");
   const refused = seeing({}, { obstacles: { upstream } });
   expect(describeObstacles(refused)[0]?.text).toContain("certificate has expired");
-  expect(wayPastObstacles(refused, "commits-stalled", "usual")).toContain(
+  expect(remedyForObstacles(refused, "commits-stalled", "usual")).toContain(
     wording("let-standbys-connect-to", "m1"),
   );
-  expect(wayPastObstacles(refused, "paused", "usual")).toBe("usual");
+  expect(remedyForObstacles(refused, "paused", "usual")).toBe("usual");
   const unresolved = seeing({}, { obstacles: { upstream, names } });
   expect(codesOf(unresolved)).toEqual(["name-unresolved"]);
-  expect(wayPastObstacles(unresolved, "quorum-lost", "usual")).toContain(wording("host-name-of", "m1"));
+  expect(remedyForObstacles(unresolved, "quorum-lost", "usual")).toContain(wording("host-name-of", "m1"));
 });
 
 test("nothing is said by an old report, or of a primary that does not run", () => {
@@ -44,7 +44,7 @@ test("nothing is said by an old report, or of a primary that does not run", () =
 
 test("a long recovery is named before the advice to start members, and a paused one is not", () => {
   const way = (postgres: MemberStatus["postgres"], isConnected = true) =>
-    wayPastObstacles(seeing({}, { postgres }, isConnected), "waiting-for-pledges", "usual");
+    remedyForObstacles(seeing({}, { postgres }, isConnected), "waiting-for-pledges", "usual");
   expect(way({ ...STANDBY, isReplayingOwnWal: true })).toMatch(
     regex`^${wording("wait-postgresql-on", "m2")}.* usual$`,
   );
@@ -75,7 +75,7 @@ test("values of ALTER SYSTEM that differ are advised of, and only plain ones are
     ["app.tenant", "acme"],
     ["jit", "off"],
   ] as const;
-  const [advice] = adviceOnAltered(
+  const [advice] = adviceOnAlterSystem(
     seeing(
       { altered },
       {
@@ -90,9 +90,9 @@ test("values of ALTER SYSTEM that differ are advised of, and only plain ones are
   expect(advice?.hint).toStartWith(
     "'guacamole config set work_mem=9MB archive_command=VALUE app.tenant=VALUE --declare'",
   );
-  expect(adviceOnAltered(seeing({ altered }, { altered }))).toEqual([]);
+  expect(adviceOnAlterSystem(seeing({ altered }, { altered }))).toEqual([]);
   // A member of an older release does not tell.
-  expect(adviceOnAltered(seeing({ altered }))).toEqual([]);
+  expect(adviceOnAlterSystem(seeing({ altered }))).toEqual([]);
 });
 
 test("a full disk chooses the hint of a start that fails, and the way out where commits wait", () => {
@@ -114,10 +114,10 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
   const ofSharedMemory = "could not resize shared memory segment: No space left on device";
   expect(hintOf({ startProblem: ofSharedMemory })).toContain(wording("if-that-is-parameter"));
   expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain(wording("free-space"));
-  expect(hintOf({ ...ofBackups, startProblem: `no huge pages; ${RUNS_AS_BEFORE}` })).toStartWith(
+  expect(hintOf({ ...ofBackups, startProblem: `no huge pages; ${OLD_PARAMETERS_SUFFIX}` })).toStartWith(
     wording("correct-parameter"),
   );
-  const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
+  const way = (snapshot: ClusterSnapshot) => remedyForObstacles(snapshot, "quorum-lost", "usual");
   expect(way(seeing({}, ofWal))).toBe(
     wording("enlarge-full-disk", "m2", wording("usual-remedy-otherwise", "usual")),
   );

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
-import { seeWrites, type WritesSeen } from "../../../../src/api/status/outage.ts";
+import { observeWritability, type WritabilityObservation } from "../../../../src/api/status/outage.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
@@ -12,8 +12,9 @@ const ALONE = { ...WRITABLE, selfStatus: statusOf(M1, { ...PRIMARY, standbys: []
 
 /** What a member makes of these looks, each at its time. */
 function outageAfter(...looks: readonly (readonly [nowMs: number, ClusterSnapshot])[]) {
-  let seen: WritesSeen | null = null;
-  for (const [nowMs, snapshot] of looks) seen = seeWrites(seen, { ...snapshot, nowMs }, WALL_MS + nowMs);
+  let seen: WritabilityObservation | null = null;
+  for (const [nowMs, snapshot] of looks)
+    seen = observeWritability(seen, { ...snapshot, nowMs }, WALL_MS + nowMs);
   return seen?.outage;
 }
 

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
-import { recentCluster, SHARED_MS } from "../../../../src/api/status/cluster-routes.ts";
+import { CLUSTER_CACHE_MS, describeClusterCached } from "../../../../src/api/status/cluster-routes.ts";
 import { createFake, type Fake, M1, M2, M3, observed, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 function readAfter(fake: Fake, passedMs: number) {
   const snapshot = readSnapshot(fake.ports);
-  return recentCluster({ ...snapshot, raft: RAFT, nowMs: snapshot.nowMs + passedMs }, fake.ports);
+  return describeClusterCached({ ...snapshot, raft: RAFT, nowMs: snapshot.nowMs + passedMs }, fake.ports);
 }
 
 const RAFT = readSnapshot(createFake().ports).raft;
@@ -15,8 +15,8 @@ test("reads share a document for a moment, and no longer", () => {
   const first = readAfter(fake, 0);
   // The consensus hands out new observations at each call, with the latest times.
   for (const [id, seen] of fake.observations) fake.observations.set(id, { ...seen });
-  expect(readAfter(fake, SHARED_MS - 1)).toBe(first);
-  expect(readAfter(fake, SHARED_MS)).not.toEqual(first);
+  expect(readAfter(fake, CLUSTER_CACHE_MS - 1)).toBe(first);
+  expect(readAfter(fake, CLUSTER_CACHE_MS)).not.toEqual(first);
 });
 
 test.each<[string, (fake: Fake) => unknown]>([

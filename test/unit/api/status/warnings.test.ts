@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { describeForeignTimeline } from "../../../../src/api/backup/describe-archive.ts";
-import { describeKeptData } from "../../../../src/api/members/describe-kept-data.ts";
+import { describeRetainedData } from "../../../../src/api/members/describe-kept-data.ts";
 import { describeAdvice, describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
@@ -91,7 +91,7 @@ test("data that is kept for an operator is reported, but not by a status from be
   };
   const noted = memberOf(M2, "m2", { logIndex: 7 as LogIndex, noted: { dataId: "own", position } });
   const codes = (over: Parameters<typeof statusOf>[2]) =>
-    describeKeptData({
+    describeRetainedData({
       state: stateOf({ members: [memberOf(M1, "m1"), noted] }),
       observations: new Map([[M2, observed(statusOf(M2, behind, over))]]),
     } as unknown as ClusterSnapshot).map(({ code }) => code);

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
   createSecretKey,
-  openState,
+  decryptState,
+  encryptState,
   publicKeyOf,
-  sealState,
 } from "../../../../src/api/backup/sealed-state.ts";
 import { readKeyFile, writeKeyFile, writeKeyPair } from "../../../../src/cli/backup/key-file.ts";
 import { keyIdsOfFile, stateFileName } from "../../../../src/cluster/backup/state-keys.ts";
@@ -23,11 +23,11 @@ function read(text: string | Uint8Array): Promise<readonly string[]> {
 
 test("each key of the spec opens the state alone, and no other does", async () => {
   const state = { snapshot: Buffer.from("the CA's key"), sealedAtMs: 7 };
-  const { keyIds, text } = await sealState(state, [one, other].map(publicKeyOf));
-  for (const key of [one, other]) expect(await openState(text, key)).toEqual({ ok: true, value: state });
-  expect((await openState(text, third)).ok).toBe(false);
-  expect((await openState(text.replace('"ciphertext":"', '"ciphertext":"AAAA'), one)).ok).toBe(false);
-  expect((await openState(text.slice(0, -9), one)).ok).toBe(false);
+  const { keyIds, text } = await encryptState(state, [one, other].map(publicKeyOf));
+  for (const key of [one, other]) expect(await decryptState(text, key)).toEqual({ ok: true, value: state });
+  expect((await decryptState(text, third)).ok).toBe(false);
+  expect((await decryptState(text.replace('"ciphertext":"', '"ciphertext":"AAAA'), one)).ok).toBe(false);
+  expect((await decryptState(text.slice(0, -9), one)).ok).toBe(false);
   expect(keyIdsOfFile(stateFileName(keyIds))).toEqual(keyIds);
 });
 

@@ -3,11 +3,11 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import type {
   FoundChange,
-  LookBackQuestion,
-  LookBackReport,
+  SearchOrCopyQuestion,
+  SearchOrCopyReport,
 } from "../../../../src/cluster/backup/look-back.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import { unknownKindWords } from "../../../../src/supervisor/socket/protocol.ts";
+import { unknownKindMessage } from "../../../../src/supervisor/socket/protocol.ts";
 import {
   ADMIN,
   applyCommands,
@@ -30,7 +30,7 @@ const CHANGE: FoundChange = {
 };
 
 let member: FakeMember;
-let asked: (LookBackQuestion & { readonly memberId: string })[];
+let asked: (SearchOrCopyQuestion & { readonly memberId: string })[];
 
 function setLevel(featureLevel: number): void {
   member.fake.state = stateOf({
@@ -50,7 +50,7 @@ beforeEach(async () => {
   setLevel(8);
   applyCommands(fake);
   asked = [];
-  const reports = new Map<string, LookBackReport>();
+  const reports = new Map<string, SearchOrCopyReport>();
   fake.hosts["look-back"] = (memberId, question) => {
     if (question.kind !== "describe-look-back") asked.push({ memberId, ...question });
     if (question.kind === "close-look-back") reports.delete(memberId);
@@ -130,7 +130,7 @@ test.each([5, 7])("nothing begins at the feature level %d", async (level) => {
 });
 
 test("the refusal of an older supervisor is passed on, and ends the operation", async () => {
-  const why = unknownKindWords("begin-look-back");
+  const why = unknownKindMessage("begin-look-back");
   member.fake.hosts["look-back"] = () => err(why);
   expect(await member.guacamole(OPEN)).toMatchObject({ code: 3, err: expect.stringContaining(why) });
   expect(member.fake.state?.operations).toMatchObject([{ kind: "restore-open", status: "failed" }]);

@@ -2,11 +2,11 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { ExplanationDocument } from "../../../../src/api/failover/failover-documents.ts";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
-import type { PriceDocument } from "../../../../src/api/http/price-document.ts";
+import type { ImpactDocument } from "../../../../src/api/http/price-document.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderExplanation } from "../../../../src/cli/failover/failover-commands.ts";
-import { wordPrice } from "../../../../src/cluster/failover/price.ts";
+import { describeImpact } from "../../../../src/cluster/failover/price.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import {
@@ -43,7 +43,7 @@ function report(ofPrimary: Partial<MemberStatus> = {}, ofM2: Partial<MemberStatu
 }
 
 const price = async (query: string) =>
-  read<PriceDocument>(await request(member.fake, "GET", `/v1/price?${query}`));
+  read<ImpactDocument>(await request(member.fake, "GET", `/v1/price?${query}`));
 
 /** @returns the questions that a terminal asked. */
 async function onTerminal(
@@ -88,7 +88,7 @@ test.each([
   const argv = [...line.split(" "), "--output", "json"];
   const tried = await member.guacamole([...argv, "--dry-run"]);
   expect(tried.err).toBe("");
-  const shown: PriceDocument = JSON.parse(tried.out);
+  const shown: ImpactDocument = JSON.parse(tried.out);
   expect(shown).toMatchObject({ kind, isLoss: kind === "switchover" });
   expect(member.fake.commands).toEqual([]);
   const ran = await member.guacamole([...argv, "--no-wait"]);
@@ -289,5 +289,5 @@ test("the stop of the primary says that it switches over, and that of a standby 
 test("the impact does not mention sessions where there are none", async () => {
   const none = { ...(await price("change=stop&members=m3")), pooled: { clients: 0, fate: "held" as const } };
   const sessions = [{ member: "m3", isPrimary: false, count: 0 }];
-  expect(wordPrice({ ...none, sessions })).toEqual([wording("price-no-write-has-to-wait")]);
+  expect(describeImpact({ ...none, sessions })).toEqual([wording("price-no-write-has-to-wait")]);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { FailoverDocument } from "../../../../src/api/failover/failover-documents.ts";
 import { renderFailover, renderFailovers } from "../../../../src/cli/failover/render-history.ts";
-import { RESTORED_LOSS } from "../../../../src/cluster/backup/restore.ts";
+import { RESTORE_LOSS_TEXT } from "../../../../src/cluster/backup/restore.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
@@ -114,6 +114,6 @@ test("the list has one row per change, or says that there is none", () => {
 
 test("the list tells a restore from another accepted loss", () => {
   const accepted = { ...FAILOVER, reason: "loss-accepted" };
-  expect(renderFailovers([{ ...accepted, loss: RESTORED_LOSS }])).toContain("loss-accepted (restore)");
+  expect(renderFailovers([{ ...accepted, loss: RESTORE_LOSS_TEXT }])).toContain("loss-accepted (restore)");
   expect(renderFailovers([{ ...accepted, loss: "some commits" }])).not.toContain("restore");
 });

@@ -3,8 +3,8 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { alertRules, DEFAULT_CHOICES, ruleFile } from "../../../../src/cli/monitoring/alert-rules.ts";
-import { TROUBLES, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
+import { alertRules, DEFAULT_RULE_OPTIONS, ruleFile } from "../../../../src/cli/monitoring/alert-rules.ts";
+import { PROBLEM_DEFINITIONS, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-rules-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -61,7 +61,11 @@ function seriesOf({ all = {}, by = {}, id = "a", job = id }: Story) {
   });
 }
 
-function promtool(tests: Readonly<Record<string, unknown>>, choices = DEFAULT_CHOICES, step = "1m"): void {
+function promtool(
+  tests: Readonly<Record<string, unknown>>,
+  choices = DEFAULT_RULE_OPTIONS,
+  step = "1m",
+): void {
   writeFileSync(join(directory, "rules.yml"), JSON.stringify(ruleFile(choices)));
   const file = {
     rule_files: ["rules.yml"],
@@ -88,7 +92,7 @@ function expectFiring(stories: readonly Story[], alerts: readonly string[], at =
       input_series: stories.flatMap(seriesOf),
       promql_expr_test: [{ expr, eval_time: at, exp_samples: samples }],
     },
-    DEFAULT_CHOICES,
+    DEFAULT_RULE_OPTIONS,
     step,
   );
 }
@@ -185,9 +189,12 @@ describe.skipIf(Bun.which("promtool") === null)(
       const measured = ["not-writable", "majority-lost", "no-failover", "member-unreachable"];
       const codes = WARNING_CODES.filter((code) => !measured.includes(code));
       const all = Object.fromEntries(
-        codes.map((code) => [`guacamole_warning{code="${code}",severity="${TROUBLES[code].severity}"}`, 2]),
+        codes.map((code) => [
+          `guacamole_warning{code="${code}",severity="${PROBLEM_DEFINITIONS[code].severity}"}`,
+          2,
+        ]),
       );
-      const names = alertRules(DEFAULT_CHOICES)
+      const names = alertRules(DEFAULT_RULE_OPTIONS)
         .filter(({ labels }) => codes.some((code) => code === labels["code"]))
         .map(({ alert }) => alert.slice("Guacamole".length));
       expect(names).toHaveLength(codes.length);
@@ -204,8 +211,8 @@ describe.skipIf(Bun.which("promtool") === null)(
       ["no-member-answers", DEAD, null, "https://m1:8008/remedies"],
       ["no-member-answers", DEAD, "https://wiki.example/db", "https://wiki.example/db"],
     ])("%s links to its remedy", (code, story, runbook, link) => {
-      const choices = { ...DEFAULT_CHOICES, runbook };
-      const { severity, meaning, remedy } = TROUBLES[code as keyof typeof TROUBLES];
+      const choices = { ...DEFAULT_RULE_OPTIONS, runbook };
+      const { severity, meaning, remedy } = PROBLEM_DEFINITIONS[code as keyof typeof PROBLEM_DEFINITIONS];
       const expected = {
         exp_labels: { cluster_name: "orders", cluster_id: "a", code, severity },
         exp_annotations: {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ParametersDocument } from "../../../../src/api/parameters/parameter-documents.ts";
-import { type Layer, notInForce } from "../../../../src/cli/parameters/not-in-force.ts";
+import { type Layer, notInEffectErrorOf } from "../../../../src/cli/parameters/not-in-force.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 
 const DIFFERS = { member: "m2", role: "standby", desired: "9MB", source: "default", isDrifting: true };
@@ -8,7 +8,10 @@ const FULL = { unapplied: [{ member: "m2", why: "configuring: ENOSPC" }] };
 
 function judge(value: object, others: Partial<ParametersDocument>, layer: Layer = {}) {
   const parameters = [{ name: "work_mem", members: [{ ...DIFFERS, pendingRestart: false, ...value }] }];
-  return notInForce({ drift: "correct", fileErrors: [], parameters, ...others } as ParametersDocument, layer);
+  return notInEffectErrorOf(
+    { drift: "correct", fileErrors: [], parameters, ...others } as ParametersDocument,
+    layer,
+  );
 }
 
 test("6: a member has not applied a value, or its removal", () => {

@@ -7,16 +7,16 @@ import { describeUnchosenMode } from "../../../../src/api/pooler/describe-modes.
 import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { ok } from "../../../../src/base/result.ts";
-import { TRANSACTION_POOLING_BREAKS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
+import { TRANSACTION_POOLING_CAVEATS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
 import {
   DEFAULT_POOLER,
   isModeChosen,
   modeOf,
   type PoolerSpec,
   poolerOf,
-  poolingOf,
+  poolerSpecForSupervisor,
 } from "../../../../src/cluster/pooler/pooler-spec.ts";
-import { resets } from "../../../../src/cluster/pooler/reset-default.ts";
+import { resetsConnections } from "../../../../src/cluster/pooler/reset-default.ts";
 import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
 import { decideFirstMode } from "../../../../src/decision/pooler/first-mode.ts";
 import { accepted } from "../../../support/applied-commands.ts";
@@ -75,7 +75,7 @@ test("status warns with the words of the command, until somebody chooses", async
   expect([err, out.includes(BREAKS)]).toEqual([`${BREAKS}\n`, false]);
   const after = await run("status");
   expect([after.code, after.out.includes(BREAKS)]).toEqual([before.code, false]);
-  expect(poolingOf(state().spec)).toEqual(STORED);
+  expect(poolerSpecForSupervisor(state().spec)).toEqual(STORED);
 });
 
 test("no warning without poolers, with a stored session, or while the choice cannot be stored", async () => {
@@ -92,24 +92,24 @@ test("no warning without poolers, with a stored session, or while the choice can
 test("an upgrade turns on no reset, and neither does a choice or a file that does not name it", async () => {
   const upgraded = (pooler: PoolerSpec) => {
     begin(pooler, 6);
-    expect(resets(state())).toBe(false);
+    expect(resetsConnections(state())).toBe(false);
     member.fake.state = accepted(state(), { kind: "raise-feature-level", level: 7 });
   };
   upgraded({ ...STORED, mode: "session" });
   expect((await run("pooler show")).out).not.toContain("reset");
   await apply(EXPORTED);
-  expect([stored().mode, resets(state())]).toEqual(["transaction", false]);
+  expect([stored().mode, resetsConnections(state())]).toEqual(["transaction", false]);
   upgraded(STORED);
   for (const command of ["status", "pooler show"])
     expect((await run(command)).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
   expect((await run("spec export")).out).not.toContain("reset");
   expect((await set("--mode transaction")).out).toContain(wording("no-reset-between-clients"));
   await apply("pooler: { poolSize: 31 }");
-  expect([stored().poolSize, resets(state())]).toEqual([31, false]);
+  expect([stored().poolSize, resetsConnections(state())]).toEqual([31, false]);
   expect((await set("--reset yes")).err).toContain(wording("set-ends-with-its-transaction"));
   await set("--pool-size 32");
   expect((await run("spec export")).out).toContain("reset: true");
-  expect(resets(state())).toBe(true);
+  expect(resetsConnections(state())).toBe(true);
 });
 
 test("sizes, exports and answers that are sent back choose nothing", async () => {
@@ -202,7 +202,7 @@ test("the logins of a rotated password have their role's mode", () => {
   const logins = { newest: "a", previous: { login: "self", until: "" } } as const;
   const declared: DeclaredSpec = { revision: 1, roles: { app: { since: 1, logins } } };
   const roles = { app: { mode: "session" }, web: { mode: "session" } } as const;
-  const pooling = poolingOf({ declared, pooler: { ...STORED, roles } });
+  const pooling = poolerSpecForSupervisor({ declared, pooler: { ...STORED, roles } });
   expect(["app_a", "app_b", "web_a"].map((name) => modeOf(pooling, name))).toEqual([
     "session",
     "session",

@@ -47,7 +47,9 @@ describe("a key without a value", () => {
   });
 
   test("is named each time, also in braces", () => {
-    const { message, others } = refusalOf("declared: {databases: {a: {extensions: {b, c}}}}\naccess:");
+    const { message, furtherErrors: others } = refusalOf(
+      "declared: {databases: {a: {extensions: {b, c}}}}\naccess:",
+    );
     expect([message, ...others].map((each) => each.split(" ")[3])).toEqual([
       "declared.databases.a.extensions.b",
       "declared.databases.a.extensions.c",

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import {
-  type Connecting,
+  type ConnectionRequest,
   connectionString,
   quoteForShell,
 } from "../../../../src/cli/status/connection-string.ts";
@@ -35,7 +35,7 @@ test("dsn names every host that has PostgreSQL", async () => {
 });
 
 const LIMITS = "keepalives_idle=2 keepalives_interval=1 keepalives_count=8 tcp_user_timeout=10000";
-const cases: readonly [Connecting, string][] = [
+const cases: readonly [ConnectionRequest, string][] = [
   [
     { user: "o'neil@x", database: "a/b c", role: "standby", format: "uri" },
     "postgresql://o'neil%40x@10.0.0.1:5432,[fd00::2]:5433/a%2Fb%20c?target_session_attrs=prefer-standby",

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { planCertificates } from "../../../../src/cluster/adopt/certificates.ts";
-import type { Takeover, TakeoverHost } from "../../../../src/cluster/adopt/host.ts";
+import type { Adoption, AdoptionHost } from "../../../../src/cluster/adopt/host.ts";
 import type { FormerTls } from "../../../../src/cluster/adopt/tls-facts.ts";
-import type { OwnTlsInUse } from "../../../../src/cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../../../src/cluster/identity/own-tls.ts";
 import { NO_TLS, setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -16,7 +16,7 @@ const FORMER: FormerTls = {
   issuer: "CN=Company",
   authorities: ["aa"],
 };
-const OFFERED: OwnTlsInUse = {
+const OFFERED: CustomTlsInUse = {
   shown: { issuer: "CN=Company", endsAtMs: 1 },
   clientAuthorities: [{ sha256: "aa", endsAtMs: 1 }],
   hasClientRevocations: false,
@@ -25,16 +25,16 @@ const BY_CERTIFICATE = "hostssl all app all cert\n";
 const BY_PASSWORD = "host all all all scram-sha-256\n";
 
 /** m1 has the server, and the others are empty. */
-function takeoverWith(former: Partial<FormerTls>, hba: string, offered?: Partial<OwnTlsInUse>): Takeover {
+function takeoverWith(former: Partial<FormerTls>, hba: string, offered?: Partial<CustomTlsInUse>): Adoption {
   const tls = offered === undefined ? NO_TLS : { ...NO_TLS, offered: { ...OFFERED, ...offered } };
   const facts = [{ tls: { ...tls, former: { ...FORMER, ...former } } }, { tls }, { tls }];
   const takeover = takeoverOf({ hba, settings: [setting("ssl", "on")] }, [null, null], facts);
-  const asking = (host: TakeoverHost): TakeoverHost =>
+  const asking = (host: AdoptionHost): AdoptionHost =>
     offered === undefined ? host : { ...host, member: { ...host.member, asksPassword: true } };
   return { ...takeover, primary: asking(takeover.primary), others: takeover.others.map(asking) };
 }
 
-const warningsOf = (takeover: Takeover) => planCertificates(takeover).warnings?.join("\n");
+const warningsOf = (takeover: Adoption) => planCertificates(takeover).warnings?.join("\n");
 
 test("a server without TLS gets it, and nobody is warned", () => {
   const { changes = [], warnings, obstacles } = planCertificates(takeoverOf());

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { planTakeover as plan } from "../../../../src/cluster/adopt/plan.ts";
+import { planAdoption as plan } from "../../../../src/cluster/adopt/plan.ts";
 import { EXISTING, setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";

@@ -1,16 +1,16 @@
 import { describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
-import { needsOf, planEquipment } from "../../../../src/cluster/adopt/equipment.ts";
+import { dataRequirementsOf, planPrerequisites } from "../../../../src/cluster/adopt/equipment.ts";
 import type { ExistingParameter } from "../../../../src/cluster/adopt/existing-server.ts";
-import type { OwnSettings, Takeover } from "../../../../src/cluster/adopt/host.ts";
+import type { Adoption, PlannedHostSettings } from "../../../../src/cluster/adopt/host.ts";
 import { planParameters } from "../../../../src/cluster/adopt/parameters.ts";
 import { differingNames } from "../../../../src/supervisor/adopt/environment.ts";
-import { readEquipment } from "../../../../src/supervisor/adopt/host-facts.ts";
+import { readPrerequisites } from "../../../../src/supervisor/adopt/host-facts.ts";
 import { setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
-const OWN: OwnSettings = {
+const OWN: PlannedHostSettings = {
   defaults: { max_slot_wal_keep_size: "4GB" },
   primary: { port: "5432", listen_addresses: "0.0.0.0", unix_socket_directories: "/run/postgresql" },
   standby: {},
@@ -31,7 +31,7 @@ const settings = (values: Record<string, string>) => ({
   settings: Object.entries(values).map(([name, value]) => setting(name, value)),
 });
 
-function layersOf(takeover: Takeover) {
+function layersOf(takeover: Adoption) {
   const { cluster, members = {} } =
     planParameters(takeover).spec?.(takeover.state.spec).postgres?.parameters ?? {};
   return { cluster, members: takeover.state.members.map(({ id }) => members[id]) };
@@ -68,7 +68,7 @@ describe("the parameters of a takeover", () => {
   });
 
   test("keep WAL without a limit where there are slots; elsewhere the limit is named", () => {
-    const limits = (slots: Takeover["server"]["slots"]) =>
+    const limits = (slots: Adoption["server"]["slots"]) =>
       planParameters(
         takeoverOf({ slots, parameters: [UNLIMITED] }, [null, null], [{ own: OWN }]),
       ).changes?.filter(({ subject }) => subject === UNLIMITED.name);
@@ -116,10 +116,10 @@ test("of the former server's environment only names are told, and only those tha
 
 test("a host that lacks an extension, or a place for a tablespace's copy, is an obstacle", async () => {
   const server = { extensions: ["postgis", "gone"], tablespaces: ["fast (/dev/null/a (b))"] };
-  const { directories } = needsOf(takeoverOf(server).server);
-  const unknown = await readEquipment(ok({ binDirectory: "/nowhere" }), "/nowhere", directories);
+  const { directories } = dataRequirementsOf(takeoverOf(server).server);
+  const unknown = await readPrerequisites(ok({ binDirectory: "/nowhere" }), "/nowhere", directories);
   const facts = [["postgis"], [], null].map((extensions) => ({ equipment: { ...unknown, extensions } }));
-  expect(planEquipment(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
+  expect(planPrerequisites(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
     expect.stringContaining(wording("lacks-extensions", "m2", "postgis")),
     expect.stringContaining(wording("cannot-keep-its-copies", "m3", "/dev/null/a (b)")),
   ]);

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { planDurability } from "../../../../src/cluster/adopt/durability.ts";
-import { planFollowing } from "../../../../src/cluster/adopt/following.ts";
-import type { HostFacts, Takeover } from "../../../../src/cluster/adopt/host.ts";
+import { planUpstreamsAndDelays } from "../../../../src/cluster/adopt/following.ts";
+import type { Adoption, HostFacts } from "../../../../src/cluster/adopt/host.ts";
 import type { PatroniFacts } from "../../../../src/cluster/adopt/patroni/facts.ts";
 import { planPatroni } from "../../../../src/cluster/adopt/patroni/plan.ts";
 import {
@@ -51,7 +51,7 @@ function patroniOf(host: number, dynamic: Section, local: Section = {}): Patroni
 }
 
 /** A primary and two standbys. */
-function three(factsOf: (host: number) => Partial<HostFacts>): Takeover {
+function three(factsOf: (host: number) => Partial<HostFacts>): Adoption {
   const facts = [1, 2, 3].map((host) => ({ replication: replicationOn(host), ...factsOf(host) }));
   return takeoverOf({}, [{}, {}], facts);
 }
@@ -60,7 +60,7 @@ const plain = (...own: readonly Partial<ReplicationFacts>[]) =>
   three((host) => ({ replication: replicationOn(host, own[host - 1]) }));
 const underPatroni = (dynamic: Section, ...locals: readonly Section[]) =>
   three((host) => ({ patroni: patroniOf(host, dynamic, locals[host - 1]) }));
-const durabilityOf = (takeover: Takeover) => planDurability(takeover).spec?.(takeover.state.spec).durability;
+const durabilityOf = (takeover: Adoption) => planDurability(takeover).spec?.(takeover.state.spec).durability;
 const quorum = (synchronousStandbys: number, onQuorumLoss: "block" | "degrade"): Durability => ({
   mode: "quorum",
   synchronousStandbys,
@@ -126,7 +126,7 @@ describe("durability", () => {
 
   const barman = sender(2, { name: "barman", isStandby: false, isSynchronous: true });
   const unreadable = { ...patroniOf(1, {}), dynamic: err("it is damaged") };
-  test.each<[string, Takeover]>([
+  test.each<[string, Adoption]>([
     [
       wording("synchronous-standby-is-not-member", "barman", "10.0.0.2"),
       plain({ synchronousStandbyNames: "barman", senders: [barman] }),
@@ -150,7 +150,7 @@ describe("durability", () => {
 
   test("is what the operator chose, by option or before", () => {
     const takeover = underPatroni({});
-    const chosen: Takeover = { ...takeover, choices: { durability: "quorum" } };
+    const chosen: Adoption = { ...takeover, choices: { durability: "quorum" } };
     expect(durabilityOf(chosen)).toEqual(DEFAULT_QUORUM);
     const said = planDurability(chosen).warnings?.[0];
     expect(said).toContain(wording("your-choice"));
@@ -221,12 +221,12 @@ test("permanent slots and members' slots have Patroni's names", () => {
 });
 
 describe("standbys", () => {
-  const replicationOf = (takeover: Takeover) =>
-    planFollowing(takeover).spec?.(takeover.state.spec).replication;
+  const replicationOf = (takeover: Adoption) =>
+    planUpstreamsAndDelays(takeover).spec?.(takeover.state.spec).replication;
 
   test("that follow the primary add nothing to the spec", () => {
     expect(replicationOf(plain())).toBeUndefined();
-    expect(planFollowing(plain()).warnings).toEqual([]);
+    expect(planUpstreamsAndDelays(plain()).warnings).toEqual([]);
   });
 
   test("go on following each other, by what streams or by Patroni's tag", () => {
@@ -240,9 +240,11 @@ describe("standbys", () => {
   test("keep their delay, which needs an archive", () => {
     const late = { replication: replicationOn(3, { delayMs: 60_000 }) };
     const facts = [{ replication: replicationOn(1) }, { replication: replicationOn(2) }, late];
-    expect(planFollowing(takeoverOf({}, [{}, {}], facts)).obstacles?.join()).toContain("restore_command");
+    expect(planUpstreamsAndDelays(takeoverOf({}, [{}, {}], facts)).obstacles?.join()).toContain(
+      "restore_command",
+    );
     const archived = takeoverOf({}, [{}, { settings: [setting("restore_command", "cp /a/%f %p")] }], facts);
-    expect(planFollowing(archived).obstacles).toEqual([]);
+    expect(planUpstreamsAndDelays(archived).obstacles).toEqual([]);
     expect(replicationOf(archived)).toEqual({ delays: { m3: { ms: 60_000 } } });
   });
 });

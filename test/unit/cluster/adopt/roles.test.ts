@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { sumOf } from "../../../../src/cluster/adopt/part.ts";
+import { combineParts } from "../../../../src/cluster/adopt/part.ts";
 import { planRoles } from "../../../../src/cluster/adopt/roles.ts";
 import { LINK_ROLE } from "../../../../src/cluster/site/link.ts";
 import { accessOf } from "../../../support/adopt/slots-and-rules.ts";
@@ -18,7 +18,7 @@ test("the plan has the rules for the poolers' role if there are poolers", () => 
 test("somebody else's role with the link's name is an obstacle, and that of an earlier link is dropped", () => {
   const planned = (isAsOurs: boolean) => {
     const access = { ...accessOf(""), roles: [{ name: LINK_ROLE, isAsOurs }] };
-    return sumOf([planRoles(takeoverOf({}, [], [{ access }]))]);
+    return combineParts([planRoles(takeoverOf({}, [], [{ access }]))]);
   };
   expect(planned(false).obstacles).toEqual([
     expect.stringContaining(verbatim(`ALTER ROLE "${LINK_ROLE}" RENAME TO`)),

@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { dirname, resolve } from "node:path";
 import { ok } from "../../../../src/base/result.ts";
 import type { AccessFacts } from "../../../../src/cluster/adopt/access-facts.ts";
-import { sumOf } from "../../../../src/cluster/adopt/part.ts";
-import { shownRule } from "../../../../src/cluster/adopt/read-rules.ts";
+import { combineParts } from "../../../../src/cluster/adopt/part.ts";
+import { displayedRule } from "../../../../src/cluster/adopt/read-rules.ts";
 import { resolveRules } from "../../../../src/cluster/adopt/resolve-rules.ts";
 import { planRules } from "../../../../src/cluster/adopt/rules.ts";
 import type { AccessSpec } from "../../../../src/cluster/hba/hba-rule.ts";
@@ -19,9 +19,9 @@ function planned(hosts: readonly AccessFacts[], present?: AccessSpec) {
     hosts.map((access) => ({ access })),
   );
   const spec = { ...seen.state.spec, ...(present === undefined ? {} : { access: present }) };
-  const plan = sumOf([planRules({ ...seen, state: { ...seen.state, spec } })]);
+  const plan = combineParts([planRules({ ...seen, state: { ...seen.state, spec } })]);
   const { access } = plan.spec(spec);
-  const rules = access?.hba.map((rule) => [...(rule.members ?? []), shownRule(rule)].join(": "));
+  const rules = access?.hba.map((rule) => [...(rule.members ?? []), displayedRule(rule)].join(": "));
   const said = (subject: string) =>
     plan.changes
       .filter((each) => each.subject.startsWith(subject))

@@ -4,12 +4,12 @@ import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err } from "../../../../src/base/result.ts";
 import { planConsumers } from "../../../../src/cluster/adopt/consumers.ts";
 import type { HostFacts } from "../../../../src/cluster/adopt/host.ts";
-import { sumOf } from "../../../../src/cluster/adopt/part.ts";
+import { combineParts } from "../../../../src/cluster/adopt/part.ts";
 import type { FoundSlot, SlotFacts } from "../../../../src/cluster/adopt/slot-facts.ts";
 import { planSlots } from "../../../../src/cluster/adopt/slots.ts";
 import { planStandbys } from "../../../../src/cluster/adopt/standbys.ts";
-import { droppedSlotsWith } from "../../../../src/cluster/replication/apply-slots.ts";
-import { isAwaited } from "../../../../src/cluster/replication/replication-slots.ts";
+import { droppedSlotsAtInitialization } from "../../../../src/cluster/replication/apply-slots.ts";
+import { isNeededForAdoption } from "../../../../src/cluster/replication/replication-slots.ts";
 import { historyOf, SLOTS } from "../../../support/adopt/slots-and-rules.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
@@ -50,7 +50,7 @@ function planned(hosts: readonly Partial<HostFacts>[], version = "17.10", featur
   const seen = takeoverOf({ version }, [{}, {}], hosts);
   const takeover = { ...seen, state: { ...seen.state, featureLevel } };
   const { state } = takeover;
-  const plan = sumOf([planSlots(takeover), planConsumers(takeover)]);
+  const plan = combineParts([planSlots(takeover), planConsumers(takeover)]);
   const nameOf = (id: string) => state.members.find((member) => member.id === id)?.name;
   const dropped = plan.formerSlots.map(
     ({ name, memberIds, isCopy }) => `${name} ${isCopy ? "on" : "after"} ${memberIds.map(nameOf).join()}`,
@@ -103,14 +103,14 @@ describe("physical slots at a takeover", () => {
 
   test("stay until their member streams, and only those of the last attempt go", () => {
     const { state, formerSlots } = planned([host(1, [slot("two", "10.0.0.2")]), host(2, [], "two")]);
-    const { droppedSlots = [] } = droppedSlotsWith(state, formerSlots);
+    const { droppedSlots = [] } = droppedSlotsAtInitialization(state, formerSlots);
     const awaited = (data: "none" | "ready") =>
       droppedSlots.map((each) =>
-        isAwaited({ members: state.members.map((member) => ({ ...member, data })) }, each),
+        isNeededForAdoption({ members: state.members.map((member) => ({ ...member, data })) }, each),
       );
     expect([awaited("none"), awaited("ready")]).toEqual([[true], [false]]);
-    expect(droppedSlotsWith({ ...state, droppedSlots })).toEqual({ droppedSlots: [] });
-    expect(droppedSlotsWith(state)).toEqual({});
+    expect(droppedSlotsAtInitialization({ ...state, droppedSlots })).toEqual({ droppedSlots: [] });
+    expect(droppedSlotsAtInitialization(state)).toEqual({});
   });
 
   test("are left to people while members of an earlier release may be there", () => {
@@ -154,7 +154,7 @@ describe("logical slots at a takeover", () => {
       [{}, null],
       [host(1, [], null, off), host(2, [], null, off)],
     );
-    const { changes, spec } = sumOf([planConsumers(takeover)]);
+    const { changes, spec } = combineParts([planConsumers(takeover)]);
     const named = changes.filter(
       ({ subject, after }) => subject === "hot_standby_feedback" && after === "on",
     );

@@ -2,12 +2,12 @@ import { expect, test } from "bun:test";
 import { describeUnconfirmed } from "../../../../src/api/monitoring/describe-unconfirmed.ts";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { liveIn } from "../../../../src/cluster/backup/drill.ts";
+import { partsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import { recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
-import { type Link, NO_STANDING } from "../../../../src/cluster/site/link.ts";
+import { type Link, NO_SITE_DECISIONS } from "../../../../src/cluster/site/link.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, timeline } from "../../../support/situation.ts";
@@ -28,8 +28,8 @@ const SPEC: ClusterSpec = {
   },
   declared: { revision: 1, databases: { shop: { since: 1, subscriptions: { feed: null } } } },
 };
-const theirs = { ...NO_STANDING, servedAt: 0 };
-const LINK: Link = { id: "l", secret: "s", isFirst: true, other: null, own: NO_STANDING, theirs };
+const theirs = { ...NO_SITE_DECISIONS, servedAt: 0 };
+const LINK: Link = { id: "l", secret: "s", isFirst: true, other: null, own: NO_SITE_DECISIONS, theirs };
 const token = (name: string, expiresAtMs = Number.MAX_SAFE_INTEGER) =>
   ({ id: name, name, secretHash: name, scope: "admin", createdAtMs: 1, expiresAtMs }) as const;
 
@@ -55,7 +55,7 @@ const DRILL = fromBackup({ isDrill: true });
 const codesOf = (state: ClusterState) => describeUnconfirmed(state).map(({ code }) => code);
 
 test("a drill has nothing that acts on the living cluster, and the rest of the spec", () => {
-  expect(liveIn(SPEC)).toEqual(
+  expect(partsForbiddenInDrill(SPEC)).toEqual(
     expect.arrayContaining([
       "backups",
       "postgres.drift",
@@ -63,7 +63,7 @@ test("a drill has nothing that acts on the living cluster, and the rest of the s
       wording("subscriptions-of", "shop"),
     ]),
   );
-  expect(liveIn(DRILL.spec)).toEqual([]);
+  expect(partsForbiddenInDrill(DRILL.spec)).toEqual([]);
   expect([DRILL.isDrill, DRILL.link, DRILL.formerClusters]).toEqual([true, undefined, undefined]);
   for (const role of ["primary", "standby"] as const)
     expect(parametersOf(DRILL.spec.postgres?.parameters, id("m4"), role)).toMatchObject({

@@ -1,8 +1,12 @@
 /** What counts as restorable after rehearsals have failed, and which backup a restore takes. */
 import { expect, test } from "bun:test";
-import { standingsOf } from "../../../../src/cluster/backup/faults.ts";
+import { assessBackups } from "../../../../src/cluster/backup/faults.ts";
 import { expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
-import { type Copy, chooseForRestore, LATEST } from "../../../../src/decision/backup/choose-copy.ts";
+import {
+  type BackupOnHost,
+  chooseForRestore,
+  LATEST_TARGET,
+} from "../../../../src/decision/backup/choose-copy.ts";
 import { backupAt, DAY, rehearsed, stateWith } from "../../../support/backup/kept-backups.ts";
 
 const BACKUPS = [1, 2, 3, 4].map((day) => backupAt(day * DAY));
@@ -10,14 +14,14 @@ const BACKUPS = [1, 2, 3, 4].map((day) => backupAt(day * DAY));
 /** The backup of a restore to the present with its trust, and the days whose backups count for the range. */
 function outcome(story: string, backups = BACKUPS): readonly [string, string] {
   const state = stateWith({}, { jobs: { rehearsal: rehearsed(story) } });
-  const copies = backups.map((backup) => ({ backup }) as Copy);
+  const copies = backups.map((backup) => ({ backup }) as BackupOnHost);
   const chosen = chooseForRestore(
     state,
     copies,
-    { aim: LATEST, expected: expectationOf(state, LATEST, null) },
+    { aim: LATEST_TARGET, expected: expectationOf(state, LATEST_TARGET, null) },
     null,
   );
-  const restorable = standingsOf(state, backups).filter(({ isRestorable }) => isRestorable);
+  const restorable = assessBackups(state, backups).filter(({ isRestorable }) => isRestorable);
   return [
     `${chosen?.backup.name} ${chosen?.trust}`,
     restorable.map(({ backup }) => backup.endedAtMs / DAY).join(""),

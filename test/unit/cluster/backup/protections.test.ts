@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { defined } from "../../../../src/base/assert.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
-import { endedProtections } from "../../../../src/cluster/backup/protections.ts";
+import { lostProtections } from "../../../../src/cluster/backup/protections.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { ParameterLayers } from "../../../../src/cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
@@ -25,7 +25,7 @@ const specOf = (parameters: ParameterLayers, backups: BackupsSpec = {}): Cluster
   postgres: { parameters },
   backups,
 });
-const ended = (before: ClusterSpec, after: ClusterSpec) => endedProtections(stateOf({ spec: before }), after);
+const ended = (before: ClusterSpec, after: ClusterSpec) => lostProtections(stateOf({ spec: before }), after);
 const endsArchive = (before: ParameterLayers, after: ParameterLayers) =>
   ended(specOf(before), specOf(after)).includes("archive");
 const withCommand = (archive_command: string) => ({ cluster: { ...ON, archive_command } });

@@ -1,9 +1,17 @@
 /** Which history and backup a restore takes, and which results it refuses (`roadmap/0020-restores.md`). */
 import { describe, expect, test } from "bun:test";
-import { type Aim, chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
-import { whyShort, whyWrong } from "../../../../src/cluster/backup/restore-result.ts";
+import {
+  chooseBackup,
+  expectationOf,
+  type ParsedTarget,
+} from "../../../../src/cluster/backup/restore-plan.ts";
+import { whyIncompleteRecovery, whyWrongRecovery } from "../../../../src/cluster/backup/restore-result.ts";
 import type { Lineage } from "../../../../src/cluster/state.ts";
-import { commandOutputIn, failureIn, resultIn } from "../../../../src/postgres/backup/recovery-log.ts";
+import {
+  commandOutputIn,
+  describeRecoveryFailure,
+  recoveryResultIn,
+} from "../../../../src/postgres/backup/recovery-log.ts";
 import { position, timeline } from "../../../support/first-release/life.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { reignOf, stateOf } from "../../api/fixture.ts";
@@ -25,8 +33,8 @@ const STATE = stateOf({
   replacedHistories: [{ ...FIRST, untilMs: 9_000 }],
   failovers: [{ loss: null, atMs: 5_000 }, restored] as never,
 });
-const time = (atMs: number): Aim => ({ kind: "time", value: "", atMs });
-const LATEST: Aim = { kind: "latest", value: "" };
+const time = (atMs: number): ParsedTarget => ({ kind: "time", value: "", atMs });
+const LATEST: ParsedTarget = { kind: "latest", value: "" };
 
 describe("the history (R1)", () => {
   test("of a time is the one that was the cluster's then", () => {
@@ -76,7 +84,7 @@ test("the backup is the newest of that history from before the target", () => {
     backup("c", 4_000, 1, 400),
     backup("d", 6_000, 2, 600),
   ];
-  const chosen = (aim: Aim, history: Lineage, fromWal: string | null = null) =>
+  const chosen = (aim: ParsedTarget, history: Lineage, fromWal: string | null = null) =>
     chooseBackup(backups, aim, history, fromWal)?.name;
   expect([time(999), time(1_000), time(5_000), time(7_000)].map((aim) => chosen(aim, FIRST))).toEqual([
     undefined,
@@ -115,7 +123,7 @@ describe("a result", () => {
     [{ endWal: wal(1, 7) }, wording("which-timeline-had-left-before", "2")],
     [{ endWal: wal(1, 4), ancestors: lineage(5, [1, 500], [2, 450]).ancestors }, null],
   ])("with %j is wrong: %j (R1)", (over, why) => {
-    expect(whyWrong(EXPECTED, { ...GOOD, ...over })).toEqual(
+    expect(whyWrongRecovery(EXPECTED, { ...GOOD, ...over })).toEqual(
       why === null ? null : expect.stringContaining(why),
     );
   });
@@ -129,7 +137,7 @@ describe("a result", () => {
     [{ lastWal: wal(2, 7), endLsn: position(2, 701).lsn }, {}, wording("but-cluster-wal-goes-up")],
     [{}, { hasReachedTarget: false }, wording("target-was-not-reached")],
   ])("for %j with %j is short: %j (R2)", (expected, over, why) => {
-    expect(whyShort(expected, { ...GOOD, ...over })).toEqual(
+    expect(whyIncompleteRecovery(expected, { ...GOOD, ...over })).toEqual(
       why === null ? null : expect.stringContaining(why),
     );
   });
@@ -144,9 +152,11 @@ test("the words of restore_command are kept apart from PostgreSQL's (R7)", () =>
     own("FATAL:  recovery ended before configured recovery target was reached"),
     "tool FATAL:  the key hunter2 is refused",
   ].join("\n");
-  expect(failureIn(log, "")).toBe(verbatim("recovery ended before configured recovery target was reached"));
+  expect(describeRecoveryFailure(log, "")).toBe(
+    verbatim("recovery ended before configured recovery target was reached"),
+  );
   expect(commandOutputIn(log)).toBe("tool FATAL:  the key hunter2 is refused\n");
-  expect(resultIn(log)).toEqual({
+  expect(recoveryResultIn(log)).toEqual({
     endWal: wal(1, 3),
     highestWal: wal(1, 3),
     lastCommitMs: Date.parse("2027-01-31T14:02:59.500Z"),

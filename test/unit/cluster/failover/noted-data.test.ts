@@ -1,12 +1,16 @@
 /** Other data in the place of a member's: what shows that it is not what the member had, and what a server does by itself. */
 import { describe, expect, test } from "bun:test";
-import { type FoundData, type NotedData, whyOther } from "../../../../src/cluster/failover/noted-data.ts";
+import {
+  type FoundData,
+  findDataMismatch,
+  type RecordedData,
+} from "../../../../src/cluster/failover/noted-data.ts";
 import { CLUSTER_ID } from "../../../support/postgres/postgres-farm.ts";
 import { epoch, lsn, SYSTEM, timeline } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const parent = { timeline: timeline(2), endLsn: lsn(50) };
-const NOTED: NotedData = {
+const NOTED: RecordedData = {
   systemIdentifier: SYSTEM,
   checkpoint: { timeline: timeline(3), lsn: lsn(100) },
   beganAt: lsn(50),
@@ -16,8 +20,8 @@ const NOTED: NotedData = {
   walEpoch: epoch(4),
   page: { lsn: lsn(104), hash: "ours" },
 };
-const STANDBY: NotedData = { ...NOTED, isPrimary: false };
-const WITH_TAIL: NotedData = { ...NOTED, tail: { lsn: lsn(112), bytes: 4, hash: "our last" } };
+const STANDBY: RecordedData = { ...NOTED, isPrimary: false };
+const WITH_TAIL: RecordedData = { ...NOTED, tail: { lsn: lsn(112), bytes: 4, hash: "our last" } };
 const SAME: FoundData = {
   ...NOTED,
   ancestors: [parent],
@@ -35,7 +39,7 @@ const LATER: FoundData = {
   newestTimeline: timeline(4),
   ancestors: [parent, { timeline: timeline(3), endLsn: lsn(120) }],
 };
-const GUARDED: NotedData = { ...NOTED, hasSentinel: true, server: "70 1700000000" };
+const GUARDED: RecordedData = { ...NOTED, hasSentinel: true, server: "70 1700000000" };
 const RESET: FoundData = {
   ...SAME,
   checkpoint: { timeline: timeline(3), lsn: lsn(130) },
@@ -49,7 +53,7 @@ const at = (number: number, position: number): Partial<FoundData> => ({
 });
 
 describe("a server's own data", () => {
-  test.each<readonly [string, NotedData | null, FoundData]>([
+  test.each<readonly [string, RecordedData | null, FoundData]>([
     ["as it was", NOTED, SAME],
     ["a primary that went on", NOTED, { ...SAME, ...at(3, 130) }],
     ["a primary that starts as a standby", NOTED, { ...SAME, isPrimary: false }],
@@ -83,12 +87,12 @@ describe("a server's own data", () => {
       { ...SAME, ...at(3, 130), redoLsn: lsn(128), pages: [] },
     ],
   ])("%s", (_what, noted, found) => {
-    expect(whyOther(noted, found, "own")).toBeNull();
+    expect(findDataMismatch(noted, found, "own")).toBeNull();
   });
 });
 
 describe("other data", () => {
-  test.each<readonly [string, NotedData | null, FoundData, string]>([
+  test.each<readonly [string, RecordedData | null, FoundData, string]>([
     ["a backup that is still to be recovered", null, { ...SAME, isToRecover: true }, "recovery.signal"],
     ["of an earlier time", NOTED, { ...SAME, ...at(3, 90) }, wording("it-lacks-wal-up-to", "3:0/64")],
     [
@@ -152,11 +156,11 @@ describe("other data", () => {
       "it was so",
     ],
   ])("%s", (_what, noted, found, why) => {
-    expect(whyOther(noted, found, "own")?.why).toContain(why);
+    expect(findDataMismatch(noted, found, "own")?.why).toContain(why);
   });
 
   test("is marked for its start only if that removes the signs: a copy that lacks WAL may still be completed", () => {
-    expect(whyOther(STANDBY, SAME)?.isFading).toBe(true);
-    expect(whyOther(NOTED, { ...SAME, pages: [] })?.isFading).toBe(false);
+    expect(findDataMismatch(STANDBY, SAME)?.isFading).toBe(true);
+    expect(findDataMismatch(NOTED, { ...SAME, pages: [] })?.isFading).toBe(false);
   });
 });

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { electionMsOf, patienceOf } from "../../../../src/cluster/failover/patience.ts";
+import { electionMsOf, failureTimeoutsOf } from "../../../../src/cluster/failover/patience.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { stopBudgetMs } from "../../../../src/supervisor/failover/lease.ts";
 
 test("lan has the times that were released", () => {
-  expect(patienceOf(DEFAULT_SPEC)).toMatchObject({
+  expect(failureTimeoutsOf(DEFAULT_SPEC)).toMatchObject({
     hostMs: 1_000,
     diskMs: 3_000,
     frozenMs: 700,
@@ -17,13 +17,16 @@ test("lan has the times that were released", () => {
 });
 
 test.each([1_000, 6_500, 60_000])("no limit is shorter than a patience of %d ms", (suspectMs) => {
-  const patience = patienceOf({ ...NEW_CLUSTER_SPEC, timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs } });
-  const { hearsayMs: _endsNothing, ...limits } = patience;
+  const patience = failureTimeoutsOf({
+    ...NEW_CLUSTER_SPEC,
+    timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs },
+  });
+  const { relayedContactMs: _endsNothing, ...limits } = patience;
   expect(Object.entries(limits).filter(([, ms]) => ms < suspectMs)).toEqual([]);
 });
 
 test("the limit for disks reaches all that a stalled disk stops, and no dead host", () => {
-  const patience = patienceOf({
+  const patience = failureTimeoutsOf({
     ...NEW_CLUSTER_SPEC,
     failover: { ...DEFAULT_FAILOVER, diskStallMs: 60_000 },
   });
@@ -31,7 +34,10 @@ test("the limit for disks reaches all that a stalled disk stops, and no dead hos
 });
 
 test("suspectMs reaches all that a lost network stops, also without the patience", () => {
-  const patience = patienceOf({ ...DEFAULT_SPEC, timing: { ...DEFAULT_SPEC.timing, suspectMs: 30_000 } });
+  const patience = failureTimeoutsOf({
+    ...DEFAULT_SPEC,
+    timing: { ...DEFAULT_SPEC.timing, suspectMs: 30_000 },
+  });
   expect(Math.min(patience.cutOffMs, patience.commitsMs, patience.streamMs, patience.leaseMs)).toBe(30_000);
 });
 

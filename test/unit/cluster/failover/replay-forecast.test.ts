@@ -1,11 +1,11 @@
 /** The rate of replay as a member measures it, and when the time that follows is a lasting trouble. */
 import { expect, test } from "bun:test";
 import {
+  describeForecast,
   forecastReplay,
-  meterReplay,
   type ReplayMeter,
-  withPace,
-  wordForecast,
+  updateReplayMeter,
+  withReplayRate,
 } from "../../../../src/cluster/failover/replay-forecast.ts";
 import { replayObjection } from "../../../../src/cluster/failover/replay-objection.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
@@ -24,8 +24,8 @@ function replaying() {
       [received, nowMs] = [received + writtenMb * MB, nowMs + 1_000];
       if (over.isPaused !== true) replayed = Math.min(received, replayed + 4 * MB);
       const seen = standby({ receivedLsn: lsn(received), replayedLsn: lsn(replayed), ...over });
-      meter = meterReplay(meter, seen, nowMs);
-      return withPace(seen, meter);
+      meter = updateReplayMeter(meter, seen, nowMs);
+      return withReplayRate(seen, meter);
     });
 }
 
@@ -44,7 +44,7 @@ test("only time in which replay had work counts, so neither a quiet primary nor 
 });
 
 test("a rate that is not known is said to be so", () => {
-  const [words] = replaying()(1, 128, { isPaused: true }).map(forecastReplay).map(wordForecast);
+  const [words] = replaying()(1, 128, { isPaused: true }).map(forecastReplay).map(describeForecast);
   expect(words).toEqual(recorded("has-mb-of-wal-left"));
 });
 
@@ -54,7 +54,7 @@ test("short bursts are never slow; a lasting backlog is, until it is nearly gone
     expect(slowOf([...run(1, 100), ...run(30, 0)])).not.toContain(true);
   const lasting = [...run(1, 28), ...run(40, 4)];
   expect(slowOf(lasting).at(-1)).toBe(true);
-  expect(lasting.map(forecastReplay).map(wordForecast).at(-1)).toContain(
+  expect(lasting.map(forecastReplay).map(describeForecast).at(-1)).toContain(
     wording("which-takes-about", wording("of-wal-left-to-replay", "24.0 MB"), "6 s"),
   );
   expect(lasting.map(replayObjection).at(-1)).toBeNull();

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Epoch } from "../../../../src/base/ids.ts";
-import { pauseOf } from "../../../../src/cluster/failover/write-pause.ts";
+import { writeDowntimeMsOf } from "../../../../src/cluster/failover/write-pause.ts";
 import type { FailoverRecord } from "../../../../src/cluster/state.ts";
 
 function record(number: number, atMs: number, detectionMs: number | null, afterMs?: number): FailoverRecord {
@@ -12,7 +12,8 @@ function record(number: number, atMs: number, detectionMs: number | null, afterM
   };
 }
 
-const pauses = (...records: readonly FailoverRecord[]) => records.map((each) => pauseOf(records, each));
+const pauses = (...records: readonly FailoverRecord[]) =>
+  records.map((each) => writeDowntimeMsOf(records, each));
 
 test("a pause has a part before the fence, and one after it", () => {
   expect(pauses(record(1, 5_000, 1_300, 500), record(2, 9_000, 0, 200))).toEqual([1_800, 200]);

@@ -4,7 +4,7 @@ import {
   checkExposure,
   entriesInForce,
   rulesInForce,
-  withTrust,
+  withUntrustedIndices,
 } from "../../../../src/cluster/hba/access-trust.ts";
 import type { AccessSpec, IdentMap } from "../../../../src/cluster/hba/hba-rule.ts";
 import { parseHba, parseIdent, renderRuleLine } from "../../../../src/cluster/hba/hba-text.ts";
@@ -21,7 +21,7 @@ const NOBODY = accessOf("");
 
 /** As PostgreSQL gets them, said by somebody without the scope `admin`. */
 function linesOf(hba: string, maps = "", powerful: typeof POWERFUL | null = POWERFUL): readonly string[] {
-  const said = withTrust(NOBODY, accessOf(hba, maps), false);
+  const said = withUntrustedIndices(NOBODY, accessOf(hba, maps), false);
   return rulesInForce(said, powerful).map(({ rule }) => renderRuleLine(rule).replace(/ +/g, " "));
 }
 
@@ -56,23 +56,27 @@ test("until privileged roles are known, everybody needs a password", () => {
 });
 
 test("a rule keeps its mark until an admin removes it and adds it again", () => {
-  const first = withTrust(NOBODY, accessOf("host all dba all trust"), true);
+  const first = withUntrustedIndices(NOBODY, accessOf("host all dba all trust"), true);
   expect(first.untrusted).toBeUndefined();
-  const second = withTrust(first, accessOf("host all app all trust\nhost all dba all trust"), false);
+  const second = withUntrustedIndices(
+    first,
+    accessOf("host all app all trust\nhost all dba all trust"),
+    false,
+  );
   expect(second.untrusted?.hba).toEqual([0]);
   // Sent back by an admin who changed something else.
-  const third = withTrust(second, accessOf("host all app all trust\nhost all x all md5"), true);
+  const third = withUntrustedIndices(second, accessOf("host all app all trust\nhost all x all md5"), true);
   expect(third.untrusted?.hba).toEqual([0]);
-  expect(withTrust(third, accessOf("host all x all md5"), true).untrusted).toBeUndefined();
+  expect(withUntrustedIndices(third, accessOf("host all x all md5"), true).untrusted).toBeUndefined();
   // An earlier version comes back with what was noted then.
-  expect(withTrust(NOBODY, second, true).untrusted?.hba).toEqual([0]);
+  expect(withUntrustedIndices(NOBODY, second, true).untrusted?.hba).toEqual([0]);
 });
 
 test("without admin, nobody removes what keeps privileged roles away from a rule", () => {
   const hba = ["host all +staff 10.1.0.0/16 reject", "host all app all md5", "host all all 10.0.0.0/8 trust"];
-  const present = withTrust(NOBODY, accessOf(hba.join("\n")), true);
+  const present = withUntrustedIndices(NOBODY, accessOf(hba.join("\n")), true);
   const isOpened = (...lines: readonly (string | undefined)[]) => {
-    const wanted = withTrust(present, accessOf(lines.join("\n")), false);
+    const wanted = withUntrustedIndices(present, accessOf(lines.join("\n")), false);
     return !checkExposure(present, wanted, POWERFUL).ok;
   };
   const [shut, app, open] = hba;
@@ -87,14 +91,18 @@ test("without admin, nobody removes what keeps privileged roles away from a rule
 
 test("without admin, entries of maps lead to no privileged role", () => {
   const rule = "local all all peer map=staff";
-  const present = withTrust(NOBODY, accessOf(rule, "staff root dba"), true);
-  const wanted = withTrust(present, accessOf(rule, "staff root dba\nstaff eve boss\nstaff eve app"), false);
+  const present = withUntrustedIndices(NOBODY, accessOf(rule, "staff root dba"), true);
+  const wanted = withUntrustedIndices(
+    present,
+    accessOf(rule, "staff root dba\nstaff eve boss\nstaff eve app"),
+    false,
+  );
   const usersOf = (entries: readonly IdentMap[]) => entries.map(({ databaseUser }) => databaseUser);
   expect(usersOf(entriesInForce(wanted, POWERFUL))).toEqual(["dba", "app"]);
   expect(usersOf(entriesInForce(wanted, null))).toEqual(["dba"]);
   expect(checkExposure(present, wanted, POWERFUL).ok).toBe(true);
   for (const entry of ["staff /^(.*)$ \\1", "staff eve all", "staff eve +staff", "staff eve /^b"]) {
-    const open = withTrust(present, accessOf(rule, `staff root dba\n${entry}`), false);
+    const open = withUntrustedIndices(present, accessOf(rule, `staff root dba\n${entry}`), false);
     expect(checkExposure(present, open, POWERFUL).ok).toBe(false);
     // An admin's rule that names such a map later opens nothing either.
     expect(rulesInForce(open, POWERFUL)[0]?.isApart).toBe(true);

@@ -3,11 +3,11 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { formatIpNetwork, parseIpNetwork, prefixOfMask } from "../../../../src/base/ip-network.ts";
 import { covers, defaultPosition, lintRules } from "../../../../src/cluster/hba/hba-lint.ts";
-import { type Attempt, matchRule } from "../../../../src/cluster/hba/hba-match.ts";
+import { type ConnectionAttempt, matchRule } from "../../../../src/cluster/hba/hba-match.ts";
 import {
+  accessForMembers,
   accessInForce,
   DEFAULT_RULES,
-  givenAccess,
   OWN_RULES,
   REPLICATION_ROLE,
 } from "../../../../src/cluster/hba/hba-own.ts";
@@ -278,7 +278,7 @@ describe("addresses", () => {
 });
 
 describe("the rule that matches a connection", () => {
-  const attempt = (changes: Partial<Attempt> = {}): Attempt => ({
+  const attempt = (changes: Partial<ConnectionAttempt> = {}): ConnectionAttempt => ({
     user: "app",
     database: "sales",
     isReplication: false,
@@ -287,7 +287,7 @@ describe("the rule that matches a connection", () => {
   });
   const met = (
     text: string,
-    changes: Partial<Attempt> = {},
+    changes: Partial<ConnectionAttempt> = {},
     memberOf: readonly string[] | null = null,
     major = 15,
   ) => matchRule(read(text), attempt(changes), { major, memberOf });
@@ -357,7 +357,7 @@ describe("guacamole's own rules", () => {
 
   test("require TLS from other hosts in a new cluster only", () => {
     const first = clusterState();
-    expect([givenAccess(first), accessInForce(first).hba]).toEqual([undefined, DEFAULT_RULES]);
+    expect([accessForMembers(first), accessInForce(first).hba]).toEqual([undefined, DEFAULT_RULES]);
     const { hba } = accessInForce({ ...first, requiresTls: true });
     expect(hba.flatMap((rule) => checkRule(rule).ok)).toEqual([true, true, true, true]);
     expect(lintRules(hba, 15)).toEqual([]);
@@ -378,7 +378,7 @@ describe("guacamole's own rules", () => {
       ...OWN_RULES,
       ...read("host all all all reject\nlocal all all reject\nhost replication all all trust"),
     ];
-    const meets = (changes: Partial<Attempt>) => {
+    const meets = (changes: Partial<ConnectionAttempt>) => {
       const attempt = { user: "x", database: "x", isReplication: false, network: null, ...changes };
       const { index } = matchRule(rules, attempt, { major: 15, memberOf: [] });
       return index === null ? null : rules[index]?.method;

@@ -2,11 +2,11 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import type { HbaRule } from "../../../../src/cluster/hba/hba-rule.ts";
 import {
+  findDuplicateName,
   ItemFinder,
-  type ItemPlace,
-  itemAdded,
-  itemChanged,
-  sameName,
+  type ItemPosition,
+  withItemAdded,
+  withItemChanged,
 } from "../../../../src/cluster/hba/list-edit.ts";
 
 const rule = (user: string, name?: string): HbaRule => ({
@@ -20,19 +20,19 @@ const rule = (user: string, name?: string): HbaRule => ({
 const usersOf = (rules: readonly HbaRule[]) => rules.map(({ users }) => users[0]).join("");
 const RULES = [rule("a"), rule("b", "bee"), rule("c"), rule("d")];
 
-function added(place: ItemPlace): string {
-  const list = itemAdded(RULES, rule("x"), { place, finder: new ItemFinder("rule") });
+function added(place: ItemPosition): string {
+  const list = withItemAdded(RULES, rule("x"), { place, finder: new ItemFinder("rule") });
   return list.ok ? usersOf(list.value) : list.error.kind;
 }
 
-function moved(index: number, place: ItemPlace): string {
+function moved(index: number, place: ItemPosition): string {
   const present = RULES[index] ?? rule("?");
-  const list = itemChanged(RULES, { index, item: present }, { place, finder: new ItemFinder("rule") });
+  const list = withItemChanged(RULES, { index, item: present }, { place, finder: new ItemFinder("rule") });
   return list.ok ? usersOf(list.value) : list.error.kind;
 }
 
 describe("an item of an ordered list", () => {
-  test.each<[ItemPlace, string]>([
+  test.each<[ItemPosition, string]>([
     [{ kind: "at", number: 1 }, "xabcd"],
     [{ kind: "at", number: 5 }, "abcdx"],
     [{ kind: "at", number: 6 }, "no-place"],
@@ -44,7 +44,7 @@ describe("an item of an ordered list", () => {
     [{ kind: "before", item: "nobody" }, "no-place"],
   ])("is added at %j", (place, expected) => expect(added(place)).toBe(expected));
 
-  test.each<[number, ItemPlace, string]>([
+  test.each<[number, ItemPosition, string]>([
     [0, { kind: "at", number: 3 }, "bcad"],
     [3, { kind: "at", number: 1 }, "dabc"],
     [0, { kind: "at", number: 5 }, "no-place"],
@@ -68,10 +68,10 @@ describe("an item of an ordered list", () => {
 
   test("can be moved anywhere while the others keep their order", () => {
     const place = fc.oneof(
-      fc.nat(8).map((number): ItemPlace => ({ kind: "at", number: number + 1 })),
+      fc.nat(8).map((number): ItemPosition => ({ kind: "at", number: number + 1 })),
       fc
         .tuple(fc.constantFrom("before" as const, "after" as const), fc.nat(8))
-        .map(([kind, number]): ItemPlace => ({ kind, item: number + 1 })),
+        .map(([kind, number]): ItemPosition => ({ kind, item: number + 1 })),
     );
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 8 }), fc.nat(7), place, (count, at, where) => {
@@ -79,7 +79,7 @@ describe("an item of an ordered list", () => {
         const index = at % count;
         const present = rules[index] ?? rule("?");
         const finder = new ItemFinder("rule");
-        const list = itemChanged(rules, { index, item: present }, { place: where, finder });
+        const list = withItemChanged(rules, { index, item: present }, { place: where, finder });
         if (!list.ok) return expect(list.error.kind).toBe("no-place");
         expect(list.value).toHaveLength(count);
         expect(list.value.filter((each) => each !== present)).toEqual(rules.toSpliced(index, 1));
@@ -94,6 +94,6 @@ describe("an item of an ordered list", () => {
 });
 
 test("two items with one name are refused", () => {
-  expect(sameName(RULES)).toBeNull();
-  expect(sameName([...RULES, rule("e", "bee")])).toEqual({ name: "bee", first: 2, second: 5 });
+  expect(findDuplicateName(RULES)).toBeNull();
+  expect(findDuplicateName([...RULES, rule("e", "bee")])).toEqual({ name: "bee", first: 2, second: 5 });
 });

@@ -5,10 +5,10 @@ import { refusalText } from "../../../../src/api/http/refusal-sentences.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { ownSwitchoverId } from "../../../../src/cluster/failover/apply-switchover.ts";
+import { childSwitchoverId } from "../../../../src/cluster/failover/apply-switchover.ts";
 import { holderOf } from "../../../../src/cluster/history/admit.ts";
-import { ONLY_COPY, OPERATIONS } from "../../../../src/cluster/history/operation-table.ts";
-import { isToBeReplaced, UPGRADED_DATA } from "../../../../src/cluster/member.ts";
+import { ONLY_COPY_PHASE, OPERATIONS } from "../../../../src/cluster/history/operation-table.ts";
+import { isToBeReplaced, UPGRADED_DATA_ID_PREFIX } from "../../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { appointed, epoch, fenced, id, member } from "../../../support/first-release/life.ts";
 import { expectGenerated, markdownTable } from "../../../support/generated.ts";
@@ -150,7 +150,7 @@ describe("nothing holds back", () => {
   });
 
   test("the switchover of a primary that is being stopped", () => {
-    const state = served(begin("stop", 1), begin("switchover", 2, ownSwitchoverId(FIRST, epoch(1))));
+    const state = served(begin("stop", 1), begin("switchover", 2, childSwitchoverId(FIRST, epoch(1))));
     expect(state.switchover?.targetId).toBe(id(2));
   });
 
@@ -167,7 +167,7 @@ describe("nothing holds back", () => {
     const promoted: Change = {
       kind: "progress-operation",
       operationId: FIRST,
-      phase: ONLY_COPY,
+      phase: ONLY_COPY_PHASE,
       message: "",
     };
     expect(answerTo(served(begin("restore-adopt", 2), promoted), "reinitialize", 2)).toEqual({ ok: true });
@@ -229,9 +229,7 @@ describe("fifty newer operations", () => {
 
 test("files that an upgrade has given a new id are no new copy", () => {
   const asked = { ...member(2), data: "replace", givenUpDataId: "old" } as const;
-  expect(["old", `${UPGRADED_DATA}new`, "new"].map((dataId) => isToBeReplaced(asked, dataId, true))).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  expect(
+    ["old", `${UPGRADED_DATA_ID_PREFIX}new`, "new"].map((dataId) => isToBeReplaced(asked, dataId, true)),
+  ).toEqual([true, true, false]);
 });

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { AuditedChange, Change, Command } from "../../../../src/cluster/command.ts";
 import { maskAudited } from "../../../../src/cluster/history/mask-audited.ts";
-import { hiddenIn } from "../../../../src/cluster/spec/secrets.ts";
+import { defaultHidingRule } from "../../../../src/cluster/spec/secrets.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
@@ -189,7 +189,7 @@ describe.each([
 
   test("is stored below it as release 0.3.0 does, and masked when it is read", () => {
     expect(JSON.stringify(valuesAt(5))).toContain("hush");
-    const read = JSON.stringify(valuesAt(5).map((value) => maskAudited(value, hiddenIn({}))));
+    const read = JSON.stringify(valuesAt(5).map((value) => maskAudited(value, defaultHidingRule({}))));
     expect(read).toContain("1MB");
     expect(read).not.toContain("hush");
   });

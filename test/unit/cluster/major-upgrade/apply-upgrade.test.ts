@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { doubtOf } from "../../../../src/cluster/failover/known-data.ts";
+import { whyDataUnknown } from "../../../../src/cluster/failover/known-data.ts";
 import type { UpgradePlan } from "../../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { UpgradeAdvance } from "../../../../src/cluster/major-upgrade/upgrade-changes.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
@@ -95,7 +95,7 @@ describe("the commit", () => {
     const noted = { dataId: "new", position: { epoch: epoch(2), timeline: timeline(1), lsn: lsn(200) } };
     const state = { ...committed, members: [member("m1"), member("m2", { noted })] };
     const doubt = (systemIdentifier: string) =>
-      doubtOf(
+      whyDataUnknown(
         { state, observations: new Map() },
         status("m1", { postgres: pledgedStandby(100, { systemIdentifier }) }),
       );

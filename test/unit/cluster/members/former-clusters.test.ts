@@ -6,9 +6,9 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import {
   judgeNotice,
-  type Notice,
-  type OwnKnowledge,
-  type Verdict,
+  type LocalClusterKnowledge,
+  type NoticeVerdict,
+  type ReplacementNotice,
 } from "../../../../src/cluster/members/former-clusters.ts";
 import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
 import type { ClusterState, Lineage } from "../../../../src/cluster/state.ts";
@@ -65,14 +65,14 @@ test("a cluster from a backup claims nothing, not even what the backup did, unti
   expect(claims(fromBackup(OLD, { isConfirmed: true }))).toEqual(["confirmed"]);
 });
 
-const NOTICE: Notice = {
+const NOTICE: ReplacementNotice = {
   clusterId: OLD.clusterId,
   survivorId: id("m2"),
   recoveredAtMs: AT_MS,
   logIndex: 40 as LogIndex,
   force: "presumed",
 };
-const BOOTED: OwnKnowledge = {
+const BOOTED: LocalClusterKnowledge = {
   selfId: id("m1"),
   members: [{ id: id("m1") }, { id: id("m2"), logIndex: 40 as LogIndex }],
   isSurvivorConnected: false,
@@ -81,7 +81,7 @@ const BOOTED: OwnKnowledge = {
   objection: null,
 };
 
-test.each<[string, Partial<OwnKnowledge>, Verdict]>([
+test.each<[string, Partial<LocalClusterKnowledge>, NoticeVerdict]>([
   ["has booted again", {}, "stops"],
   ["has found a majority since", { led: { fromMs: AT_MS + 1, untilMs: AT_MS + 9 } }, "stops"],
   ["lost its majority before", { led: { fromMs: 0, untilMs: AT_MS - 1 } }, "stops"],

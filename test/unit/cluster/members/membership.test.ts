@@ -4,9 +4,9 @@ import type { LogIndex } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
-import type { DataNote, Member } from "../../../../src/cluster/member.ts";
+import type { Member, RecordedData } from "../../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { isNamedByReign, memberById, memberName, standbyNameOf } from "../../../../src/cluster/state.ts";
+import { isNeededByEpoch, memberById, memberName, standbyNameOf } from "../../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
 
@@ -72,7 +72,7 @@ test("how much of the log a member had never gets less", () => {
 });
 
 test("from level 7 one entry notes several members", () => {
-  const data = { dataId: "own", position: { epoch: 1, timeline: 1, lsn: 9 } } as DataNote;
+  const data = { dataId: "own", position: { epoch: 1, timeline: 1, lsn: 9 } } as RecordedData;
   const others = [{ memberId: id("m2"), index: 41 as LogIndex, data }];
   const note: Change = { kind: "note-log", memberId: id("m3"), index: 40 as LogIndex, others };
   const noted = accepted({ ...BOTH, featureLevel: 7 }, note);
@@ -115,7 +115,7 @@ describe("removing a member", () => {
 
   test("ends only when no rule of the epoch names the member", () => {
     const leaving = accepted(BOTH, remove("m3"));
-    expect(isNamedByReign(leaving, id("m3"))).toBe(true);
+    expect(isNeededByEpoch(leaving, id("m3"))).toBe(true);
     expect(refused(leaving, forget("m3"))).toBe("member-needed");
     const pending = { ...leaving, reign: reign({ cohort: cohort(1, "m2"), pendingCohort: cohort(1, "m3") }) };
     expect(refused(pending, forget("m3"))).toBe("member-needed");

@@ -7,7 +7,7 @@ import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { cohortNames } from "../../../../src/cluster/status/writable.ts";
+import { formatSyncStandbys } from "../../../../src/cluster/status/writable.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import {
   clusterState,
@@ -85,12 +85,12 @@ describe("recovering a group with its primary", () => {
   test("keeps it: the others leave the cohort in the usual order, then commits wait for nobody", () => {
     let state = recovered(STATE, "m1");
     expect(state.reign).toEqual(STATE.reign);
-    expect(cohortNames(state, cohort(1, "m2", "m3"))).toBe('ANY 1 ("m2","m3")');
+    expect(formatSyncStandbys(state, cohort(1, "m2", "m3"))).toBe('ANY 1 ("m2","m3")');
     const steps: string[] = [];
     const seen = { selfId: id("m1") };
     for (let step = 0; step < 10; step += 1) {
       const { pendingCohort, cohort: present } = state.reign ?? reign();
-      const names = cohortNames(state, pendingCohort ?? present);
+      const names = formatSyncStandbys(state, pendingCohort ?? present);
       const serving = primary(0, [], { synchronous: { names, sinceLsn: 90 as never } });
       const decision = decideCluster(clusterView(state, { m1: { postgres: serving } }, seen));
       if (decision.kind !== "propose" || !decision.change.kind.includes("cohort")) break;

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import type { TSchema } from "@sinclair/typebox";
 import { describeChanges } from "../../../../src/api/spec/describe-versions.ts";
 import { SpecBodySchema } from "../../../../src/api/spec/spec-body.ts";
-import { shownParameter, shownSpec } from "../../../../src/cluster/monitoring/shown-spec.ts";
+import { parameterForBundle, specForBundle } from "../../../../src/cluster/monitoring/shown-spec.ts";
 import { documentWithoutSecrets } from "../../../../src/cluster/monitoring/without-secrets.ts";
 import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { changesBetween } from "../../../../src/cluster/spec/spec-history.ts";
@@ -74,14 +74,14 @@ test("spec.json has only the texts that are known to be harmless", () => {
   const listed = Object.entries(SHOWN).flatMap(([path, fields]) =>
     fields.split(" ").map((field) => `${path}.${field}`),
   );
-  expect(markersIn(specs.map(shownSpec))).toEqual(listed.sort());
+  expect(markersIn(specs.map(specForBundle))).toEqual(listed.sort());
 });
 
 test("spec.json has the fixed words, such as modes and privileges", () => {
   // `state` is stored as a switch.
   const worded = specs.filter((spec) => /(?<!"state":)"word /.test(JSON.stringify(spec)));
   expect(worded.length).toBeGreaterThan(50);
-  expect(worded.map(shownSpec)).toEqual(worded);
+  expect(worded.map(specForBundle)).toEqual(worded);
 });
 
 test("spec-history.json has none of the texts, whether they came or went", () => {
@@ -96,7 +96,7 @@ test("spec-history.json has none of the texts, whether they came or went", () =>
 
 test("a field of a later release is masked, also below a known one", () => {
   const later = { future: "a", constructor: "b", placement: { preferredZone: { name: "c", weight: 2 } } };
-  expect<unknown>(shownSpec({ ...DEFAULT_SPEC, ...later } as unknown as ClusterSpec)).toEqual({
+  expect<unknown>(specForBundle({ ...DEFAULT_SPEC, ...later } as unknown as ClusterSpec)).toEqual({
     ...DEFAULT_SPEC,
     future: "***",
     constructor: "***",
@@ -113,5 +113,5 @@ test.each([
   ["of_a_later_major", "some text", "***"],
   ["app.pin", "4711", "***"],
 ])("the parameter %s = '%s' is shown as '%s'", (name, value, shown) => {
-  expect(shownParameter(name, value)).toBe(shown);
+  expect(parameterForBundle(name, value)).toBe(shown);
 });

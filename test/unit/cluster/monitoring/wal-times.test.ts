@@ -6,7 +6,7 @@ const at = (lsn: number) => lsn as Lsn;
 
 function timesOf(...seen: readonly (readonly [lsn: number, atMs: number])[]): WalTimes {
   const times = new WalTimes();
-  for (const [lsn, atMs] of seen) times.note(at(lsn), atMs);
+  for (const [lsn, atMs] of seen) times.record(at(lsn), atMs);
   return times;
 }
 
@@ -29,7 +29,7 @@ test("positions that are written anew after a restore have their new time", () =
 test("after a week of writes each age is right to some percent", () => {
   const week = 7 * 86_400;
   const times = new WalTimes();
-  for (let second = 1; second <= week; second += 1) times.note(at(second), second * 1_000);
+  for (let second = 1; second <= week; second += 1) times.record(at(second), second * 1_000);
   for (const age of [100, 3_600, 86_400, week - 10]) {
     const told = times.ageBeyondMs(at(week - age - 1), week * 1_000) / 1_000;
     expect(told).toBeLessThanOrEqual(age);

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import {
+  describeKeysInCommands,
   directoryOfPlainCopy,
   judgeArchiveCommand,
-  keysInCommands,
 } from "../../../../src/cluster/parameters/judge-commands.ts";
 
 test.each([
@@ -17,7 +17,7 @@ test.each([
   ["pgbackrest --stanza=a archive-push %p", "yes", "yes"],
   ["guacamole wal archive %p /a", "yes", "yes"],
 ] as const)("%s: durable %s, keeps other contents %s", (command, isDurable, keepsOthers) => {
-  expect(judgeArchiveCommand(command)).toEqual({ isDurable, keepsOthers });
+  expect(judgeArchiveCommand(command)).toEqual({ isDurable, keepsExistingFile: keepsOthers });
 });
 
 test("only the exact recipe names its directory", () => {
@@ -41,5 +41,5 @@ test.each([
   ["scp -o StrictHostKeyChecking=no %p a:%f", false],
   ["curl --key /etc/client.key -T %p https://a:8443/%f", false],
 ])("%s holds a key: %p", (command, holds) => {
-  expect(keysInCommands([["archive_command", command]])).toHaveLength(Number(holds));
+  expect(describeKeysInCommands([["archive_command", command]])).toHaveLength(Number(holds));
 });

@@ -7,7 +7,7 @@ import {
   namesForLibraries,
   noticesOf,
 } from "../../../../src/cluster/parameters/check-parameters.ts";
-import { isGuarded, ownerOf } from "../../../../src/cluster/parameters/parameter-rules.ts";
+import { isAdminOnly, whyManagedByGuacamole } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { normalizeValue } from "../../../../src/cluster/parameters/parameter-value.ts";
 import {
   changedLayers,
@@ -441,23 +441,23 @@ test("parameters that run programs or load code need admin, also those of extens
     "pgaudit.log_directory",
     "basic_archive.archive_directory",
   ])
-    expect(isGuarded(name)).toBe(true);
+    expect(isAdminOnly(name)).toBe(true);
   for (const name of ["work_mem", "pg_stat_statements.max", "checkpoint_timeout", "log_min_messages"])
-    expect(isGuarded(name)).toBe(false);
-  expect(ownerOf("work_mem")).toBeNull();
+    expect(isAdminOnly(name)).toBe(false);
+  expect(whyManagedByGuacamole("work_mem")).toBeNull();
 });
 
 test("every list of libraries needs admin, and so does what changes how SQL is read", () => {
   const libraries = ["output_plugin_libraries", "oauth_validator_libraries", "archive_library"];
   const reading = ["standard_conforming_strings", "backslash_quote", "array_nulls", "transform_null_equals"];
-  expect([...libraries, ...reading].filter((name) => !isGuarded(name))).toEqual([]);
+  expect([...libraries, ...reading].filter((name) => !isAdminOnly(name))).toEqual([]);
   const encodings = ["UTF8", "latin1", "WIN1252", "Shift_JIS", "GBK", "windows-950"];
-  expect(encodings.filter((each) => isGuarded("client_encoding", each))).toEqual(encodings.slice(3));
+  expect(encodings.filter((each) => isAdminOnly("client_encoding", each))).toEqual(encodings.slice(3));
 });
 
 test("only an admin lets other functions take the place of PostgreSQL's own", () => {
   for (const path of ["evil, pg_catalog", '"$user","pg_catalog"'])
-    expect(isGuarded("search_path", path)).toBe(true);
+    expect(isAdminOnly("search_path", path)).toBe(true);
   for (const path of ["", '"$user", public', "pg_catalog, public"])
-    expect(isGuarded("search_path", path)).toBe(false);
+    expect(isAdminOnly("search_path", path)).toBe(false);
 });

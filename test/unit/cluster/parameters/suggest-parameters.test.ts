@@ -2,13 +2,13 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import type { MachineFacts } from "../../../../src/cluster/parameters/machine-facts.ts";
 import {
-  firstParameters,
-  keepingSlots,
-  shareOf,
+  hostShareOf,
+  initialParameters,
   suggestParameters,
   WORKLOADS,
   type Workload,
   weakestOf,
+  withoutLoweringSlotLimit,
 } from "../../../../src/cluster/parameters/suggest-parameters.ts";
 
 const GB = 1024 ** 3;
@@ -52,7 +52,8 @@ describe("suggestParameters()", () => {
   test("sizes the limit of slots by the disk, and does not lower that of a running server", () => {
     const name = "max_slot_wal_keep_size";
     expect([values()[name], values({ diskBytes: 10 * GB })[name]]).toEqual(["100GB", "2GB"]);
-    const beside = (present: string) => keepingSlots({ name, value: "100GB", reason: "" }, present).value;
+    const beside = (present: string) =>
+      withoutLoweringSlotLimit({ name, value: "100GB", reason: "" }, present).value;
     expect(["4GB", "1TB", "-1"].map(beside)).toEqual(["100GB", "1TB", "-1"]);
   });
 
@@ -62,14 +63,14 @@ describe("suggestParameters()", () => {
       { ...MACHINE, memoryId: "b" },
     ];
     const all = [one, one, other, MACHINE, MACHINE];
-    expect(shareOf(one, all)).toMatchObject({ memoryBytes: 8 * GB, diskBytes: 250 * GB });
-    expect(all.map((each) => shareOf(each, all).memoryBytes / GB)).toEqual([8, 8, 16, 16, 16]);
+    expect(hostShareOf(one, all)).toMatchObject({ memoryBytes: 8 * GB, diskBytes: 250 * GB });
+    expect(all.map((each) => hostShareOf(each, all).memoryBytes / GB)).toEqual([8, 8, 16, 16, 16]);
   });
 
   test("fits a new cluster's segments and its own number of connections", () => {
-    const small = firstParameters({ ...MACHINE, diskBytes: 4 * GB }, "mixed", 64);
+    const small = initialParameters({ ...MACHINE, diskBytes: 4 * GB }, "mixed", 64);
     expect([small["max_wal_size"], small["min_wal_size"]]).toEqual(["409MB", undefined]);
-    expect(firstParameters(MACHINE, "mixed", 4, { max_connections: "1000" })["work_mem"]).toBe("4MB");
+    expect(initialParameters(MACHINE, "mixed", 4, { max_connections: "1000" })["work_mem"]).toBe("4MB");
   });
 
   test("depends on the workload and the number of connections", () => {

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts";
-import { othersOf } from "../../../../src/cluster/pooler/census.ts";
+import { otherPoolsOf } from "../../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { type OwnPool, shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
-import { poolLimits, sizeForCancel } from "../../../../src/postgres/pooler/pool-limits.ts";
+import { poolLimits, poolSizeForCancel } from "../../../../src/postgres/pooler/pool-limits.ts";
 import { type ModelPool, ModelPools } from "../../../support/pooler/model-pools.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 
@@ -101,7 +101,7 @@ test("the last connection of a role that has left gives way when the budget is t
 
 test("quiet pools of other hosts count with the connection that they keep, and no more", () => {
   const pools = Array(38).fill({ role: "app", isOwn: false, held: 1, young: 0, hasSpare: true });
-  const others = othersOf(
+  const others = otherPoolsOf(
     { maxConnections: 100, privileged: 3, connections: 60, pools },
     new Map(),
     DEFAULT_POOLER,
@@ -111,7 +111,7 @@ test("quiet pools of other hosts count with the connection that they keep, and n
 });
 
 test("a cancel passes a pool once the size is more than half of its connections", () => {
-  expect([60, 61, 0].map(sizeForCancel)).toEqual([31, 31, 1]);
+  expect([60, 61, 0].map(poolSizeForCancel)).toEqual([31, 31, 1]);
 });
 
 test("this host's connections are not counted twice after its certificate was renewed, and those without a client still count", () => {
@@ -123,7 +123,7 @@ test("this host's connections are not counted twice after its certificate was re
     hasSpare: false,
   });
   const others = (own: number, ...pools: ReturnType<typeof counted>[]) =>
-    othersOf(
+    otherPoolsOf(
       { maxConnections: 100, privileged: 3, connections: 50, pools },
       new Map([["app", own]]),
       DEFAULT_POOLER,

@@ -2,9 +2,9 @@ import { expect, test } from "bun:test";
 import type { Pool } from "../../../../src/cluster/pooler/pooler.ts";
 import {
   changedLogins,
-  desertedNames,
   findUnused,
   isAmong,
+  namesWithoutClients,
   type SessionFact,
 } from "../../../../src/cluster/pooler/renewal.ts";
 
@@ -44,8 +44,8 @@ test("a name is deserted if it has server connections, and no role has a client 
     pool("shared", "app", { idleServers: 1 }),
     pool("shared", "bob", { waitingClients: 1 }),
   ];
-  expect(desertedNames(pools, new Set())).toEqual(["left"]);
-  expect(desertedNames(pools, new Set(["empty", "shared", "dropped"]))).toEqual(["left", "empty"]);
+  expect(namesWithoutClients(pools, new Set())).toEqual(["left"]);
+  expect(namesWithoutClients(pools, new Set(["empty", "shared", "dropped"]))).toEqual(["left", "empty"]);
 });
 
 test("clients that come and leave between two looks keep a name in use", () => {

@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
-import { sourceText, whyNotStored } from "../../../../src/cluster/replication/logical-replication.ts";
+import {
+  subscriptionConninfoOf,
+  whyNotStorable,
+} from "../../../../src/cluster/replication/logical-replication.ts";
 import { validateDatabase } from "../../../../src/cluster/roles/check-database.ts";
 import type { DatabaseSpec } from "../../../../src/cluster/roles/declared.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -8,12 +11,12 @@ const OWN = { socketDirectory: "/run/postgresql", port: 5432 };
 const REMOTE = { hosts: ["10.1.0.1:5433", "[fd00::1]"], database: "shop", user: "o'brien" };
 
 test("sourceText() quotes values, and asks for the server that takes writes", () => {
-  const text = sourceText({ source: REMOTE, password: "a'b\\c", publications: [] }, OWN);
+  const text = subscriptionConninfoOf({ source: REMOTE, password: "a'b\\c", publications: [] }, OWN);
   expect(text).toContain(
     "host='10.1.0.1,fd00::1' port='5433,5432' user='o\\'brien' password='a\\'b\\\\c' dbname='shop'",
   );
   expect(text).toContain("sslmode='require' target_session_attrs='read-write'");
-  expect(sourceText({ source: { database: "shop" }, publications: [] }, OWN)).toBe(
+  expect(subscriptionConninfoOf({ source: { database: "shop" }, publications: [] }, OWN)).toBe(
     "host='/run/postgresql' port='5432' user='postgres' dbname='shop'",
   );
 });
@@ -21,10 +24,10 @@ test("sourceText() quotes values, and asks for the server that takes writes", ()
 test("whyNotStored() names what is missing, and what would be", () => {
   const column = { type: "integer", isRequired: false };
   const published = [{ schema: "public", table: "orders", columns: { id: column, total: column } }];
-  expect(whyNotStored(published, published)).toEqual([]);
-  expect(whyNotStored(published, [])).toEqual([wording("table-is-missing-here", "public.orders")]);
+  expect(whyNotStorable(published, published)).toEqual([]);
+  expect(whyNotStorable(published, [])).toEqual([wording("table-is-missing-here", "public.orders")]);
   const own = { id: column, extra: { type: "text", isRequired: true } };
-  expect(whyNotStored(published, [{ schema: "public", table: "orders", columns: own }])).toEqual([
+  expect(whyNotStorable(published, [{ schema: "public", table: "orders", columns: own }])).toEqual([
     wording("column-of-is-missing-here", "total", "public.orders"),
     wording("column-of-must-have-value", "extra", "public.orders"),
   ]);
@@ -68,6 +71,6 @@ test("many tables are compared with one look at each", () => {
       return each.table;
     },
   }));
-  expect(whyNotStored(published, here)).toEqual([]);
+  expect(whyNotStorable(published, here)).toEqual([]);
   expect(looks).toBe(published.length);
 });

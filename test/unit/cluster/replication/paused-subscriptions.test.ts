@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { heldSubscriptions } from "../../../../src/cluster/replication/paused-subscriptions.ts";
+import { subscriptionsToKeepPaused } from "../../../../src/cluster/replication/paused-subscriptions.ts";
 import type { DeclaredChanges } from "../../../../src/cluster/roles/declared.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id } from "../../../support/situation.ts";
@@ -53,7 +53,7 @@ test("a restore pauses the declared subscriptions, and another accepted loss doe
 
 test("a pause ends when the subscription is resumed or dropped, and by no other change", () => {
   const state = adopted(6, { isRestored: true });
-  const held = (of: ClusterState) => heldSubscriptions(of.restorePause, [A, B]);
+  const held = (of: ClusterState) => subscriptionsToKeepPaused(of.restorePause, [A, B]);
   expect(held(declared(state, reports({ ...SPEC, publications: ["more"] })))).toEqual([A, B]);
   expect(held(declared(state, { resumes: A }))).toEqual([B]);
   expect(held(declared(declared(state, reports(null)), reports(SPEC)))).toEqual([A]);
@@ -64,6 +64,6 @@ test("a pause ends when the subscription is resumed or dropped, and by no other 
 test("below feature level 6 the state says nothing of it, and the marks in the data decide", () => {
   const state = adopted(5, { isRestored: true });
   expect(state).not.toHaveProperty("restorePause");
-  expect(heldSubscriptions(state.restorePause, [B])).toEqual([B]);
+  expect(subscriptionsToKeepPaused(state.restorePause, [B])).toEqual([B]);
   expect(() => declared(state, { resumes: A })).toThrow("feature-level-low");
 });

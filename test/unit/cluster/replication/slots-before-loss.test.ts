@@ -1,8 +1,8 @@
 /** A declared logical slot is not made anew where its mark may have been lost. */
 import { expect, test } from "bun:test";
 import {
-  slotsAfterDeclaration,
-  slotsAtAppointment,
+  slotsBeforeLossAfterSpecChange,
+  slotsBeforeLossAtPromotion,
 } from "../../../../src/cluster/replication/slots-before-loss.ts";
 import type { ObservedLogical } from "../../../../src/cluster/roles/catalog.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -21,20 +21,24 @@ const accepted = { acceptedLoss: { memberId: id("m2") } as NonNullable<ClusterSt
 
 test("the slots are named at a restore or an accepted loss, and at an async failover", () => {
   for (const more of [accepted, leased])
-    expect(slotsAtAppointment(stateWith(more), id("m2"), false)).toEqual({ slotsBeforeLoss: ["cdc"] });
+    expect(slotsBeforeLossAtPromotion(stateWith(more), id("m2"), false)).toEqual({
+      slotsBeforeLoss: ["cdc"],
+    });
 });
 
 test("not where nothing is lost, nor below feature level 6", () => {
-  expect(slotsAtAppointment(stateWith({}), id("m2"), false)).toEqual({});
-  expect(slotsAtAppointment(stateWith(leased), id("m2"), true)).toEqual({});
-  expect(slotsAtAppointment(stateWith(leased), id("m1"), false)).toEqual({});
-  expect(slotsAtAppointment(stateWith({ ...accepted, featureLevel: 5 }), id("m2"), false)).toEqual({});
+  expect(slotsBeforeLossAtPromotion(stateWith({}), id("m2"), false)).toEqual({});
+  expect(slotsBeforeLossAtPromotion(stateWith(leased), id("m2"), true)).toEqual({});
+  expect(slotsBeforeLossAtPromotion(stateWith(leased), id("m1"), false)).toEqual({});
+  expect(slotsBeforeLossAtPromotion(stateWith({ ...accepted, featureLevel: 5 }), id("m2"), false)).toEqual(
+    {},
+  );
 });
 
 test("a slot stays named until it is removed", () => {
   const state = stateWith({ slotsBeforeLoss: ["cdc"] });
-  expect(slotsAfterDeclaration(state, declared({}))).toEqual({ slotsBeforeLoss: ["cdc"] });
-  expect(slotsAfterDeclaration(state, declared(null))).toEqual({ slotsBeforeLoss: [] });
+  expect(slotsBeforeLossAfterSpecChange(state, declared({}))).toEqual({ slotsBeforeLoss: ["cdc"] });
+  expect(slotsBeforeLossAfterSpecChange(state, declared(null))).toEqual({ slotsBeforeLoss: [] });
 });
 
 test("such a slot without a mark is lost, and another one is created", () => {

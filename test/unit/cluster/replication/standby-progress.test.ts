@@ -6,7 +6,7 @@ import { lagOf } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, clusterView, id, lsn, primary, standby } from "../../../support/situation.ts";
 
 const walTimes = new WalTimes();
-walTimes.note(lsn(1_000), clusterView(clusterState(), {}).nowMs - 5_000);
+walTimes.record(lsn(1_000), clusterView(clusterState(), {}).nowMs - 5_000);
 
 /** The standby was at 100 when it looked, and the primary at 1,000, half a second ago. */
 function lag(ageMs: number, told: Partial<StandbyConnection> = {}, own: Partial<StandbyStatus> = {}) {

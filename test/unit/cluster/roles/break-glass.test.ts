@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
-import { ENDED_GRANTS_KEPT, GRANTS_MAX } from "../../../../src/cluster/roles/break-glass.ts";
+import { ENDED_GRANTS_MAX, GRANTS_MAX } from "../../../../src/cluster/roles/break-glass.ts";
 import type { ApiToken, ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState } from "../../../support/situation.ts";
 
@@ -164,13 +164,13 @@ describe("break-glass access", () => {
     let state: ClusterState = LEVEL_4;
     for (let n = 0; n < GRANTS_MAX; n += 1) state = accepted(state, request(`g${n}`));
     expect(refusal(state, request("more"))).toBe("too-many-break-glass");
-    for (let n = 0; n < ENDED_GRANTS_KEPT + 5; n += 1) {
+    for (let n = 0; n < ENDED_GRANTS_MAX + 5; n += 1) {
       state = accepted(state, end(`g${n}`), "ann", 10_000 + n);
       state = accepted(state, request(`g${n + GRANTS_MAX}`), "ann", 10_000 + n);
     }
     const ended = (state.breakGlass ?? []).filter((grant) => grant.ended !== null);
     expect(ended.map(({ id }) => id)).toEqual(
-      Array.from({ length: ENDED_GRANTS_KEPT }, (_, n) => `g${n + 5}`),
+      Array.from({ length: ENDED_GRANTS_MAX }, (_, n) => `g${n + 5}`),
     );
   });
 

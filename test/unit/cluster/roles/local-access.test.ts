@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Command } from "../../../../src/cluster/command.ts";
 import {
-  LOCAL_ACCESS_KEPT,
+  LOCAL_ACCESS_RECORDS_MAX,
   type LocalAccess,
   parseLocalAccess,
 } from "../../../../src/cluster/roles/local-access.ts";
@@ -59,9 +59,9 @@ describe("a record of local access", () => {
   });
 
   test("is remembered up to a limit", () => {
-    const many = Array.from({ length: LOCAL_ACCESS_KEPT + 3 }, (_, n) => trace(`t${n}`));
+    const many = Array.from({ length: LOCAL_ACCESS_RECORDS_MAX + 3 }, (_, n) => trace(`t${n}`));
     const { state } = note(clusterState({ featureLevel: 4 }), many);
-    expect(state.localAccess).toHaveLength(LOCAL_ACCESS_KEPT);
+    expect(state.localAccess).toHaveLength(LOCAL_ACCESS_RECORDS_MAX);
     expect(state.localAccess?.[0]?.id).toBe("t3");
   });
 

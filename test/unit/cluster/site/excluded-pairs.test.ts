@@ -1,18 +1,18 @@
 /** Each row of the table in `docs/limits.md`, switched on in both orders. Commands, routes and specs all end in the changes that are tried here. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { OwnTlsKeeper } from "../../../../src/agent/identity/own-tls-keeper.ts";
+import { CustomTlsManager } from "../../../../src/agent/identity/own-tls-keeper.ts";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
-import { describePoolerTroubles } from "../../../../src/api/pooler/describe-pooler.ts";
+import { describePoolerProblems } from "../../../../src/api/pooler/describe-pooler.ts";
 import { requireSharedPassword } from "../../../../src/api/site/link-follow.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { asDrill, liveIn } from "../../../../src/cluster/backup/drill.ts";
+import { asDrill, partsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
-import { NO_OWN_TLS } from "../../../../src/cluster/identity/own-tls.ts";
+import { NO_CUSTOM_TLS } from "../../../../src/cluster/identity/own-tls.ts";
 import { objectionsTo } from "../../../../src/cluster/major-upgrade/judge-checks.ts";
 import type { UpgradePlan } from "../../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
@@ -95,13 +95,17 @@ async function startCertified(state: ClusterState, storedPassword = "word") {
       return { kind: "applied", outcome: applied.outcome } as const;
     },
   };
-  const keeper = new OwnTlsKeeper({
+  const keeper = new CustomTlsManager({
     ...ownMember(consensus),
     selfId: M1,
     status: () => statusOf(M1, STANDBY),
     files: { shown: null, clients: null, trustOf: () => ({ roots: null, isNamed: false, untilMs: null }) },
-    supervisor: { offerOwnTls: async () => ok(undefined), whyRefused: async () => null, ownTls: NO_OWN_TLS },
-    keepPassword: async () => {},
+    supervisor: {
+      offerCustomTls: async () => ok(undefined),
+      whyCustomTlsRefused: async () => null,
+      ownTls: NO_CUSTOM_TLS,
+    },
+    ensurePassword: async () => {},
     storedVerifier: () => memberVerifierOf(storedPassword),
     endLinkSessions: async () => false,
   });
@@ -184,7 +188,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
     },
     () => {
       expect(asDrill(writer).link).toBeUndefined();
-      expect(liveIn(asDrill(writer).spec)).toEqual([]);
+      expect(partsForbiddenInDrill(asDrill(writer).spec)).toEqual([]);
     },
   ],
   "a major upgrade | a new link, or one to a site of an older release": [
@@ -257,7 +261,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
         clients: 0,
         waiting: 0,
       } as const;
-      const [warning] = describePoolerTroubles(
+      const [warning] = describePoolerProblems(
         snapshotOf(accepted(formed, follow(SOURCE), POOL), { pooler }),
       );
       expect(warning?.hint).toContain(wording("log-nobody-in"));

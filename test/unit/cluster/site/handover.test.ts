@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { afterFollowing } from "../../../../src/cluster/site/apply-following.ts";
+import { updateSiteAfterAppointment } from "../../../../src/cluster/site/apply-following.ts";
 import { siteOf } from "../../../../src/cluster/site/exchange.ts";
-import { MARKS_MAX, withMarks } from "../../../../src/cluster/site/following.ts";
+import { FINGERPRINTS_MAX, historyWithFingerprints } from "../../../../src/cluster/site/following.ts";
 import { openOffer } from "../../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
@@ -134,7 +134,7 @@ test("a site that gives way trusts no timeline whose mark is no longer kept", ()
   const sharedAfter = (promotions: number, featureLevel = 7) => {
     const ends = [50, 100, ...Array.from({ length: promotions }, (_, at) => 110 + at)];
     const marks = ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `ours ${at}` }));
-    const own = withMarks(history(ends), marks.slice(-MARKS_MAX));
+    const own = historyWithFingerprints(history(ends), marks.slice(-FINGERPRINTS_MAX));
     const site = secondSite(null, { address: null, history: own });
     const told = changed({ ...site, featureLevel }, hear({ tookAt: 3, tookFrom: timeline(4) }));
     const theirs = history([50, 100, 105]);
@@ -146,9 +146,12 @@ test("a site that gives way trusts no timeline whose mark is no longer kept", ()
     });
     return state.following?.timelines.at(-1)?.timeline;
   };
-  expect([sharedAfter(MARKS_MAX - 1), sharedAfter(MARKS_MAX)]).toEqual([timeline(3), timeline(1)]);
+  expect([sharedAfter(FINGERPRINTS_MAX - 1), sharedAfter(FINGERPRINTS_MAX)]).toEqual([
+    timeline(3),
+    timeline(1),
+  ]);
   // Members of 0.4.0 apply the same entry.
-  expect(sharedAfter(MARKS_MAX, 6)).toBe(timeline(3));
+  expect(sharedAfter(FINGERPRINTS_MAX, 6)).toBe(timeline(3));
 });
 
 test("a promoted site tells the marks that its WAL may no longer show", () => {
@@ -179,7 +182,7 @@ test("a promoted site tells the marks that its WAL may no longer show", () => {
 });
 
 test("a site that reclaims reports its marks, and the other one trusts no timeline before them", () => {
-  const marks = Array.from({ length: MARKS_MAX }, (_, at) => ({
+  const marks = Array.from({ length: FINGERPRINTS_MAX }, (_, at) => ({
     timeline: timeline(at + 3),
     mark: `theirs ${at}`,
   }));
@@ -202,8 +205,8 @@ test("a site that reclaims reports its marks, and the other one trusts no timeli
 });
 
 test("a site that returns after many switchovers of the other one is rewound", () => {
-  const ends = [50, 100, ...Array.from({ length: MARKS_MAX }, (_, at) => 110 + at)];
-  const theirs = withMarks(
+  const ends = [50, 100, ...Array.from({ length: FINGERPRINTS_MAX }, (_, at) => 110 + at)];
+  const theirs = historyWithFingerprints(
     history(ends),
     ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `theirs ${at}` })),
   );
@@ -258,7 +261,10 @@ describe("a promoted site tells which of its timelines are the other's", () => {
     expect(promoted.link?.own.tookFrom).toBe(timeline(2));
     const command = { id: "c", atMs: 0, by: "test", change: appointment(2) };
     const failedOver = (number: number) =>
-      afterFollowing(promoted, command, { ...appointment(2), ...at(number) } as ChangeOf<"appoint">);
+      updateSiteAfterAppointment(promoted, command, {
+        ...appointment(2),
+        ...at(number),
+      } as ChangeOf<"appoint">);
     expect([failedOver(1), failedOver(3)].map(({ link }) => link?.own.tookFrom)).toEqual([
       timeline(1),
       timeline(2),

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import {
+  FINGERPRINTS_MAX,
+  historyWithFingerprints,
   isSameHistory,
-  MARKS_MAX,
   sharedTimeline,
-  withMarks,
 } from "../../../../src/cluster/site/following.ts";
 import { withReport } from "../../../../src/cluster/site/link.ts";
 import { history, OFFER, report } from "../../../support/site/site-situation.ts";
@@ -38,11 +38,11 @@ test("histories are the same only with the same timelines, beginnings and known 
 });
 
 test("marks that cannot be read any more are kept, of the last timelines only", () => {
-  const ends = Array.from({ length: MARKS_MAX + 3 }, (_, at) => at * 10);
+  const ends = Array.from({ length: FINGERPRINTS_MAX + 3 }, (_, at) => at * 10);
   const known = ends.map((_, at) => marked(at + 2, `mark ${at + 2}`));
-  const { mark, earlierMarks } = withMarks(history(ends), known);
+  const { mark, earlierMarks } = historyWithFingerprints(history(ends), known);
   expect(mark).toBe(`mark ${ends.length + 1}`);
-  expect(earlierMarks).toEqual(known.slice(-MARKS_MAX - 1, -1));
+  expect(earlierMarks).toEqual(known.slice(-FINGERPRINTS_MAX - 1, -1));
 });
 
 test("reports add up to the same in any order", () => {

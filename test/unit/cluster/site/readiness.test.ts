@@ -4,14 +4,14 @@ import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { mirrorHashOf } from "../../../../src/cluster/site/mirror.ts";
-import { type HandoverNeeds, objectionsToHandover } from "../../../../src/cluster/site/readiness.ts";
+import { type HandoverRequirements, objectionsToHandover } from "../../../../src/cluster/site/readiness.ts";
 import { HISTORY, limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, STANDBY, statusOf } from "../../api/fixture.ts";
 
 const { first, second } = linkedStates();
 const epoch = second.following?.epoch as Epoch;
-const NEEDS: HandoverNeeds = {
+const NEEDS: HandoverRequirements = {
   systemIdentifier: STANDBY.systemIdentifier,
   major: 17,
   history: HISTORY,
@@ -26,7 +26,7 @@ const troubled = { databases: { troubles: [trouble] } };
 const limits = limitsOf(100);
 
 /** m3 is not heard. */
-function objections(needs: Partial<HandoverNeeds>, status: Partial<MemberStatus> = {}): string {
+function objections(needs: Partial<HandoverRequirements>, status: Partial<MemberStatus> = {}): string {
   const promises = { newestEpoch: epoch, pledgedEpoch: 0 as Epoch, walEpoch: epoch, timelines: [] };
   const hosts = [M1, M2].map(
     (id) =>
@@ -46,7 +46,7 @@ test("it is ready with as many members as a commit needs, also if a database has
   expect(objections({}, troubled)).toBe("");
 });
 
-test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
+test.each<[string, Partial<HandoverRequirements>, Partial<MemberStatus>]>([
   [wording("another-system-identifier"), { systemIdentifier: "1" }, {}],
   [wording("does-not-follow-primary-timeline"), { history: { ...HISTORY, mark: "other" } }, {}],
   [`m1 ${wording("has-postgresql-not", "17", "18")}`, { major: 18 }, {}],

@@ -1,20 +1,20 @@
 /** The list of what a following site would lack as the writer, and how it is told. */
 import { expect, test } from "bun:test";
-import { describeTrial, doubtsIn } from "../../../../src/api/site/describe-readiness.ts";
+import { describeReadinessTest, readinessDoubtsIn } from "../../../../src/api/site/describe-readiness.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { byPreference, preferenceOf } from "../../../../src/cluster/failover/preference.ts";
-import type { OwnTlsInUse } from "../../../../src/cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../../../src/cluster/identity/own-tls.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { type HandoverNeeds, troubleKey } from "../../../../src/cluster/site/readiness.ts";
-import { type StorageTrial, TRIAL_STALE_MS } from "../../../../src/cluster/site/trials.ts";
-import { checksOf, type TrialView } from "../../../../src/cluster/site/writer-checks.ts";
+import { databaseProblemKey, type HandoverRequirements } from "../../../../src/cluster/site/readiness.ts";
+import { READINESS_AGE_MS_MAX, type StorageTestResult } from "../../../../src/cluster/site/trials.ts";
+import { type ReadinessView, readinessChecksOf } from "../../../../src/cluster/site/writer-checks.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { HISTORY, limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, STANDBY, statusOf } from "../../api/fixture.ts";
 
 const { second } = linkedStates();
-const NEEDS: HandoverNeeds = {
+const NEEDS: HandoverRequirements = {
   systemIdentifier: STANDBY.systemIdentifier,
   major: 17,
   history: HISTORY,
@@ -29,14 +29,14 @@ const TAKEN = { state: "ready", why: "it has taken a file" } as const;
 const PUSHED = { archive: TAKEN, hasFile: true, usesPush: true };
 
 interface Given {
-  readonly needs?: Partial<HandoverNeeds>;
+  readonly needs?: Partial<HandoverRequirements>;
   readonly status?: Partial<MemberStatus>;
-  readonly storage?: StorageTrial;
-  readonly theirs?: TrialView["storage"]["theirs"];
+  readonly storage?: StorageTestResult;
+  readonly theirs?: ReadinessView["storage"]["theirs"];
   readonly state?: ClusterState;
 }
 
-function viewOf({ needs, status, storage = {}, theirs = null, state = second }: Given): TrialView {
+function viewOf({ needs, status, storage = {}, theirs = null, state = second }: Given): ReadinessView {
   const sound = { limits: limitsOf(100), certificates: VALID, databases: { troubles: [] }, ...status };
   return {
     state,
@@ -49,13 +49,14 @@ function viewOf({ needs, status, storage = {}, theirs = null, state = second }: 
   };
 }
 
-const told = (view: TrialView, ageMs = 0) => describeTrial("west", { checks: checksOf(view), ageMs });
+const told = (view: ReadinessView, ageMs = 0) =>
+  describeReadinessTest("west", { checks: readinessChecksOf(view), ageMs });
 
 const ROOT = { name: "CN=company", keyId: "aa" };
 const COMPANY = { certificates: { root: ROOT, names: [], isHostNamed: true, clientAuthorities: [] } };
 function showing(root = ROOT, names = ["*.test"], endsAtMs = 9): Partial<MemberStatus> {
   const path = { root, names, startsAtMs: 0, intermediatesEndAtMs: null };
-  const postgres: OwnTlsInUse = {
+  const postgres: CustomTlsInUse = {
     shown: { issuer: root.name, endsAtMs, path },
     clientAuthorities: [],
     hasClientRevocations: false,
@@ -87,7 +88,7 @@ test.each<[string, Given]>([
   ],
   [
     "with a trouble that the primary has too",
-    { needs: { troubles: [troubleKey(trouble)] }, status: { databases: { troubles: [trouble] } } },
+    { needs: { troubles: [databaseProblemKey(trouble)] }, status: { databases: { troubles: [trouble] } } },
   ],
   [
     "while both sites lower a limit",
@@ -95,7 +96,7 @@ test.each<[string, Given]>([
   ],
 ])("it is ready %s", (_, given) => {
   const result = told(viewOf(given));
-  expect([result.state, doubtsIn(result)]).toEqual(["ready", []]);
+  expect([result.state, readinessDoubtsIn(result)]).toEqual(["ready", []]);
 });
 
 test.each<[string, Given]>([
@@ -140,7 +141,7 @@ test.each<[string, Given]>([
   ],
 ])("it is lacking: %s", (said, given) => {
   const result = told(viewOf(given));
-  expect([result.state, doubtsIn(result)]).toEqual(["lacking", [expect.stringContaining(said)]]);
+  expect([result.state, readinessDoubtsIn(result)]).toEqual(["lacking", [expect.stringContaining(said)]]);
 });
 
 test("what was not tried, or long ago, is never ready", () => {
@@ -151,14 +152,14 @@ test("what was not tried, or long ago, is never ready", () => {
     told({ ...view, needs: null }),
     told(viewOf({ storage: { archive: TAKEN }, theirs: err("it is silent") })),
     told(viewOf({ storage: { archive: { state: "untried", why: "one of your own" } } })),
-    told(view, TRIAL_STALE_MS + 1),
-    describeTrial("west", undefined),
-    describeTrial("west", {
+    told(view, READINESS_AGE_MS_MAX + 1),
+    describeReadinessTest("west", undefined),
+    describeReadinessTest("west", {
       ageMs: 0,
       checks: [{ subject: "new", state: "of a later release" as never, text: "\u001b[2J" }],
     }),
   ];
-  for (const each of untried) expect([each.state, doubtsIn(each).length]).toEqual(["untried", 1]);
+  for (const each of untried) expect([each.state, readinessDoubtsIn(each).length]).toEqual(["untried", 1]);
   expect(JSON.stringify(untried)).not.toContain("u001b");
 });
 
@@ -176,7 +177,7 @@ test.each<[string, Given, string]>([
     "ready",
   ],
 ])("the check for a shared archive has its line if %s", (_, given, state) => {
-  const checks = checksOf(viewOf({ needs: { hasArchive: true }, ...given }));
+  const checks = readinessChecksOf(viewOf({ needs: { hasArchive: true }, ...given }));
   expect(checks.find(({ subject }) => subject === "separate-archive")?.state).toBe(state as never);
 });
 

@@ -2,14 +2,20 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { hiddenFrom } from "../../../../src/api/parameters/hidden-from.ts";
+import { hidingRuleForCaller } from "../../../../src/api/parameters/hidden-from.ts";
 import { describeBlame, describeChanges } from "../../../../src/api/spec/describe-versions.ts";
 import { describeSpec } from "../../../../src/api/spec/spec-body.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Scope } from "../../../../src/cluster/identity/identity.ts";
 import type { DatabaseSpec, RoleSpec } from "../../../../src/cluster/roles/declared.ts";
-import { hiddenIn, masked, SPEC_PLACE, STATE_PLACE, unmasked } from "../../../../src/cluster/spec/secrets.ts";
+import {
+  defaultHidingRule,
+  masked,
+  SPEC_LAYOUT,
+  STATE_LAYOUT,
+  unmasked,
+} from "../../../../src/cluster/spec/secrets.ts";
 import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { changesBetween } from "../../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -120,7 +126,7 @@ describe("secrets are masked and names are shown", () => {
         fc.constantFrom<Scope[]>("viewer", "operator", "access", "admin"),
         (wished, scope) => {
           const state = stateWith(wished);
-          const hides = hiddenFrom({
+          const hides = hidingRuleForCaller({
             caller: { by: "x", scopes: [scope], asked: { address: null, request: "GET" } },
             state,
           });
@@ -128,7 +134,13 @@ describe("secrets are masked and names are shown", () => {
           const came = JSON.stringify(describeChanges(state, changesBetween(DEFAULT_SPEC, wished), hides));
           const went = JSON.stringify(describeChanges(state, changesBetween(wished, DEFAULT_SPEC), hides));
           const blamed = JSON.stringify(describeBlame(state, "", hides));
-          for (const text of [whole, came, went, blamed, JSON.stringify(masked(wished, SPEC_PLACE, hides))]) {
+          for (const text of [
+            whole,
+            came,
+            went,
+            blamed,
+            JSON.stringify(masked(wished, SPEC_LAYOUT, hides)),
+          ]) {
             expect(text).not.toContain(HUSH);
             for (const each of namesIn(wished)) expect(text).toContain(each);
           }
@@ -166,7 +178,7 @@ describe("secrets are masked and names are shown", () => {
 
   test("in the whole state", () => {
     const state = stateOf();
-    const text = JSON.stringify(masked(state, STATE_PLACE, hiddenIn(state)));
+    const text = JSON.stringify(masked(state, STATE_LAYOUT, defaultHidingRule(state)));
     for (const { secretHash } of [...state.tokens, ...state.joinTokens])
       expect(text).not.toContain(secretHash);
     expect(text).not.toContain("PRIVATE-KEY");
@@ -183,12 +195,12 @@ describe("secrets are masked and names are shown", () => {
     const wished = {
       declared: { databases: { secret_db: { privileges: grants, schemas, defaultPrivileges } } },
     };
-    expect(masked(wished, SPEC_PLACE, hiddenIn({}))).toEqual(wished);
+    expect(masked(wished, SPEC_LAYOUT, defaultHidingRule({}))).toEqual(wished);
   });
 
   test("an unlisted field is masked if its name sounds secret", () => {
     const later = { declared: { roles: { secret_app: { nextPassword: HUSH, rotates: "daily" } } } };
-    expect(masked(later, SPEC_PLACE, hiddenIn({}))).toEqual({
+    expect(masked(later, SPEC_LAYOUT, defaultHidingRule({}))).toEqual({
       declared: { roles: { secret_app: { nextPassword: "***", rotates: "daily" } } },
     });
   });

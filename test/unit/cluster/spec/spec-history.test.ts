@@ -9,8 +9,8 @@ import {
   blame,
   changesBetween,
   specAt,
-  undone,
   versionsOf,
+  withChangesUndone,
 } from "../../../../src/cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../../../src/cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -191,7 +191,7 @@ describe("the changes between two values", () => {
   test("restore the first value when they are undone, whatever the two are", () => {
     fc.assert(
       fc.property(fc.dictionary(fc.string(), json), fc.dictionary(fc.string(), json), (before, after) => {
-        const back = undone(after, changesBetween(before, after));
+        const back = withChangesUndone(after, changesBetween(before, after));
         expect(hashJson(back)).toBe(hashJson(before));
       }),
     );

@@ -2,9 +2,9 @@
 import { expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { UPGRADED_DATA } from "../../../../src/cluster/member.ts";
+import { UPGRADED_DATA_ID_PREFIX } from "../../../../src/cluster/member.ts";
 import { isUnconfirmed } from "../../../../src/cluster/monitoring/apply-unconfirmed.ts";
-import { damageToNote } from "../../../../src/cluster/status/damage.ts";
+import { damageToRecord } from "../../../../src/cluster/status/damage.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
 
 class Story {
@@ -19,7 +19,7 @@ class Story {
   /** m2 reads its counter. @returns whether that has written to the log. */
   look(failedAtMs: number | null, dataId = "first"): boolean {
     const m2 = this.state.members.find(({ name }) => name === "m2") ?? member("m2");
-    const change = damageToNote(
+    const change = damageToRecord(
       m2,
       dataId,
       failedAtMs === null ? null : { database: "shop", atMs: failedAtMs },
@@ -41,7 +41,7 @@ test("a failure is recorded once, and outlasts the counter and a major upgrade, 
   const story = new Story();
   expect([story.look(null), story.warns]).toEqual([false, false]);
   expect([story.look(100), story.warns]).toEqual([true, true]);
-  expect([story.look(200), story.look(null), story.look(null, `${UPGRADED_DATA}1`)]).toEqual([
+  expect([story.look(200), story.look(null), story.look(null, `${UPGRADED_DATA_ID_PREFIX}1`)]).toEqual([
     false,
     false,
     false,

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
-import { decideTakeoverEnd } from "../../../../src/decision/adopt/takeover-end.ts";
+import { decideAdoptionOutcome } from "../../../../src/decision/adopt/takeover-end.ts";
 import { type ClusterDecision, hold } from "../../../../src/decision/cluster-decision.ts";
 import { decideOverdue } from "../../../../src/decision/members/decide-overdue.ts";
-import { NO_WAITS_SEEN, seeWaits } from "../../../../src/decision/members/waits-seen.ts";
+import { NO_OPERATION_WAITS, updateOperationWaits } from "../../../../src/decision/members/waits-seen.ts";
 import { clusterState, clusterView, id, NOW_MS, type Seen, standby } from "../../../support/situation.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 
@@ -22,7 +22,10 @@ const OPERATION: Operation = {
 function viewOf(seen: Readonly<Record<string, Seen>>, passedMs: number, extra: Partial<ClusterState> = {}) {
   const state = clusterState({ operations: [OPERATION], ...extra });
   const view = clusterView(state, seen);
-  return { ...view, waitsSeen: seeWaits(NO_WAITS_SEEN, state, view.observations, NOW_MS - passedMs) };
+  return {
+    ...view,
+    waitsSeen: updateOperationWaits(NO_OPERATION_WAITS, state, view.observations, NOW_MS - passedMs),
+  };
 }
 
 function said(decision: ClusterDecision | null): string | null {
@@ -33,7 +36,7 @@ function said(decision: ClusterDecision | null): string | null {
 
 /** Only members that are not named stream. */
 function end(left: Readonly<Record<string, Seen>>, passedMs = 0): string | null {
-  return said(decideTakeoverEnd(viewOf(left, passedMs), OPERATION, ({ name }) => !(name in left), true));
+  return said(decideAdoptionOutcome(viewOf(left, passedMs), OPERATION, ({ name }) => !(name in left), true));
 }
 
 function refusing(detail: string | null): Seen {

@@ -2,10 +2,10 @@
 import { describe, expect, test } from "bun:test";
 import { highestTimeline, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { ONLY_COPY } from "../../../../src/cluster/history/operation-table.ts";
+import { ONLY_COPY_PHASE } from "../../../../src/cluster/history/operation-table.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
-import type { ClusterState, Operation, Reign } from "../../../../src/cluster/state.ts";
-import { endAdoption } from "../../../../src/decision/backup/end-adoption.ts";
+import type { ClusterState, EpochState, Operation } from "../../../../src/cluster/state.ts";
+import { decideAdoptionEnd } from "../../../../src/decision/backup/end-adoption.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { changed } from "../../../support/site/site-situation.ts";
 import {
@@ -55,7 +55,7 @@ function restored(featureLevel = 7): ClusterState {
   return changed(before, { ...accept("m3", 1, 9), isRestored: true }, appoint("m3", 1, 9, 2));
 }
 
-function reignOf({ reign: present }: ClusterState): Reign {
+function reignOf({ reign: present }: ClusterState): EpochState {
   if (present === null) throw new Error("no reign");
   return present;
 }
@@ -98,17 +98,19 @@ describe("when the restored primary is lost", () => {
 });
 
 describe("an adoption", () => {
-  const operation = { id: "adoption", phase: ONLY_COPY } as Operation;
+  const operation = { id: "adoption", phase: ONLY_COPY_PHASE } as Operation;
 
   test("succeeds with the second copy", () => {
-    expect(endAdoption(restored(), operation, () => false)).toBeNull();
-    expect(endAdoption(restored(), operation, ({ name }) => name === "m1")).toMatchObject({
+    expect(decideAdoptionEnd(restored(), operation, () => false)).toBeNull();
+    expect(decideAdoptionEnd(restored(), operation, ({ name }) => name === "m1")).toMatchObject({
       change: { status: "succeeded" },
     });
   });
 
   test("waits for nobody in a cluster of one", () => {
-    expect(endAdoption({ ...restored(), members: [member("m3")] }, operation, () => false)).toMatchObject({
+    expect(
+      decideAdoptionEnd({ ...restored(), members: [member("m3")] }, operation, () => false),
+    ).toMatchObject({
       change: { status: "succeeded" },
     });
   });
@@ -117,12 +119,12 @@ describe("an adoption", () => {
     const state = restored();
     const stopped = { by: "operator", atMs: 0 } as NonNullable<Member["stopped"]>;
     const members = state.members.map((each) => (each.name === "m3" ? each : { ...each, stopped }));
-    expect(endAdoption({ ...state, members }, operation, () => false)).toBeNull();
+    expect(decideAdoptionEnd({ ...state, members }, operation, () => false)).toBeNull();
   });
 
   test("fails if its data is given up", () => {
     const back = changed(restored(), accept("m2", 2, 1), appoint("m2", 2, 1, 1));
-    expect(endAdoption(back, operation, () => true)).toMatchObject({ change: { status: "failed" } });
+    expect(decideAdoptionEnd(back, operation, () => true)).toMatchObject({ change: { status: "failed" } });
   });
 });
 

@@ -4,12 +4,12 @@ import type { Lineage } from "../../../../src/cluster/state.ts";
 import {
   afterCheck,
   type CheckView,
-  carriedOver,
+  carryOverRecord,
   decideCheck,
-  type Looks,
+  type LastFetches,
   oldestRestorable,
   timelineOfSegment,
-  withMarks,
+  withGoalAdvanced,
 } from "../../../../src/decision/backup/check-archive.ts";
 import { lsn, timeline } from "../../../support/situation.ts";
 
@@ -21,14 +21,14 @@ const lineage = (last: number, ...left: readonly [number, number][]): Lineage =>
 const at = (position: number) => ({ timeline: timeline(2), lsn: lsn(position) });
 const mark = (position: number) => ({ ...at(position), atMs: position });
 const history = lineage(2, [1, 25]);
-const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
+const NO_LOOKS: LastFetches = { first: null, other: null, failedAtMs: null };
 
 /** Backups that begin at 10 on the first timeline and at 40 on the second, and WAL up to 60. */
 function view(checked: Partial<CheckedWal> = {}): CheckView {
   return {
     history,
     segmentBytes,
-    checked: { ...carriedOver(null, "cp", { history, segmentBytes }), ...checked },
+    checked: { ...carryOverRecord(null, "cp", { history, segmentBytes }), ...checked },
     backups: [
       { name: "old", endedAtMs: 15, start: { timeline: timeline(1), lsn: lsn(10) }, endLsn: 15 },
       { name: "new", endedAtMs: 45, start: at(40), endLsn: 45 },
@@ -79,17 +79,17 @@ test("a missing file is asked for again after a while, and nothing behind it", (
 });
 
 test("a mark is reached though the archive's end runs ahead", () => {
-  const begun = withMarks(view(), mark(60));
-  const behind = withMarks(view({ ...begun, ranges: [{ from: 40, to: 50 }] }), mark(80));
+  const begun = withGoalAdvanced(view(), mark(60));
+  const behind = withGoalAdvanced(view({ ...begun, ranges: [{ from: 40, to: 50 }] }), mark(80));
   expect(behind).toMatchObject({ reached: null, goal: mark(60) });
-  const further = withMarks(view({ ...behind, ranges: [{ from: 40, to: 60 }] }), mark(100));
+  const further = withGoalAdvanced(view({ ...behind, ranges: [{ from: 40, to: 60 }] }), mark(100));
   expect(further).toMatchObject({ reached: mark(60), goal: mark(100) });
 });
 
 test("a record holds up to a fork, and not for another command or a history that was left", () => {
   const { checked } = view(WHOLE);
   const on = (next: Lineage, command = "cp") =>
-    carriedOver(checked, command, { history: next, segmentBytes });
+    carryOverRecord(checked, command, { history: next, segmentBytes });
   expect(on(lineage(3, [1, 25], [2, 65]))).toMatchObject(WHOLE);
   expect(on(lineage(3, [1, 25], [2, 45]))).toMatchObject({ ranges: [{ from: 10, to: 40 }], reached: null });
   expect(on(lineage(3, [1, 15]))).toMatchObject({ ranges: [], histories: [], reached: null });

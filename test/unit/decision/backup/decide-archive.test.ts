@@ -2,9 +2,9 @@
 import { describe, expect, test } from "bun:test";
 import type { ArchiveAnswer, ArchiverReport } from "../../../../src/cluster/backup/archive.ts";
 import {
-  type ArchiveTrial,
   afterStep,
   decideArchive,
+  type InheritedFileState,
 } from "../../../../src/decision/backup/decide-archive.ts";
 
 /** PostgreSQL's archiver with an archive that refuses what is there, as the command in PostgreSQL's manual does. */
@@ -15,7 +15,7 @@ class Played {
   isReachable = true;
   lastWal: string | null = null;
   nowMs = 0;
-  readonly #trials = new Map<string, ArchiveTrial>();
+  readonly #trials = new Map<string, InheritedFileState>();
   readonly #canAsk: boolean;
   #takenCount = 0;
   #failedCount = 0;

@@ -1,17 +1,17 @@
 /** When backups and rehearsals are due beside their schedule, and what is said when they fail (M2, M3). */
 import { expect, test } from "bun:test";
-import { describeJob, describeJobTroubles } from "../../../../src/api/backup/describe-jobs.ts";
+import { describeJob, describeJobProblems } from "../../../../src/api/backup/describe-jobs.ts";
 import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";
-import { PLAIN_PGBACKREST, stanzaCommands } from "../../../../src/cluster/backup/archive-setting.ts";
+import { DEFAULT_PGBACKREST_CALL, stanzaCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
-import { type CheckStatus, commandMarkOf } from "../../../../src/cluster/backup/checked-wal.ts";
-import type { Job, Rehearsed } from "../../../../src/cluster/backup/job-records.ts";
+import { type CheckStatus, restoreCommandHashOf } from "../../../../src/cluster/backup/checked-wal.ts";
+import type { Job, RestoreTestResult } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import type { Following } from "../../../../src/cluster/site/following.ts";
+import type { StandbyClusterState } from "../../../../src/cluster/site/following.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { decideJob, gapOf, isOwed } from "../../../../src/decision/backup/decide-job.ts";
+import { decideJob, gapOf, isJobPending } from "../../../../src/decision/backup/decide-job.ts";
 import { commandOf, refusal, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, id, primary, reign, standby, status, timeline } from "../../../support/situation.ts";
 
@@ -88,7 +88,7 @@ class Story {
   }
 
   /** One that the schedule begins. */
-  rehearse(rehearsed: Rehearsed): this {
+  rehearse(rehearsed: RestoreTestResult): this {
     this.nowMs += SECOND;
     const operationId = `rehearsal-${this.nowMs}`;
     const number = (this.state.jobs?.rehearsal?.turn?.number ?? 0) + 1;
@@ -115,7 +115,7 @@ class Story {
 
   /** As a site that has followed another. */
   promote(): this {
-    this.state = { ...this.state, following: {} as Following };
+    this.state = { ...this.state, following: {} as StandbyClusterState };
     return this.#become({ following: null });
   }
 
@@ -131,7 +131,7 @@ class Story {
   }
 
   get warnings(): readonly string[] {
-    return describeJobTroubles(this.state, this.nowMs).map(({ code }) => code);
+    return describeJobProblems(this.state, this.nowMs).map(({ code }) => code);
   }
 }
 
@@ -170,7 +170,7 @@ test("none follows it in a cluster that had none", () => {
 
 test("what was checked of one major's archive says nothing of the next, under the same command", () => {
   const story = new Story();
-  const marks = [story.state, story.changeMajor().state, story.changeMajor().state].map(commandMarkOf);
+  const marks = [story.state, story.changeMajor().state, story.changeMajor().state].map(restoreCommandHashOf);
   expect(new Set(marks).size).toBe(3);
 });
 
@@ -266,7 +266,7 @@ test("nothing begins without a primary, and that is a warning in the end", () =>
     statuses: new Story().statuses,
   };
   expect(decideJob(unpromoted, "backup")).toEqual({ kind: "hold", reason: "no-primary" });
-  expect(describeJobTroubles(state, NOON + DAY)).toMatchObject([{ code: "backup-overdue" }]);
+  expect(describeJobProblems(state, NOON + DAY)).toMatchObject([{ code: "backup-overdue" }]);
 });
 
 test.each([
@@ -277,7 +277,7 @@ test.each([
   const story = new Story({ ...DAILY, rehearsal: { schedule: "0 2 * * *" } }, { featureLevel: 7 });
   const run = { number: 1, servesMs: NOON, cause: "schedule", attempt: 1 } as const;
   story.commit({ kind: "begin-job", job, operationId: "met", memberId: id("m3"), run });
-  story.state = { ...story.state, reign: null, following: {} as Following };
+  story.state = { ...story.state, reign: null, following: {} as StandbyClusterState };
   const rehearsed = fault && { rehearsed: { backup: "b", backupAtMs: NOON, fault } };
   story.commit({ kind: "finish-operation", operationId: "met", status: "failed", message: "", ...rehearsed });
   expect(story.warnings).toEqual(warnings);
@@ -339,7 +339,7 @@ test("several causes at once begin one backup each, and then failures are waited
 });
 
 function archiving(backups: BackupsSpec, featureLevel = 7): Story {
-  const cluster = { archive_mode: "on", ...stanzaCommands("orders", PLAIN_PGBACKREST) };
+  const cluster = { archive_mode: "on", ...stanzaCommands("orders", DEFAULT_PGBACKREST_CALL) };
   return new Story(backups, {
     featureLevel,
     spec: { ...clusterState().spec, postgres: { parameters: { cluster } } },
@@ -396,9 +396,9 @@ test("where that backup fails, another one that leads to the present will do", (
   story.end("failed");
   const isOwedWith = (reached: number | undefined) => {
     const restorable = { backup: "by hand", fromMs: 1, untilMs: 2 };
-    const verdict = { commandMark: commandMarkOf(story.state), restorable, missing: null };
+    const verdict = { commandMark: restoreCommandHashOf(story.state), restorable, missing: null };
     story.check = { ...CHECK, verdict, checked: { reached: { timeline: reached } } } as CheckStatus;
-    return isOwed(story, "backup");
+    return isJobPending(story, "backup");
   };
   expect([isOwedWith(0), isOwedWith(story.state.reign?.lineage?.timeline)]).toEqual([true, false]);
   expect(story.turn(DAY)).toBe("not-due");

@@ -4,7 +4,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { nextDue } from "../../../../src/base/schedule.ts";
 import { positionInName } from "../../../../src/base/wal-names.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
-import type { RehearsalSpec, Retention } from "../../../../src/cluster/backup/backups-spec.ts";
+import type { RestoreTestSpec, Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
 import { chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Lineage, Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
@@ -124,7 +124,7 @@ describe("what stays", () => {
     function withRehearsals(
       story: string,
       view: RetentionView,
-      rehearsal: RehearsalSpec = { schedule: "@weekly" },
+      rehearsal: RestoreTestSpec = { schedule: "@weekly" },
     ): RetentionView {
       const spec = { ...view.state.spec, backups: { ...view.state.spec.backups, rehearsal } };
       return { ...view, state: { ...view.state, spec, jobs: { rehearsal: rehearsed(story) } } };

@@ -1,10 +1,10 @@
 /** A standby whose data was restored to an earlier time: nobody takes it for the newest, and it reigns only if a person says so. */
 import { describe, expect, test } from "bun:test";
-import type { FoundRestore } from "../../../../src/cluster/backup/restore.ts";
+import type { ManualRestore } from "../../../../src/cluster/backup/restore.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
-import { relate } from "../../../../src/decision/failover/lineage.ts";
+import { relateToHistory } from "../../../../src/decision/failover/lineage.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
   clusterState,
@@ -67,7 +67,7 @@ describe("restored data", () => {
     const lineage = { timeline: timeline(10), ancestors: [{ timeline: timeline(9), endLsn: lsn(60) }] };
     const ofOther = { timelines: [{ timeline: timeline(9), epoch: epoch(3) }], walEpoch: epoch(3) };
     const own = { timeline: timeline(9), replayedLsn: lsn(50), promises: ofOther };
-    expect(relate(own, reign({ epoch: epoch(4), timelines, lineage })).kind).toBe("alien");
+    expect(relateToHistory(own, reign({ epoch: epoch(4), timelines, lineage })).kind).toBe("alien");
   });
 
   test("does not follow where nobody said so, or the time for it is over", () => {
@@ -96,7 +96,7 @@ describe("restored data", () => {
   });
 });
 
-const FOUND: FoundRestore = { foundBy: "it lacks WAL", phase: "in-place", reached: null, problem: null };
+const FOUND: ManualRestore = { foundBy: "it lacks WAL", phase: "in-place", reached: null, problem: null };
 const m3 = { id: id("m3"), name: "m3" };
 
 describe("data that somebody restored by hand", () => {

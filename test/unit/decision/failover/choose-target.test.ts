@@ -1,8 +1,8 @@
 /** Which obstacle counts on which occasion. */
 import { expect, test } from "bun:test";
 import { DEFAULT_TAGS, type Member } from "../../../../src/cluster/member.ts";
-import type { DatabaseTrouble } from "../../../../src/cluster/status/database-troubles.ts";
-import { chooseTarget, type Occasion } from "../../../../src/decision/failover/choose-target.ts";
+import type { DatabaseProblem } from "../../../../src/cluster/status/database-troubles.ts";
+import { chooseTarget, type SwitchoverOccasion } from "../../../../src/decision/failover/choose-target.ts";
 import {
   clusterState,
   clusterView,
@@ -13,9 +13,16 @@ import {
   standby,
 } from "../../../support/situation.ts";
 
-const OCCASIONS: readonly Occasion[] = ["later", "failover", "named", "needed", "optional", "return"];
+const OCCASIONS: readonly SwitchoverOccasion[] = [
+  "later",
+  "failover",
+  "named",
+  "needed",
+  "optional",
+  "return",
+];
 const CALM = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppedMs: null, detail: null };
-const having = (...kinds: readonly DatabaseTrouble["kind"][]) => ({
+const having = (...kinds: readonly DatabaseProblem["kind"][]) => ({
   more: { databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) } },
 });
 const SLOW = { postgres: standby({ pace: { bytesPerSecond: 2_000, isSlow: true } }) };

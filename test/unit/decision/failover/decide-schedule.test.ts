@@ -4,7 +4,7 @@ import type { Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState, ScheduledSwitchover } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { LATE_MS_MAX, PATIENCE_MS } from "../../../../src/decision/failover/decide-schedule.ts";
+import { LATE_MS_MAX, OBSTACLE_WAIT_MS } from "../../../../src/decision/failover/decide-schedule.ts";
 import {
   clusterState,
   clusterView,
@@ -123,7 +123,7 @@ describe("it is cancelled at once", () => {
 
 describe("it waits a moment, and no longer", () => {
   const lost = { m3: { postgres: standby({ walReceiver: null }) } };
-  const long = { lateMs: PATIENCE_MS };
+  const long = { lateMs: OBSTACLE_WAIT_MS };
 
   test("for a target that does not stream", () => {
     expect(say({ seen: lost })).toBe("switchover-due");

@@ -8,7 +8,7 @@ import type { ClusterState, Fence } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
 import { REASONS } from "../../../../src/decision/reasons.ts";
-import { WAYS_OUT } from "../../../../src/decision/ways-out.ts";
+import { HOLD_REMEDIES } from "../../../../src/decision/ways-out.ts";
 import {
   clusterState,
   clusterView,
@@ -68,7 +68,7 @@ describe("explainLoss()", () => {
       isMajorityLeft: false,
     });
     // Whoever is left hears nobody: it is not its network that is to be mended.
-    expect(WAYS_OUT["majority-lost"]).not.toContain("network");
+    expect(HOLD_REMEDIES["majority-lost"]).not.toContain("network");
     const members = [...STATE.members, member("m4", { kind: "witness" }), member("m5", { kind: "witness" })];
     const seen = {
       ...HEALTHY,
@@ -230,7 +230,7 @@ describe("explainLoss()", () => {
 });
 
 test("every way out belongs to a reason, and is a sentence", () => {
-  for (const [reason, way] of Object.entries(WAYS_OUT)) {
+  for (const [reason, way] of Object.entries(HOLD_REMEDIES)) {
     expect(Object.keys(REASONS)).toContain(reason);
     expect(way).toMatch(/[.]$/);
   }
@@ -246,7 +246,7 @@ test("every hold of the leader has a way out (F10)", () => {
     ),
   );
   expect(held).toContain("waiting-for-pledges");
-  const dead = held.filter((reason) => reason !== "steady" && !Object.hasOwn(WAYS_OUT, reason));
+  const dead = held.filter((reason) => reason !== "steady" && !Object.hasOwn(HOLD_REMEDIES, reason));
   expect(dead).toEqual([]);
 });
 
@@ -256,7 +256,7 @@ test("everything that explain() waits for has a way out too (F10)", () => {
   expect(said).toContain("waiting-for-lease");
   // Commits go on, with fewer copies; a failover happens.
   const goesOn = ["cohort-weakening", "member-lost"];
-  const dead = said.filter((reason) => !goesOn.includes(reason) && !Object.hasOwn(WAYS_OUT, reason));
+  const dead = said.filter((reason) => !goesOn.includes(reason) && !Object.hasOwn(HOLD_REMEDIES, reason));
   expect(dead).toEqual([]);
 });
 

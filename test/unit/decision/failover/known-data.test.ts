@@ -2,17 +2,17 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
-import { doubtOfMember } from "../../../../src/cluster/failover/known-data.ts";
-import type { DataNote, Member } from "../../../../src/cluster/member.ts";
+import { whyMemberDataUnknown } from "../../../../src/cluster/failover/known-data.ts";
+import type { Member, RecordedData } from "../../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import type { GroupView } from "../../../../src/decision/members/decide-config.ts";
 import { decideMembership } from "../../../../src/decision/members/decide-membership.ts";
 import { INITIAL_FENCING_STATE, withNewData } from "../../../../src/supervisor/failover/fencing-state.ts";
-import { withGap, withLook } from "../../../../src/supervisor/failover/presence.ts";
+import { withGap, withSeenAt } from "../../../../src/supervisor/failover/presence.ts";
 import {
   clusterState,
   clusterView,
@@ -36,7 +36,7 @@ import {
 import { wording } from "../../../support/wording/wording.ts";
 
 const at = (position: number) => ({ epoch: epoch(1), timeline: timeline(2), lsn: lsn(position) });
-const NOTE: DataNote = { dataId: "own", position: at(90) };
+const NOTE: RecordedData = { dataId: "own", position: at(90) };
 const FENCED = reign({ fence: { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } });
 const OWN = { dataId: "own", pledgedEpoch: epoch(1) };
 const pledged = (position: number, own: Seen["promises"] = {}): Seen => ({
@@ -58,7 +58,7 @@ function noting(m3: Partial<Member> = {}, extra: Partial<ClusterState> = {}): Cl
 
 describe("a member's data", () => {
   const doubt = (m3: Seen, state = noting()) =>
-    doubtOfMember(clusterView(state, { m3 }), id("m3"))?.why ?? null;
+    whyMemberDataUnknown(clusterView(state, { m3 }), id("m3"))?.why ?? null;
 
   test("is known if it is the noted directory and covers the noted position", () => {
     expect(doubt(pledged(90))).toBeNull();
@@ -81,7 +81,7 @@ describe("a member's data", () => {
   test("is unknown if its volume was not there at the time of the note, however much WAL somebody has written on it", () => {
     const state = noting({ noted: { ...NOTE, seenAtMs: 5_000 } });
     const restarted = (seenAtMs: number) => ({
-      presence: withLook(withGap({ seenAtMs, gaps: [] }, 9_000), 8_000),
+      presence: withSeenAt(withGap({ seenAtMs, gaps: [] }, 9_000), 8_000),
     });
     for (const postgres of [pledgedStandby(500), primary(1, [], { writtenLsn: lsn(500) })]) {
       expect(doubt({ postgres, promises: OWN, more: restarted(4_999) }, state)).toContain(
@@ -322,7 +322,7 @@ describe("the gate", () => {
   test("has a clone keep the WAL that may have commits of an async primary", () => {
     const keepsFork = (state: ClusterState) => plan(state, alien).actions.some((each) => "fork" in each);
     expect(keepsFork(noting({}, { reign: NEXT }))).toBe(false);
-    expect(keepsFork(noting({}, { reign: { ...NEXT, cohort: LEASED_COHORT } }))).toBe(true);
+    expect(keepsFork(noting({}, { reign: { ...NEXT, cohort: LEASED_SYNC_STANDBYS } }))).toBe(true);
   });
 });
 

@@ -1,10 +1,14 @@
 import { expect, test } from "bun:test";
-import type { Reign } from "../../../../src/cluster/state.ts";
-import { mayHaveFollowedAlone, type OwnWal, relate } from "../../../../src/decision/failover/lineage.ts";
+import type { EpochState } from "../../../../src/cluster/state.ts";
+import {
+  type MemberWal,
+  mayHaveFollowedUnrecorded,
+  relateToHistory,
+} from "../../../../src/decision/failover/lineage.ts";
 import { epoch, lsn, reign, timeline } from "../../../support/situation.ts";
 
 /** Epoch 5 writes timeline 4, which grew out of 1 (left at 50), 2 (left at 100) and 3 (left at 150). */
-const present: Reign = reign({
+const present: EpochState = reign({
   epoch: epoch(5),
   appointedAt: { timeline: timeline(3), lsn: lsn(150) },
   timelines: [
@@ -22,7 +26,7 @@ const present: Reign = reign({
   },
 });
 /** PostgreSQL skips a number that it has seen in somebody's history file. */
-const skipping: Reign = {
+const skipping: EpochState = {
   ...present,
   timelines: present.timelines.filter((each) => each.timeline !== timeline(2)),
   lineage: {
@@ -34,7 +38,7 @@ const skipping: Reign = {
   },
 };
 /** Timeline 3 was left at 90, before it began: its server had lost WAL of timeline 2. */
-const shortened: Reign = {
+const shortened: EpochState = {
   ...present,
   lineage: {
     timeline: timeline(4),
@@ -45,9 +49,9 @@ const shortened: Reign = {
     ],
   },
 };
-const promoting: Reign = { ...present, lineage: null };
+const promoting: EpochState = { ...present, lineage: null };
 
-function own(number: number, position: number, walEpoch: number, timelines = present.timelines): OwnWal {
+function own(number: number, position: number, walEpoch: number, timelines = present.timelines): MemberWal {
   return {
     timeline: timeline(number),
     replayedLsn: lsn(position),
@@ -79,7 +83,7 @@ test.each([
   ["on the new timeline already, before the promotion is known", own(4, 160, 5), promoting, "behind"],
   ["on another timeline of the appointed member's number", own(3, 120, 3, early), promoting, "alien"],
 ] as const)("relate() %s", (_name, wal, to, expected) => {
-  const relation = relate(wal, to);
+  const relation = relateToHistory(wal, to);
   expect(
     relation.kind === "forked" ? `forked at ${relation.timeline}:${relation.atLsn}` : relation.kind,
   ).toBe(expected);
@@ -108,5 +112,5 @@ test.each([
   ],
   ["the promotion is not recorded", own(4, 200, 4), promoting, false],
 ] as const)("a server may have followed into the epoch without its member: %s", (_name, wal, to, expected) =>
-  expect(mayHaveFollowedAlone(wal, to)).toBe(expected),
+  expect(mayHaveFollowedUnrecorded(wal, to)).toBe(expected),
 );

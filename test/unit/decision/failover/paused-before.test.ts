@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
-import { pausedBeforeMs, seeWritable } from "../../../../src/decision/failover/paused-before.ts";
+import { downtimeSoFarMs, updateWritableSeen } from "../../../../src/decision/failover/paused-before.ts";
 import type { Reason } from "../../../../src/decision/reasons.ts";
 import {
   clusterState,
@@ -17,7 +17,7 @@ const { suspectMs } = STATE.spec.timing;
 
 function paused(reason: Reason, detectionMs: number, m1: Partial<Seen>, more: Partial<ClusterView> = {}) {
   const view = clusterView(STATE, { m1: { postgres: standby(), ...m1 } }, more);
-  return pausedBeforeMs(view, reign(), { kind: "lost", reason, detectionMs, evidence: [] });
+  return downtimeSoFarMs(view, reign(), { kind: "lost", reason, detectionMs, evidence: [] });
 }
 
 test("a crash counts from when the primary's member noticed it, however late the fence comes", () => {
@@ -30,7 +30,7 @@ test("a member of an older release leaves it at the leader's judgement", () => {
 
 test("the beginning is unknown if the leader or the primary's member has started since", () => {
   const lost = { kind: "lost", reason: "member-lost", detectionMs: 1_000, evidence: [] } as const;
-  expect(pausedBeforeMs(clusterView(STATE, {}), reign(), lost)).toBeNull();
+  expect(downtimeSoFarMs(clusterView(STATE, {}), reign(), lost)).toBeNull();
   expect(paused("postmaster-died", 10, { more: { featureLevel: 6 } })).toBeNull();
 });
 
@@ -47,7 +47,10 @@ test("the time in which PostgreSQL worked without its member does not count", ()
 
 test("the pause ends at the first look that finds the epoch writable", () => {
   const view = (postgres: Seen["postgres"]) => clusterView(STATE, { m1: { postgres } });
-  expect(seeWritable(null, view(standby()), 1)).toBeNull();
+  expect(updateWritableSeen(null, view(standby()), 1)).toBeNull();
   const serving = view(primary(1, ["m2", "m3"]));
-  expect(seeWritable(seeWritable(null, serving, 2), serving, 3)).toEqual({ epoch: reign().epoch, atMs: 2 });
+  expect(updateWritableSeen(updateWritableSeen(null, serving, 2), serving, 3)).toEqual({
+    epoch: reign().epoch,
+    atMs: 2,
+  });
 });

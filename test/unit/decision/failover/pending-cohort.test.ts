@@ -1,8 +1,8 @@
 /** m3 is being released, the primary waits for m2 alone already, and m2 receives nothing. */
 import { expect, test } from "bun:test";
 import type { PrimaryStatus } from "../../../../src/cluster/observation.ts";
-import { cohortNames, isWritable } from "../../../../src/cluster/status/writable.ts";
-import { decideCohort } from "../../../../src/decision/failover/decide-cohort.ts";
+import { formatSyncStandbys, isWritable } from "../../../../src/cluster/status/writable.ts";
+import { decideSyncStandbys } from "../../../../src/decision/failover/decide-cohort.ts";
 import {
   clusterState,
   clusterView,
@@ -33,7 +33,7 @@ function stateWith(onQuorumLoss: "block" | "degrade") {
 
 const waitingFor = (names: readonly string[], more: Partial<PrimaryStatus> = {}): PrimaryStatus =>
   primary(1, ["m3"], {
-    synchronous: { names: cohortNames(stateWith("block"), cohort(1, ...names)), sinceLsn: lsn(90) },
+    synchronous: { names: formatSyncStandbys(stateWith("block"), cohort(1, ...names)), sinceLsn: lsn(90) },
     ...more,
   });
 
@@ -53,5 +53,7 @@ test.each([
     m2: { postgres: standby({ walReceiver: null }) },
     m3: { postgres: standby() },
   };
-  expect(decideCohort(clusterView(stateWith(onQuorumLoss), seen), changing, postgres)?.reason).toBe(reason);
+  expect(decideSyncStandbys(clusterView(stateWith(onQuorumLoss), seen), changing, postgres)?.reason).toBe(
+    reason,
+  );
 });

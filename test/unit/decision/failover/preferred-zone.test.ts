@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { pausedUntilMs, withReturn } from "../../../../src/cluster/failover/placement.ts";
-import { NO_FACTS, type PriceFacts } from "../../../../src/cluster/failover/price-facts.ts";
+import { failbackDelayedUntilMs, withFailback } from "../../../../src/cluster/failover/placement.ts";
+import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../../src/cluster/failover/price-facts.ts";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS, type MemberTags } from "../../../../src/cluster/member.ts";
 import type { ServerLimits } from "../../../../src/cluster/observation.ts";
@@ -13,10 +13,10 @@ import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { chooseTarget } from "../../../../src/decision/failover/choose-target.ts";
 import {
-  LOOK_AGAIN_MS,
-  returnLookKey,
-  seeAble,
-  whyNoReturn,
+  failbackImpactKey,
+  IMPACT_RECHECK_MS,
+  updateFailbackCandidates,
+  whyNoFailback,
 } from "../../../../src/decision/failover/decide-return.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
 import {
@@ -120,7 +120,7 @@ test("a planned handover goes to the zone if it can", () => {
 
 describe("the return", () => {
   const FREE = { unlogged: { count: 0, first: [], unreadDatabases: 0 }, users: {} };
-  const looked = (facts: PriceFacts, agoMs = 0) => [{ key: "return 1", atMs: NOW_MS - agoMs, facts }];
+  const looked = (facts: ImpactFacts, agoMs = 0) => [{ key: "return 1", atMs: NOW_MS - agoMs, facts }];
   /** The leader saw `before` so long ago, and sees `now`. */
   function look(
     state = stateOf(),
@@ -130,10 +130,13 @@ describe("the return", () => {
     priceLooks = looked(FREE),
   ) {
     const then = { nowMs: NOW_MS - agoMs, nowWallMs: NOW_MS - agoMs };
-    const view = clusterView(state, now, { ableSeen: seeAble(clusterView(state, before, then)), priceLooks });
+    const view = clusterView(state, now, {
+      failbackCandidates: updateFailbackCandidates(clusterView(state, before, then)),
+      priceLooks,
+    });
     const decision = decideCluster(view);
-    const wait = whyNoReturn(view, decideCluster({ ...view, ableSeen: [] }));
-    return { decision, wait, lookKey: returnLookKey(view, wait) };
+    const wait = whyNoFailback(view, decideCluster({ ...view, failbackCandidates: [] }));
+    return { decision, wait, lookKey: failbackImpactKey(view, wait) };
   }
   function said(...given: Parameters<typeof look>): string {
     const { decision, wait } = look(...given);
@@ -174,9 +177,9 @@ describe("the return", () => {
     expect(priced(looked(FREE, 10_000))).toEqual(["steady", undefined, "return 1"]);
     const carts = { ...FREE, unlogged: { count: 1, first: ["shop.public.carts"], unreadDatabases: 0 } };
     const named = expect.stringContaining("shop.public.carts");
-    expect(priced(looked(carts, LOOK_AGAIN_MS - 1))).toEqual(["steady", named, null]);
-    expect(priced(looked(carts, LOOK_AGAIN_MS))).toEqual(["steady", named, "return 1"]);
-    expect(priced(looked(NO_FACTS))).toEqual([
+    expect(priced(looked(carts, IMPACT_RECHECK_MS - 1))).toEqual(["steady", named, null]);
+    expect(priced(looked(carts, IMPACT_RECHECK_MS))).toEqual(["steady", named, "return 1"]);
+    expect(priced(looked(NO_IMPACT_FACTS))).toEqual([
       "steady",
       expect.stringContaining(wording("empties-unlogged-tables")),
       null,
@@ -229,13 +232,13 @@ describe("the return", () => {
   });
 
   test("is not tried again at once, and later each time", () => {
-    const first = withReturn(undefined, "r1", NOW_MS);
+    const first = withFailback(undefined, "r1", NOW_MS);
     expect(said(stateOf({ zoneReturn: first }))).toBe(`${wording("last-return-is-too-recent")} (60000)`);
-    expect(said(stateOf({ zoneReturn: withReturn(first, "r2", NOW_MS) }))).toBe(
+    expect(said(stateOf({ zoneReturn: withFailback(first, "r2", NOW_MS) }))).toBe(
       `${wording("last-return-is-too-recent")} (120000)`,
     );
-    expect(pausedUntilMs({ ...first, count: 5_000 }, AFTER_MS, NOW_MS)).toBe(NOW_MS + 6 * 3_600_000);
-    expect(pausedUntilMs(first, AFTER_MS, NOW_MS + 60_000)).toBeNull();
-    expect(withReturn(first, "r2", NOW_MS + 12 * 3_600_000).count).toBe(1);
+    expect(failbackDelayedUntilMs({ ...first, count: 5_000 }, AFTER_MS, NOW_MS)).toBe(NOW_MS + 6 * 3_600_000);
+    expect(failbackDelayedUntilMs(first, AFTER_MS, NOW_MS + 60_000)).toBeNull();
+    expect(withFailback(first, "r2", NOW_MS + 12 * 3_600_000).count).toBe(1);
   });
 });

@@ -9,10 +9,10 @@ import type { MemberId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
-import type { ClusterState, Cohort, Reign } from "../../../../src/cluster/state.ts";
+import type { ClusterState, EpochState, SyncStandbys } from "../../../../src/cluster/state.ts";
 import {
   areEnoughPledged,
-  isLeasedReign,
+  isLeasedEpoch,
   mayLackCommits,
   pledgesNeeded,
 } from "../../../../src/decision/failover/quorum.ts";
@@ -43,7 +43,7 @@ function bitsOf(mask: number): readonly number[] {
   return IDS.map((_, bit) => 1 << bit).filter((bit) => mask & bit);
 }
 
-function cohortOf({ mask, k, isLeased }: Rule): Cohort {
+function cohortOf({ mask, k, isLeased }: Rule): SyncStandbys {
   return { standbyIds: idsOf(mask), k, ...(isLeased ? { isLeased } : {}) };
 }
 
@@ -72,7 +72,7 @@ function meeting(mask: number, k: number): Uint8Array {
 }
 
 /** The rules in force, each as what it demands of a set of pledges. "never": the primary may acknowledge with nobody's help. */
-function demandsOf(reigning: Reign, isLeaseOver: boolean): readonly Uint8Array[] | "never" {
+function demandsOf(reigning: EpochState, isLeaseOver: boolean): readonly Uint8Array[] | "never" {
   const { inheritedRules, cohort: settled, pendingCohort } = reigning;
   const own = pendingCohort === null ? [settled] : [settled, pendingCohort];
   if (!isLeaseOver && own.some((rule) => rule.isLeased === true)) return "never";
@@ -83,7 +83,7 @@ function demandsOf(reigning: Reign, isLeaseOver: boolean): readonly Uint8Array[]
 }
 
 /** Compares the predicate with the oracle for every set of pledges, lease over or not. @returns comparisons that were made */
-function compare(reigning: Reign, width = MEMBERS_MAX): number {
+function compare(reigning: EpochState, width = MEMBERS_MAX): number {
   const pledges = 2 ** width;
   for (const isLeaseOver of [false, true]) {
     const demands = demandsOf(reigning, isLeaseOver);
@@ -145,12 +145,12 @@ const STATE: ClusterState = clusterState({
   members: IDS.map((_, bit) => member(`m${bit + 1}`)),
 });
 
-function reignOf(rule: Rule): Reign {
+function reignOf(rule: Rule): EpochState {
   return reign({ cohort: cohortOf(rule) });
 }
 
 /** What the state machine makes of it; throws where it refuses. */
-function afterwards(before: Reign, ...changes: readonly Change[]): Reign {
+function afterwards(before: EpochState, ...changes: readonly Change[]): EpochState {
   const { state } = changes.reduce(
     (applied, change) => {
       const next = apply(applied.state, { id: "c", atMs: 0, by: "test", change });
@@ -163,17 +163,17 @@ function afterwards(before: Reign, ...changes: readonly Change[]): Reign {
   return state.reign;
 }
 
-function announced(before: Reign, rule: Rule): Reign {
+function announced(before: EpochState, rule: Rule): EpochState {
   return afterwards(before, { kind: "change-cohort", epoch: before.epoch, cohort: cohortOf(rule) });
 }
 
-function settled(before: Reign): Reign {
+function settled(before: EpochState): EpochState {
   const reached = before.pendingCohort ?? before.cohort;
   return afterwards(before, { kind: "settle-cohort", epoch: before.epoch, cohort: reached });
 }
 
 /** The second member follows, with this rule. */
-function appointed(before: Reign, rule: Rule): Reign {
+function appointed(before: EpochState, rule: Rule): EpochState {
   return afterwards(
     before,
     { kind: "fence", epoch: before.epoch, reason: "member-lost", preferredId: null },
@@ -263,10 +263,10 @@ describe("areEnoughPledged() is true exactly if the pledges overlap with every s
 test("a lease is known from the epoch's own rules, a possible loss also from inherited ones", () => {
   const leased = cohortOf(LEASE);
   const quorum = cohort(1, "m2");
-  expect(isLeasedReign(reign({ cohort: leased }))).toBe(true);
-  expect(isLeasedReign(reign({ cohort: quorum, pendingCohort: leased }))).toBe(true);
+  expect(isLeasedEpoch(reign({ cohort: leased }))).toBe(true);
+  expect(isLeasedEpoch(reign({ cohort: quorum, pendingCohort: leased }))).toBe(true);
   const inherited = reign({ epoch: epoch(2), cohort: quorum, inheritedRules: [leased] });
-  expect([isLeasedReign(inherited), mayLackCommits(inherited)]).toEqual([false, true]);
+  expect([isLeasedEpoch(inherited), mayLackCommits(inherited)]).toEqual([false, true]);
   expect(mayLackCommits(reign({ cohort: quorum }))).toBe(false);
 });
 

@@ -4,7 +4,7 @@ import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
 import {
   clusterState,
@@ -75,7 +75,7 @@ describe("an old primary that is back before its standbys", () => {
 describe("a switchover with async durability", () => {
   const spec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1_000 } } as const;
   const fence = { reason: "switchover", preferredId: id("m2"), fencedAtWallMs: 0 };
-  const state = clusterState({ spec, reign: reign({ cohort: LEASED_COHORT, fence }) });
+  const state = clusterState({ spec, reign: reign({ cohort: LEASED_SYNC_STANDBYS, fence }) });
   const behind = { m2: pledged(100), m3: pledged(100) };
 
   test("goes to a target that has the old primary's last record", () => {

@@ -1,13 +1,13 @@
 /** Damaged pages, unresolved names and collation versions, in the choice of a primary and in the impact of a change. */
 import { describe, expect, test } from "bun:test";
-import { NO_FACTS } from "../../../../src/cluster/failover/price-facts.ts";
+import { NO_IMPACT_FACTS } from "../../../../src/cluster/failover/price-facts.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
-import { chooseTarget, type Occasion } from "../../../../src/decision/failover/choose-target.ts";
+import { chooseTarget, type SwitchoverOccasion } from "../../../../src/decision/failover/choose-target.ts";
 import { LATE_MS_MAX } from "../../../../src/decision/failover/decide-schedule.ts";
-import { type PlannedChange, priceOf } from "../../../../src/decision/failover/price-of.ts";
+import { impactOf, type PlannedChange } from "../../../../src/decision/failover/price-of.ts";
 import {
   clusterState,
   clusterView,
@@ -58,7 +58,7 @@ function viewWith(troubles: Troubles, over: Partial<ClusterState> = {}) {
   return clusterView(stateWith(troubles, over), Object.fromEntries(seen));
 }
 
-const targetWith = (troubles: Troubles, occasion: Occasion) =>
+const targetWith = (troubles: Troubles, occasion: SwitchoverOccasion) =>
   chooseTarget(viewWith(troubles), reign(), { occasion }).target?.name;
 
 function scheduledWith(troubles: Troubles, lateMs: number, over: Partial<ClusterState> = {}) {
@@ -68,7 +68,7 @@ function scheduledWith(troubles: Troubles, lateMs: number, over: Partial<Cluster
 }
 
 const risksIn = (troubles: Troubles, change: PlannedChange) =>
-  priceOf(viewWith(troubles), change, NO_FACTS).risks ?? [];
+  impactOf(viewWith(troubles), change, NO_IMPACT_FACTS).risks ?? [];
 
 describe.each<[string, Troubles, Troubles]>([
   ["a damaged page", { damaged: ["m2"] }, { damaged: ["m2", "m3"] }],

@@ -3,12 +3,15 @@ import { describe, expect, test } from "bun:test";
 import { BY_PREFERRED_ZONE } from "../../../../src/cluster/failover/placement.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import type { DatabaseTrouble } from "../../../../src/cluster/status/database-troubles.ts";
-import { turnsReadersAway } from "../../../../src/cluster/status/fitness.ts";
+import type { DatabaseProblem } from "../../../../src/cluster/status/database-troubles.ts";
+import { refusesSomeReaders } from "../../../../src/cluster/status/fitness.ts";
 import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { FIT_MS_MAX, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import {
+  FIT_MEMBER_WAIT_MS_MAX,
+  LEASED_SYNC_STANDBYS,
+} from "../../../../src/decision/failover/choose-successor.ts";
 import { chooseTarget, type TargetRequest } from "../../../../src/decision/failover/choose-target.ts";
 import { decideSchedule } from "../../../../src/decision/failover/decide-schedule.ts";
 import {
@@ -35,7 +38,7 @@ const refusing = (cause: RefusalCause, forMs = 5_000): More => ({
 const admitting = (agoMs = 500, replayedLsn = standby().receivedLsn): More => ({
   checks: { ...CALM, admitted: { agoMs, replayedLsn } },
 });
-const having = (...kinds: readonly DatabaseTrouble["kind"][]): More => ({
+const having = (...kinds: readonly DatabaseProblem["kind"][]): More => ({
   databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) },
 });
 const ASYNC = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 2 ** 24 } } as const;
@@ -124,7 +127,7 @@ describe("a primary that refuses new sessions", () => {
     (onCrash) => {
       const state = clusterState({
         spec: { ...ASYNC, failover: { ...DEFAULT_FAILOVER, onCrash } },
-        reign: reign({ cohort: LEASED_COHORT }),
+        reign: reign({ cohort: LEASED_SYNC_STANDBYS }),
       });
       expect(serving(refusing("memory"), {}, {}, state)).toMatchObject({ change: { preferredId: id("m1") } });
     },
@@ -165,22 +168,26 @@ describe("a standby whose host lacks something", () => {
 
   test("is appointed after a moment if it alone has the last commits, and at once if it only sorts otherwise", () => {
     expect(afterLoss(having(), having("login"), having(), 8)).toMatchObject({ reason: "successor-unfit" });
-    expect(afterLoss(having(), having("login"), having(), 8, FIT_MS_MAX)).toMatchObject(appointed("m2"));
+    expect(afterLoss(having(), having("login"), having(), 8, FIT_MEMBER_WAIT_MS_MAX)).toMatchObject(
+      appointed("m2"),
+    );
     expect(afterLoss(having(), having("version"), having(), 8)).toMatchObject(appointed("m2"));
   });
 
   test("is not passed over under a lease either, if it has more commits", () => {
-    const leased = { ...state, spec: ASYNC, reign: reign({ fence, cohort: LEASED_COHORT }) };
+    const leased = { ...state, spec: ASYNC, reign: reign({ fence, cohort: LEASED_SYNC_STANDBYS }) };
     const ahead = pledgedStandby();
     const view = clusterView(leased, {
       m2: { postgres: ahead, promises, more: having("library") },
       m3: { postgres: { ...ahead, receivedLsn: lsn(ahead.receivedLsn - 8) }, promises, more: having() },
     });
-    expect(decideCluster({ ...view, fenceSinceMs: NOW_MS - FIT_MS_MAX })).toMatchObject(appointed("m2"));
+    expect(decideCluster({ ...view, fenceSinceMs: NOW_MS - FIT_MEMBER_WAIT_MS_MAX })).toMatchObject(
+      appointed("m2"),
+    );
   });
 
   test("comes before one that lets nobody in", () => {
-    expect(afterLoss(having(), refusing("fault"), having("login"), 0, FIT_MS_MAX)).toMatchObject(
+    expect(afterLoss(having(), refusing("fault"), having("login"), 0, FIT_MEMBER_WAIT_MS_MAX)).toMatchObject(
       appointed("m3"),
     );
   });
@@ -222,7 +229,7 @@ describe("a standby whose host lacks something", () => {
       m1: { postgres: primary(1, ["m2", "m3"]), more: having() },
       m2: { postgres: standby(), more: having(kind) },
     });
-    expect(turnsReadersAway(view, view.observations.get(id("m2"))?.status)).toBe(isLost);
+    expect(refusesSomeReaders(view, view.observations.get(id("m2"))?.status)).toBe(isLost);
   });
 
   test("or that admits no session yet, comes after an equal one", () => {
@@ -287,7 +294,7 @@ describe("a primary whose lease ended while its member was silent", () => {
     [NOW_MS - 3_000, null],
     [NOW_MS - 60_000, null],
   ])("is preferred only if PostgreSQL outlived the member this time", (streamedAtMs, preferredId) => {
-    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT }) });
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_SYNC_STANDBYS }) });
     expect(decideCluster(clusterView(state, seen, { streamedAtMs }))).toMatchObject({
       change: { kind: "fence", preferredId },
     });
@@ -295,7 +302,7 @@ describe("a primary whose lease ended while its member was silent", () => {
 
   test("is waited for, but not for ever", () => {
     const fence = { reason: "member-lost", preferredId: id("m1"), fencedAtWallMs: 0 };
-    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT, fence }) });
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_SYNC_STANDBYS, fence }) });
     const decidedAt = (ms: number) => decideCluster(clusterView(state, seen, { fenceSinceMs: NOW_MS - ms }));
     expect(decidedAt(5_000)).toMatchObject({ reason: "primary-restarting" });
     expect(decidedAt(11_000)).toMatchObject({ change: { kind: "appoint" } });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
-import type { Fence, Reign } from "../../../../src/cluster/state.ts";
+import type { EpochState, Fence } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { clusterState, id, memberView, primary, reign, standby } from "../../../support/situation.ts";
@@ -9,7 +9,7 @@ const UNKNOWN = { kind: "unknown", detail: "it waits for its disk" } as const;
 const FENCED = { fence: {} as Fence };
 const WRITES: PostgresStatus = { ...UNKNOWN, bySql: primary(1, []) };
 
-function actionsOf(change: Partial<Reign>, extra: Partial<MemberView> = {}): readonly unknown[] {
+function actionsOf(change: Partial<EpochState>, extra: Partial<MemberView> = {}): readonly unknown[] {
   const state = { ...clusterState(), reign: { ...reign(), ...change } };
   const view = memberView({ state, selfId: id("m1"), postgres: UNKNOWN, waitsForDisk: true, ...extra });
   return decideMember(view).actions;

@@ -2,7 +2,11 @@ import { expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
-import { decideLost, historyLookKey, seePrimary } from "../../../../src/decision/failover/tell-lost.ts";
+import {
+  decideRecordLosses,
+  historyImpactKey,
+  updatePrimariesSeen,
+} from "../../../../src/decision/failover/tell-lost.ts";
 import { clusterState, clusterView, epoch, id, NOW_MS, primary, reign } from "../../../support/situation.ts";
 
 const record = (from: number, isWritable = true): FailoverRecord => ({
@@ -43,21 +47,21 @@ function after(
   const present = reign({ epoch: epoch(failovers.length + 1), primaryId: id("m2") });
   const state = clusterState({ featureLevel: 7, reign: present, failovers, ...over });
   const seen = { m2: { postgres: primary(2, ["m3"]) } };
-  const old = seePrimary([], BEFORE.state, BEFORE.observations);
+  const old = updatePrimariesSeen([], BEFORE.state, BEFORE.observations);
   const users = { [id("m2")]: { sessions: 0, slots: [{ name: "kept", isLogical: true }] } };
   const facts = { unlogged: { ...UNLOGGED, filled: 0 }, users };
   return clusterView(state, seen, {
-    primariesSeen: seePrimary(old, state, clusterView(state, seen).observations),
+    primariesSeen: updatePrimariesSeen(old, state, clusterView(state, seen).observations),
     priceLooks: [{ key: `history ${present.epoch}`, atMs: NOW_MS, facts }],
     ...more,
   });
 }
 
 function recorded(view: ClusterView) {
-  const decision = decideLost(view);
+  const decision = decideRecordLosses(view);
   if (decision?.kind !== "propose") throw new Error("nothing is told");
   const { state } = apply(view.state, { id: "c", atMs: NOW_MS, by: "leader", change: decision.change });
-  expect(state && decideLost({ ...view, state })).toBeNull();
+  expect(state && decideRecordLosses({ ...view, state })).toBeNull();
   return state?.failovers?.at(-1)?.lost;
 }
 
@@ -73,8 +77,8 @@ test("the slots are not known to a leader that did not see the last primary", ()
 
 test("the look comes after the first commit, soon or never, and needs feature level 7", () => {
   const none = { priceLooks: [] };
-  expect(historyLookKey(after([record(1)], none))).toBe("history 2");
-  expect(historyLookKey(after([record(1, false)], none))).toBeNull();
-  expect(historyLookKey(after([record(1)], { ...none, nowWallMs: NOW_MS + 60_000 }))).toBeNull();
-  expect(historyLookKey(after([record(1)], none, { featureLevel: 6 }))).toBeNull();
+  expect(historyImpactKey(after([record(1)], none))).toBe("history 2");
+  expect(historyImpactKey(after([record(1, false)], none))).toBeNull();
+  expect(historyImpactKey(after([record(1)], { ...none, nowWallMs: NOW_MS + 60_000 }))).toBeNull();
+  expect(historyImpactKey(after([record(1)], none, { featureLevel: 6 }))).toBeNull();
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import {
-  type CertificateEnds,
+  type CertificateExpiries,
   type CertificateFacts,
   certificateProblems,
   type WantedCertificate,
@@ -58,8 +58,8 @@ describe("a member's certificate", () => {
 });
 
 describe("warnings about certificates", () => {
-  const ends: CertificateEnds = { member: certificate, ownEndsMs: null, authorityEndsMs: on(3_650) };
-  const kinds = (over: Partial<CertificateEnds>, day: number) =>
+  const ends: CertificateExpiries = { member: certificate, ownEndsMs: null, authorityEndsMs: on(3_650) };
+  const kinds = (over: Partial<CertificateExpiries>, day: number) =>
     certificateProblems({ ...ends, ...over }, on(day)).map(({ kind }) => kind);
 
   test("are not needed while the member renews them itself", () => {

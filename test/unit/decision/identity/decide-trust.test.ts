@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
-  isOnlyNewsToTell,
   mayStaySignedBy,
+  needsLatestStateToRenew,
 } from "../../../../src/decision/identity/decide-trust.ts";
 
 const settled: AgreedAuthorities = { signing: "old", other: null, isOtherNext: false, former: [] };
@@ -40,9 +40,9 @@ describe("whose certificate may stay", () => {
 });
 
 test("after the two CAs changed places twice, a member signs a new certificate only when it knows the latest state", () => {
-  expect(isOnlyNewsToTell(signing, "old")).toBe(true);
-  expect(isOnlyNewsToTell(signing, "new")).toBe(false);
-  expect(isOnlyNewsToTell(trusting, "new")).toBe(false);
-  expect(isOnlyNewsToTell(replaced, "old")).toBe(false);
-  expect(isOnlyNewsToTell(settled, null)).toBe(false);
+  expect(needsLatestStateToRenew(signing, "old")).toBe(true);
+  expect(needsLatestStateToRenew(signing, "new")).toBe(false);
+  expect(needsLatestStateToRenew(trusting, "new")).toBe(false);
+  expect(needsLatestStateToRenew(replaced, "old")).toBe(false);
+  expect(needsLatestStateToRenew(settled, null)).toBe(false);
 });

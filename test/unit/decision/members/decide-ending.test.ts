@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
-import { type EndingStep, endingTimes } from "../../../../src/cluster/members/ending.ts";
+import { type HostShutdownStep, shutdownDeadlinesOf } from "../../../../src/cluster/members/ending.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import {
-  decideEnding,
-  type EndingView,
-  unlessEnding,
+  decideHostShutdown,
+  type HostShutdownView,
+  unlessShuttingDown,
 } from "../../../../src/decision/members/decide-ending.ts";
 import { act } from "../../../../src/decision/plan.ts";
 import {
@@ -22,7 +22,7 @@ import {
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
-const ends = (step: EndingStep, postgres: Seen["postgres"] = standby()): Seen => ({
+const ends = (step: HostShutdownStep, postgres: Seen["postgres"] = standby()): Seen => ({
   postgres,
   more: { ending: { step } },
 });
@@ -33,7 +33,7 @@ const IN_TURN = { ending: { ...CALM, step: "in-turn" } } as const;
 function decided(
   self: string,
   seen: Readonly<Record<string, Seen>> = {},
-  more: Partial<EndingView> = {},
+  more: Partial<HostShutdownView> = {},
   state: ClusterState = clusterState(),
 ): string {
   const usual = {
@@ -44,9 +44,16 @@ function decided(
   const { observations, voterIds } = clusterView(state, { ...usual, ...seen });
   const raft = { voterIds, leaderId: id("m2") } as RaftStatus;
   const times = { nowMs: NOW_MS, nowWallMs: NOW_MS };
-  const decision = decideEnding({
+  const decision = decideHostShutdown({
     snapshot: { selfId: id(self), selfStatus: null, state, raft, appliedIndex: 1, observations, ...times },
-    ...{ ending: CALM, sinceMs: NOW_MS, ledAtMs: NOW_MS, settledAtMs: NOW_MS, attempts: 0, refusal: null },
+    ...{
+      ending: CALM,
+      sinceMs: NOW_MS,
+      leaderSeenAtMs: NOW_MS,
+      settledAtMs: NOW_MS,
+      attempts: 0,
+      refusal: null,
+    },
     ...more,
   });
   if (decision.kind !== "hand-over") return `${decision.kind}: ${decision.why}`;
@@ -89,7 +96,7 @@ describe("a primary that ends", () => {
     const dead = { postgres: standby(), isConnected: false, silentMs: 60_000 };
     const gone = { m2: ends("handing-over"), m3: dead };
     expect(decided("m1", gone)).toBe(`go-on: ${wording("no-other-member-with-postgresql")}`);
-    expect(decided("m1", {}, { ledAtMs: NOW_MS - 3_000 })).toBe(
+    expect(decided("m1", {}, { leaderSeenAtMs: NOW_MS - 3_000 })).toBe(
       `go-on: ${wording("cluster-has-no-majority")}`,
     );
     expect(decided("m1", {}, { refusal: "no" })).toBe(
@@ -116,8 +123,8 @@ test("a member that ends plans nothing that its supervisor would refuse", () => 
     act("starting", { kind: "start", epoch: epoch(1) }),
     act("stopping", { kind: "stop", mode: "fast" }),
   ];
-  expect(unlessEnding(of("m2"), start)).toMatchObject({ reason: "shutdown", actions: [] });
-  expect([unlessEnding(of("m2"), stop), unlessEnding(of("m3"), start)]).toEqual([stop, start]);
+  expect(unlessShuttingDown(of("m2"), start)).toMatchObject({ reason: "shutdown", actions: [] });
+  expect([unlessShuttingDown(of("m2"), stop), unlessShuttingDown(of("m3"), start)]).toEqual([stop, start]);
 });
 
 test("the leader leaves the primary's host only for one that answers and does not end", () => {
@@ -144,7 +151,7 @@ test("a cluster without a primary of its own has nothing to wait for", () => {
 test.each([1, 20, 110, 175, 590, 3_600])(
   "a third of %p s is kept for the checkpoint, whatever transactions are given",
   (seconds) => {
-    const { withdrawMs, drainMs, stopMs } = endingTimes(seconds * 1_000, 3_600_000);
+    const { withdrawMs, drainMs, stopMs } = shutdownDeadlinesOf(seconds * 1_000, 3_600_000);
     expect(withdrawMs).toBeWithin(1, drainMs);
     expect(drainMs).toBeLessThan(stopMs);
     expect(stopMs).toBeLessThanOrEqual(Math.ceil((seconds * 2_000) / 3));

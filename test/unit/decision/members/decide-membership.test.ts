@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { GroupConfig } from "../../../../src/cluster/consensus.ts";
-import { WAY_BACK_MS } from "../../../../src/cluster/members/upgrade.ts";
+import { DOWNGRADE_WINDOW_MS } from "../../../../src/cluster/members/upgrade.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
@@ -167,7 +167,7 @@ describe("the feature level", () => {
         return [each, { ...seen, status: { ...seen.status, ...upgraded } }];
       }),
     );
-    return { ...view, observations, nowWallMs: UPGRADED_MS + WAY_BACK_MS };
+    return { ...view, observations, nowWallMs: UPGRADED_MS + DOWNGRADE_WINDOW_MS };
   };
   const everybody = ["m1", "m2", "m3"];
 

@@ -3,8 +3,16 @@ import type { OperationKind } from "../../../../src/cluster/history/operation-ki
 import { isToBeReplaced } from "../../../../src/cluster/member.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";
-import { decideOverdue, STILL_MS_MAX, WORK_MS_MAX } from "../../../../src/decision/members/decide-overdue.ts";
-import { NO_WAITS_SEEN, seeWaits, waitedMs } from "../../../../src/decision/members/waits-seen.ts";
+import {
+  decideOverdue,
+  OPERATION_STALL_MS_MAX,
+  SILENT_WORK_MS_MAX,
+} from "../../../../src/decision/members/decide-overdue.ts";
+import {
+  NO_OPERATION_WAITS,
+  updateOperationWaits,
+  waitedMs,
+} from "../../../../src/decision/members/waits-seen.ts";
 import {
   clusterState,
   clusterView,
@@ -54,7 +62,7 @@ function say(
     { m1: { postgres: primary(1, ["m2"]) }, m3 },
     { leadingSinceMs: NOW_MS - passedMs },
   );
-  const waitsSeen = seeWaits(NO_WAITS_SEEN, state, view.observations, NOW_MS - passedMs);
+  const waitsSeen = updateOperationWaits(NO_OPERATION_WAITS, state, view.observations, NOW_MS - passedMs);
   const decision = decideOverdue({ ...view, waitsSeen }, hold("steady"));
   if (decision?.kind !== "propose") return null;
   const { change } = decision;
@@ -65,40 +73,40 @@ function say(
 test.each(["switchover", "reinitialize", "remove", "stop", "start"] as const)(
   "an operation of the kind %s ends without progress, with what it waits for",
   (kind) => {
-    expect(say(kind, STILL_MS_MAX - 1)).toBeNull();
+    expect(say(kind, OPERATION_STALL_MS_MAX - 1)).toBeNull();
     const overdue = wording("decide-overdue-no-progress-for", "180");
     const cause = wording("member-says-reason", "m3", wording("reasons-disk-is-full"));
-    expect(say(kind, STILL_MS_MAX)).toMatch(regex`^failed: ${overdue}.*${cause} \(no space\)$`);
+    expect(say(kind, OPERATION_STALL_MS_MAX)).toMatch(regex`^failed: ${overdue}.*${cause} \(no space\)$`);
   },
 );
 
 test("a switchover whose primary does not stop is taken back", () => {
   const switchover = { operationId: "op1", epoch: epoch(1), targetId: id("m3") };
-  expect(say("switchover", STILL_MS_MAX, STUCK, { switchover })).toMatch(
+  expect(say("switchover", OPERATION_STALL_MS_MAX, STUCK, { switchover })).toMatch(
     regex`^aborted: .*${wording("has-not-shut-down")}`,
   );
 });
 
 test("work that shows no progress, and an initialization, have longer", () => {
   for (const kind of ["reinitialize", "start", "initialize"] as const) {
-    expect(say(kind, WORK_MS_MAX - 1, copying(null))).toBeNull();
-    expect(say(kind, WORK_MS_MAX, copying(null))).toStartWith("failed");
+    expect(say(kind, SILENT_WORK_MS_MAX - 1, copying(null))).toBeNull();
+    expect(say(kind, SILENT_WORK_MS_MAX, copying(null))).toStartWith("failed");
   }
 });
 
 test("an initialization is undone only while it has made nothing", () => {
   const none = { systemIdentifier: null, reign: null };
-  expect(say("initialize", WORK_MS_MAX, { postgres: { kind: "absent" } }, none)).toContain(
+  expect(say("initialize", SILENT_WORK_MS_MAX, { postgres: { kind: "absent" } }, none)).toContain(
     wording("can-be-initialized-again"),
   );
-  expect(say("initialize", WORK_MS_MAX, STUCK, none)).toBeNull();
+  expect(say("initialize", SILENT_WORK_MS_MAX, STUCK, none)).toBeNull();
 });
 
 test("a backup ends if it stands still or its host is gone, and is not said to have failed there", () => {
-  expect(say("backup", WORK_MS_MAX - 1)).toBeNull();
-  expect(say("backup", WORK_MS_MAX)).toContain(wording("stands-still"));
-  expect(say("restore", WORK_MS_MAX)).toBeNull();
-  expect(say("backup", STILL_MS_MAX, { ...STUCK, silentMs: STILL_MS_MAX })).toContain(
+  expect(say("backup", SILENT_WORK_MS_MAX - 1)).toBeNull();
+  expect(say("backup", SILENT_WORK_MS_MAX)).toContain(wording("stands-still"));
+  expect(say("restore", SILENT_WORK_MS_MAX)).toBeNull();
+  expect(say("backup", OPERATION_STALL_MS_MAX, { ...STUCK, silentMs: OPERATION_STALL_MS_MAX })).toContain(
     wording("result-is-not-known"),
   );
 });
@@ -107,8 +115,9 @@ test("a copy that grows is progress, and one that begins again and again is not"
   const state = clusterState({ operations: [operation("reinitialize")] });
   const waited = (...looks: readonly (number | null)[]) => {
     const waitsSeen = looks.reduce(
-      (seen, bytes, at) => seeWaits(seen, state, clusterView(state, { m3: copying(bytes) }).observations, at),
-      NO_WAITS_SEEN,
+      (seen, bytes, at) =>
+        updateOperationWaits(seen, state, clusterView(state, { m3: copying(bytes) }).observations, at),
+      NO_OPERATION_WAITS,
     );
     return waitedMs({ waitsSeen, nowMs: looks.length - 1 }, "op1");
   };

@@ -8,9 +8,12 @@ import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rul
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { FRESH_MS } from "../../../../src/decision/failover/price-look.ts";
-import { plannedBy } from "../../../../src/decision/members/asked-change.ts";
-import { IN_PLACE_MS_MAX, SICK_MS_MIN } from "../../../../src/decision/members/decide-restart.ts";
+import { IMPACT_AGE_MS_MAX } from "../../../../src/decision/failover/price-look.ts";
+import { plannedChangeOf } from "../../../../src/decision/members/asked-change.ts";
+import {
+  IN_PLACE_RESTART_MS_MAX,
+  LASTING_PROBLEM_MS_MIN,
+} from "../../../../src/decision/members/decide-restart.ts";
 import {
   clusterState,
   clusterView,
@@ -238,7 +241,7 @@ describe("a planned restart", () => {
 
     test("for itself, and lately", () => {
       expect(say({ servers, view: { priceLooks: [] } })).toBe("restart-pricing");
-      expect(say({ servers, view: looked(NO_TABLES, NOW_MS - FRESH_MS) })).toBe("restart-pricing");
+      expect(say({ servers, view: looked(NO_TABLES, NOW_MS - IMPACT_AGE_MS_MAX) })).toBe("restart-pricing");
       expect(say({ servers, view: looked(NO_TABLES, NOW_MS, "history 1") })).toBe("restart-pricing");
     });
 
@@ -262,7 +265,11 @@ describe("a planned restart", () => {
     ])("and hands over as its price has said, where %s rules a restart in place out", (_what, those) => {
       const situation = { servers: those, view: looked(carts) };
       expect(say(situation)).toStartWith("switchover");
-      const planned = plannedBy(viewOf(situation), { change: "restart" }, { unlogged: carts, users: {} });
+      const planned = plannedChangeOf(
+        viewOf(situation),
+        { change: "restart" },
+        { unlogged: carts, users: {} },
+      );
       expect(planned.kind).toBe("switchover");
     });
 
@@ -272,7 +279,7 @@ describe("a planned restart", () => {
     ] as const)("and its price counts on standbys that come back, beside level %d", (featureLevel, kind) => {
       const away = { seen: { postgres: standby({ walReceiver: null }), more: { featureLevel } } };
       const view = viewOf({ servers: { m2: away, m3: away } });
-      expect(plannedBy(view, { change: "restart" }, { unlogged: carts, users: {} }).kind).toBe(kind);
+      expect(plannedChangeOf(view, { change: "restart" }, { unlogged: carts, users: {} }).kind).toBe(kind);
     });
 
     test("and hands over if the tables are empty, or a person has asked for that", () => {
@@ -367,10 +374,10 @@ describe("a restart that has waited for a while", () => {
   const mute: Server = { seen: { postgres: { kind: "unresponsive", detail: "" } } };
 
   test("takes a sick standby first, also while commits wait", () => {
-    expect(waited(SICK_MS_MIN - 1, { servers: { m3: cut } })).toBe("restart-waiting");
-    expect(waited(SICK_MS_MIN, { servers: { m3: cut } })).toBe("m3 standby");
+    expect(waited(LASTING_PROBLEM_MS_MIN - 1, { servers: { m3: cut } })).toBe("restart-waiting");
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m3: cut } })).toBe("m3 standby");
     const m1: Server = { seen: { postgres: primary(1, ["m2", "m3"], { standbys: [] }) } };
-    expect(waited(SICK_MS_MIN, { servers: { m1, m2: cut, m3: cut }, restart: only("m3") })).toBe(
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m1, m2: cut, m3: cut }, restart: only("m3") })).toBe(
       "m3 standby",
     );
   });
@@ -379,24 +386,26 @@ describe("a restart that has waited for a while", () => {
     const m1: Server = {
       seen: { postgres: primary(1, ["m2", "m3"], { standbys: primary(1, ["m3"]).standbys }) },
     };
-    expect(waited(SICK_MS_MIN, { servers: { m1, m2: cut, m3: mute }, restart: only("m3") })).not.toBe(
-      "m3 standby",
-    );
-    expect(waited(SICK_MS_MIN, { servers: { m1: mute, m3: cut }, restart: only("m3") })).not.toBe(
+    expect(
+      waited(LASTING_PROBLEM_MS_MIN, { servers: { m1, m2: cut, m3: mute }, restart: only("m3") }),
+    ).not.toBe("m3 standby");
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m1: mute, m3: cut }, restart: only("m3") })).not.toBe(
       "m3 standby",
     );
   });
 
   test("takes a paused standby for sick only if it is named alone", () => {
     const m3: Server = { seen: { postgres: standby({ walReceiver: null, isPaused: true }) } };
-    expect(waited(SICK_MS_MIN, { servers: { m3 } })).toBe("restart-waiting");
-    expect(waited(SICK_MS_MIN, { servers: { m3 }, restart: only("m3") })).toBe("m3 standby");
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m3 } })).toBe("restart-waiting");
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m3 }, restart: only("m3") })).toBe("m3 standby");
   });
 
   test("takes a sick primary", () => {
     const restart = { ...only("m1"), strategy: "in-place" } as const;
-    expect(waited(SICK_MS_MIN, { servers: { m1: mute }, restart })).toBe("m1 in-place");
-    expect(waited(SICK_MS_MIN, { servers: { m1: mute }, restart: only("m1") })).toMatch(/^switchover/);
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m1: mute }, restart })).toBe("m1 in-place");
+    expect(waited(LASTING_PROBLEM_MS_MIN, { servers: { m1: mute }, restart: only("m1") })).toMatch(
+      /^switchover/,
+    );
   });
 
   test("is complete beside another member that is sick", () => {
@@ -499,7 +508,7 @@ describe("the restart of one member", () => {
     } as unknown as Seen["postgres"];
     const down = (more: object): Server => ({ instance: null, seen: { postgres: stopped, more } });
     expect(during("m1", down({ work }), seen(1_000, 500), "in-place")).toBe("primary-started-again");
-    expect(during("m1", down({ work }), seen(90_000, IN_PLACE_MS_MAX), "in-place")).toStartWith(
+    expect(during("m1", down({ work }), seen(90_000, IN_PLACE_RESTART_MS_MAX), "in-place")).toStartWith(
       `failed: ${wording("does-not-come-back", "m1")}`,
     );
     expect(during("m1", down({ work: null }), seen(1_000, 500), "in-place")).toStartWith(
@@ -517,7 +526,7 @@ describe("the restart of one member", () => {
     expect(say({ restart, state, servers: { m1: up }, view: seen(1_000, 500) })).toBe(
       "primary-started-again",
     );
-    expect(say({ restart, state, servers: { m1: up }, view: seen(60_000, IN_PLACE_MS_MAX) })).toBe(
+    expect(say({ restart, state, servers: { m1: up }, view: seen(60_000, IN_PLACE_RESTART_MS_MAX) })).toBe(
       "change-cohort",
     );
   });

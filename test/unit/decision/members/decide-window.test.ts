@@ -1,13 +1,16 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { type MaintenanceSpec, openStart } from "../../../../src/cluster/members/window.ts";
+import { type MaintenanceSpec, openWindowStart } from "../../../../src/cluster/members/window.ts";
 import type { MemberStatus, ServerLimits } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { NOTES_APART_MS, SPREAD_MS } from "../../../../src/decision/members/decide-window.ts";
+import {
+  OBSTACLE_RECORD_INTERVAL_MS,
+  PENDING_REPORT_WAIT_MS,
+} from "../../../../src/decision/members/decide-window.ts";
 import {
   clusterState,
   clusterView,
@@ -152,7 +155,9 @@ describe("a maintenance window", () => {
   test("gives the other members time to report theirs", () => {
     const night = new Night();
     night.commit({ kind: "note-window", generation: night.state.generation, pending: null }, START);
-    const turns = [0, SPREAD_MS - 1, SPREAD_MS].map((laterMs) => night.turn(START + laterMs));
+    const turns = [0, PENDING_REPORT_WAIT_MS - 1, PENDING_REPORT_WAIT_MS].map((laterMs) =>
+      night.turn(START + laterMs),
+    );
     expect(turns).toEqual(["window-awaited", "steady", "window-open"]);
   });
 
@@ -222,7 +227,7 @@ describe("a maintenance window", () => {
   ])("waits, and has the reason afterwards: %s", (why, state, m3 = {}) => {
     const night = new Night(state);
     night.more = { m3 };
-    const turns = [START, START + NOTES_APART_MS, END].map((nowMs) => night.turn(nowMs));
+    const turns = [START, START + OBSTACLE_RECORD_INTERVAL_MS, END].map((nowMs) => night.turn(nowMs));
     expect(turns).toEqual(["window-waiting", "steady", "window-missed"]);
     expect(night.pending?.missed?.why).toContain(why);
     expect(night.state.restart ?? null).toBeNull();
@@ -273,7 +278,9 @@ describe("a maintenance window", () => {
   test.each(["2027-03-28", "2027-10-31"])("opens once, for its duration, when clocks change on %s", (day) => {
     const spec = { ...NIGHTLY, schedule: "30 2 * * *", durationMs: HOUR / 3, timeZone: "Europe/Berlin" };
     const fromMs = Date.parse(`${day}T00:00:00Z`) - 2 * HOUR;
-    const minutes = Array.from({ length: 8 * 60 }, (_, minute) => openStart(spec, fromMs + minute * 60_000));
+    const minutes = Array.from({ length: 8 * 60 }, (_, minute) =>
+      openWindowStart(spec, fromMs + minute * 60_000),
+    );
     const open = minutes.filter((startMs) => startMs !== null);
     expect([open.length, new Set(open).size]).toEqual([20, 1]);
   });

@@ -9,8 +9,8 @@ import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/m
 import type { FencingState, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { relate } from "../../../../src/decision/failover/lineage.ts";
-import { decideGoingOn } from "../../../../src/decision/members/going-on.ts";
+import { relateToHistory } from "../../../../src/decision/failover/lineage.ts";
+import { decideSurvivingPrimary } from "../../../../src/decision/members/going-on.ts";
 import {
   clusterState,
   clusterView,
@@ -123,7 +123,7 @@ describe("a survivor that runs as primary", () => {
     known: Partial<FencingState> = {},
     unansweredMs = 0,
   ) =>
-    decideGoingOn({
+    decideSurvivingPrimary({
       state,
       selfId: id("m1"),
       postgres,
@@ -163,14 +163,14 @@ describe("a survivor that runs as primary", () => {
       replayedLsn: lsn(80),
       promises: promises(known),
     });
-    expect(relate(host(2, {}), present).kind).toBe("behind");
+    expect(relateToHistory(host(2, {}), present).kind).toBe("behind");
     const timelines = [...promises().timelines, { timeline: timeline(2), epoch: epoch(1) }];
-    expect(relate(host(3, { walEpoch: epoch(2), timelines }), present).kind).toBe("forked");
-    expect(relate(host(2, { walEpoch: epoch(2) }), present).kind).toBe("alien");
+    expect(relateToHistory(host(3, { walEpoch: epoch(2), timelines }), present).kind).toBe("forked");
+    expect(relateToHistory(host(2, { walEpoch: epoch(2) }), present).kind).toBe("alien");
     // A later timeline of the new epoch was never one of the old.
     const ancestors = [...(present.lineage?.ancestors ?? []), { timeline: timeline(2), endLsn: lsn(70) }];
-    expect(relate(host(3, {}), { ...present, lineage: { timeline: timeline(3), ancestors } }).kind).toBe(
-      "alien",
-    );
+    expect(
+      relateToHistory(host(3, {}), { ...present, lineage: { timeline: timeline(3), ancestors } }).kind,
+    ).toBe("alien");
   });
 });

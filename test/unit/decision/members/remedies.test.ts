@@ -113,7 +113,7 @@ test("a remedy that has not helped twice waits, longer each time, until the serv
     const plan = decideMember(
       view(["m3"], { postgres: STOPPED, failedStarts, isDamaged: true, triedRemedy: remedies.seen(nowMs) }),
     );
-    remedies.noteDone(plan, nowMs);
+    remedies.recordPlan(plan, nowMs);
     return plan.reason;
   };
   const minutes = [0, 0, 0.9, 1, 2.9, 3];
@@ -125,8 +125,8 @@ test("a remedy that has not helped twice waits, longer each time, until the serv
     "remedy-failed",
     "recloning",
   ]);
-  remedies.noteLook(standby({ whyShut: "it starts" }), false);
+  remedies.recordCheck(standby({ whyShut: "it starts" }), false);
   expect(decide(3 * MINUTE_MS, 10)).toBe("remedy-failed");
-  remedies.noteLook(standby(), false);
+  remedies.recordCheck(standby(), false);
   expect(decide(3 * MINUTE_MS, 10)).toBe("recloning");
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { NO_RESTART_SEEN, seeRestart } from "../../../../src/decision/members/restart-seen.ts";
+import { NO_RESTART_OBSERVATION, observeRestart } from "../../../../src/decision/members/restart-seen.ts";
 import { epoch, id, observation, standby } from "../../../support/situation.ts";
 
 const STEP = { memberId: id("m2"), instance: "old", method: "standby", epoch: epoch(1) } as const;
@@ -10,14 +10,14 @@ const seen = (instance: string | null) =>
   ]);
 
 test("seeRestart() counts from the first look at a step, and from the first without its server", () => {
-  const first = seeRestart(NO_RESTART_SEEN, STEP, seen("old"), 100);
+  const first = observeRestart(NO_RESTART_OBSERVATION, STEP, seen("old"), 100);
   expect(first).toMatchObject({ sinceMs: 100, downSinceMs: null });
-  const down = seeRestart(first, STEP, seen(null), 150);
+  const down = observeRestart(first, STEP, seen(null), 150);
   expect(down).toMatchObject({ sinceMs: 100, downSinceMs: 150 });
-  expect(seeRestart(down, STEP, seen("new"), 200)).toEqual(down);
-  expect(seeRestart(down, { ...STEP, instance: "new" }, seen("new"), 300)).toMatchObject({
+  expect(observeRestart(down, STEP, seen("new"), 200)).toEqual(down);
+  expect(observeRestart(down, { ...STEP, instance: "new" }, seen("new"), 300)).toMatchObject({
     sinceMs: 300,
     downSinceMs: null,
   });
-  expect(seeRestart(down, null, seen("new"), 400)).toBe(NO_RESTART_SEEN);
+  expect(observeRestart(down, null, seen("new"), 400)).toBe(NO_RESTART_OBSERVATION);
 });

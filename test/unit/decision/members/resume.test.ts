@@ -4,11 +4,11 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import type { ClusterState, Resume } from "../../../../src/cluster/state.ts";
+import type { ClusterState, ResumePermission } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
   clusterState,
@@ -38,7 +38,7 @@ const STOPPED = {
   isClean: true,
 } as const;
 const FINAL = { ...STOPPED, isFinal: true };
-const ALLOWED: Resume = { fromLsn: lsn(200), bootId: "boot-m1", atMs: NOW_MS, isUsed: false };
+const ALLOWED: ResumePermission = { fromLsn: lsn(200), bootId: "boot-m1", atMs: NOW_MS, isUsed: false };
 const JUST_STARTED = { afterCleanStopMs: 100 };
 
 const ended = (more: Partial<MemberStatus> = JUST_STARTED): Seen => ({
@@ -53,7 +53,7 @@ const at = (end: number, more: Partial<MemberStatus> = {}): Seen => ({ postgres:
 const RECOVERING: Seen = { postgres: { kind: "starting", detail: "" } };
 const ALL = { m1: ended(), m2: at(320), m3: at(100) };
 
-function stateWith(resume?: Resume, extra: Partial<ClusterState> = {}): ClusterState {
+function stateWith(resume?: ResumePermission, extra: Partial<ClusterState> = {}): ClusterState {
   const resumed = reign(resume === undefined ? {} : { resume });
   return clusterState({ featureLevel: 7, spec: NEW_CLUSTER_SPEC, reign: resumed, ...extra });
 }
@@ -187,7 +187,7 @@ describe("its member", () => {
   });
 
   test("needs a lease where a promotion does, and pledges if the epoch ends", () => {
-    const leased = stateWith(undefined, { reign: reign({ cohort: LEASED_COHORT, resume: ALLOWED }) });
+    const leased = stateWith(undefined, { reign: reign({ cohort: LEASED_SYNC_STANDBYS, resume: ALLOWED }) });
     expect(plan(leased)).toBe("waiting-for-lease");
     expect(plan(leased, { lease: { epoch: epoch(1), remainingMs: 900 } })).toBe("configure,restart-in-place");
     const fence = { reason: "operator", preferredId: null, fencedAtWallMs: 0 };
@@ -213,7 +213,7 @@ test("the log allows no end from which the primary has run already", () => {
 test("under a lease, a standby with less WAL than the primary's snapshot is not promoted by itself", () => {
   const fence = { reason: "primary-set-back", preferredId: null, fencedAtWallMs: 0 };
   const resume = { ...ALLOWED, isUsed: true };
-  const state = stateWith(undefined, { reign: reign({ cohort: LEASED_COHORT, fence, resume }) });
+  const state = stateWith(undefined, { reign: reign({ cohort: LEASED_SYNC_STANDBYS, fence, resume }) });
   const late = { leaseUntilMs: 0, fenceSinceMs: Number.NEGATIVE_INFINITY, primaryLsn: null };
   const pledged = (end: number) => ({ m2: { ...at(end), promises: { pledgedEpoch: epoch(1) } } });
   expect(decide(state, pledged(150), late)).toBe("successor-too-far-behind");

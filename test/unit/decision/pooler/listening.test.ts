@@ -122,19 +122,19 @@ test("the rules from before a reset, which the primary still shows, are not late
 
 test("a read-only window is over by a check that began after it, and counts from the last one before it", () => {
   const [watch, shop] = [new ReadOnlyWatch(), { role: "", database: "shop" }];
-  watch.note([], 1_010, 1_000);
-  watch.note([ALL_LOGINS], 1_500);
-  watch.note([], 1_600, 1_400);
-  expect(watch.ended).toEqual([]);
-  watch.note([shop], 2_010, 2_000);
-  expect(watch.ended).toMatchObject([{ ...ALL_LOGINS, sinceMs: 1_000 }]);
-  watch.forget(watch.ended);
-  watch.note([], 3_010, 3_000);
-  const { ended } = watch;
+  watch.record([], 1_010, 1_000);
+  watch.record([ALL_LOGINS], 1_500);
+  watch.record([], 1_600, 1_400);
+  expect(watch.endedWindows).toEqual([]);
+  watch.record([shop], 2_010, 2_000);
+  expect(watch.endedWindows).toMatchObject([{ ...ALL_LOGINS, sinceMs: 1_000 }]);
+  watch.forget(watch.endedWindows);
+  watch.record([], 3_010, 3_000);
+  const { endedWindows: ended } = watch;
   expect(ended).toMatchObject([{ ...shop, sinceMs: 1_400 }]);
   // It opens again while its traces are removed.
-  watch.note([shop], 4_010, 4_000);
+  watch.record([shop], 4_010, 4_000);
   watch.forget(ended);
-  watch.note([], 5_010, 5_000);
-  expect(watch.ended).toMatchObject([shop]);
+  watch.record([], 5_010, 5_000);
+  expect(watch.endedWindows).toMatchObject([shop]);
 });

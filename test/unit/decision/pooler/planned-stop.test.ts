@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Observation } from "../../../../src/cluster/observation.ts";
-import { drainFirst, giveUpStop } from "../../../../src/decision/pooler/planned-stop.ts";
+import { giveUpStop, planPoolerDrain } from "../../../../src/decision/pooler/planned-stop.ts";
 import { clusterState, epoch, id, observation, primary, standby } from "../../../support/situation.ts";
 
 const switchover = { operationId: "op", epoch: epoch(1), targetId: id("m2") };
@@ -15,11 +15,11 @@ const VIEW = {
 };
 
 test("a cluster without poolers stops as ever", () => {
-  expect(drainFirst({ ...VIEW, observations: observing(plain) })).toEqual([]);
+  expect(planPoolerDrain({ ...VIEW, observations: observing(plain) })).toEqual([]);
 });
 
 test("Q2: only a primary that commits gives up for a transaction, and not if it is to interrupt", () => {
-  expect(drainFirst(VIEW)).toEqual([
+  expect(planPoolerDrain(VIEW)).toEqual([
     { kind: "drain-poolers", withinMs: 2_000, stopId: "op", mayGiveUp: true },
   ]);
   const others = [
@@ -27,7 +27,8 @@ test("Q2: only a primary that commits gives up for a transaction, and not if it 
     { state: clusterState({ switchover: { ...switchover, interrupts: true } }) },
     { selfId: id("m3"), postgres: standby() },
   ];
-  for (const other of others) expect(drainFirst({ ...VIEW, ...other })).toMatchObject([{ mayGiveUp: false }]);
+  for (const other of others)
+    expect(planPoolerDrain({ ...VIEW, ...other })).toMatchObject([{ mayGiveUp: false }]);
 });
 
 test("the first transactions are named, and a stop that is over is not given up", () => {

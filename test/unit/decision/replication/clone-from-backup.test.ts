@@ -3,17 +3,17 @@ import { ActionFailed } from "../../../../src/agent/execute.ts";
 import type { LocalPostgres } from "../../../../src/agent/ports.ts";
 import { BackupCloneWatch } from "../../../../src/agent/replication/backup-clone-watch.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
-import { RESTORED_LOSS } from "../../../../src/cluster/backup/restore.ts";
+import { RESTORE_LOSS_TEXT } from "../../../../src/cluster/backup/restore.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { decideCohort } from "../../../../src/decision/failover/decide-cohort.ts";
+import { decideSyncStandbys } from "../../../../src/decision/failover/decide-cohort.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { type Action, wait } from "../../../../src/decision/plan.ts";
 import {
-  ATTEMPT_STILL_MS_MAX,
-  LEAVING_MS_MAX,
-  NEEDED_STILL_MS_MAX,
+  BACKUP_STALL_MS_MAX,
+  LEAVE_SYNC_WAIT_MS_MAX,
+  NEEDED_MEMBER_STALL_MS_MAX,
 } from "../../../../src/decision/replication/clone-from-backup.ts";
 import {
   clusterState,
@@ -98,7 +98,7 @@ const foreign = observation("m1", {
   postgres: primary(1, ["m3"]),
   more: { archive: { lastWal: null, foreignFrom: "00000002.history" } },
 });
-const restored = [{ loss: RESTORED_LOSS, atMs: 45 } as FailoverRecord];
+const restored = [{ loss: RESTORE_LOSS_TEXT, atMs: 45 } as FailoverRecord];
 
 test.each<[string, MemberView]>([
   [wording("clone-from-backup-sees-no-backup"), viewOf(listed())],
@@ -112,7 +112,10 @@ test.each<[string, MemberView]>([
   [wording("from-another-server"), viewOf({ primary: foreign })],
   ["it was damaged", viewOf({ backupCloneProblem: "it was damaged" })],
   [wording("may-wait-for-this-member"), viewOf({}, { reign: reign({ cohort: cohort(1, "m2") }) })],
-  [wording("may-wait-for-this-member"), viewOf({ leavingCohortMs: LEAVING_MS_MAX }, { reign: reign() })],
+  [
+    wording("may-wait-for-this-member"),
+    viewOf({ leavingSyncStandbysMs: LEAVE_SYNC_WAIT_MS_MAX }, { reign: reign() }),
+  ],
 ])("the primary is copied, with the reason '%s'", (why, view) => {
   expect(cloneOf(view).backup).toBeUndefined();
   expect(cloneOf(view).whyNoBackup).toContain(why);
@@ -136,7 +139,7 @@ test("the leader releases it only while enough others stream", () => {
     const { state } = viewOf({}, { reign: reign() });
     const postgres = primary(1, streaming);
     const m2 = { postgres: standby(), more: { reason: "leaving-cohort" } };
-    return decideCohort(
+    return decideSyncStandbys(
       clusterView(state, { m1: { postgres }, m2, m3: { postgres: standby() } }),
       reign(),
       postgres,
@@ -157,7 +160,7 @@ test("a backup gets one try until the member streams, and a cancelled one does n
   expect(watch.seen(false).backupCloneProblem).toBeNull();
   await fail("program-failed");
   expect(watch.seen(false).backupCloneProblem).toBe("no");
-  watch.notePlan(wait("streaming"));
+  watch.recordPlan(wait("streaming"));
   expect(watch.seen(false).backupCloneProblem).toBeNull();
   await watch.perform(cloneOf(viewOf()), local, async () => {});
   expect(watch.seen(false).backupCloneProblem).toContain(wording("has-not-streamed"));
@@ -184,32 +187,32 @@ const copying = (stillMs: number, workedMs = 0) => ({
 });
 
 test.each<[string, string | null, MemberView]>([
-  ["pauses", null, viewOf({ ...serving("m3"), ...copying(ATTEMPT_STILL_MS_MAX - 1) })],
+  ["pauses", null, viewOf({ ...serving("m3"), ...copying(BACKUP_STALL_MS_MAX - 1) })],
   [
     "stands still",
     wording("backup-no-progress-for", "b: copying", "1200"),
-    viewOf({ ...serving("m3"), ...copying(ATTEMPT_STILL_MS_MAX) }),
+    viewOf({ ...serving("m3"), ...copying(BACKUP_STALL_MS_MAX) }),
   ],
-  ["goes on while commits wait", null, viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX - 1) })],
+  ["goes on while commits wait", null, viewOf({ ...serving(), ...copying(NEEDED_MEMBER_STALL_MS_MAX - 1) })],
   [
     "pauses while commits wait",
     wording("commits-need"),
-    viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX) }),
+    viewOf({ ...serving(), ...copying(NEEDED_MEMBER_STALL_MS_MAX) }),
   ],
   [
     "pauses while the other standby is silent",
     wording("commits-need"),
-    viewOf({ ...serving("m3"), ...copying(NEEDED_STILL_MS_MAX), observations: new Map() }),
+    viewOf({ ...serving("m3"), ...copying(NEEDED_MEMBER_STALL_MS_MAX), observations: new Map() }),
   ],
   [
     "pauses after an hour of work",
     null,
-    viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX, 3_600_000) }),
+    viewOf({ ...serving(), ...copying(NEEDED_MEMBER_STALL_MS_MAX, 3_600_000) }),
   ],
   [
     "pauses without a primary",
     null,
-    viewOf({ primary: null, ...copying(NEEDED_STILL_MS_MAX), observations: new Map() }),
+    viewOf({ primary: null, ...copying(NEEDED_MEMBER_STALL_MS_MAX), observations: new Map() }),
   ],
   [
     "the spec no longer wants",
@@ -227,8 +230,8 @@ test("only another step or more bytes are progress, and the next clone says why 
   let nowMs = 0;
   const watch = new BackupCloneWatch(() => nowMs);
   const look = (step: string, doneBytes: number) => {
-    nowMs += ATTEMPT_STILL_MS_MAX;
-    watch.noteWork({
+    nowMs += BACKUP_STALL_MS_MAX;
+    watch.recordWork({
       kind: "clone",
       phase: `from backup b: ${step}`,
       doneBytes,
@@ -236,12 +239,12 @@ test("only another step or more bytes are progress, and the next clone says why 
       copyingMs: nowMs,
     });
     const plan = decideMember(viewOf({ ...copying(0), ...watch.seen(true) }));
-    watch.notePlan(plan);
+    watch.recordPlan(plan);
     return plan.actions.length;
   };
   expect([look("copying", 1), look("copying", 2), look("verifying", 2), look("verifying", 2)]).toEqual([
     0, 0, 0, 1,
   ]);
-  watch.noteWork(null);
+  watch.recordWork(null);
   expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain(wording("no-progress", "b: verifying"));
 });

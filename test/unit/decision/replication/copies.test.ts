@@ -5,17 +5,24 @@ import type { LocalPostgres } from "../../../../src/agent/ports.ts";
 import { CopyWatch } from "../../../../src/agent/replication/copy-watch.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { Log } from "../../../../src/base/log.ts";
-import { AWAITS_CHECKPOINT, NO_ROOM_FOR_REWIND } from "../../../../src/cluster/replication/copies.ts";
+import {
+  NO_SPACE_FOR_REWIND,
+  PHASE_AWAITING_CHECKPOINT,
+} from "../../../../src/cluster/replication/copies.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { upstreamOf } from "../../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { wait } from "../../../../src/decision/plan.ts";
-import { type RunningCopy, whyStalled, whyUnwanted } from "../../../../src/decision/replication/copy-ends.ts";
+import {
+  type RunningCopy,
+  whyCopyUnwanted,
+  whyStalled,
+} from "../../../../src/decision/replication/copy-ends.ts";
 import {
   cancelReinit,
   failReinit,
-  nameOfSource,
+  sourceAddressOf,
 } from "../../../../src/decision/replication/failed-copies.ts";
 import { accepted } from "../../../support/applied-commands.ts";
 import {
@@ -63,8 +70,8 @@ test.each<[string, Partial<RunningCopy>, boolean]>([
   ["advances for hours", { workedMs: 600 * MINUTE_MS }, false],
   ["stands still while its source's host answers", { stillMs: 31_000 }, true],
   ["pauses after hours of work", { stillMs: 5 * MINUTE_MS, workedMs: 120 * MINUTE_MS }, false],
-  ["waits for a checkpoint", { stillMs: 20 * MINUTE_MS, phase: AWAITS_CHECKPOINT }, false],
-  ["waits for one for ever", { stillMs: 30 * MINUTE_MS, phase: AWAITS_CHECKPOINT }, true],
+  ["waits for a checkpoint", { stillMs: 20 * MINUTE_MS, phase: PHASE_AWAITING_CHECKPOINT }, false],
+  ["waits for one for ever", { stillMs: 30 * MINUTE_MS, phase: PHASE_AWAITING_CHECKPOINT }, true],
   ["has no network", { stillMs: 2 * MINUTE_MS, heardMs: 0 }, false],
   ["waits for TCP after a minute's outage", { stillMs: 2 * MINUTE_MS, heardMs: MINUTE_MS }, false],
   ["does not go on after that", { stillMs: 3 * MINUTE_MS, heardMs: 2 * MINUTE_MS }, true],
@@ -92,7 +99,7 @@ test("a copy from a silent member is given up early only if there is another", (
 
 test("operators end a copy by a stop, a new clone or a cancellation", () => {
   const isEnded = (state: ClusterState, extra: Partial<RunningCopy>, plan = wait("starting")) =>
-    whyUnwanted(memberView({ state }), plan, copy(extra)) !== null;
+    whyCopyUnwanted(memberView({ state }), plan, copy(extra)) !== null;
   expect(isEnded(STATE, {})).toBe(false);
   expect(isEnded(STATE, {}, wait("stopped-by-operator"))).toBe(true);
   expect(isEnded(STATE, { wasRequested: true })).toBe(true);
@@ -110,7 +117,7 @@ function failingMember(error: string | null, extra: Partial<MemberView> = {}) {
     const seen = memberView({ state, observations: SOUND, ...extra });
     const view = { ...seen, failedCopies: watch.failures(seen, time.nowMs) };
     const plan = decideMember(view);
-    watch.note(view, plan, null, time.nowMs);
+    watch.observe(view, plan, null, time.nowMs);
     const action = plan.actions.find((each) => each.kind === "clone" || each.kind === "rewind");
     if (action === undefined) return plan.reason;
     const result = async () => {
@@ -118,7 +125,7 @@ function failingMember(error: string | null, extra: Partial<MemberView> = {}) {
     };
     await Promise.allSettled([watch.perform(action, result)]);
     time.nowMs += 1;
-    return `${action.kind} ${nameOfSource(action.source)}`;
+    return `${action.kind} ${sourceAddressOf(action.source)}`;
   }
   async function turns(state: ClusterState, count: number): Promise<string[]> {
     const done: string[] = [];
@@ -170,9 +177,9 @@ test("a clone that never begins beside a running standby is ended", async () => 
   const view = memberView({ state: ASKED, observations: SOUND });
   const plan = decideMember(view);
   for (const action of plan.actions) void watch.perform(action, () => new Promise(() => {}));
-  for (const minutes of [0, 28, 29]) watch.note(view, plan, null, NOW_MS + minutes * MINUTE_MS);
+  for (const minutes of [0, 28, 29]) watch.observe(view, plan, null, NOW_MS + minutes * MINUTE_MS);
   expect(requests).toEqual([]);
-  for (const minutes of [30, 31]) watch.note(view, plan, null, NOW_MS + minutes * MINUTE_MS);
+  for (const minutes of [30, 31]) watch.observe(view, plan, null, NOW_MS + minutes * MINUTE_MS);
   expect(requests).toEqual([{ kind: "hang-up", what: "copy" }]);
 });
 
@@ -198,7 +205,7 @@ test("a rewind that has changed nothing is repeated before it becomes a clone", 
 
 test("a rewind without space is tried for ten minutes before it becomes a clone", async () => {
   const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1, "m3") }) };
-  const { time, turns } = failingMember(NO_ROOM_FOR_REWIND, FORKED);
+  const { time, turns } = failingMember(NO_SPACE_FOR_REWIND, FORKED);
   expect(await turns(state, 3)).toEqual(["rewind m1:5432", "rewind m1:5432", "disk-full"]);
   let next: string | undefined = "disk-full";
   while (next === "disk-full" && time.nowMs < 20 * MINUTE_MS) {
@@ -212,7 +219,7 @@ test("a rewind without space is tried for ten minutes before it becomes a clone"
 
 test("a member that commits may wait for tries a clone between rewinds without space", async () => {
   const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1, "m2") }) };
-  const { time, turns } = failingMember(NO_ROOM_FOR_REWIND, FORKED);
+  const { time, turns } = failingMember(NO_SPACE_FOR_REWIND, FORKED);
   expect(await turns(state, 3)).toEqual(["rewind m1:5432", "rewind m1:5432", "clone m1:5432"]);
   time.nowMs += 10_000;
   expect(await turns(state, 1)).toEqual(["rewind m1:5432"]);
@@ -220,7 +227,7 @@ test("a member that commits may wait for tries a clone between rewinds without s
 
 test("a clone has its turn where commits lack a standby, also if the start after a rewind outlasts the pause", async () => {
   const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1) }) };
-  const { time, turns } = failingMember(NO_ROOM_FOR_REWIND, FORKED);
+  const { time, turns } = failingMember(NO_SPACE_FOR_REWIND, FORKED);
   await turns(state, 2);
   time.nowMs += 11_000;
   expect(await turns(state, 1)).toEqual(["clone m1:5432"]);

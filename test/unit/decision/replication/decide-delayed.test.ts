@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { DELAY_MS_MAX } from "../../../../src/cluster/replication/delays.ts";
-import { IN_PLACE_MS, type LateStatus } from "../../../../src/cluster/replication/late-status.ts";
+import { type DelayedStatus, STAY_IN_PLACE_MS } from "../../../../src/cluster/replication/late-status.ts";
 import { DEFAULT_SPEC, type Delay } from "../../../../src/cluster/spec/spec.ts";
 import {
-  delayInForce,
+  effectiveDelayOf,
   followingSettings,
   standbySettings,
 } from "../../../../src/decision/desired-settings.ts";
@@ -33,7 +33,7 @@ const UNTIL: Delay = { ms: HOUR_MS, untilMs: 501 };
 const FETCH = "cp /wal/%f %p";
 const FAILOVER_AT_MS = 400;
 
-const late = (extra: Partial<LateStatus> = {}, others: Partial<StandbyStatus> = {}): StandbyStatus =>
+const late = (extra: Partial<DelayedStatus> = {}, others: Partial<StandbyStatus> = {}): StandbyStatus =>
   standby({ walReceiver: null, late: { untilMs: null, replayedAtMs: 300, ...extra }, ...others });
 
 const stopped = (on: number): PostgresStatus => ({
@@ -135,7 +135,7 @@ describe("a chosen moment", () => {
 
   test("follows a stay in place, which no promotion ends", () => {
     const inPlace = (replayedAtMs: number) =>
-      late({ untilMs: IN_PLACE_MS, replayedAtMs }, { isPaused: true });
+      late({ untilMs: STAY_IN_PLACE_MS, replayedAtMs }, { isPaused: true });
     expect([told(inPlace(300), UNTIL), told(inPlace(600), UNTIL), told(inPlace(600), LATE)]).toEqual([
       "restart",
       PAST,
@@ -174,9 +174,9 @@ describe("a chosen moment", () => {
 });
 
 describe("a delayed standby whose timeline was left", () => {
-  const behind = (extra: Partial<LateStatus> = {}, others: Partial<StandbyStatus> = {}) =>
+  const behind = (extra: Partial<DelayedStatus> = {}, others: Partial<StandbyStatus> = {}) =>
     late({ knownTimeline: timeline(1), upMs: 60_000, ...extra }, { timeline: timeline(1), ...others });
-  const stepOf = (seen: MemberView) => delayInForce(seen)?.fork ?? null;
+  const stepOf = (seen: MemberView) => effectiveDelayOf(seen)?.fork ?? null;
 
   test("replays nothing until the archive has WAL of the new one", () => {
     for (const postgres of [behind(), behind({ knownTimeline: timeline(2) }), stopped(1)])
@@ -189,7 +189,7 @@ describe("a delayed standby whose timeline was left", () => {
     const known = { knownTimeline: timeline(2) };
     for (const postgres of [behind(), behind({ ...known, isHalted: true })]) {
       const seen = view(postgres, LATE);
-      expect(decideDelayed(postgres, delayInForce(seen))).toBe("restart");
+      expect(decideDelayed(postgres, effectiveDelayOf(seen))).toBe("restart");
       expect(replayOf(seen)).toEqual({ ...LATE, restoreCommand: FETCH });
     }
     expect(stepOf(view(behind(known), LATE))).toBeNull();

@@ -1,14 +1,18 @@
 import { describe, expect, test } from "bun:test";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
-import type { KeepSettings, WalRoom } from "../../../../src/cluster/replication/kept-wal.ts";
+import type { WalDiskSpace, WalKeepSettings } from "../../../../src/cluster/replication/kept-wal.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { decideKeep, LOWER_AFTER_MS, neededBytes } from "../../../../src/decision/replication/decide-keep.ts";
+import {
+  decideWalKeepSize,
+  LOWER_AFTER_MS,
+  neededKeepBytesOf,
+} from "../../../../src/decision/replication/decide-keep.ts";
 import {
   ABSENT_MS_MAX,
-  type Distance,
-  distancesOf,
-  seeNeeds,
+  type MemberLag,
+  memberLagsOf,
+  updateWalNeeds,
   type WalNeeds,
 } from "../../../../src/decision/replication/wal-needs.ts";
 import {
@@ -79,17 +83,17 @@ function seen(looks: readonly Look[], m2: Partial<Member> = {}, extra: Partial<C
     const observations = new Map(
       heard ? [[id("m2"), { ...heard, status: { ...heard.status, ...said } }]] : [],
     );
-    needs = seeNeeds(
+    needs = updateWalNeeds(
       needs,
       { state, selfId: id("m1"), own: status("m1", { postgres }), observations },
       nowMs,
     );
   }
-  const distances = needs === null ? [] : distancesOf(state, id("m1"), needs);
+  const distances = needs === null ? [] : memberLagsOf(state, id("m1"), needs);
   const [distance] = distances;
   return {
     behind: distance === undefined ? null : distance.isGone ? "gone" : distance.bytes / MB,
-    needed: Math.round(neededBytes(distances) / MB),
+    needed: Math.round(neededKeepBytesOf(distances) / MB),
   };
 }
 
@@ -205,7 +209,7 @@ test("commits wait for the nearest synchronous standbys that stream, or for any 
     });
     const wal = { fromLsn: lsn(0), endLsn: lsn(300), freshBytes: 0 };
     const needs = { atMs: 0, systemIdentifier: "1", instance: "a", ...wal, members: new Map(lacks) };
-    const distances = distancesOf(clusterState({ reign: awaiting(["m2", "m3", "m4"], k) }), selfId, needs);
+    const distances = memberLagsOf(clusterState({ reign: awaiting(["m2", "m3", "m4"], k) }), selfId, needs);
     return distances.flatMap((each) => (each.isAwaited ? `m${each.id.at(-1)}` : [])).join();
   };
   const all = ["m2", "m3", "m4", "m5"];
@@ -224,20 +228,20 @@ describe("wal_keep_size", () => {
     readonly disk?: number;
     readonly wal?: number;
     readonly other?: number;
-    readonly room?: Partial<WalRoom>;
+    readonly room?: Partial<WalDiskSpace>;
     readonly isOldSupervisor?: boolean;
     readonly nowMs?: number;
   }
 
   function decide(given: Given) {
     const { lacks = 0, own = 512, raised, disk = 1_000_000, wal = 600, other = 0, nowMs = 0 } = given;
-    const settings: KeepSettings = {
+    const settings: WalKeepSettings = {
       ownBytes: own * MB,
       raisedBytes: raised === undefined ? null : raised * MB,
       isRaisedInFiles: raised !== undefined,
       maxWalBytes: 100 * MB,
     };
-    const room: WalRoom = {
+    const room: WalDiskSpace = {
       freeBytes: (disk - wal - other) * MB,
       usedBytes: (wal + other) * MB,
       walBytes: wal * MB,
@@ -245,7 +249,7 @@ describe("wal_keep_size", () => {
       ...(given.isOldSupervisor === true ? {} : { canTrim: true }),
       ...given.room,
     };
-    const distance: Distance = {
+    const distance: MemberLag = {
       id: id("m2"),
       bytes: lacks * MB,
       grownBytes: 0,
@@ -254,7 +258,7 @@ describe("wal_keep_size", () => {
       isGone: false,
     };
     const view = { settings, room, distances: [distance], heldBytes: wal * MB, keepUntilMs: LOWER_AFTER_MS };
-    const { raisedBytes, trimToBytes } = decideKeep(view, nowMs);
+    const { raisedBytes, trimToBytes } = decideWalKeepSize(view, nowMs);
     return { raised: raisedBytes && raisedBytes / MB, trimTo: trimToBytes && trimToBytes / MB };
   }
 

@@ -83,7 +83,7 @@ test("other standbys get a moment to connect, and of two that are held up one is
 test("replay that nothing frees is freed by a restart, but not one that moves", () => {
   const watch = new ReplayWatch();
   const at = (nowMs: number, replayed: number, own: Partial<StandbyStatus> = { ...CUT, isHeldUp: true }) =>
-    say(watch.note(viewOf("m2", { ...own, replayedLsn: lsn(replayed) }, {}), nowMs));
+    say(watch.observe(viewOf("m2", { ...own, replayedLsn: lsn(replayed) }, {}), nowMs));
   expect(at(0, 70)).toBe("free-replay");
   expect(at(10_000, 80)).toBe("free-replay");
   expect(at(20_000, 80)).toBe("stop");

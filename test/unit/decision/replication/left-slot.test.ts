@@ -3,11 +3,15 @@ import { expect, test } from "bun:test";
 import { asDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Command } from "../../../../src/cluster/command.ts";
 import { secretsOf } from "../../../../src/cluster/monitoring/without-secrets.ts";
-import { accessIn, leftSlots, noteLeftSlot } from "../../../../src/cluster/replication/left-slots.ts";
-import { sourceText } from "../../../../src/cluster/replication/logical-replication.ts";
-import type { LeftSlot, PublisherSlot } from "../../../../src/cluster/replication/subscriptions.ts";
+import {
+  leftoverSlotsOf,
+  parsePublisherAccess,
+  recordLeftoverSlot,
+} from "../../../../src/cluster/replication/left-slots.ts";
+import { subscriptionConninfoOf } from "../../../../src/cluster/replication/logical-replication.ts";
+import type { LeftoverSlot, PublisherSlot } from "../../../../src/cluster/replication/subscriptions.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { judgeLeftSlot } from "../../../../src/decision/replication/judge-left-slot.ts";
+import { judgeLeftoverSlot } from "../../../../src/decision/replication/judge-left-slot.ts";
 import { stateOf } from "../../api/fixture.ts";
 
 const ACCESS = {
@@ -20,7 +24,7 @@ const ACCESS = {
   },
   password: "it's a \\ secret",
 } as const;
-const LEFT: LeftSlot = {
+const LEFT: LeftoverSlot = {
   ...ACCESS,
   database: "reports",
   subscription: "orders",
@@ -45,12 +49,12 @@ const publisher = (...slots: readonly Partial<PublisherSlot>[]) => ({
 
 test("it is dropped with the slots of its copies", () => {
   const server = publisher({}, { name: "pg_7_sync_5_9" }, { name: "pg_8_sync_5_9" }, { name: "orders_2" });
-  expect(judgeLeftSlot(LEFT, server, false)).toEqual({ drops: ["orders", "pg_7_sync_5_9"], stays: null });
+  expect(judgeLeftoverSlot(LEFT, server, false)).toEqual({ drops: ["orders", "pg_7_sync_5_9"], stays: null });
 });
 
 test("one that keeps nothing, or is another database's, counts as gone", () => {
   for (const server of [publisher(), publisher({ isLost: true }), publisher({ database: "other" })])
-    expect(judgeLeftSlot(LEFT, server, false)).toEqual({ drops: [], stays: null });
+    expect(judgeLeftoverSlot(LEFT, server, false)).toEqual({ drops: [], stays: null });
 });
 
 test("without proof it stays", () => {
@@ -60,27 +64,29 @@ test("without proof it stays", () => {
     { ...publisher(), system: "2" },
     { ...publisher(), isStandby: true },
   ])
-    expect(judgeLeftSlot(LEFT, server, false)).toEqual(stays);
-  expect(judgeLeftSlot({ ...LEFT, system: null }, publisher({}), false)).toEqual(stays);
-  expect(judgeLeftSlot(LEFT, publisher({}), true)).toEqual(stays);
-  expect(judgeLeftSlot(LEFT, publisher({ isInUse: true }), false)).toEqual({ ...stays, isTaken: true });
+    expect(judgeLeftoverSlot(LEFT, server, false)).toEqual(stays);
+  expect(judgeLeftoverSlot({ ...LEFT, system: null }, publisher({}), false)).toEqual(stays);
+  expect(judgeLeftoverSlot(LEFT, publisher({}), true)).toEqual(stays);
+  expect(judgeLeftoverSlot(LEFT, publisher({ isInUse: true }), false)).toEqual({ ...stays, isTaken: true });
 });
 
 test("the way to the publisher is read from the subscription's connection string", () => {
   for (const access of [ACCESS, { source: { database: "sales" } }])
     expect(
-      accessIn(sourceText({ ...access, publications: [] }, { socketDirectory: "/run", port: 5432 })),
+      parsePublisherAccess(
+        subscriptionConninfoOf({ ...access, publications: [] }, { socketDirectory: "/run", port: 5432 }),
+      ),
     ).toEqual(access);
 });
 
 test("the record has each slot once, keeps its password secret, and is not a drill's", () => {
-  const note = (state: ClusterState, leftSlot: LeftSlot, isGone = false) =>
-    noteLeftSlot(state, { atMs: 1, by: "m1" } as Command, { kind: "note-left-slot", leftSlot, isGone })
+  const note = (state: ClusterState, leftSlot: LeftoverSlot, isGone = false) =>
+    recordLeftoverSlot(state, { atMs: 1, by: "m1" } as Command, { kind: "note-left-slot", leftSlot, isGone })
       .state ?? state;
   const other = { ...LEFT, slot: "other" };
   const state = [LEFT, other, LEFT].reduce((each, left) => note(each, left), stateOf({ featureLevel: 7 }));
-  expect(leftSlots(state)).toEqual([other, LEFT]);
-  expect(leftSlots(note(state, LEFT, true))).toEqual([other]);
+  expect(leftoverSlotsOf(state)).toEqual([other, LEFT]);
+  expect(leftoverSlotsOf(note(state, LEFT, true))).toEqual([other]);
   expect(secretsOf(state)).toContain(ACCESS.password);
-  expect(leftSlots(asDrill(state))).toEqual([]);
+  expect(leftoverSlotsOf(asDrill(state))).toEqual([]);
 });

@@ -3,11 +3,11 @@ import { SlotWatch } from "../../../../src/agent/replication/slot-watch.ts";
 import {
   type LogicalSlot,
   memberSlotOf,
-  type SeenLogicalSlot,
-  type SeenMemberSlot,
-  whyNoCopies,
+  type ObservedLogicalSlot,
+  type ObservedMemberSlot,
+  whyNoSlotSync,
 } from "../../../../src/cluster/replication/logical-slots.ts";
-import type { Reign } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/state.ts";
 import {
   describeLogicalSlots,
   planLogicalSlots,
@@ -28,14 +28,14 @@ import { wording } from "../../../support/wording/wording.ts";
 const SLOT = { m1: memberSlotOf(id("m1")), m2: memberSlotOf(id("m2")), m3: memberSlotOf(id("m3")) };
 const others = [id("m2"), id("m3")];
 
-const ofMember = (name: string, over: Partial<SeenMemberSlot> = {}): SeenMemberSlot => ({
+const ofMember = (name: string, over: Partial<ObservedMemberSlot> = {}): ObservedMemberSlot => ({
   name,
   isActive: false,
   isLost: false,
   keptBytes: 0,
   ...over,
 });
-const logical = (over: Partial<SeenLogicalSlot> = {}): SeenLogicalSlot => ({
+const logical = (over: Partial<ObservedLogicalSlot> = {}): ObservedLogicalSlot => ({
   name: "orders",
   database: "shop",
   isActive: false,
@@ -47,8 +47,8 @@ const logical = (over: Partial<SeenLogicalSlot> = {}): SeenLogicalSlot => ({
 
 /** @param onPrimary the logical slots there. Null: this is the primary. */
 function view(
-  members: readonly SeenMemberSlot[],
-  slots: readonly SeenLogicalSlot[],
+  members: readonly ObservedMemberSlot[],
+  slots: readonly ObservedLogicalSlot[],
   onPrimary: readonly LogicalSlot[] | null,
 ) {
   return { others, seen: { version: "18.6", members, logical: slots }, primary: onPrimary };
@@ -99,7 +99,7 @@ describe("logical slots of a former primary", () => {
   });
 
   test("are no place where a consumer could continue, unlike copies", () => {
-    const kept = (slot: SeenLogicalSlot, onPrimary: readonly LogicalSlot[] | null) =>
+    const kept = (slot: ObservedLogicalSlot, onPrimary: readonly LogicalSlot[] | null) =>
       describeLogicalSlots(view(members, [slot], onPrimary)).slots[0]?.isKept;
     expect(kept(logical(), [logical()])).toBe(false);
     expect(kept(logical({ isCopy: true }), [logical()])).toBe(true);
@@ -110,7 +110,7 @@ describe("logical slots of a former primary", () => {
 
 describe("consumers wait for", () => {
   const state = clusterState({ featureLevel: 5 });
-  const awaited = (slotted: readonly string[], extra: Partial<Reign>) => {
+  const awaited = (slotted: readonly string[], extra: Partial<EpochState>) => {
     const seen = primary(1, ["guacamole:m2", "guacamole:m3", "guacamole:m4"]);
     const standbys = seen.standbys.map((each) =>
       slotted.includes(each.name.slice(-2)) ? { ...each, usesSlot: true as const } : each,
@@ -138,12 +138,12 @@ describe("consumers wait for", () => {
 });
 
 test("whyNoCopies() names the release that helps", () => {
-  expect(whyNoCopies("18.6")).toBeNull();
-  expect(whyNoCopies("17.10 (Debian 17.10-1)")).toBeNull();
-  expect(whyNoCopies("19beta1")).toBeNull();
-  expect(whyNoCopies("17.9")).toContain(wording("in-postgresql-copying-them-can", "17", "10"));
-  expect(whyNoCopies("18.3")).toContain(wording("in-postgresql-copying-them-can", "18", "4"));
-  expect(whyNoCopies("15.18 (Debian 15.18-0+deb12u1)")).toContain(wording("and-newer-can", "17"));
+  expect(whyNoSlotSync("18.6")).toBeNull();
+  expect(whyNoSlotSync("17.10 (Debian 17.10-1)")).toBeNull();
+  expect(whyNoSlotSync("19beta1")).toBeNull();
+  expect(whyNoSlotSync("17.9")).toContain(wording("in-postgresql-copying-them-can", "17", "10"));
+  expect(whyNoSlotSync("18.3")).toContain(wording("in-postgresql-copying-them-can", "18", "4"));
+  expect(whyNoSlotSync("15.18 (Debian 15.18-0+deb12u1)")).toContain(wording("and-newer-can", "17"));
 });
 
 test("a standby that gets nothing through its slot for half a second does without it for a while", () => {
@@ -154,12 +154,12 @@ test("a standby that gets nothing through its slot for half a second does withou
       primary: observation("m1", { postgres: primary(1, []), more: { logical: logicalStatus } }),
     });
   const watch = new SlotWatch();
-  watch.note(seen("waiting"), 0);
-  watch.note(seen("streaming"), 400);
-  watch.note(seen("waiting"), 600);
-  watch.note(seen("waiting"), 1_000);
+  watch.observe(seen("waiting"), 0);
+  watch.observe(seen("streaming"), 400);
+  watch.observe(seen("waiting"), 600);
+  watch.observe(seen("waiting"), 1_000);
   expect(watch.isAvoided(1_000)).toBe(false);
-  watch.note(seen("waiting"), 1_100);
+  watch.observe(seen("waiting"), 1_100);
   expect(watch.isAvoided(1_100)).toBe(true);
   expect(watch.isAvoided(31_100)).toBe(false);
 });

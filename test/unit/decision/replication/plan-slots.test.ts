@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { Lsn } from "../../../../src/base/lsn.ts";
-import type { SeenSlot } from "../../../../src/cluster/replication/replication-slots.ts";
+import type { ObservedSlot } from "../../../../src/cluster/replication/replication-slots.ts";
 import { describeSlots, planSlots, type SlotsView } from "../../../../src/decision/replication/plan-slots.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
-function slot(name: string, restartLsn: number, over: Partial<SeenSlot> = {}): SeenSlot {
+function slot(name: string, restartLsn: number, over: Partial<ObservedSlot> = {}): ObservedSlot {
   return {
     name,
     restartLsn: restartLsn as Lsn,
@@ -18,7 +18,7 @@ function slot(name: string, restartLsn: number, over: Partial<SeenSlot> = {}): S
 
 /** `create a, advance b to 5`. @param at the positions on the primary; null: this is it. */
 function plan(
-  seen: readonly SeenSlot[],
+  seen: readonly ObservedSlot[],
   at: Readonly<Record<string, number>> | null,
   over: Partial<SlotsView> = {},
 ) {
@@ -28,7 +28,7 @@ function plan(
     dropped: [],
     seen,
     positions,
-    heldElsewhere: new Set<string>(),
+    retainedElsewhere: new Set<string>(),
     redoLsn: 4 as Lsn,
     ...over,
   })
@@ -47,7 +47,7 @@ describe("declared replication slots", () => {
   });
 
   test("get no position of their own on a new primary that lacks them, if another member still keeps WAL", () => {
-    expect(plan([], null, { heldElsewhere: new Set(["a"]) })).toBe("create a at its first use");
+    expect(plan([], null, { retainedElsewhere: new Set(["a"]) })).toBe("create a at its first use");
     expect(plan([slot("a", 3)], {})).toBe("");
   });
 
@@ -97,6 +97,6 @@ test("a primary's slot that keeps no WAL is replaced once it is known that no ot
   const idle = [slot("a", 0, { restartLsn: null })];
   expect(plan(idle, null, { areOthersKnown: true })).toBe("drop a");
   expect(plan(idle, null)).toBe("");
-  expect(plan(idle, null, { areOthersKnown: true, heldElsewhere: new Set(["a"]) })).toBe("");
+  expect(plan(idle, null, { areOthersKnown: true, retainedElsewhere: new Set(["a"]) })).toBe("");
   expect(plan([slot("a", 5)], null, { areOthersKnown: true })).toBe("");
 });

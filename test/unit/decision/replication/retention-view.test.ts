@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { SeenSlot } from "../../../../src/cluster/replication/replication-slots.ts";
+import type { ObservedSlot } from "../../../../src/cluster/replication/replication-slots.ts";
 import { retentionSlotOf } from "../../../../src/cluster/replication/retention-slots.ts";
 import { DEFAULT_SPEC, type ReplicationSpec } from "../../../../src/cluster/spec/spec.ts";
 import { planSlots } from "../../../../src/decision/replication/plan-slots.ts";
@@ -7,7 +7,7 @@ import { retentionView } from "../../../../src/decision/replication/retention-vi
 import { clusterState, epoch, id, lsn, observation, type Seen, standby } from "../../../support/situation.ts";
 
 const name = retentionSlotOf(id("m2"));
-const slot: SeenSlot = {
+const slot: ObservedSlot = {
   name,
   restartLsn: lsn(50),
   keptBytes: 50,
@@ -18,7 +18,11 @@ const slot: SeenSlot = {
 const at = (replayed: number): Seen => ({ postgres: standby({ replayedLsn: lsn(replayed) }) });
 
 /** What m1 does, whose last checkpoint began at 60. */
-function steps(m2: Seen, slots: readonly SeenSlot[], replication: ReplicationSpec = { memberSlots: true }) {
+function steps(
+  m2: Seen,
+  slots: readonly ObservedSlot[],
+  replication: ReplicationSpec = { memberSlots: true },
+) {
   const state = clusterState({ spec: { ...DEFAULT_SPEC, replication } });
   const observations = new Map([[id("m2"), observation("m2", m2)]]);
   return planSlots(retentionView(state, id("m1"), observations, { slots, redoLsn: lsn(60) }));

@@ -3,7 +3,7 @@ import type { WalSender } from "../../../../src/cluster/observation.ts";
 import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { standbyNameOf } from "../../../../src/cluster/state.ts";
 import { judgeCommits } from "../../../../src/decision/failover/stalled-commits.ts";
-import { seeUpstream, sendersInTheWay } from "../../../../src/decision/replication/stream-ends.ts";
+import { abandonedSenderPids, observeUpstream } from "../../../../src/decision/replication/stream-ends.ts";
 import {
   clusterState,
   clusterView,
@@ -25,7 +25,7 @@ test("a sender that does not reply is ended only if its standby has left it", ()
   const gone = [{ pid: 7, name: standbyNameOf(STATE, id("m2")) } as WalSender];
   const ended = (m2: Seen, streaming: string[] = []) => {
     const own = { selfId: id("m1"), postgres: primary(1, streaming), observations: seenAs({ m2 }) };
-    return sendersInTheWay(memberView(own), gone, NOW_MS);
+    return abandonedSenderPids(memberView(own), gone, NOW_MS);
   };
   const without = standby({ walReceiver: null });
   expect(ended({ postgres: standby() })).toEqual([]);
@@ -57,7 +57,7 @@ test("the position of an upstream at rest holds while it is heard, until half a 
     const seen = observation("m1", { postgres: primary(1, ["m2"]) });
     const observations = new Map([[id("m1"), { ...seen, statusAtMs: NOW_MS - statusAgeMs }]]);
     const view = memberView({ state: clusterState({ spec: NEW_CLUSTER_SPEC }), observations });
-    return NOW_MS - (seeUpstream(view, NOW_MS)?.wal?.atMs ?? 0);
+    return NOW_MS - (observeUpstream(view, NOW_MS)?.wal?.atMs ?? 0);
   };
   expect([ageMs(100), ageMs(1_300), ageMs(5_800)]).toEqual([10, 500, 5_000]);
 });

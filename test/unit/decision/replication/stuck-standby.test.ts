@@ -1,18 +1,18 @@
 /** Standbys that will not replay any further by themselves, and a primary whose WAL files have vanished. */
 import { describe, expect, test } from "bun:test";
-import { StandstillWatch } from "../../../../src/agent/replication/standstill-watch.ts";
+import { ReplayStallWatch } from "../../../../src/agent/replication/standstill-watch.ts";
 import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
-import { noteOf } from "../../../../src/cluster/failover/known-data.ts";
+import { withShortReplayRecorded } from "../../../../src/cluster/failover/failover-history.ts";
+import { dataRecordOf } from "../../../../src/cluster/failover/known-data.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
-import type { ClusterState, FailoverRecord, Reign } from "../../../../src/cluster/state.ts";
+import type { ClusterState, EpochState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
 import {
@@ -53,7 +53,7 @@ function say(view: MemberView): string {
 }
 
 describe("a standby that enters an epoch", () => {
-  const forkIn = (extra: Partial<Reign>, walEpoch = 1) => {
+  const forkIn = (extra: Partial<EpochState>, walEpoch = 1) => {
     const state = clusterState({ reign: reign({ epoch: epoch(2), ...extra }) });
     const postgres = standby({
       timeline: timeline(1),
@@ -265,7 +265,7 @@ describe("a failover with such a standby", () => {
   });
 
   test("waits for the replay of that WAL under a lease, too, but not for WAL that nobody has", () => {
-    const doubting = reign({ fence, cohort: LEASED_COHORT, doubtedLsn: lsn(150) });
+    const doubting = reign({ fence, cohort: LEASED_SYNC_STANDBYS, doubtedLsn: lsn(150) });
     const kindOf = (end: number) =>
       succession({ m2: pledgedStandby(end, { replayedLsn: lsn(100) }) }, doubting).kind;
     expect([180, 140].map(kindOf)).toEqual(["checking", "chosen"]);
@@ -281,7 +281,7 @@ describe("a failover with such a standby", () => {
   });
 
   test("goes on under a lease, with a loss", () => {
-    const chosen = succession({ m2: standby(DAMAGED) }, reign({ fence, cohort: LEASED_COHORT }));
+    const chosen = succession({ m2: standby(DAMAGED) }, reign({ fence, cohort: LEASED_SYNC_STANDBYS }));
     expect(chosen).toMatchObject({ kind: "chosen", position: { lsn: 100 }, loss: expect.any(String) });
   });
 
@@ -334,7 +334,7 @@ test("what a standby has received is noted only once it has replayed the doubted
   const notedAt = (replayed: number) => {
     const postgres = standby({ receivedLsn: lsn(200), replayedLsn: lsn(replayed) });
     const view = clusterView(clusterState({ reign: reign({ doubtedLsn: lsn(150) }) }), {});
-    return noteOf(view, status("m2", { postgres, promises: { dataId: "data" } }))?.position.lsn;
+    return dataRecordOf(view, status("m2", { postgres, promises: { dataId: "data" } }))?.position.lsn;
   };
   expect([100, 150].map(notedAt)).toEqual([undefined, lsn(200)]);
 });
@@ -345,7 +345,7 @@ test("a promotion that ends before the position of its appointment is a possible
     const appointed = reign({ appointedAt: { timeline: timeline(1), lsn: lsn(appointedAt) } });
     const lineage = { timeline: timeline(2), ancestors: [{ timeline: timeline(1), endLsn: lsn(beganAt) }] };
     const state = clusterState({ featureLevel, failovers: [record] });
-    return tellShortReplay(state, appointed, lineage).failovers?.[0]?.loss;
+    return withShortReplayRecorded(state, appointed, lineage).failovers?.[0]?.loss;
   };
   expect(lossAfter(40, 80)).toContain("0/28");
   expect([lossAfter(80, 80), lossAfter(40, 8_192), lossAfter(40, 80, 7)]).toEqual([null, null, null]);
@@ -364,7 +364,7 @@ describe("a primary whose files have vanished", () => {
   });
 
   test("has its doubt recorded once, from level 8 on, and after a fence, too", () => {
-    const changeOf = (extra: Partial<Reign>, featureLevel = 8) => {
+    const changeOf = (extra: Partial<EpochState>, featureLevel = 8) => {
       const m1 = { postgres: primary(1, ["m2", "m3"], { doubtedLsn: lsn(70) }) };
       const decision = decideCluster(
         clusterView(clusterState({ featureLevel, reign: reign(extra) }), { m1 }),
@@ -395,7 +395,7 @@ describe("a primary whose files have vanished", () => {
 describe("the watch", () => {
   function watching(answer: ReplayObstacle | null | undefined) {
     const seen = { nowMs: 0, readings: 0, answer };
-    const watch = new StandstillWatch({ ...realClock, nowMs: () => seen.nowMs });
+    const watch = new ReplayStallWatch({ ...realClock, nowMs: () => seen.nowMs });
     const note = (atMs: number, own: Partial<StandbyStatus>, isPledged = false) => {
       seen.nowMs = atMs;
       return watch.note(standby(own), "server", isPledged, async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { SubscriptionOwnership } from "../../../../src/cluster/replication/subscriptions.ts";
-import { nextOwner, whyNotWritten } from "../../../../src/decision/replication/plan-subscriptions.ts";
+import { nextOwner, whyTablesNotWritable } from "../../../../src/decision/replication/plan-subscriptions.ts";
 
 const OWN: SubscriptionOwnership = {
   role: "own",
@@ -21,12 +21,12 @@ test("one that has never had an ordinary role's table goes to the superuser for 
 test("no series of changes of its tables leads another one there", () => {
   expect(nextOwner({ ...OWN, tableOwners: [] })).toBeNull();
   expect(nextOwner({ ...OWN, ...POWERFUL })).toBeNull();
-  expect(whyNotWritten("all", { ...OWN, ...POWERFUL })).toHaveLength(1);
+  expect(whyTablesNotWritable("all", { ...OWN, ...POWERFUL })).toHaveLength(1);
 });
 
 test("it goes on if an admin gives powers to the owner of its tables", () => {
   const raised = { ...OWN, powerfulOwners: ["app"] };
-  expect([nextOwner(raised), whyNotWritten("all", raised)]).toEqual([null, []]);
+  expect([nextOwner(raised), whyTablesNotWritable("all", raised)]).toEqual([null, []]);
 });
 
 test("what somebody has chosen with SQL stays", () => {

@@ -3,9 +3,9 @@ import { messagesIn } from "../../../../src/cluster/monitoring/server-messages.t
 import type { SubscriptionSample } from "../../../../src/cluster/replication/subscriptions.ts";
 import { withoutRemovedSlots } from "../../../../src/decision/replication/plan-declared-slots.ts";
 import {
-  errorIn,
-  type Progress,
+  findWorkerError,
   progressAfter,
+  type SubscriptionProgress,
 } from "../../../../src/decision/replication/subscription-progress.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 
@@ -23,7 +23,7 @@ const WELL: SubscriptionSample = {
 
 /** The first stall in a minute of looks. */
 function stallOf(over: (look: number) => Partial<SubscriptionSample>): string | null {
-  let progress: Progress | null = null;
+  let progress: SubscriptionProgress | null = null;
   for (let look = 0; look < 12; look += 1) {
     progress = progressAfter(progress, { ...WELL, ...over(look) }, look * 5_000);
     if (progress.stall !== null) return progress.stall;
@@ -73,15 +73,15 @@ test.each([
   ["without", WORKERS_LOG.replace(/^\[\d\] /gm, "")],
 ])("the error is its own worker's, and no other session's or namesake's, %s process ids", (_ids, text) => {
   const log = messagesIn(text, "stderr");
-  expect(errorIn(log, WELL)).toBe(verbatim("could not connect to the publisher"));
-  expect(errorIn(log, { id: 8, name: "orders" })).toBe("duplicate key");
-  expect(errorIn(log, { id: 9, name: "other" })).toBeNull();
+  expect(findWorkerError(log, WELL)).toBe(verbatim("could not connect to the publisher"));
+  expect(findWorkerError(log, { id: 8, name: "orders" })).toBe("duplicate key");
+  expect(findWorkerError(log, { id: 9, name: "other" })).toBeNull();
 });
 
 test("a lack of workers is known by the parameter in its hint", () => {
   const log =
     "[4] WARNUNG:  alle Slots belegt\n[4] TIPP:  Sie müssen max_logical_replication_workers erhöhen.";
-  expect(errorIn(messagesIn(log, "stderr"), WELL)).toBe("alle Slots belegt");
+  expect(findWorkerError(messagesIn(log, "stderr"), WELL)).toBe("alle Slots belegt");
 });
 
 test("a slot's removal is forgotten once it is done", () => {

@@ -7,7 +7,7 @@ import type {
 import {
   type BreakGlassView,
   decideBreakGlass,
-  decideEnd,
+  decideGrantEnd,
 } from "../../../../src/decision/roles/decide-break-glass.ts";
 
 const HOUR = 3_600_000;
@@ -106,17 +106,17 @@ describe("the leader records the end of a grant", () => {
 
   test("by its wall clock, or when the primary's host reports it", () => {
     const expired = { kind: "end-break-glass", grantId: "g1", why: "expired" } as const;
-    expect(decideEnd([GRANT], status(HELD), 10)).toBeNull();
-    expect(decideEnd([GRANT], undefined, HOUR)).toEqual(expired);
-    expect(decideEnd([GRANT], status(OVER), 10)).toEqual(expired);
+    expect(decideGrantEnd([GRANT], status(HELD), 10)).toBeNull();
+    expect(decideGrantEnd([GRANT], undefined, HOUR)).toEqual(expired);
+    expect(decideGrantEnd([GRANT], status(OVER), 10)).toEqual(expired);
     // It was extended since: that host has not heard of it yet.
-    expect(decideEnd([{ ...GRANT, durationMs: 2 * HOUR }], status(OVER), 10)).toBeNull();
-    expect(decideEnd([ENDED], status(OVER), HOUR)).toBeNull();
+    expect(decideGrantEnd([{ ...GRANT, durationMs: 2 * HOUR }], status(OVER), 10)).toBeNull();
+    expect(decideGrantEnd([ENDED], status(OVER), HOUR)).toBeNull();
   });
 
   test("after an hour without approval", () => {
     const waiting = { ...GRANT, openedAtMs: null };
-    expect(decideEnd([waiting], undefined, HOUR - 1)).toBeNull();
-    expect(decideEnd([waiting], undefined, HOUR)).toMatchObject({ why: "not-approved" });
+    expect(decideGrantEnd([waiting], undefined, HOUR - 1)).toBeNull();
+    expect(decideGrantEnd([waiting], undefined, HOUR)).toMatchObject({ why: "not-approved" });
   });
 });

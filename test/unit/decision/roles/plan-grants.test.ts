@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import type {
   ObservedCatalog,
-  ObservedInside,
+  ObservedDatabaseContents,
   ObservedObject,
   ObservedPrivileges,
 } from "../../../../src/cluster/roles/catalog.ts";
@@ -12,8 +12,8 @@ import {
   type SchemaSpec,
 } from "../../../../src/cluster/roles/declared.ts";
 import {
-  detailedKey,
   type Grants,
+  normalizeDetailedName,
   type ObjectKind,
   TABLE_PRIVILEGES,
 } from "../../../../src/cluster/roles/grants.ts";
@@ -45,8 +45,12 @@ const NO_OBJECTS = { tables: [], sequences: [], functions: [], types: [], column
 
 type Objects = Partial<Record<ObjectKind, readonly ObservedObject[]>>;
 
-function catalog(objects: Objects, over: Partial<ObservedInside> = {}, major = 18): ObservedCatalog {
-  const inside: ObservedInside = {
+function catalog(
+  objects: Objects,
+  over: Partial<ObservedDatabaseContents> = {},
+  major = 18,
+): ObservedCatalog {
+  const inside: ObservedDatabaseContents = {
     ...NOTHING_INSIDE,
     schemas: new Map([["shop", { owner: "owner", privileges: privileges() }]]),
     objects: new Map([["shop", { ...NO_OBJECTS, ...objects }]]),
@@ -94,7 +98,7 @@ describe("a plan for grants", () => {
     expect(names(" total ( integer,text )")).toMatchObject([{ names: [{ detail: "integer, text" }] }]);
     const { reasons } = planned(inShop({ functions: { "total(int)": {} } }), catalog({ functions }));
     expect(reasons).toEqual([recorded("there-is-no-function-total")]);
-    expect(detailedKey("f()")).toBe("f()");
+    expect(normalizeDetailedName("f()")).toBe("f()");
   });
 
   test("names a column with its table, or without it that column of all tables; each statement has one table", () => {

@@ -2,7 +2,12 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import type { ObservedCatalog, ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
 import { changedDeclaration, type RoleSpec } from "../../../../src/cluster/roles/declared.ts";
-import { endingAt, loginName, replacedNewest, rotated } from "../../../../src/cluster/roles/login-pair.ts";
+import {
+  loginName,
+  withNewestPasswordReplaced,
+  withOverlapEndingAt,
+  withRotatedPassword,
+} from "../../../../src/cluster/roles/login-pair.ts";
 import { planCatalog } from "../../../../src/decision/roles/plan-catalog.ts";
 import { BLANK, carriedOut, NEW_DATABASE } from "../../../support/roles/catalog-model.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -39,7 +44,7 @@ function converged(fields: Fields, observed: ObservedCatalog): ObservedCatalog {
 }
 
 function rotatedAt(fields: Fields, verifier: string, now: string, until: string): Fields {
-  const after = rotated(fields, verifier, now, until);
+  const after = withRotatedPassword(fields, verifier, now, until);
   if (!after.ok) throw new Error(after.error);
   return after.value;
 }
@@ -148,7 +153,7 @@ test("the newest password works, the old one works until its end, and no other d
         if (each.kind === "wait") today += each.days;
         const before = told.at(-2);
         if (each.kind === "rotate") {
-          const after = rotated(fields, verifier, day(today), day(today + each.days));
+          const after = withRotatedPassword(fields, verifier, day(today), day(today + each.days));
           const isOverlapping = before !== undefined && (before.until ?? 0) > today;
           expect(after.ok || isOverlapping || told.length === 1).toBe(true);
           if (after.ok) {
@@ -161,11 +166,11 @@ test("the newest password works, the old one works until its end, and no other d
         const { logins } = fields;
         const newest = told.at(-1);
         if (each.kind === "again" && logins !== undefined && newest !== undefined) {
-          fields = replacedNewest(fields, logins, verifier);
+          fields = withNewestPasswordReplaced(fields, logins, verifier);
           newest.verifier = verifier;
         }
         if (each.kind === "end-at" && logins !== undefined) {
-          const after = endingAt(fields, logins, day(today), day(today + each.days));
+          const after = withOverlapEndingAt(fields, logins, day(today), day(today + each.days));
           if (after.ok) {
             fields = after.value;
             if (before !== undefined) before.until = today + each.days;

@@ -1,13 +1,17 @@
 /** What a site owes to the other one's commits, and what its own earlier reign must not leave behind. */
 import { describe, expect, test } from "bun:test";
-import { givenUpTimeline, laterThan, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
+import {
+  backupsAfterTimeline,
+  givenUpTimeline,
+  timelinesToSkip,
+} from "../../../../src/cluster/backup/histories.ts";
 import { expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
-import { planFollowerSlots } from "../../../../src/decision/replication/plan-logical-slots.ts";
+import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
+import { planStandbyClusterSlots } from "../../../../src/decision/replication/plan-logical-slots.ts";
 import {
   appointment,
   cededSite,
@@ -70,7 +74,7 @@ describe("the point at which a site took over", () => {
 
   test("is needed for a failover under a lease, unless a person accepts the loss", () => {
     const fence = { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 };
-    const ended = reign({ cohort: LEASED_COHORT, fence, tookOverAt: POINT });
+    const ended = reign({ cohort: LEASED_SYNC_STANDBYS, fence, tookOverAt: POINT });
     const succession = (at: number, more: Partial<ClusterState> = {}) => {
       const m2 = { postgres: pledgedStandby(at), promises: { pledgedEpoch: epoch(1) } };
       const state = clusterState({ reign: ended, ...more });
@@ -105,7 +109,9 @@ describe("a history that a site has given up", () => {
 
   test("keeps the backups of its timeline numbers from leading to the present", () => {
     const backups = [1, 2, 3].map((each) => ({ startWal: `0000000${each}0000000000000005` })) as never[];
-    expect(laterThan(expectationOf(back, LATEST, null).givenUpTimeline, backups)).toEqual(backups.slice(2));
+    expect(backupsAfterTimeline(expectationOf(back, LATEST, null).givenUpTimeline, backups)).toEqual(
+      backups.slice(2),
+    );
   });
 
   test("is what its number names, and then its backups count", () => {
@@ -144,7 +150,7 @@ describe("logical slots on a site that follows", () => {
       { ...slot, name: "copy", isCopy: true },
       { ...slot, name: "used", isActive: true },
     ];
-    expect(planFollowerSlots({ version: "18.4", logical, members: [] })).toEqual([
+    expect(planStandbyClusterSlots({ version: "18.4", logical, members: [] })).toEqual([
       { kind: "drop", name: "own" },
     ]);
   });

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { SlotWatch } from "../../../../src/agent/replication/slot-watch.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
-import { doneMarkOf } from "../../../../src/cluster/replication/paused-subscriptions.ts";
+import { appliedPauseOriginOf } from "../../../../src/cluster/replication/paused-subscriptions.ts";
 import { SITE_SLOT } from "../../../../src/cluster/site/carried-slots.ts";
 import type { SourcePrimary } from "../../../../src/cluster/site/following.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -12,11 +12,11 @@ import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { followingSettings, primarySettings } from "../../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
-  describeFollowerSlots,
+  describeStandbyClusterSlots,
   planLogicalSlots,
 } from "../../../../src/decision/replication/plan-logical-slots.ts";
-import { judgeCarriage, wordCarried } from "../../../../src/decision/site/copy-slots.ts";
-import { asFollower } from "../../../../src/decision/site/follow-source.ts";
+import { decideSlotTransfer, describeTransferredSlots } from "../../../../src/decision/site/copy-slots.ts";
+import { withSourceAsPrimary } from "../../../../src/decision/site/follow-source.ts";
 import {
   appointment,
   BEGIN_HANDOVER,
@@ -73,7 +73,7 @@ function head(
   return memberView({ state, selfId: id("m1"), postgres, observations, canCopySlots: true, ...more });
 }
 
-const slotOf = (view: MemberView) => followingSettings(asFollower(view), id("m1")).logical?.slotName;
+const slotOf = (view: MemberView) => followingSettings(withSourceAsPrimary(view), id("m1")).logical?.slotName;
 const drops = (view: MemberView) =>
   decideMember(view).actions.some((each) => each.kind === "start" && each.dropsLogicalSlots === true);
 
@@ -101,14 +101,19 @@ describe("the head of a site that follows", () => {
   });
 
   test("keeps the slot for five minutes of a burst that follows a long rest", () => {
-    const logical = describeFollowerSlots({ version: "18.4", logical: [], members: [], replayMs: 3_600_000 });
+    const logical = describeStandbyClusterSlots({
+      version: "18.4",
+      logical: [],
+      members: [],
+      replayMs: 3_600_000,
+    });
     const watch = new SlotWatch();
     const avoids = (behindBytes: number, nowMs: number) => {
       const primary = sourcePrimary({ logical: OFFERING, lsn: lsn(100 + behindBytes) });
       const source = { epoch: epoch(1), primary, hosts: [], lookedAtMs: 0 };
       const postgres = standby({ replayedLsn: lsn(100) });
       const { observations } = clusterView(following, { m1: { postgres, more: { source, logical } } });
-      watch.note(head(following, OFFERING, "copies", { postgres, observations }), nowMs);
+      watch.observe(head(following, OFFERING, "copies", { postgres, observations }), nowMs);
       return watch.isAvoided(nowMs);
     };
     expect([avoids(0, 0), avoids(2 ** 25, 299_000), avoids(2 ** 25, 301_000)]).toEqual([false, false, true]);
@@ -116,13 +121,13 @@ describe("the head of a site that follows", () => {
 
   test("gives up the slot once it has held back VACUUM for five minutes", () => {
     const avoids = (ages: { queryMs?: number; replayMs?: number }, behindBytes = 0, state = following) => {
-      const logical = describeFollowerSlots({ version: "18.4", logical: [], members: [], ...ages });
+      const logical = describeStandbyClusterSlots({ version: "18.4", logical: [], members: [], ...ages });
       const primary = sourcePrimary({ logical: OFFERING, lsn: lsn(100 + behindBytes) });
       const source = { epoch: epoch(1), primary, hosts: [], lookedAtMs: 0 };
       const postgres = standby({ replayedLsn: lsn(100) });
       const { observations } = clusterView(state, { m1: { postgres, more: { source, logical } } });
       const watch = new SlotWatch();
-      watch.note(head(state, OFFERING, "copies", { postgres, observations }), 0);
+      watch.observe(head(state, OFFERING, "copies", { postgres, observations }), 0);
       return watch.isAvoided(1);
     };
     expect([avoids({ queryMs: 299_000 }), avoids({ queryMs: 301_000 })]).toEqual([false, true]);
@@ -136,9 +141,9 @@ describe("the head of a site that follows", () => {
 
   test("is not cloned because the slot is occupied", () => {
     const behind = { isRefusedWal: true, postgres: standby({ receivedLsn: lsn(60) }) };
-    expect(asFollower(head(following, OFFERING, undefined, behind)).isRefusedWal).toBe(false);
+    expect(withSourceAsPrimary(head(following, OFFERING, undefined, behind)).isRefusedWal).toBe(false);
     expect(
-      asFollower(head(following, OFFERING, undefined, { ...behind, avoidsSlot: true })).isRefusedWal,
+      withSourceAsPrimary(head(following, OFFERING, undefined, { ...behind, avoidsSlot: true })).isRefusedWal,
     ).toBe(true);
   });
 
@@ -221,15 +226,15 @@ describe("the writing site", () => {
   test("waits for a copy that is missing or behind, and for none that cannot come", () => {
     const goals = [{ name: "cdc", reach: REACH }];
     const withCopy = (reach: Partial<typeof REACH>) =>
-      judgeCarriage([SLOT], goals, { slots: [{ name: "cdc", reach: { ...REACH, ...reach } }] }).carried;
+      decideSlotTransfer([SLOT], goals, { slots: [{ name: "cdc", reach: { ...REACH, ...reach } }] }).carried;
     expect(withCopy({})).toEqual(["cdc"]);
     expect(withCopy({ confirmedLsn: 85 })).toEqual([]);
     expect(withCopy({ confirmedLsn: 85, restartLsn: 81 })).toEqual(["cdc"]);
     expect(withCopy({ confirmedLsn: 85, catalogXmin: 2 ** 32 - 1 })).toEqual([]);
-    expect(judgeCarriage([{ ...SLOT, isActive: false }], goals, { slots: [] }).awaited[0]?.why).toContain(
-      wording("nothing-reads"),
-    );
-    expect(judgeCarriage([SLOT], goals, undefined)).toEqual({ carried: [], awaited: [] });
+    expect(
+      decideSlotTransfer([{ ...SLOT, isActive: false }], goals, { slots: [] }).awaited[0]?.why,
+    ).toContain(wording("nothing-reads"));
+    expect(decideSlotTransfer([SLOT], goals, undefined)).toEqual({ carried: [], awaited: [] });
   });
 
   test("gives up the offered slots if it takes its offer back", () => {
@@ -244,10 +249,10 @@ describe("the writing site", () => {
   });
 
   test("tells what it has seen on the other site", () => {
-    expect(wordCarried(["cdc", "gone"], sourcePrimary({ logical: OFFERING }))).toMatch(
+    expect(describeTransferredSlots(["cdc", "gone"], sourcePrimary({ logical: OFFERING }))).toMatch(
       regex`${wording("these-logical-slots-go-on-there", "cdc")}${wording("these-logical-slots-were-lost", "gone")}$`,
     );
-    expect(wordCarried(["cdc"], null)).toContain(wording("could-not-be-looked-at"));
+    expect(describeTransferredSlots(["cdc"], null)).toContain(wording("could-not-be-looked-at"));
   });
 });
 
@@ -282,7 +287,9 @@ describe("a failover that accepts a loss", () => {
     const holds = (pauseDone: string, tellsHeadway = true) =>
       primarySettings(memberView({ state, postgres: standby({ pauseDone }), tellsHeadway })).holdsWorkers;
     expect(holds("guacamole_restored_1_1")).toBe(true);
-    expect(holds(state.restorePause === undefined ? "" : doneMarkOf(state.restorePause))).toBeUndefined();
+    expect(
+      holds(state.restorePause === undefined ? "" : appliedPauseOriginOf(state.restorePause)),
+    ).toBeUndefined();
     expect(holds("guacamole_restored_1_1", false)).toBeUndefined();
   });
 });

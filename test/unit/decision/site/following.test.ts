@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type {
-  Comparison,
-  Likeness,
   SourcePrimary,
   SourceStatus,
+  WalComparison,
+  WalComparisonResult,
 } from "../../../../src/cluster/site/following.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -95,7 +95,7 @@ describe("the source", () => {
   });
 
   test("nor once it has other WAL than this site", () => {
-    const compared = (likeness: Likeness) =>
+    const compared = (likeness: WalComparisonResult) =>
       looking(WAITING, sourcePrimary({ lsn: lsn(500) }), {
         compared: { timeline: timeline(2), lsn: lsn(100), likeness },
       });
@@ -197,7 +197,7 @@ describe("an offer", () => {
 function plan(
   extra: Partial<MemberView> & Pick<MemberView, "state">,
   headEpoch = extra.state.following?.epoch ?? epoch(0),
-  compared: Comparison | null = { timeline: timeline(2), lsn: lsn(100), likeness: "same" },
+  compared: WalComparison | null = { timeline: timeline(2), lsn: lsn(100), likeness: "same" },
 ) {
   const { epoch: present = epoch(0), history: recorded = HISTORY } = extra.state.following ?? {};
   const head = looking({ ...STREAMING, promises: { walEpoch: headEpoch } }, sourcePrimary(recorded), {
@@ -237,7 +237,7 @@ describe("a member", () => {
 
   describe("that is the head", () => {
     const head = { state: followingState(), selfId: id("m1") };
-    const at = (end: number, likeness: Likeness | null) => ({
+    const at = (end: number, likeness: WalComparisonResult | null) => ({
       timeline: timeline(2),
       lsn: lsn(end),
       likeness,

@@ -4,7 +4,7 @@ import type { PlannedRestart } from "../../../../src/cluster/members/restart.ts"
 import type { SiteLimits } from "../../../../src/cluster/site/trials.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
-import { awaitFollowingSite, decideRaise } from "../../../../src/decision/site/decide-limits.ts";
+import { awaitStandbyClusterLimits, decideRaiseLimits } from "../../../../src/decision/site/decide-limits.ts";
 import { limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { M1, STANDBY, statusOf } from "../../api/fixture.ts";
@@ -21,21 +21,23 @@ const setTo = (value: number): ClusterState => ({
 });
 
 test("the following site sets a higher limit, and restarts, only when the writing one restarts", () => {
-  expect(decideRaise(second, site(100), site(100, 200))?.kind).toBe("wait");
-  expect(decideRaise(second, site(100), site(100, 200, { restartId: "r" }))).toMatchObject({
+  expect(decideRaiseLimits(second, site(100), site(100, 200))?.kind).toBe("wait");
+  expect(decideRaiseLimits(second, site(100), site(100, 200, { restartId: "r" }))).toMatchObject({
     kind: "set",
     limits: { max_connections: 200 },
   });
-  expect(decideRaise(setTo(200), site(100), site(100, 200, { restartId: "r" }))?.kind).toBe("wait");
-  expect(decideRaise(setTo(200), site(100, 200), site(100, 200))?.kind).toBe("wait");
-  expect(decideRaise(setTo(200), site(100, 200), site(100, 200, { restartId: "r" }))?.kind).toBe("restart");
-  expect(decideRaise(setTo(300), site(100, 300), site(200))?.kind).toBe("restart");
+  expect(decideRaiseLimits(setTo(200), site(100), site(100, 200, { restartId: "r" }))?.kind).toBe("wait");
+  expect(decideRaiseLimits(setTo(200), site(100, 200), site(100, 200))?.kind).toBe("wait");
+  expect(decideRaiseLimits(setTo(200), site(100, 200), site(100, 200, { restartId: "r" }))?.kind).toBe(
+    "restart",
+  );
+  expect(decideRaiseLimits(setTo(300), site(100, 300), site(200))?.kind).toBe("restart");
 });
 
 test("it puts back no value that was lowered there first, and the writing site takes none", () => {
-  expect(decideRaise(setTo(100), site(200, 100), site(200))).toBeNull();
-  expect(decideRaise(second, site(100), null)).toBeNull();
-  expect(decideRaise(first, site(100), site(200))).toBeNull();
+  expect(decideRaiseLimits(setTo(100), site(200, 100), site(200))).toBeNull();
+  expect(decideRaiseLimits(second, site(100), null)).toBeNull();
+  expect(decideRaiseLimits(first, site(100), site(200))).toBeNull();
 });
 
 const WAITS = wording("waiting-for-site", "west");
@@ -55,7 +57,9 @@ function decided(
     nowMs: waitedMs,
     waitsSeen: new Map([["r", { sinceMs: 0 }]]),
   } as unknown as ClusterView;
-  return JSON.stringify(awaitFollowingSite(view, { operationId: "r", timeoutMs: 1_000 } as PlannedRestart));
+  return JSON.stringify(
+    awaitStandbyClusterLimits(view, { operationId: "r", timeoutMs: 1_000 } as PlannedRestart),
+  );
 }
 
 test("the primary waits while the other site is at work, however long", () => {

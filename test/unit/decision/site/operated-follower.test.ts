@@ -5,12 +5,12 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { ServerLimits, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
-import type { Following, SourceStatus } from "../../../../src/cluster/site/following.ts";
+import type { SourceStatus, StandbyClusterState } from "../../../../src/cluster/site/following.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideJob } from "../../../../src/decision/backup/decide-job.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { mayCopyFeeder } from "../../../../src/decision/site/follow-source.ts";
+import { mayCloneSiteUpstream } from "../../../../src/decision/site/follow-source.ts";
 import {
   clusterState,
   clusterView,
@@ -37,7 +37,7 @@ const history = {
   ancestors: [{ timeline: timeline(1), endLsn: lsn(50) }],
   mark: "mark",
 };
-const FOLLOWING: Following = {
+const FOLLOWING: StandbyClusterState = {
   epoch: epoch(1),
   sinceMs: 0,
   source: { hosts: [ADDRESS], user: "follower", password: null, tls: "disable" },
@@ -170,7 +170,7 @@ test("a head that is removed is not forgotten before another one streams from th
 test("a head that is cloned anew copies the source only if no other member can be the head", () => {
   const state = accepted(STATE, { kind: "reinitialize-member", ...about("m1") });
   const mayCopy = (given: ClusterState) =>
-    mayCopyFeeder(
+    mayCloneSiteUpstream(
       memberView({ state: given, selfId: id("m1"), observations: clusterView(given, HEALTHY).observations }),
     );
   expect([mayCopy(state), proposal(state, HEALTHY)?.kind]).toEqual([false, "move-head"]);
@@ -185,7 +185,7 @@ test("nor while nobody streams, since the others would then give up their data",
       return [memberId, { ...seen, status: { ...seen.status, postgres } }];
     }),
   );
-  expect(mayCopyFeeder(memberView({ state, selfId: id("m1"), observations }))).toBe(false);
+  expect(mayCloneSiteUpstream(memberView({ state, selfId: id("m1"), observations }))).toBe(false);
 });
 
 test("rules that need a primary refuse with the code `following`", () => {

@@ -1,18 +1,22 @@
 /** A link through a major upgrade: who keeps which data, and for how long. */
 import { describe, expect, test } from "bun:test";
-import { describeEnded } from "../../../../src/api/backup/describe-protections.ts";
+import { describeEndedProtection } from "../../../../src/api/backup/describe-protections.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { archiveDirectoryOf, directoryCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { whyFormerArchive } from "../../../../src/cluster/major-upgrade/former-archives.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
-import { newsIn, wordOf } from "../../../../src/cluster/site/exchange.ts";
-import { otherData, wayBackHere, wayBackThere } from "../../../../src/cluster/site/site-major.ts";
+import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
+import {
+  differingSiteDataOf,
+  standbySiteRollbackWindowOf,
+  upgradedSiteRollbackWindowOf,
+} from "../../../../src/cluster/site/site-major.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { decideWayBack } from "../../../../src/decision/major-upgrade/decide-way-back.ts";
+import { decideRollbackWindow } from "../../../../src/decision/major-upgrade/decide-way-back.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 import {
   appointment,
@@ -97,20 +101,26 @@ describe("during the way back", () => {
   test("it ends there with the time, and not because this site needs its standby", () => {
     const serving = changed(UPGRADED, appointment(2));
     const at = (state: ClusterState, nowWallMs: number) => {
-      const decision = decideWayBack(clusterView(state, { m2: { postgres: primary(1, []) } }, { nowWallMs }));
+      const decision = decideRollbackWindow(
+        clusterView(state, { m2: { postgres: primary(1, []) } }, { nowWallMs }),
+      );
       return decision?.kind === "propose" ? changed(state, decision.change) : state;
     };
     const needed = at(serving, NOW_MS + 1);
-    expect([needed.wayBack, wayBackThere(needed)?.untilMs]).toEqual([null, NOW_MS + 60_000]);
+    expect([needed.wayBack, upgradedSiteRollbackWindowOf(needed)?.untilMs]).toEqual([null, NOW_MS + 60_000]);
     expect(at(needed, NOW_MS + 2)).toBe(needed);
-    expect(wayBackThere(at(needed, NOW_MS + 60_000))).toBeNull();
+    expect(upgradedSiteRollbackWindowOf(at(needed, NOW_MS + 60_000))).toBeNull();
   });
 
   test("a rollback has it follow the old major again", () => {
     const back: Change = { kind: "begin-rollback", operationId: "op-back" };
     const first = changed(UPGRADED, appointment(2), back, advance({ to: "commit" }, "op-back"));
     const second = changed(kept, reportFrom(first));
-    expect([otherData(first), otherData(second), wayBackThere(first)]).toEqual([null, null, null]);
+    expect([
+      differingSiteDataOf(first),
+      differingSiteDataOf(second),
+      upgradedSiteRollbackWindowOf(first),
+    ]).toEqual([null, null, null]);
     const again = looking(second, OLD, sourcePrimary(history([50, 100], "three")));
     expect(decide(second, again)).toMatchObject({ change: { kind: "record-source" } });
   });
@@ -143,7 +153,7 @@ describe("afterwards", () => {
     const renewed = decided(begun, { postgres: COPY });
     expect(renewed).toMatchObject({ systemIdentifier: NEW_SYSTEM, formerSystems: [SYSTEM] });
     expect(renewed.members.map(({ data }) => data)).toEqual(["none", "replace", "replace"]);
-    expect(otherData(changed(UPGRADED, FINISH, reportFrom(renewed)))).toBeNull();
+    expect(differingSiteDataOf(changed(UPGRADED, FINISH, reportFrom(renewed)))).toBeNull();
   });
 
   test.each([
@@ -184,8 +194,8 @@ describe("afterwards", () => {
     const state = decided(before, { postgres: COPY });
     const values = parametersOf(state.spec.postgres?.parameters, id("m1"), "primary");
     expect(values?.["archive_mode"]).toBe("off");
-    expect(describeEnded(before, "archive", "").hint).toContain(wording("spec-rollback"));
-    expect(describeEnded(state, "archive", "").hint).toContain(wording("no-wal-of-another-major"));
+    expect(describeEndedProtection(before, "archive", "").hint).toContain(wording("spec-rollback"));
+    expect(describeEndedProtection(state, "archive", "").hint).toContain(wording("no-wal-of-another-major"));
   });
 
   test("the last member with the old data does not give it up to make room", () => {
@@ -227,8 +237,10 @@ describe("afterwards", () => {
 
 test("a site below the level stores nothing of an upgrade, and a link at that level refuses one", () => {
   const speaker = { state: UPGRADED, observations: new Map(), raft: { role: "follower", isReady: true } };
-  const [link, word] = [defined(SECOND.link, "linked"), defined(wordOf(speaker), "linked")];
-  expect([newsIn(link, word, 6).length, newsIn(link, word, 7).length]).toEqual([0, 1]);
+  const [link, word] = [defined(SECOND.link, "linked"), defined(siteMessageOf(speaker), "linked")];
+  expect([changesFromMessage(link, word, 6).length, changesFromMessage(link, word, 7).length]).toEqual([
+    0, 1,
+  ]);
   expect(refusalOf({ ...FIRST, featureLevel: 6 }, defined(upgradeSteps(0)[0], "it begins"))).not.toBeNull();
 });
 
@@ -282,7 +294,10 @@ test("however reports are delayed, no site's data goes during a way back or afte
     const isPromoted = second.following?.ending != null;
     expect(first.reign === null, `seed ${seed}`).toBe(isPromoted);
     if (!isSame)
-      expect(isPromoted ? first.following?.halt : wayBackHere(second), `seed ${seed}`).toBeTruthy();
+      expect(
+        isPromoted ? first.following?.halt : standbySiteRollbackWindowOf(second),
+        `seed ${seed}`,
+      ).toBeTruthy();
     ends.add(`${isPromoted} ${first.systemIdentifier} ${second.systemIdentifier}`);
   }
   expect(ends.size).toBeGreaterThanOrEqual(5);

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
-import { shownConfig } from "../../../../src/host/monitoring/host-sources.ts";
+import { maskedConfig } from "../../../../src/host/monitoring/host-sources.ts";
 import { supportFile } from "../../../../src/host/monitoring/support-file.ts";
-import { readLogEnd } from "../../../../src/postgres/log-ends.ts";
+import { readLogFileTail } from "../../../../src/postgres/log-ends.ts";
 import { systemClock } from "../../../../src/system/system-clock.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
@@ -16,9 +16,9 @@ test("a log's end reaches into the file before it, begins with a whole line, and
   const log = join(directory, "log");
   writeFileSync(log, "three\n");
   writeFileSync(`${log}.1`, "one\ntwo\n");
-  expect(await readLogEnd([log, `${log}.1`], 12)).toEqual({ text: "two\nthree\n", isCut: true });
+  expect(await readLogFileTail([log, `${log}.1`], 12)).toEqual({ text: "two\nthree\n", isCut: true });
   symlinkSync(log, `${log}.link`);
-  await expect(readLogEnd([`${log}.link`], 12)).rejects.toThrow("ELOOP");
+  await expect(readLogFileTail([`${log}.link`], 12)).rejects.toThrow("ELOOP");
 });
 
 test("a long log keeps its end, and says so", async () => {
@@ -31,8 +31,8 @@ test("a long log keeps its end, and says so", async () => {
 
 test("the host's file shows only keys that are known to be harmless", () => {
   const file = 'name = "m1" # a\nfuture = "b"\n[hooks]\non-event = "/bin/tell --key c"\n';
-  expect(shownConfig(file, { GUACAMOLE_CLUSTER_SECRET: "d", OTHER: "e" }).text).toBe(
+  expect(maskedConfig(file, { GUACAMOLE_CLUSTER_SECRET: "d", OTHER: "e" }).text).toBe(
     'name = "m1"\nfuture = "***"\nhooks.on-event = "***"\n# GUACAMOLE_CLUSTER_SECRET = "***"\n',
   );
-  expect(shownConfig("secret = hunter2", {}).text).toBe(wording("file-is-not-valid-toml", "line 1"));
+  expect(maskedConfig("secret = hunter2", {}).text).toBe(wording("file-is-not-valid-toml", "line 1"));
 });

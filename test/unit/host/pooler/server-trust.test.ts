@@ -4,13 +4,13 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ShownTrust } from "../../../../src/cluster/member.ts";
+import type { ServerCertificateTrust } from "../../../../src/cluster/member.ts";
 import { poolersNeedNames, serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
 import {
   announceCertificate,
   type CertificateStep,
 } from "../../../../src/decision/pooler/announce-certificate.ts";
-import { shownTrustOf } from "../../../../src/host/custom-tls/shown-trust.ts";
+import { serverCertificateTrustOf } from "../../../../src/host/custom-tls/shown-trust.ts";
 import { CompanyCa } from "../../../support/identity/company-ca.ts";
 import { stateOf } from "../../api/fixture.ts";
 
@@ -34,16 +34,19 @@ test.each([
     null,
   ],
 ])("the root is %s", (_where, here, bundles, roots) => {
-  expect(shownTrustOf({ ...HERE, ...here }, Date.now(), bundles)).toMatchObject({ roots, isNamed: true });
+  expect(serverCertificateTrustOf({ ...HERE, ...here }, Date.now(), bundles)).toMatchObject({
+    roots,
+    isNamed: true,
+  });
 });
 
 test("an address that it does not name, and its end, are noticed", () => {
-  const found = shownTrustOf({ ...HERE, clientsPem: root, host: "10.0.0.1" }, Date.now(), []);
+  const found = serverCertificateTrustOf({ ...HERE, clientsPem: root, host: "10.0.0.1" }, Date.now(), []);
   expect(found).toMatchObject({ roots: [root], isNamed: false });
-  expect(shownTrustOf({ ...HERE, clientsPem: root }, found.untilMs ?? 0, []).roots).toBeNull();
+  expect(serverCertificateTrustOf({ ...HERE, clientsPem: root }, found.untilMs ?? 0, []).roots).toBeNull();
 });
 
-const OLD: ShownTrust = { roots: ["old"], isNamed: true, untilMs: 9e9 };
+const OLD: ServerCertificateTrust = { roots: ["old"], isNamed: true, untilMs: 9e9 };
 
 test.each([
   [OLD, 7, "name"],
@@ -63,13 +66,17 @@ test.each([
 
 /** A look each second: what poolers trust, with a star once the server shows the new certificate. */
 function renewal(
-  first: ShownTrust | null,
-  needed: ShownTrust,
+  first: ServerCertificateTrust | null,
+  needed: ServerCertificateTrust,
   hasLeader = true,
   seconds = 10,
   spreadAt = 2,
 ): readonly string[] {
-  let [recorded, isShown, phase]: [ShownTrust | null, boolean, CertificateStep | null] = [first, false, null];
+  let [recorded, isShown, phase]: [ServerCertificateTrust | null, boolean, CertificateStep | null] = [
+    first,
+    false,
+    null,
+  ];
   const seen: string[] = [];
   for (let second = 0; second < seconds; second += 1) {
     const step = announceCertificate(

@@ -1,6 +1,10 @@
 /** Which words of pgBackRest and PostgreSQL are evidence against a backup. */
 import { expect, test } from "bun:test";
-import { isChangedFile, isDamage, pgbackrestEvidence } from "../../../../src/postgres/backup/fault-found.ts";
+import {
+  isChangedFileError,
+  isDataDamageError,
+  pgbackrestEvidence,
+} from "../../../../src/postgres/backup/fault-found.ts";
 import { walFaultIn } from "../../../../src/postgres/backup/wal-fault.ts";
 
 const FILE = "/repo/backup/orders/20270101-020000F/pg_data/base/5/1259.lz4";
@@ -48,7 +52,7 @@ test.each([
   ["could not parse backup manifest: unexpected manifest version", false],
   ['could not read file "base/5/1259": Input/output error', false],
 ])("pg_verifybackup's %j is of a changed file: %p", (words, expected) => {
-  expect(isChangedFile(words)).toBe(expected);
+  expect(isChangedFileError(words)).toBe(expected);
 });
 
 test.each([
@@ -59,7 +63,7 @@ test.each([
   ["XX000", 'incompatible library "/usr/lib/vector.so": version mismatch', false],
   ["53000", 'could not open file "base/5/16384": Too many open files', false],
 ])("the server's error %s, %j, is damage: %p", (code, words, expected) => {
-  expect(isDamage(code, `ERROR:  ${words}`)).toBe(expected);
+  expect(isDataDamageError(code, `ERROR:  ${words}`)).toBe(expected);
 });
 
 test.each([

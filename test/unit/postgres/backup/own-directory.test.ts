@@ -1,7 +1,7 @@
 /** What becomes of a `restore_command` that pgBackRest, or a user, wrote for the member's data directory. */
 import { expect, test } from "bun:test";
 import { tmpdir } from "node:os";
-import { inOwnDirectory } from "../../../../src/postgres/backup/pgbackrest.ts";
+import { withWorkingPg1Path } from "../../../../src/postgres/backup/pgbackrest.ts";
 
 /** The path that pgBackRest would get from its environment, and its arguments. */
 function seenBy(command: string): string {
@@ -18,7 +18,7 @@ test.each([
   ['--pg1-path="$PWD"', `--pg1-path=${tmpdir()}`],
   ["--pg1-path=$(echo /chosen)", "--pg1-path=/chosen"],
 ])("with %s it works in the directory of the copy, also at a second attempt", (options, left) => {
-  const command = inOwnDirectory(`pgbackrest ${options} archive-get %f "%p"`);
+  const command = withWorkingPg1Path(`pgbackrest ${options} archive-get %f "%p"`);
   expect(seenBy(command)).toBe(`${tmpdir()} ${left} archive-get %f %p`);
-  expect(inOwnDirectory(command)).toBe(command);
+  expect(withWorkingPg1Path(command)).toBe(command);
 });

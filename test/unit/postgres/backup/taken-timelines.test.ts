@@ -4,13 +4,13 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
-  bridgeTimelines,
   completeHistories,
   fillPlaceholder,
-  releaseTimelines,
+  fillTimelineGaps,
+  removeTimelinePlaceholders,
 } from "../../../../src/postgres/backup/taken-timelines.ts";
 import { valueInAutoConf } from "../../../../src/postgres/parameters/auto-conf.ts";
-import { newestHistory, PLACEHOLDER } from "../../../../src/postgres/wal/timeline-history.ts";
+import { newestHistory, PLACEHOLDER_HISTORY } from "../../../../src/postgres/wal/timeline-history.ts";
 import { timeline } from "../../../support/situation.ts";
 
 let data = "";
@@ -24,7 +24,7 @@ beforeEach(() => {
 afterEach(() => rmSync(data, { recursive: true }));
 
 test("a recovery by hand gets the numbers that the archive lacks, and none after its newest", async () => {
-  await bridgeTimelines(data, timeline(1), async (each) => each === 3 || each === 6);
+  await fillTimelineGaps(data, timeline(1), async (each) => each === 3 || each === 6);
   expect(names()).toEqual(["00000002.history", "00000004.history", "00000005.history"]);
 });
 
@@ -38,9 +38,9 @@ test("a placeholder for the archive is not empty, and is no timeline", () => {
   writeFileSync(fileOf(2), "1\t0/100\tx\n");
   writeFileSync(fileOf(3), "");
   for (const number of [2, 3]) fillPlaceholder(fileOf(number));
-  expect(readFileSync(fileOf(3), "utf8")).toBe(PLACEHOLDER);
+  expect(readFileSync(fileOf(3), "utf8")).toBe(PLACEHOLDER_HISTORY);
   expect(newestHistory(data)).toBe(timeline(2));
-  releaseTimelines(data, timeline(1));
+  removeTimelinePlaceholders(data, timeline(1));
   expect(names()).toEqual(["00000002.history"]);
 });
 

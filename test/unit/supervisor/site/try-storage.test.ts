@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stanzaCommands } from "../../../../src/cluster/backup/archive-setting.ts";
-import { archivePlaceOf } from "../../../../src/cluster/site/archive-place.ts";
-import { tryStorage } from "../../../../src/supervisor/site/try-storage.ts";
+import { archiveLocationOf } from "../../../../src/cluster/site/archive-place.ts";
+import { testStorage } from "../../../../src/supervisor/site/try-storage.ts";
 import type { SupervisorRequest } from "../../../../src/supervisor/socket/protocol.ts";
 import { statePaths } from "../../../../src/supervisor/state-directory.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
@@ -23,7 +23,7 @@ const copyTo = (directory: string) => `test ! -f ${directory}/%f && cp %p ${dire
 
 type Request = SupervisorRequest<"try-storage">;
 const run = (step: Request["step"], archiveCommand: string, more: Partial<Request> = {}) =>
-  tryStorage(
+  testStorage(
     { paths, clock: realClock },
     { kind: "try-storage", step, ids: ["a"], nonce: "one", archiveCommand, tool: null, system: "7", ...more },
   );
@@ -87,6 +87,6 @@ test.each([
   ["sudo pgbackrest --stanza=s archive-push %p", null],
   ["pgbackrest --stanza=$S archive-push %p", null],
 ])("the stanza of %s is %p", (command, stanza) => {
-  const place = archivePlaceOf(command);
+  const place = archiveLocationOf(command);
   expect(place?.kind === "pgbackrest" ? place.stanza : null).toBe(stanza);
 });

@@ -11,7 +11,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { MARKER } from "../../../../src/postgres/data-conventions.ts";
+import { DATA_MARKER_FILE } from "../../../../src/postgres/data-conventions.ts";
 import { createStateDirectory, statePaths } from "../../../../src/supervisor/state-directory.ts";
 import { DiskProbe, PROBE_FILE } from "../../../../src/supervisor/status/disk-probe.ts";
 import { DiskWatch } from "../../../../src/supervisor/status/disk-watch.ts";
@@ -26,11 +26,14 @@ beforeEach(() => {
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
 function probeOf(directory: string): DiskProbe {
-  return new DiskProbe({ place: "data", directory, isWanted: async () => existsSync(directory) }, realClock);
+  return new DiskProbe(
+    { place: "data", directory, shouldTest: async () => existsSync(directory) },
+    realClock,
+  );
 }
 
 async function probed(probe: DiskProbe) {
-  probe.begin();
+  probe.startTest();
   await probe.idle();
   return probe.status;
 }
@@ -49,7 +52,7 @@ test("without a directory nothing is written or reported", async () => {
   expect(await probed(probe)).toBeNull();
   expect(readdirSync(root)).toEqual([]);
   mkdirSync(join(root, "absent"));
-  probe.doubt();
+  probe.requestThoroughTest();
   expect(await probed(probe)).not.toBeNull();
   rmSync(join(root, "absent"), { recursive: true });
   expect(await probed(probe)).toBeNull();
@@ -73,9 +76,11 @@ test("two places on one device are tested once, and the second tests itself when
   const [first, second] = [join(root, "first"), join(root, "second")];
   for (const directory of [first, second]) mkdirSync(directory);
   const data = probeOf(first);
-  const state = new DiskProbe({ place: "state", directory: second, isWanted: async () => true }, realClock, [
-    data,
-  ]);
+  const state = new DiskProbe(
+    { place: "state", directory: second, shouldTest: async () => true },
+    realClock,
+    [data],
+  );
   const status = await probed(data);
   expect(await probed(state)).toEqual(status && { ...status, place: "state" });
   expect(readdirSync(second)).toEqual([]);
@@ -89,7 +94,7 @@ test("WAL elsewhere is tested by itself, even on the data's device", async () =>
   const paths = statePaths(join(root, "data"));
   createStateDirectory(paths, "us");
   for (const directory of [paths.dataDirectory, join(root, "wal")]) mkdirSync(directory);
-  writeFileSync(join(paths.dataDirectory, MARKER), "");
+  writeFileSync(join(paths.dataDirectory, DATA_MARKER_FILE), "");
   symlinkSync(join(root, "wal"), join(paths.dataDirectory, "pg_wal"));
   const watch = new DiskWatch(paths, realClock);
   watch.start();
@@ -110,7 +115,7 @@ test("a directory that takes the place of the tested one is not written to", asy
   const directory = join(root, "data");
   mkdirSync(directory);
   let isOurs = true;
-  const probe = new DiskProbe({ place: "data", directory, isWanted: async () => isOurs }, realClock);
+  const probe = new DiskProbe({ place: "data", directory, shouldTest: async () => isOurs }, realClock);
   expect(await probed(probe)).not.toBeNull();
   rmSync(directory, { recursive: true });
   mkdirSync(directory);
@@ -162,9 +167,9 @@ describe.skipIf(noFreeze !== null)(`on a disk that hangs${noFreeze === null ? ""
     try {
       expect((await probed(hanging))?.pendingMs).toBeNull();
       disk.freeze();
-      hanging.begin();
+      hanging.startTest();
       const waited = await until("the probe waits", async () => {
-        hanging.begin();
+        hanging.startTest();
         const pendingMs = hanging.status?.pendingMs ?? 0;
         return pendingMs > 200 ? pendingMs : null;
       });

@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
-import type { Reign } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/state.ts";
 import { HEALTH_CHECKS, type HealthView, healthStateOf } from "../../../../src/cluster/status/health.ts";
-import { type KnownAlone, viewAlone } from "../../../../src/supervisor/status/view-alone.ts";
+import { type SupervisorFacts, viewWithoutMember } from "../../../../src/supervisor/status/view-alone.ts";
 import { M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../../api/fixture.ts";
 
 const SENDERS = [101, 102];
@@ -13,7 +13,7 @@ const SENDING = {
   standbys: PRIMARY.standbys.map((each, at) => ({ ...each, pid: SENDERS[at] ?? 0 })),
 };
 
-function told(id: typeof M1, postgres: PostgresStatus, reign: Partial<Reign> = {}): HealthView {
+function told(id: typeof M1, postgres: PostgresStatus, reign: Partial<EpochState> = {}): HealthView {
   const state = healthStateOf(stateOf({ reign: reignOf(reign) }));
   return {
     selfId: id,
@@ -28,8 +28,8 @@ function told(id: typeof M1, postgres: PostgresStatus, reign: Partial<Reign> = {
 const ASKED = ["/primary", "/leader", "/replica", "/replica?lag=2000", "/replica?lag=1999", "/health"];
 
 /** Which of them the supervisor answers with 200. */
-function answered(view: HealthView, change: Partial<KnownAlone> = {}): readonly string[] {
-  const known: KnownAlone = {
+function answered(view: HealthView, change: Partial<SupervisorFacts> = {}): readonly string[] {
+  const known: SupervisorFacts = {
     isSameServer: true,
     hasStandbySignal: view.selfId !== M1,
     promises: statusOf(M1, PRIMARY).promises,
@@ -38,7 +38,7 @@ function answered(view: HealthView, change: Partial<KnownAlone> = {}): readonly 
     isSending: (pid) => SENDERS.includes(pid),
     ...change,
   };
-  const alone = viewAlone(view, known);
+  const alone = viewWithoutMember(view, known);
   return ASKED.filter((asked) => {
     const [path = "", query = ""] = asked.split("?");
     return HEALTH_CHECKS[path]?.(alone, new URLSearchParams(query), null).isOk;
