@@ -5,8 +5,8 @@
  */
 
 import { commonNameOf } from "../cluster/identity/common-name.ts";
-import type { ThisMember } from "./own-member.ts";
 import { LoopBase, type SideLoop } from "./side-loops.ts";
+import type { ThisMember } from "./this-member.ts";
 import type { Pause } from "./wakeable-loop.ts";
 
 export interface FormerMembersOptions extends ThisMember {

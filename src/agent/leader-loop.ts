@@ -15,11 +15,11 @@ import type { LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
-import { idleCheckIntervalMsOf, idleHeartbeatExtraMsOf } from "../cluster/failover/patience.ts";
 import type { FailbackWait } from "../cluster/failover/placement.ts";
+import { idleCheckIntervalMsOf, idleHeartbeatExtraMsOf } from "../cluster/failover/timeouts.ts";
 import type { LeaderActivity } from "../cluster/observation.ts";
-import { followedEpochStateOf } from "../cluster/site/followed-reign.ts";
 import { openOffer } from "../cluster/site/link.ts";
+import { followedEpochStateOf } from "../cluster/site/source-epoch.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { ClusterDecision } from "../decision/cluster-decision.ts";
 import {
@@ -33,30 +33,30 @@ import {
   type WritableSince,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
-import { updateFailbackCandidates, whyNoFailback } from "../decision/failover/decide-return.ts";
-import { updateWritableSeen } from "../decision/failover/paused-before.ts";
+import { updateFailbackCandidates, whyNoFailback } from "../decision/failover/decide-failback.ts";
+import { updateWritableSeen } from "../decision/failover/downtime.ts";
+import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
+import { type PromotionProgress, updatePromotionProgress } from "../decision/failover/promotion-progress.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
-import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/reign-seen.ts";
-import { type PromotionProgress, updatePromotionProgress } from "../decision/failover/replay-seen.ts";
+import { updatePrimariesSeen } from "../decision/failover/record-losses.ts";
 import { isPostgresOutlivingMember, primaryToProbe } from "../decision/failover/suspicion.ts";
-import { updatePrimariesSeen } from "../decision/failover/tell-lost.ts";
 import { type ConfigDecision, decideConfig, type GroupView } from "../decision/members/decide-config.ts";
 import { decideMembership, isLeavingWithRunningServer } from "../decision/members/decide-membership.ts";
-import {
-  NO_RESTART_OBSERVATION,
-  observeRestart,
-  type RestartObservation,
-} from "../decision/members/restart-seen.ts";
 import {
   NO_OPERATION_WAITS,
   type OperationWaits,
   updateOperationWaits,
-} from "../decision/members/waits-seen.ts";
+} from "../decision/members/operation-waits.ts";
+import {
+  NO_RESTART_OBSERVATION,
+  observeRestart,
+  type RestartObservation,
+} from "../decision/members/restart-observation.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
+import { ImpactWatch, type ImpactWatchOptions } from "./failover/impact-watch.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
 import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
-import { ImpactWatch, type ImpactWatchOptions } from "./failover/price-watch.ts";
-import { isReadyLeader, propose, type ThisMember } from "./own-member.ts";
+import { isReadyLeader, propose, type ThisMember } from "./this-member.ts";
 import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
 /**

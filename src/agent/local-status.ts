@@ -30,7 +30,7 @@ import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoSlotSync } from "../cluster/replication/logical-slots.ts";
 import type { ClusterState, Lineage } from "../cluster/state.ts";
-import type { ProgressReport, WatchedWork } from "../cluster/status/headway.ts";
+import type { ProgressReport, WatchedWork } from "../cluster/status/progress-report.ts";
 import { type Refusal, refusesAllClients } from "../cluster/status/refusal.ts";
 import type { MemberView } from "../decision/member-view.ts";
 import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-start.ts";
@@ -38,8 +38,8 @@ import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
 import { readObstacle } from "./replication/read-obstacle.ts";
-import type { ReplayStallWatch } from "./replication/standstill-watch.ts";
-import { primaryWithoutSession, type ReportedSenders } from "./status/outside-view.ts";
+import type { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
+import { primaryWithoutSession, type ReportedSenders } from "./status/primary-without-session.ts";
 import type { UnopenedStandby } from "./status/unopened-standby.ts";
 
 export interface LocalStatus {

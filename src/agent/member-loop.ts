@@ -10,11 +10,11 @@
  */
 
 import { messageOf } from "../base/message-of.ts";
-import { failureTimeoutsOf, idleCheckIntervalMsOf } from "../cluster/failover/patience.ts";
+import { failureTimeoutsOf, idleCheckIntervalMsOf } from "../cluster/failover/timeouts.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { AppliedSpecVersion, FencingState, MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
-import { followedEpochStateOf } from "../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../cluster/site/source-epoch.ts";
 import {
   type ClusterState,
   newestSyncStandbysId,
@@ -23,22 +23,31 @@ import {
 } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
 import { shouldDisconnectClients } from "../decision/failover/cut-off.ts";
+import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
-import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/reign-seen.ts";
 import type { MemberView, WalGapEvidence } from "../decision/member-view.ts";
 import { type Action, type Pace, type Plan, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { siteUpstreamWalOf } from "../decision/site/follow-source.ts";
+import { connectivityKeyOf, primaryKeyOf } from "./change-keys.ts";
+import {
+  ACTIVE_INTERVAL_MS,
+  BUSY_INTERVAL_MS,
+  intervalForServerStateMs,
+  intervalWhileWaitingMs,
+  RAPID_INTERVAL_MS,
+  SHORT_INTERVAL_MS,
+} from "./check-interval.ts";
 import { isArchiveFetchFailure, perform, performerOf } from "./execute.ts";
 import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
+import { ClientDisconnector } from "./failover/disconnect-clients.ts";
 import { DownWatch } from "./failover/down-watch.ts";
+import { canPostponeCheck, DowntimeStartWatch } from "./failover/downtime-start-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
-import { canPostponeCheck, DowntimeStartWatch } from "./failover/pause-watch.ts";
 import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
-import { ClientDisconnector } from "./failover/send-clients-away.ts";
 import { StartWatch } from "./failover/start-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import { VoterPorts } from "./failover/voter-ports.ts";
@@ -52,26 +61,16 @@ import {
   toCompatibleStatus,
   type WatchPrimary,
 } from "./local-status.ts";
-import {
-  ACTIVE_INTERVAL_MS,
-  BUSY_INTERVAL_MS,
-  intervalForServerStateMs,
-  intervalWhileWaitingMs,
-  RAPID_INTERVAL_MS,
-  SHORT_INTERVAL_MS,
-} from "./look-pace.ts";
-import { connectivityKeyOf, primaryKeyOf } from "./news.ts";
-import type { ThisMember } from "./own-member.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { CopyWatch } from "./replication/copy-watch.ts";
+import { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
 import { SlotWatch } from "./replication/slot-watch.ts";
-import { ReplayStallWatch } from "./replication/standstill-watch.ts";
-import { StreamManager } from "./replication/stream-keeper.ts";
+import { StreamManager } from "./replication/stream-manager.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
-import { RetryBackoff } from "./retry-later.ts";
+import { RetryBackoff } from "./retry-backoff.ts";
 import {
   failoverStepOf,
   isFailoverStep,
@@ -81,11 +80,12 @@ import {
   workToWatch,
 } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
+import { IdleWatch } from "./status/idle-watch.ts";
 import { loginLocks } from "./status/login-locks.ts";
-import { reportedSendersOf } from "./status/outside-view.ts";
-import { IdleWatch } from "./status/rest-watch.ts";
-import { UnresponsiveWatch } from "./status/silence-watch.ts";
+import { reportedSendersOf } from "./status/primary-without-session.ts";
 import { UnopenedStandby } from "./status/unopened-standby.ts";
+import { UnresponsiveWatch } from "./status/unresponsive-watch.ts";
+import type { ThisMember } from "./this-member.ts";
 import { TriedRemedies } from "./tried-remedies.ts";
 import { untilAlignedTickMs, WakeableLoop } from "./wakeable-loop.ts";
 

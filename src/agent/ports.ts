@@ -8,13 +8,13 @@ import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
 import type { ChangeIndicators, CheckRequest, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
-import type { UnblockedReplay } from "../cluster/replication/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
 import type { ObservedLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { RestorePause, SubscriptionRef } from "../cluster/replication/paused-subscriptions.ts";
 import type { PublicationChanges, PublicationFacts } from "../cluster/replication/replica-identity.ts";
 import type { ObservedSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
 import type { RecordLeftoverSlot } from "../cluster/replication/subscriptions.ts";
+import type { UnblockedReplay } from "../cluster/replication/unblocked-replay.ts";
 import type {
   CatalogFailure,
   CatalogFingerprint,

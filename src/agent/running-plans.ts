@@ -3,9 +3,9 @@
  */
 
 import type { MemberStatus } from "../cluster/observation.ts";
-import { followedEpochStateOf } from "../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../cluster/site/source-epoch.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { WatchedWork } from "../cluster/status/headway.ts";
+import type { WatchedWork } from "../cluster/status/progress-report.ts";
 import type { Action, Plan } from "../decision/plan.ts";
 
 /**

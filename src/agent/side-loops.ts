@@ -14,7 +14,7 @@ import type { Consensus } from "../cluster/consensus.ts";
 import { acceptsSessions, type MemberStatus } from "../cluster/observation.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
 import type { StatusFields } from "./member-loop.ts";
-import type { ThisMember } from "./own-member.ts";
+import type { ThisMember } from "./this-member.ts";
 import { IDLE_FOREVER, type Pause, untilAlignedTickMs, WakeableLoop } from "./wakeable-loop.ts";
 
 /** A background task that `SideLoops` runs. Each of its functions may throw. */

@@ -1,5 +1,5 @@
 import { acceptsSessions, type PostgresStatus } from "../cluster/observation.ts";
-import { remedyOf, type TriedRemedy } from "../decision/members/spent-remedy.ts";
+import { remedyOf, type TriedRemedy } from "../decision/members/remedy-backoff.ts";
 import type { Plan } from "../decision/plan.ts";
 
 /**

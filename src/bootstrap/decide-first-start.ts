@@ -4,8 +4,8 @@
  * has the same spec file, or none has one (roadmap/0015-automatic-initialization.md).
  */
 import type { Result } from "../base/result.ts";
-import type { HostAnswer } from "./decide-founding.ts";
-import type { BootstrapHold, SitePlan } from "./founder-options.ts";
+import type { BootstrapHold, SitePlan } from "./bootstrapper-options.ts";
+import type { HostAnswer } from "./decide-bootstrap.ts";
 import type { Presence } from "./presence.ts";
 
 /** What the Raft leader knows when it decides. */

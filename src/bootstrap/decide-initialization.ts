@@ -5,7 +5,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { HostAnswer } from "./decide-founding.ts";
+import type { HostAnswer } from "./decide-bootstrap.ts";
 import type { Presence } from "./presence.ts";
 
 export interface InitializationView {

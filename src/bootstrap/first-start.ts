@@ -6,18 +6,18 @@ import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import { decideFirstStart, type FirstStartStep } from "./decide-first-start.ts";
-import type { HostAnswer } from "./decide-founding.ts";
 import type {
   BootstrapHold,
   BootstrapperOptions,
   FollowedSite,
   LocalApiRefusal,
   SitePlan,
-} from "./founder-options.ts";
+} from "./bootstrapper-options.ts";
+import type { HostAnswer } from "./decide-bootstrap.ts";
+import { decideFirstStart, type FirstStartStep } from "./decide-first-start.ts";
 import type { Presence } from "./presence.ts";
-import { askMember } from "./question-line.ts";
 import { Seal } from "./sealed.ts";
+import { askMember } from "./sealed-questions.ts";
 
 /**
  * The backoff after a refusal. Each refused request adds an entry to the audit trail, and may have started a

@@ -11,7 +11,7 @@ import {
 } from "../cluster/backup/archive-setting.ts";
 import type { HostTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../cluster/backup/storage-finding.ts";
-import type { BootstrapConfig, BootstrapHold, SitePlan } from "./founder-options.ts";
+import type { BootstrapConfig, BootstrapHold, SitePlan } from "./bootstrapper-options.ts";
 
 /** The directories and pgBackRest stanzas in which a cluster's backups and WAL would be. */
 export interface StorageLocations {

@@ -20,7 +20,6 @@ import { withProtectionsRecorded } from "./backup/protections.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
 import { signOut, signOutAll } from "./console/apply-sessions.ts";
-import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
   allowResume,
   appoint,
@@ -31,7 +30,8 @@ import {
   recordResumed,
   recordSuspectWal,
   settleSyncStandbys,
-} from "./failover/apply-reign.ts";
+} from "./failover/apply-epoch.ts";
+import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
   abortSwitchover,
   beginSwitchover,
@@ -54,6 +54,13 @@ import {
 import { unlessLostInUpgrade } from "./major-upgrade/late-additions.ts";
 import { confirmRecovery } from "./members/apply-former.ts";
 import {
+  recordConfigDrift,
+  recordHookResult,
+  recordLeftoverPrivilegedRoles,
+  recordPrivilegedRoles,
+  recordReplayUnblocked,
+} from "./members/apply-host-reports.ts";
+import {
   addMember,
   createJoinToken,
   markDataReady,
@@ -66,13 +73,6 @@ import {
   setMemberVoting,
   withTagsOfSpec,
 } from "./members/apply-members.ts";
-import {
-  recordConfigDrift,
-  recordHookResult,
-  recordLeftoverPrivilegedRoles,
-  recordPrivilegedRoles,
-  recordReplayUnblocked,
-} from "./members/apply-notes.ts";
 import { forgetMember, recordSecretsErased, removeMember } from "./members/apply-removal.ts";
 import { controlRestart, finishRestartStep, planRestart, startRestartStep } from "./members/apply-restart.ts";
 import { form, initialize, raiseFeatureLevel, recordSystemIdentifier } from "./members/apply-setup.ts";
@@ -84,7 +84,7 @@ import { withConfirmed } from "./monitoring/apply-unconfirmed.ts";
 import { recordFailedDeallocate } from "./pooler/apply-deallocate.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
 import { forgetSlots } from "./replication/apply-slots.ts";
-import { recordLeftoverSlot } from "./replication/left-slots.ts";
+import { recordLeftoverSlot } from "./replication/leftover-slots.ts";
 import {
   approveBreakGlass,
   endBreakGlass,

@@ -1,6 +1,6 @@
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import type { Parameters } from "./parameters/parameters.ts";
-import type { SourceLogin } from "./site/following.ts";
+import type { SourceLogin } from "./site/standby-cluster.ts";
 
 /** The prefix of the `application_name` with which a member connects to a server outside its cluster. */
 export const SITE_NAME_PREFIX = "guacamole-site:";

@@ -71,7 +71,7 @@ export interface Member extends MemberAddresses {
   readonly isLeaving?: boolean;
   /**
    * True if this member's PostgreSQL asks other members for their password, because its host uses
-   * certificates that the user has supplied (`own-tls.ts`).
+   * certificates that the user has supplied (`custom-tls.ts`).
    */
   readonly asksPassword?: true;
   /**

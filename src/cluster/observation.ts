@@ -21,31 +21,31 @@ import type { SyslogStatus } from "./history/syslog-status.ts";
 import type { CertificatesStatus } from "./identity/certificates-status.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
 import type { UpgradeReport } from "./major-upgrade/major-upgrade.ts";
-import type { HostShutdownStatus } from "./members/ending.ts";
 import type { FormerMembersReport } from "./members/former-clusters.ts";
+import type { HostShutdownStatus } from "./members/host-shutdown.ts";
 import type { MonitoringReport } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
-import type { CopyProblem } from "./replication/copies.ts";
+import type { CopyProblem } from "./replication/copy-status.ts";
+import type { DelayedStatus } from "./replication/delayed-status.ts";
 import type { CacheStatus } from "./replication/hot-blocks.ts";
-import type { RetainedWalReport } from "./replication/kept-wal.ts";
-import type { DelayedStatus } from "./replication/late-status.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { ObservedRestorePause, SubscriptionRef } from "./replication/paused-subscriptions.ts";
 import type { IdentityMismatches } from "./replication/replica-identity.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
+import type { RetainedWalReport } from "./replication/retained-wal.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
 import type { SubscriptionProblem } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
-import type { SourceStatus } from "./site/following.ts";
 import type { LinkStatus, RivalSite } from "./site/link.ts";
-import type { ReadinessStatus } from "./site/trials.ts";
+import type { ReadinessStatus } from "./site/readiness-results.ts";
+import type { SourceStatus } from "./site/standby-cluster.ts";
 import type { SyncStandbysId } from "./state.ts";
-import type { ConnectionShortages } from "./status/crowding.ts";
-import type { DatabasesStatus } from "./status/database-troubles.ts";
-import type { LowDisk } from "./status/disk-room.ts";
-import type { ProgressReport } from "./status/headway.ts";
+import type { ConnectionShortages } from "./status/connection-shortage.ts";
+import type { DatabasesStatus } from "./status/database-problems.ts";
+import type { LowDisk } from "./status/disk-space.ts";
 import type { LockWait, Obstacles } from "./status/obstacles.ts";
+import type { ProgressReport } from "./status/progress-report.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { LastingRefusal } from "./status/refusal.ts";
 import type { StartReport } from "./status/start-failure.ts";
@@ -486,7 +486,7 @@ export interface DiskStatus {
 
 /**
  * The evidence that a stalled or full disk keeps PostgreSQL from working, and for how long it has lasted
- * (`agent/status/hindrance-watch.ts`).
+ * (`agent/status/disk-impairment-watch.ts`).
  */
 export interface DiskImpairment {
   /**

@@ -10,9 +10,9 @@ import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
 import type { SignedOutSession } from "./console/signed-out.ts";
-import { failureTimeoutsOf } from "./failover/patience.ts";
 import type { FailbackRecord } from "./failover/placement.ts";
 import type { Ancestor, EpochPosition, TimelineEpoch } from "./failover/timelines.ts";
+import { failureTimeoutsOf } from "./failover/timeouts.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
 import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
@@ -34,8 +34,8 @@ import type { PowerfulRoles } from "./roles/declared.ts";
 import type { DropTargets } from "./roles/drop-targets.ts";
 import type { RecordedLocalAccess } from "./roles/local-access.ts";
 import type { RoleCertificate } from "./roles/role-certificate.ts";
-import type { StandbyClusterState } from "./site/following.ts";
 import type { Link } from "./site/link.ts";
+import type { StandbyClusterState } from "./site/standby-cluster.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
 import type { SpecVersion } from "./spec/spec-version.ts";
 

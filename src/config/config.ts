@@ -13,7 +13,7 @@ import { isTooDeep, NESTING_DEPTH_MAX, TOO_DEEP_MESSAGE } from "../base/nesting.
 import { plainValue } from "../base/plain-text.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
-import type { BootstrapConfig } from "../bootstrap/founder-options.ts";
+import type { BootstrapConfig } from "../bootstrap/bootstrapper-options.ts";
 import type { HostTool } from "../cluster/backup/backup-tool.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
 import type { PoolerHost } from "../cluster/pooler/pooler.ts";
@@ -23,6 +23,7 @@ import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervi
 import { defaultSocketPath } from "../supervisor/state-directory.ts";
 import type { Route } from "../system/http.ts";
 import { buildBackupTool } from "./backup-config.ts";
+import { buildBootstrapConfig } from "./bootstrap-config.ts";
 import { findKeyLine, syntaxHintFor } from "./config-diagnostics.ts";
 import { KEYS, SECTIONS, type ValueType } from "./config-keys.ts";
 import {
@@ -31,7 +32,6 @@ import {
   type CertificateFiles,
   type CustomTlsConfig,
 } from "./custom-tls-config.ts";
-import { buildBootstrapConfig } from "./founding-config.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
 import { buildKubernetes, type KubernetesConfig } from "./kubernetes-config.ts";
 import { buildNotify, type NotifyConfig } from "./notify-config.ts";

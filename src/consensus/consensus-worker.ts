@@ -17,9 +17,9 @@ import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import { failureTimeoutsOf } from "../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
 import { DEFAULT_SPEC, type Timing } from "../cluster/spec/spec.ts";
-import { ERASED_METHOD } from "../peer/say-erased.ts";
+import { ERASED_METHOD } from "../peer/report-erased.ts";
 import { PeerTransport } from "../peer/transport.ts";
 import type { Message } from "../raft/engine/message.ts";
 import { type NodeStatus, RaftNode } from "../raft/node.ts";
@@ -29,20 +29,20 @@ import { openDatabase } from "../store/database.ts";
 import { type StoreIdentity, verifyIdentity } from "../store/identity.ts";
 import { SqliteLogStore } from "../store/sqlite-log-store.ts";
 import { DiskFullError, REJOIN_REMEDY, StoreError } from "../store/store-error.ts";
-import { FormerClusterWatch } from "./former-watch.ts";
+import { FormerClusterWatch } from "./former-cluster-watch.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { IncomingCalls } from "./incoming-calls.ts";
-import { lastCommandTimeOf } from "./last-work.ts";
+import { lastCommandTimeOf } from "./last-command-time.ts";
 import type { LeaderContact } from "./leadership/leader-contact.ts";
 import type { LeaderWatch } from "./leadership/leader-watch.ts";
 import { type StepDownPorts, stepDownThen } from "./leadership/step-down.ts";
-import { RecoveryEvidence } from "./life-evidence.ts";
 import { loggedRules } from "./logged-rules.ts";
 import { peersOf } from "./peer-list.ts";
 import { PendingConfigChange } from "./pending-config-change.ts";
 import { ProposalQueue } from "./proposals/proposal-queue.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { Reads } from "./reads.ts";
+import { RecoveryEvidence } from "./recovery-evidence.ts";
 import {
   diskMismatchMessage,
   type Replacement,
@@ -51,7 +51,7 @@ import {
   whyRemoved,
   writeRemovalRecord,
   writeReplacementRecord,
-} from "./removal-note.ts";
+} from "./removal-record.ts";
 import { RequestHandler } from "./request-handler.ts";
 import { seededRandom } from "./seeded-random.ts";
 import type { SnapshotTraffic } from "./snapshots/snapshot-traffic.ts";

@@ -8,7 +8,7 @@ import type { Log } from "../base/log.ts";
 import type { Entry, EntryId } from "../raft/engine/message.ts";
 import type { Applied, LogStore, StoreBatch, StoredRaft } from "../raft/ports.ts";
 import { DiskFullError } from "../store/store-error.ts";
-import { COMMIT_SLOW_MS } from "./leadership/hand-over.ts";
+import { COMMIT_SLOW_MS } from "./leadership/decide-transfer.ts";
 import { SlidingMax } from "./status/sliding-max.ts";
 
 /**

@@ -5,7 +5,7 @@
  * Time during which the process did not run is not charged to the election timeout. Otherwise a follower that
  * was paused could depose a leader whose heartbeats are waiting in the follower's sockets.
  */
-import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../cluster/failover/timeouts.ts";
 import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
 
 /**

@@ -1,8 +1,8 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
-import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
-import { whyNotSynchronous } from "../cluster/failover/outside-cohort.ts";
+import { whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
 import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
 import {
   asSeenByClients,

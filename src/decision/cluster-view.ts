@@ -1,16 +1,16 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
+import type { ImpactFacts } from "../cluster/failover/impact-facts.ts";
 import { whyMemberDataUnknown } from "../cluster/failover/known-data.ts";
-import type { ImpactFacts } from "../cluster/failover/price-facts.ts";
 import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
 import type { MemberStatus, Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../cluster/state.ts";
 import type { FitnessView } from "../cluster/status/fitness.ts";
-import type { PromotionProgress } from "./failover/replay-seen.ts";
-import type { RestartObservation } from "./members/restart-seen.ts";
-import type { OperationWaits } from "./members/waits-seen.ts";
+import type { PromotionProgress } from "./failover/promotion-progress.ts";
+import type { OperationWaits } from "./members/operation-waits.ts";
+import type { RestartObservation } from "./members/restart-observation.ts";
 
 /** Everything that the leader's decisions may depend on. */
 export interface ClusterView extends Pick<FitnessView, "lastReports"> {

@@ -6,7 +6,7 @@ import { type Action, type Plan, wait } from "./plan.ts";
 import { planClone } from "./replication/clone-from-backup.ts";
 import { chooseCloneSource } from "./replication/clone-source.ts";
 import { mayCloneSiteUpstream, observedSourcePrimary } from "./site/follow-source.ts";
-import { divergedWalCareOf } from "./site/keep-followed-data.ts";
+import { divergedWalCareOf } from "./site/keep-standby-cluster-data.ts";
 
 /**
  * Plans a clone of this member's data, or waits until a clone is allowed and the primary is ready for it.

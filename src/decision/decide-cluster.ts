@@ -13,17 +13,17 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO } from "../base/ids.ts";
-import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import { failoverRecordOf, hasPhase } from "../cluster/failover/failover-history.ts";
-import { whyNotSynchronous } from "../cluster/failover/outside-cohort.ts";
-import { failureTimeoutsOf } from "../cluster/failover/patience.ts";
+import { whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
 import { replayObjection } from "../cluster/failover/replay-objection.ts";
-import { downForMs } from "../cluster/failover/write-pause.ts";
+import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
+import { downForMs } from "../cluster/failover/write-downtime.ts";
 import { isHostOperation } from "../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf } from "../cluster/observation.ts";
-import { sourceEpochStateOf } from "../cluster/site/followed-reign.ts";
-import type { StandbyClusterState } from "../cluster/site/following.ts";
+import { sourceEpochStateOf } from "../cluster/site/source-epoch.ts";
+import type { StandbyClusterState } from "../cluster/site/standby-cluster.ts";
 import { isLeased, synchronousStandbysOf } from "../cluster/spec/spec.ts";
 import {
   type ClusterState,
@@ -35,7 +35,7 @@ import {
   type Switchover,
 } from "../cluster/state.ts";
 import { isWritable } from "../cluster/status/writable.ts";
-import { decideAdoptionOutcome } from "./adopt/takeover-end.ts";
+import { decideAdoptionOutcome } from "./adopt/adoption-outcome.ts";
 import { decideAdoptionEnd } from "./backup/end-adoption.ts";
 import { type ClusterDecision, finish, hold, progress, propose } from "./cluster-decision.ts";
 import {
@@ -49,32 +49,32 @@ import {
   silentMs,
 } from "./cluster-view.ts";
 import { chooseSuccessor } from "./failover/choose-successor.ts";
-import { decideSyncStandbys } from "./failover/decide-cohort.ts";
-import { decideFailback } from "./failover/decide-return.ts";
+import { decideFailback } from "./failover/decide-failback.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
+import { decideSyncStandbys } from "./failover/decide-sync-standbys.ts";
+import { downtimeSoFarMs } from "./failover/downtime.ts";
 import { awaitSuccessor, withholdFailover } from "./failover/holds.ts";
 import { type LostVerdict, lost, type SuspectVerdict } from "./failover/judgement.ts";
-import { downtimeSoFarMs } from "./failover/paused-before.ts";
 import { isLeasedEpoch } from "./failover/quorum.ts";
+import { decideRecordLosses } from "./failover/record-losses.ts";
 import { shouldPreferOldPrimary } from "./failover/restart-first.ts";
 import { isShuttingDown, judgePrimary, PROMOTION_STALL_MS_MAX } from "./failover/suspicion.ts";
-import { decideRecordLosses } from "./failover/tell-lost.ts";
 import { decideAuthority } from "./identity/decide-authority.ts";
+import { decideRollbackWindow } from "./major-upgrade/decide-rollback-window.ts";
 import { decideUpgrade, decideUpgradeDowntime } from "./major-upgrade/decide-upgrade.ts";
-import { decideRollbackWindow } from "./major-upgrade/decide-way-back.ts";
 import { decideOverdue } from "./members/decide-overdue.ts";
 import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
 import { decideStop } from "./members/decide-stop.ts";
 import { decideWindow } from "./members/decide-window.ts";
-import { decideAfterRecovery } from "./members/going-on.ts";
 import { decideResume, decideResumed, isPrimaryFromSnapshot } from "./members/resume.ts";
+import { decideAfterRecovery } from "./members/surviving-primary.ts";
 import type { Reason } from "./reasons.ts";
+import { holdForReplay } from "./replication/blocked-replay.ts";
 import { decideForgetSlots } from "./replication/decide-slots.ts";
-import { holdForReplay } from "./replication/held-replay.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideGrantEnd } from "./roles/decide-break-glass.ts";
-import { decideStandbyCluster } from "./site/decide-following.ts";
 import { decideCeding, isCeding, unrecordedFingerprintOf } from "./site/decide-handover.ts";
+import { decideStandbyCluster } from "./site/decide-standby-cluster.ts";
 
 const LACK_OF_STANDBYS_REASONS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 

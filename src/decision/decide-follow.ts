@@ -33,6 +33,7 @@ import type { MemberView } from "./member-view.ts";
 import { restartStandby } from "./members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import { REASONS } from "./reasons.ts";
+import { isReplayBlocked } from "./replication/blocked-replay.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
@@ -41,7 +42,6 @@ import {
   describeFailure,
   exhaustingFailureOf,
 } from "./replication/failed-copies.ts";
-import { isReplayBlocked } from "./replication/held-replay.ts";
 import { archiveFetchOf, type MissingWal, missingWalOf } from "./replication/missing-wal.ts";
 import {
   mayRefetchDamage,
@@ -50,7 +50,7 @@ import {
   whyDamageNeedsClone,
 } from "./replication/stuck-standby.ts";
 import { whyOtherTimeline } from "./site/follow-source.ts";
-import { divergedWalCareOf } from "./site/keep-followed-data.ts";
+import { divergedWalCareOf } from "./site/keep-standby-cluster-data.ts";
 
 const BEHIND: WalRelation = { kind: "behind" };
 

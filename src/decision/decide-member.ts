@@ -13,7 +13,7 @@
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
-import { failureTimeoutsOf } from "../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
@@ -37,7 +37,7 @@ import {
   standbySettings,
 } from "./desired-settings.ts";
 import { awaitOperator, doubtOfOwnData, planToKeepData } from "./failover/data-gate.ts";
-import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-sick.ts";
+import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-refusing-server.ts";
 import { relateRecoveringServer, wasPromotedInEpoch } from "./failover/lineage.ts";
 import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
@@ -45,9 +45,8 @@ import { isAwaitedAfterUpgrade } from "./major-upgrade/awaited-primary.ts";
 import { decideOtherSystem } from "./major-upgrade/other-system.ts";
 import { decideUpgradeStop, withUpgradeWork } from "./major-upgrade/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";
-import { unlessShuttingDown } from "./members/decide-ending.ts";
+import { unlessShuttingDown } from "./members/decide-host-shutdown.ts";
 import { decideStoppedMember } from "./members/decide-stopped-member.ts";
-import { decideSurvivingPrimary } from "./members/going-on.ts";
 import { decideLeaving, isFreeToLeave } from "./members/leaving-member.ts";
 import {
   decideRestartInPlace,
@@ -56,23 +55,24 @@ import {
   restartStandby,
   stopUnresponsiveStandby,
 } from "./members/planned-stops.ts";
+import { withRemedyBackoff } from "./members/remedy-backoff.ts";
 import { decideOwnResume } from "./members/resume.ts";
-import { withRemedyBackoff } from "./members/spent-remedy.ts";
+import { decideSurvivingPrimary } from "./members/surviving-primary.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import type { Reason } from "./reasons.ts";
+import { decideBlockedReplay, isReplayBlocked } from "./replication/blocked-replay.ts";
 import { decideAbortBackupClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
-import { decideBlockedReplay, isReplayBlocked } from "./replication/held-replay.ts";
 import { missingWalOf } from "./replication/missing-wal.ts";
 import { mayRefetchDamage, mustReplayDoubtedWal, whyNeverConsistent } from "./replication/stuck-standby.ts";
-import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-renewal.ts";
+import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-major-reclone.ts";
+import { decideDropStaleSlots } from "./site/drop-stale-slots.ts";
 import {
   decideStandbyClusterPledge,
   withHandoverPace,
   withSourceAsPrimary,
   withWhyNoWalArrives,
 } from "./site/follow-source.ts";
-import { decideDropStaleSlots } from "./site/left-by-reign.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;

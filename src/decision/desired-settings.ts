@@ -20,8 +20,8 @@ import { delayOf } from "../cluster/replication/delays.ts";
 import { memberSlotOf, wantsLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import { appliedPauseOriginOf } from "../cluster/replication/paused-subscriptions.ts";
 import { SITE_SLOT } from "../cluster/site/carried-slots.ts";
-import { SOURCE_ID, sourceOf } from "../cluster/site/followed-reign.ts";
-import type { Source } from "../cluster/site/following.ts";
+import { SOURCE_ID, sourceOf } from "../cluster/site/source-epoch.ts";
+import type { Source } from "../cluster/site/standby-cluster.ts";
 import {
   type ClusterState,
   type EpochState,

@@ -6,11 +6,11 @@ import type { UpgradeReport } from "../cluster/major-upgrade/major-upgrade.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, BackupListing } from "../cluster/replication/backup-clone.ts";
-import type { FailedCopy } from "../cluster/replication/copies.ts";
+import type { FailedCopy } from "../cluster/replication/copy-status.ts";
 import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
-import type { TriedRemedy } from "./members/spent-remedy.ts";
+import type { TriedRemedy } from "./members/remedy-backoff.ts";
 
 /** The positions that show whether the primary still has the WAL that a standby needs next. */
 export interface WalGapEvidence {

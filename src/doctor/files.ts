@@ -4,19 +4,19 @@
  */
 
 import { existsSync } from "node:fs";
-import { revocationListProblems } from "../agent/identity/own-tls-problems.ts";
-import { whyDeferClientCas, whyDeferServerCertificate } from "../agent/identity/own-tls-validity.ts";
+import { revocationListProblems } from "../agent/identity/custom-tls-problems.ts";
+import { whyDeferClientCas, whyDeferServerCertificate } from "../agent/identity/custom-tls-validity.ts";
 import { messageOf } from "../base/message-of.ts";
 import { certificatesIn } from "../base/pem.ts";
 import type { Result } from "../base/result.ts";
 import { readTextFile } from "../cli/client/read-text.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
-import { NO_CUSTOM_TLS } from "../cluster/identity/own-tls.ts";
+import { NO_CUSTOM_TLS } from "../cluster/identity/custom-tls.ts";
 import type { HooksConfig, MemberConfig } from "../config/config.ts";
 import type { CertificateFiles, CustomTlsConfig } from "../config/custom-tls-config.ts";
 import type { WebhookConfig } from "../config/notify-config.ts";
 import { readClientCas, readServerCertificate } from "../host/custom-tls/files.ts";
-import { readCertificateAndKey } from "../host/identity/own-certificate.ts";
+import { readCertificateAndKey } from "../host/identity/custom-certificate.ts";
 import { hookUserOf } from "../host/monitoring/event-hook.ts";
 import { readWebhookFiles } from "../host/monitoring/webhook.ts";
 import { readMarker, storePaths } from "../store/marker.ts";

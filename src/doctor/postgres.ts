@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Result } from "../base/result.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
-import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import { UNTESTED_HINT, whyUntested } from "../cluster/members/tested-majors.ts";
 import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";

@@ -3,7 +3,7 @@
  * its secrets.
  */
 import { statSync } from "node:fs";
-import type { SitePlan } from "../bootstrap/founder-options.ts";
+import type { SitePlan } from "../bootstrap/bootstrapper-options.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { readPlan } from "../host/members/read-plan.ts";

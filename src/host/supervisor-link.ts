@@ -12,7 +12,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { CustomTls, CustomTlsInUse } from "../cluster/identity/own-tls.ts";
+import type { CustomTls, CustomTlsInUse } from "../cluster/identity/custom-tls.ts";
 import { type Upstream, withIpAddresses } from "../cluster/managed-settings.ts";
 import type { DiskStatus, SupervisorStatus } from "../cluster/observation.ts";
 import type { HealthEndpoints, HealthNotice, LivenessSource } from "../cluster/status/health-notice.ts";

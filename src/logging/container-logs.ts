@@ -12,9 +12,9 @@ import { RowMask } from "../cluster/monitoring/row-mask.ts";
 import { assignedSecrets, textWithoutSecrets } from "../cluster/monitoring/without-secrets.ts";
 import { MASK } from "../cluster/spec/secrets.ts";
 import { checksLogOf } from "../postgres/backup/check-copy.ts";
-import { maskQuotedValue } from "../postgres/backup/log-without-keys.ts";
+import { maskQuotedValue } from "../postgres/backup/mask-log-message.ts";
 import { recoveryLogOf } from "../postgres/backup/recover-backup.ts";
-import { currentCollectorFiles, nullIfAbsent } from "../postgres/log-ends.ts";
+import { currentCollectorFiles, nullIfAbsent } from "../postgres/log-file-tails.ts";
 import type { StatePaths } from "../supervisor/state-directory.ts";
 import type { TailMessage } from "./log-tail.ts";
 

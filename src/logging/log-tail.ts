@@ -4,7 +4,7 @@
  */
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
-import { nullIfAbsent } from "../postgres/log-ends.ts";
+import { nullIfAbsent } from "../postgres/log-file-tails.ts";
 
 /**
  * A longer message is truncated to this size, because the cost of masking secrets grows faster than the

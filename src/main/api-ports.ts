@@ -5,7 +5,7 @@ import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import type { ApiPorts } from "../api/http/ports.ts";
 import { err } from "../base/result.ts";
 import type { ClientCertificateListener } from "../host/identity/client-certificate-listener.ts";
-import { readDesiredPods } from "../host/kubernetes/wanted-secret.ts";
+import { readDesiredPods } from "../host/kubernetes/chart-secret.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";

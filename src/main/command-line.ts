@@ -75,7 +75,7 @@ const ports: CliPorts = {
 /** Runs the command that `argv` names. @returns the exit code. */
 export async function main(argv: readonly string[]): Promise<number> {
   if (argv[0] === RESTORE_TEST_JOB) {
-    const { runRestoreTestJob } = await import("../supervisor/backup/rehearsal-job.ts");
+    const { runRestoreTestJob } = await import("../supervisor/backup/restore-test-job.ts");
     await runRestoreTestJob(systemClock, shutdownSignal);
     return 0;
   }

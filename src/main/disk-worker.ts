@@ -7,7 +7,7 @@ import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";
 import { serveDiskThread } from "../supervisor/disk-thread.ts";
 import { systemClock } from "../system/system-clock.ts";
-import { releaseMemoryWhenIdle } from "./process/give-back.ts";
+import { releaseMemoryWhenIdle } from "./process/release-memory.ts";
 import { hideRuntimeSettings } from "./process/runtime-settings.ts";
 
 hideRuntimeSettings();

@@ -1,7 +1,7 @@
+import { ChartLoop, type ChartLoopOptions } from "../agent/kubernetes/chart-loop.ts";
 import { ServiceLoop } from "../agent/kubernetes/service-loop.ts";
-import { ChartLoop, type ChartLoopOptions } from "../agent/kubernetes/wanted-loop.ts";
-import type { ThisMember } from "../agent/own-member.ts";
 import type { SideLoop } from "../agent/side-loops.ts";
+import type { ThisMember } from "../agent/this-member.ts";
 import type { KubernetesConfig } from "../config/kubernetes-config.ts";
 import type { ServiceRole } from "../decision/kubernetes/decide-slice.ts";
 import { kubernetesApi } from "../host/kubernetes/kubernetes-api.ts";

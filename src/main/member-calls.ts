@@ -5,12 +5,12 @@
 
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
-import type { ThisMember } from "../agent/own-member.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
 import type { HotListLoop } from "../agent/replication/hot-list-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
+import type { ReadinessTestLoop } from "../agent/site/readiness-test-loop.ts";
 import { sourceProbeRequest } from "../agent/site/source-watch.ts";
-import type { ReadinessTestLoop } from "../agent/site/trial-loop.ts";
+import type { ThisMember } from "../agent/this-member.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
 import { within } from "../base/within.ts";
@@ -28,7 +28,7 @@ import type { SupportFile, SupportFileName } from "../cluster/monitoring/support
 import { acceptsSessions } from "../cluster/observation.ts";
 import { desiredParameters, restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { NOTHING_DISCONNECTED } from "../cluster/pooler/renewal.ts";
-import { ARCHIVE_LIBRARY_PLACEHOLDER } from "../cluster/site/archive-place.ts";
+import { ARCHIVE_LIBRARY_PLACEHOLDER } from "../cluster/site/archive-location.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import { memberName } from "../cluster/state.ts";
 import type { MemberConfig } from "../config/config.ts";
@@ -37,7 +37,7 @@ import { testArchiveSetting } from "../host/backup/try-archive.ts";
 import type { Hooks } from "../host/failover/hooks.ts";
 import { type MemberPostgres, managedSettingsOnHost } from "../host/local-postgres.ts";
 import type { Notifier } from "../host/monitoring/notifier.ts";
-import { judgeRolesLocally } from "../host/pooler/judge-here.ts";
+import { judgeRolesLocally } from "../host/pooler/judge-roles-locally.ts";
 import { type SurveyedHost, surveyHost } from "../host/status/survey-host.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
 import { ask } from "../supervisor/socket/ask.ts";

@@ -4,6 +4,6 @@
  */
 import "../consensus/raft-worker.ts";
 import { systemClock } from "../system/system-clock.ts";
-import { releaseMemoryWhenIdle } from "./process/give-back.ts";
+import { releaseMemoryWhenIdle } from "./process/release-memory.ts";
 
 void releaseMemoryWhenIdle(systemClock);

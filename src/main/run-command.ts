@@ -16,7 +16,7 @@ import { rememberingLog } from "../logging/recent-log.ts";
 import { StoreError } from "../store/store-error.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { MemberProcess } from "./member-process.ts";
-import { releaseMemoryWhenIdle } from "./process/give-back.ts";
+import { releaseMemoryWhenIdle } from "./process/release-memory.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 
 /** Runs the member. @returns the exit code. */

@@ -8,9 +8,9 @@ import { err, type Result } from "../base/result.ts";
 import { memberIdOf } from "../cluster/identity/common-name.ts";
 import { parseAddress } from "./address.ts";
 import { Connection, type ConnectionEvents, type ConnectionLimits } from "./connection.ts";
+import { type ForeignMember, foreignMemberOf } from "./foreign-member.ts";
 import type { Hello } from "./hello.ts";
 import { type Credentials, dialSecurely, type SecureSocket } from "./secure-socket.ts";
-import { type ForeignMember, foreignMemberOf } from "./stranger.ts";
 
 export interface DialOptions {
   readonly id: MemberId;

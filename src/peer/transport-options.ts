@@ -3,10 +3,10 @@ import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Message } from "../raft/engine/message.ts";
 import type { ConnectionLimits } from "./connection.ts";
-import type { DiskFacts, DiskMismatch } from "./other-disk.ts";
+import type { DiskFacts, DiskMismatch } from "./disk-mismatch.ts";
+import type { ForeignMember } from "./foreign-member.ts";
 import type { SecureSocket } from "./secure-socket.ts";
 import type { AgedStatus, DigestEntry, StatusAges } from "./status-codec.ts";
-import type { ForeignMember } from "./stranger.ts";
 
 /** This member's identity, and the credentials that prove it. */
 export interface PeerIdentity extends PeerCredentials {

@@ -12,6 +12,7 @@ import { messageOf } from "../base/message-of.ts";
 import type { Message } from "../raft/engine/message.ts";
 import type { Transport } from "../raft/ports.ts";
 import { type Address, parseAddress } from "./address.ts";
+import { CheckTimer } from "./check-timer.ts";
 import {
   CONNECTION_CHECK_INTERVAL_MS,
   Connection,
@@ -21,6 +22,15 @@ import {
 } from "./connection.ts";
 import { deliverFrame } from "./deliver.ts";
 import { dialMember, memberIdOfSocket } from "./dial-member.ts";
+import {
+  ALIVE_METHOD,
+  detectRestoredDisk,
+  isAlive,
+  notifyOfDiskMismatch,
+  OTHER_DISK_METHOD,
+  parseDiskMismatch,
+} from "./disk-mismatch.ts";
+import { foreignMemberOf } from "./foreign-member.ts";
 import type { Frame } from "./frame.ts";
 import { type ConnectionPurpose, type Hello, PROTOCOL_VERSION } from "./hello.ts";
 import {
@@ -32,17 +42,8 @@ import {
   REDIAL_MS_MIN,
 } from "./link.ts";
 import { LogLimiter } from "./log-limiter.ts";
-import { CheckTimer } from "./look-timer.ts";
 import { MalformedError } from "./malformed.ts";
 import { encodeMessage } from "./message-codec.ts";
-import {
-  ALIVE_METHOD,
-  detectRestoredDisk,
-  isAlive,
-  notifyOfDiskMismatch,
-  OTHER_DISK_METHOD,
-  parseDiskMismatch,
-} from "./other-disk.ts";
 import { PeerError } from "./peer-error.ts";
 import {
   CLOSED_BY_PEER,
@@ -52,7 +53,6 @@ import {
   type SecureSocket,
 } from "./secure-socket.ts";
 import type { AgedStatus, DigestEntry, StatusAges } from "./status-codec.ts";
-import { foreignMemberOf } from "./stranger.ts";
 import type { PeerCredentials, TransportOptions } from "./transport-options.ts";
 
 /** A separate connection for the bytes of a snapshot, so that no other traffic waits behind them. */
@@ -103,7 +103,7 @@ export class PeerTransport implements Transport {
   /** The connections on which other members download snapshots, at most one per member. */
   readonly #incomingBulk = new Map<MemberId, Connection>();
   /**
-   * The connections whose peer may be a copied host or a restored disk (`other-disk.ts`). Their frames are
+   * The connections whose peer may be a copied host or a restored disk (`disk-mismatch.ts`). Their frames are
    * dropped.
    */
   readonly #unverifiedConnections = new Set<Connection>();

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from "node:crypto";
 import { authorityKeyIdOf } from "../base/der.ts";
-import type { CertificatePath } from "../cluster/identity/own-tls.ts";
+import type { CertificatePath } from "../cluster/identity/custom-tls.ts";
 
 /**
  * Follows the chain from the server's certificate towards its root CA. Clients use their own copy of the root

@@ -5,7 +5,7 @@
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { Upstream } from "../cluster/managed-settings.ts";
-import type { SourceLogin } from "../cluster/site/following.ts";
+import type { SourceLogin } from "../cluster/site/standby-cluster.ts";
 
 /** The TLS files and the password file with which a member connects to other servers. */
 export interface MemberFiles {

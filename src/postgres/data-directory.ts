@@ -6,7 +6,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } fr
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
-import type { DataMarkerFile } from "../cluster/failover/noted-data.ts";
+import type { DataMarkerFile } from "../cluster/failover/recorded-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import { isMountPoint } from "../disk/mount-point.ts";

@@ -1,7 +1,7 @@
 /** Finds the error in PostgreSQL's log that made a server exit. */
 import { FATAL_SEVERITIES, type Message, pidOf } from "../cluster/monitoring/server-messages.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
-import { maskQuotedValue } from "./backup/log-without-keys.ts";
+import { maskQuotedValue } from "./backup/mask-log-message.ts";
 
 /** Matches the fatal errors of client sessions and of the WAL receiver, which do not make the server exit. */
 const HARMLESS_FATAL_ERRORS = /the database system is|terminating|could not (?:connect|receive|start WAL)/;

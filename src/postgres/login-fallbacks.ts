@@ -7,7 +7,7 @@ import type { Clock } from "../base/clock.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { SuperuserLoginProblem } from "../cluster/observation.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
-import { isLockTimeout } from "./status/lock-witness.ts";
+import { isLockTimeout } from "./status/lock-free-queries.ts";
 import { refusalOf } from "./status/refusals.ts";
 
 export const SUPERUSER = "postgres";

@@ -6,7 +6,7 @@ import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
 import { APPLIED_PAUSE_ORIGIN_PREFIX } from "../cluster/replication/paused-subscriptions.ts";
 import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
-import { GUACAMOLE_APPLICATION_NAME } from "./own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "./local-session.ts";
 import { STOP_SETTING } from "./replication/stop-setting.ts";
 
 /**

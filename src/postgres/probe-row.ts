@@ -3,7 +3,7 @@ import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../base/lsn.ts";
 import { REPLAYING_OWN_WAL, type WalReceiver, type WalSender } from "../cluster/observation.ts";
 import type { ProbedServer, ReplicationProbeResult } from "../cluster/probed-server.ts";
-import type { DelayedStatus } from "../cluster/replication/late-status.ts";
+import type { DelayedStatus } from "../cluster/replication/delayed-status.ts";
 import type { DelayedReplayRow, ProbeRow, StandbyRow } from "./probe-query.ts";
 import { parseStopSetting } from "./replication/stop-setting.ts";
 

@@ -12,6 +12,7 @@ import type {
   ProbedStatus,
   ReplicationProbeResult,
 } from "../cluster/probed-server.ts";
+import { openSession, type SuperuserLoginInfo } from "./local-session.ts";
 import {
   AllLoginsRefused,
   LacksPrivilege,
@@ -19,7 +20,6 @@ import {
   NOT_ACCEPTING_CODES,
   SUPERUSER,
 } from "./login-fallbacks.ts";
-import { openSession, type SuperuserLoginInfo } from "./own-session.ts";
 import {
   PENDING_QUERY,
   type PendingRow,
@@ -38,7 +38,7 @@ import {
   LOCK_QUERY,
   type LockFreeProbeRow,
   PROBE_SESSION_SETTINGS,
-} from "./status/lock-witness.ts";
+} from "./status/lock-free-queries.ts";
 
 /**
  * The driver's options for a query that is planned once for each connection, because planning takes five

@@ -20,16 +20,23 @@ import type {
   ProbedServer,
   ProbedStatus,
 } from "../cluster/probed-server.ts";
-import type { WalKeepSettings } from "../cluster/replication/kept-wal.ts";
 import { MEMBER_SLOT_PREFIX, type ObservedLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { ObservedSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
+import type { WalKeepSettings } from "../cluster/replication/retained-wal.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/replication/retention-slots.ts";
-import type { ConnectionUsage } from "../cluster/status/crowding.ts";
-import type { DatabaseList, DatabaseProblem } from "../cluster/status/database-troubles.ts";
+import type { ConnectionUsage } from "../cluster/status/connection-shortage.ts";
+import type { DatabaseList, DatabaseProblem } from "../cluster/status/database-problems.ts";
 import type { LockWait } from "../cluster/status/obstacles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { runPreparation } from "./backup/prepare.ts";
 import { checkpointUntilShort } from "./checkpoint.ts";
+import {
+  mayStayConnected,
+  openSession,
+  requireLoginsUnblocked,
+  type SessionOptions,
+  type SuperuserLoginInfo,
+} from "./local-session.ts";
 import {
   AllLoginsRefused,
   CONNECTION_LOST_CODES,
@@ -40,15 +47,8 @@ import {
   SUPERUSER,
 } from "./login-fallbacks.ts";
 import { PASSWORD_MISMATCH_QUERY, passwordStatements, VERIFIER_QUERY } from "./member-password.ts";
-import {
-  mayStayConnected,
-  openSession,
-  requireLoginsUnblocked,
-  type SessionOptions,
-  type SuperuserLoginInfo,
-} from "./own-session.ts";
-import { WAL_KEEP_SIZE_QUERY } from "./parameters/keep-query.ts";
 import { ARCHIVER_QUERY, type ArchiverRow } from "./parameters/settings-query.ts";
+import { WAL_KEEP_SIZE_QUERY } from "./parameters/wal-keep-size-query.ts";
 import {
   CHECK_QUERY,
   type CheckRow,
@@ -85,18 +85,10 @@ import { TURNOVER_QUERY } from "./replication/list-buffers.ts";
 import { LOG_SNAPSHOT_STATEMENT, LOGICAL_SLOTS_QUERY } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { nonSuperuserSession, superuserSession } from "./session-settings.ts";
-import { readClientSymptoms } from "./status/client-trouble.ts";
-import { CONNECTION_USAGE_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
-import {
-  areAllFaulty,
-  DATABASES_QUERY,
-  type DatabasesRow,
-  findDatabaseProblems,
-  parseDatabases,
-} from "./status/database-trial.ts";
-import { QuickProber } from "./status/glance.ts";
-import { ReusableSession, SESSION_REUSE_MS_MAX } from "./status/kept-session.ts";
-import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-witness.ts";
+import { readClientSymptoms } from "./status/client-symptoms.ts";
+import { CONNECTION_USAGE_QUERY, EVICT_QUERY } from "./status/connection-usage-query.ts";
+import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-free-queries.ts";
+import { QuickProber } from "./status/quick-probe.ts";
 import { withoutReadOnlySetting } from "./status/read-only-query.ts";
 import {
   CLOSE_LAST_SESSIONS_QUERY,
@@ -105,6 +97,14 @@ import {
   refusalOf,
   whyFull,
 } from "./status/refusals.ts";
+import { ReusableSession, SESSION_REUSE_MS_MAX } from "./status/reusable-session.ts";
+import {
+  areAllFaulty,
+  DATABASES_QUERY,
+  type DatabasesRow,
+  findDatabaseProblems,
+  parseDatabases,
+} from "./status/test-databases.ts";
 
 export interface ProbeOptions {
   readonly socketDirectory: string;

@@ -2,7 +2,7 @@
  * Chooses the backup from which a lost cluster is recovered, and the key that decrypts the cluster state in
  * that backup. The code is pure.
  */
-import { publicKeyOf } from "../api/backup/sealed-state.ts";
+import { publicKeyOf } from "../api/backup/encrypted-state.ts";
 import { toInstant } from "../api/http/instant.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Backup, BackupReport } from "../cluster/backup/backup.ts";

@@ -22,7 +22,7 @@ import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { BootstrapperOptions } from "../bootstrap/founder-options.ts";
+import type { BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
 import type { ParsedTarget } from "../cluster/backup/restore-plan.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { isRecoveryPromoting } from "../cluster/members/recover-group.ts";

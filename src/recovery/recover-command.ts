@@ -24,7 +24,7 @@ import { commonNameOf } from "../cluster/identity/common-name.ts";
 import { recoveryChanges } from "../cluster/members/recover-group.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
-import { deleteReplacementRecord } from "../consensus/removal-note.ts";
+import { deleteReplacementRecord } from "../consensus/removal-record.ts";
 import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
 import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
 import { storePaths } from "../store/marker.ts";

@@ -4,8 +4,8 @@
  */
 
 import { posix } from "node:path";
+import { decryptState } from "../api/backup/encrypted-state.ts";
 import type { FromBackupBody } from "../api/backup/from-backup-documents.ts";
-import { decryptState } from "../api/backup/sealed-state.ts";
 import { certificateFingerprint } from "../api/http/credential.ts";
 import { defined } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";

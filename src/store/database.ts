@@ -9,7 +9,7 @@ import { dirname } from "node:path";
 import { drizzle } from "drizzle-orm/bun-sqlite";
 import { messageOf } from "../base/message-of.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
-import { anyEncryptedValue } from "./encrypted-places.ts";
+import { anyEncryptedValue } from "./encrypted-locations.ts";
 import { migrate, verifySchema } from "./migrations.ts";
 import { retainWalAtClose } from "./reserve.ts";
 import { RowCipher } from "./row-cipher.ts";

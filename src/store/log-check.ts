@@ -6,11 +6,11 @@
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { Entry, EntryId, IndexedConfig } from "../raft/engine/message.ts";
 import type { StoredRaft } from "../raft/ports.ts";
-import { chainHash } from "./chain.ts";
 import type { StoreDatabase } from "./database.ts";
+import { chainHash } from "./hash-chain.ts";
 import { entryOf, hardStateOf, type LogRow, type LogStatements } from "./log-rows.ts";
-import { configOf, floorConfigOf } from "./placed-config.ts";
 import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { configOf, floorConfigOf } from "./stored-config.ts";
 
 export interface VerifiedLog {
   readonly stored: StoredRaft;

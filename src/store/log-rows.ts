@@ -5,9 +5,9 @@
 import { and, asc, eq, gte, lt, lte, sql } from "drizzle-orm";
 import type { LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Entry, EntryId, EntryKind, HardState, IndexedConfig } from "../raft/engine/message.ts";
-import { CHAIN_START } from "./chain.ts";
 import type { StoreDatabase } from "./database.ts";
-import { entryLocation } from "./encrypted-places.ts";
+import { entryLocation } from "./encrypted-locations.ts";
+import { CHAIN_START } from "./hash-chain.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { raftApplied, raftFloor, raftHard, raftIdentity, raftLog } from "./schema.ts";
 import { prepareRawStatement, prepareUpsert } from "./statement.ts";

@@ -28,7 +28,6 @@ import {
 import { verifyLog, walkLog } from "./log-check.ts";
 import { hardStateOf, prepareLogStatements } from "./log-rows.ts";
 import { type MemberMarker, markerPathOf, readMarker, writeMarker } from "./marker.ts";
-import { floorConfigOf } from "./placed-config.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { verifySnapshot } from "./snapshot-file.ts";
 import { SqliteLogStore } from "./sqlite-log-store.ts";
@@ -36,6 +35,7 @@ import type { Rules } from "./state-machine.ts";
 import { readState } from "./state-row.ts";
 import { StoreError } from "./store-error.ts";
 import { storeKeyPathOf } from "./store-key.ts";
+import { floorConfigOf } from "./stored-config.ts";
 import { requireIntactWal } from "./wal-check.ts";
 
 /**

@@ -15,8 +15,8 @@ import type { StoredEvent } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Entry, EntryId, HardState, IndexedConfig } from "../raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../raft/ports.ts";
-import { chainHash } from "./chain.ts";
 import { checkpointIfDue, checkpointWal, requireMatchingKey, type StoreDatabase } from "./database.ts";
+import { chainHash } from "./hash-chain.ts";
 import { verifyLog } from "./log-check.ts";
 import {
   appendEntry,
@@ -27,7 +27,6 @@ import {
   writeFloor,
   writeHardState,
 } from "./log-rows.ts";
-import { configOf } from "./placed-config.ts";
 import { refillDiskReserve } from "./reserve.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { readSnapshot, type SnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
@@ -35,6 +34,7 @@ import { readRows, replaceRows } from "./snapshot-rows.ts";
 import type { StateHash } from "./state-hash.ts";
 import { type Rules, StateMachine } from "./state-machine.ts";
 import { DiskFullError, isDiskFull, REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { configOf } from "./stored-config.ts";
 import { UNSYNCED_COMMITS_MAX } from "./wal-check.ts";
 
 /**

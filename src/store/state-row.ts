@@ -6,7 +6,7 @@
 import { eq, sql } from "drizzle-orm";
 import type { ClusterState } from "../cluster/state.ts";
 import type { StoreDatabase } from "./database.ts";
-import { partLocation, STATE_LOCATION } from "./encrypted-places.ts";
+import { partLocation, STATE_LOCATION } from "./encrypted-locations.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smPart, smState } from "./schema.ts";
 import { type ChangedPart, joinPartsAsJson, StateJsonCache } from "./state-hash.ts";

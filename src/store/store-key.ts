@@ -7,8 +7,8 @@
 import { randomBytes } from "node:crypto";
 import { chmodSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { STORE_KEY_VARIABLE } from "../base/lent-key.ts";
 import { messageOf } from "../base/message-of.ts";
+import { STORE_KEY_VARIABLE } from "../base/store-key-variable.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 

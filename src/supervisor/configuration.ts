@@ -21,7 +21,7 @@ import { basename, join } from "node:path";
 import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { CustomTlsInUse } from "../cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../cluster/identity/custom-tls.ts";
 import {
   type ManagedSettings,
   receivesWal,
@@ -35,7 +35,7 @@ import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
 import { defaultHidingRule } from "../cluster/spec/secrets.ts";
 import { CUT_OFF_PARAMETER, READ_ONLY } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
-import { UNCONFIGURED_SETTINGS } from "../postgres/adopt/own-settings.ts";
+import { UNCONFIGURED_SETTINGS } from "../postgres/adopt/planned-settings.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
 import {
   clearForbiddenModeBits,
@@ -59,7 +59,7 @@ import {
   renderCommandLine,
   renderPostgresqlConf,
 } from "../postgres/parameters/render-config.ts";
-import { testConfiguration, testOnUnconfiguredHost } from "../postgres/parameters/try-config.ts";
+import { testConfiguration, testOnUnconfiguredHost } from "../postgres/parameters/validate-config.ts";
 import { createDecoyLibrary, LIBRARY_PATH } from "../postgres/replication/hold-workers.ts";
 import type { Installation } from "../postgres/versions.ts";
 import {
@@ -69,11 +69,11 @@ import {
   refuseStale,
   withSettings,
 } from "./failover/fencing-state.ts";
-import { StartGuardManager } from "./former-service/guard-keeper.ts";
+import { StartGuardManager } from "./former-service/start-guard-manager.ts";
 import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
-import { ManagedFiles } from "./own-files.ts";
+import { ManagedFiles } from "./managed-files.ts";
 import { BaseFile } from "./parameters/base-file.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";

@@ -4,9 +4,9 @@ import type { Epoch } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
+import { InactivityTimer } from "../system/inactivity-timer.ts";
 import { processStat } from "../system/own-processes.ts";
 import type { JobProgram, ProgramFailure } from "../system/program.ts";
-import { InactivityTimer } from "../system/stillness.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
 import { RequestRefused } from "./socket/refused.ts";
 

@@ -28,15 +28,15 @@ import type {
   ToDiskThread,
 } from "./main-thread/thread-protocol.ts";
 import { findServer } from "./postmaster.ts";
+import { linkGuacamoleExecutable, pathWithGuacamole } from "./process/executable-link.ts";
 import { SupervisorHandover } from "./process/hand-over.ts";
 import { hostTime } from "./process/host-time.ts";
 import type { LockHolder } from "./process/lock-holder.ts";
 import { MemberGuard } from "./process/member-guard.ts";
-import { linkGuacamoleExecutable, pathWithGuacamole } from "./process/own-program.ts";
+import { killOldSupervisor, takeOverFromOldSupervisor } from "./process/replace-supervisor.ts";
 import { startMember } from "./process/start-member.ts";
-import { killOldSupervisor, takeOverFromOldSupervisor } from "./process/successor.ts";
 import { Programs } from "./programs.ts";
-import { MemberConnections } from "./socket/member-lines.ts";
+import { MemberConnections } from "./socket/member-connections.ts";
 import { isForMainThread, type SupervisorResponse } from "./socket/protocol.ts";
 import { createStateDirectory, StateLock, type StatePaths, statePaths } from "./state-directory.ts";
 import { Supervisor } from "./supervisor.ts";

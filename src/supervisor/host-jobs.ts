@@ -14,7 +14,7 @@ import { removeDurably, writeDurably } from "../disk/durable-file.ts";
 import type { JobProgram } from "../system/program.ts";
 import { type HostClaim, JOBS, type JobKind, type JobRules } from "./job-kinds.ts";
 import { readJson } from "./json-file.ts";
-import { jobProgram, killLeftoverProgram } from "./process/left-program.ts";
+import { jobProgram, killLeftoverProgram } from "./process/leftover-program.ts";
 import { unavailable } from "./socket/refused.ts";
 
 /** The abort reason of a job whose operation was cancelled. */

@@ -14,13 +14,13 @@ import type { Log } from "../base/log.ts";
 import { comparePositions, formatLsn, type Lsn, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
-import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/make-room.ts";
+import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import { historyFileName } from "../cluster/backup/archive.ts";
-import type { DataMismatch, FoundData, RecordedData } from "../cluster/failover/noted-data.ts";
+import type { DataMismatch, FoundData, RecordedData } from "../cluster/failover/recorded-data.ts";
 import type { DivergedWalProtection } from "../cluster/machine-request.ts";
 import { removeDurably, writeAtomically, writeDurably } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
-import { completeTimelineStartSegments } from "../postgres/backup/begun-segments.ts";
+import { completeTimelineStartSegments } from "../postgres/backup/timeline-start-segments.ts";
 import { type ControlData, walSizesOf } from "../postgres/control-data.ts";
 import { readControlDataCached } from "../postgres/control-file.ts";
 import {
@@ -29,9 +29,9 @@ import {
   markDataDirectory,
 } from "../postgres/data-directory.ts";
 import { archiveDivergedWal } from "../postgres/replication/rewind.ts";
+import { readTimelineFingerprint } from "../postgres/wal/timeline-fingerprint.ts";
 import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
-import { readTimelineFingerprint } from "../postgres/wal/timeline-mark.ts";
-import { oldestWal } from "../postgres/wal/wal-held.ts";
+import { oldestWal } from "../postgres/wal/wal-range.ts";
 import { inspectExistingData } from "./adopt/other-manager.ts";
 import { withPatroni } from "./adopt/patroni-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
@@ -436,7 +436,7 @@ export class LocalData {
 
   /**
    * Returns the value that distinguishes the timeline `ancestorsOf` from others with the same number
-   * (`postgres/wal/timeline-mark.ts`), or null if it is not known. It is read from the WAL once, and then
+   * (`postgres/wal/timeline-fingerprint.ts`), or null if it is not known. It is read from the WAL once, and then
    * cached.
    */
   async timelineMark({

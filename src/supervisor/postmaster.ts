@@ -18,7 +18,7 @@ import { withinOr } from "../base/within.ts";
 import type { ListenSettings } from "../cluster/managed-settings.ts";
 import { type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import type { ProgressReport, WatchedWork } from "../cluster/status/headway.ts";
+import type { ProgressReport, WatchedWork } from "../cluster/status/progress-report.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
@@ -28,9 +28,9 @@ import {
   removeStandbySignal,
 } from "../postgres/data-directory.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
-import { collectedMessages } from "../postgres/log-ends.ts";
+import { collectedMessages } from "../postgres/log-file-tails.ts";
 import { hasReachedData, resetReachedData } from "../postgres/parameters/dry-start.ts";
-import { failureMessagesOf } from "../postgres/parameters/try-config.ts";
+import { failureMessagesOf } from "../postgres/parameters/validate-config.ts";
 import {
   allPostgresIn,
   childIdsOf,
@@ -46,9 +46,9 @@ import {
 import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../system/program.ts";
 import { closeConnectionsOf } from "./process/client-socket.ts";
 import { FastStop, type StopLimit } from "./process/fast-stop.ts";
-import { ProgressWatch } from "./process/headway-watch.ts";
-import { onProcessExit } from "./process/process-end.ts";
+import { onProcessExit } from "./process/process-exit.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
+import { ProgressWatch } from "./process/progress-watch.ts";
 import { terminateStalledLogins } from "./process/stalled-logins.ts";
 import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
 

@@ -7,7 +7,7 @@ import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-st
 import { hasUnlogged } from "../postgres/failover/unlogged-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
-import type { LeaseManager } from "./failover/lease-keeper.ts";
+import type { LeaseManager } from "./failover/lease-manager.ts";
 import type { Parts } from "./parts.ts";
 import type { SupervisorReport } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";

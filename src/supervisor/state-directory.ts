@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
-import { KEPT_WAL_FILE } from "../postgres/parameters/keep-query.ts";
+import { KEPT_WAL_FILE } from "../postgres/parameters/wal-keep-size-query.ts";
 import { JOBS } from "./job-kinds.ts";
 import { tryLock } from "./process/libc.ts";
 

@@ -8,7 +8,7 @@
 import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { MainThread } from "./main-thread/front.ts";
+import { MainThread } from "./main-thread/main-thread.ts";
 import type { SupervisorSettings } from "./main-thread/thread-protocol.ts";
 import { LineFraming } from "./socket/line-framing.ts";
 import { parseEnvelope, parseNotice } from "./socket/parse-request.ts";

@@ -22,7 +22,7 @@ import { Backups } from "./backup/backups.ts";
 import { Expiring } from "./backup/expiring.ts";
 import { Fetching } from "./backup/fetching.ts";
 import { InheritedWal } from "./backup/inherited-wal.ts";
-import { RestoreTestManager } from "./backup/rehearsing.ts";
+import { RestoreTestManager } from "./backup/restore-test-manager.ts";
 import { Restoring } from "./backup/restoring.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
@@ -35,17 +35,17 @@ import {
   withPledge,
   withWalEpoch,
 } from "./failover/fencing-state.ts";
-import { LeaseManager } from "./failover/lease-keeper.ts";
-import { PromotionRecord } from "./failover/promotion-mark.ts";
+import { LeaseManager } from "./failover/lease-manager.ts";
+import { PromotionRecord } from "./failover/promotion-record.ts";
 import { SpareWal } from "./failover/spare-wal.ts";
 import { VanishedWalWatch } from "./failover/vanished-wal.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { HostJobs } from "./host-jobs.ts";
 import { LocalData } from "./local-data.ts";
 import type { DiskFacts } from "./main-thread/thread-protocol.ts";
-import { HostUpgrade } from "./major-upgrade/upgrading.ts";
+import { HostUpgrade } from "./major-upgrade/host-upgrade.ts";
 import type { Parts } from "./parts.ts";
-import { PoolerManager } from "./pooler/pooler-keeper.ts";
+import { PoolerManager } from "./pooler/pooler-manager.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
 import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
@@ -54,7 +54,7 @@ import { Cloning } from "./replication/cloning.ts";
 import { ReplayStops } from "./replication/replay-stop.ts";
 import { Rewinding } from "./replication/rewinding.ts";
 import { StandbyFiles } from "./replication/standby-files.ts";
-import { type ObservationRequest, WalExtent } from "./replication/wal-reach.ts";
+import { type ObservationRequest, WalExtent } from "./replication/wal-extent.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
 import { type DiskThreadKind, HANDLERS, type HandlerParts, type Handlers } from "./socket/handlers.ts";
@@ -64,10 +64,10 @@ import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } f
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
-import { ReportCache } from "./status/kept-report.ts";
-import { CACHE_PRESERVING_KINDS, reportSince } from "./status/look-since.ts";
+import { ReportCache } from "./status/report-cache.ts";
 import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
+import { CACHE_PRESERVING_KINDS, reportSince } from "./status/report-since.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 
 /** The interval at which `enforceDeadlines` checks the lease and the break-glass grants. */

@@ -1,7 +1,7 @@
 /**
  * Enforces the limits of a running program: cancellation, a deadline, and a maximum time without progress.
  */
-import { InactivityTimer } from "./stillness.ts";
+import { InactivityTimer } from "./inactivity-timer.ts";
 
 interface Limits {
   readonly signal?: AbortSignal | undefined;

@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { perform } from "../../src/agent/execute.ts";
 import type { LocalPostgres } from "../../src/agent/ports.ts";
 import { defined } from "../../src/base/assert.ts";
-import type { WatchedWork } from "../../src/cluster/status/headway.ts";
-import { WORKER_TITLES } from "../../src/supervisor/process/headway-watch.ts";
+import type { WatchedWork } from "../../src/cluster/status/progress-report.ts";
 import { processState, processTitle } from "../../src/supervisor/process/process-table.ts";
+import { WORKER_TITLES } from "../../src/supervisor/process/progress-watch.ts";
 import {
   allPostgresIn,
   directoryId,

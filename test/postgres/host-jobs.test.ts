@@ -5,7 +5,7 @@
 
 import { beforeAll, describe, expect, test } from "bun:test";
 import { JOBS, type JobKind, type JobRules } from "../../src/supervisor/job-kinds.ts";
-import { unreportedJobOf } from "../../src/supervisor/process/successor.ts";
+import { unreportedJobOf } from "../../src/supervisor/process/replace-supervisor.ts";
 import { JOB_CASES, untilIdle } from "../support/postgres/job-cases.ts";
 import { stderrLog } from "../support/postgres/postgres-clock.ts";
 import type { TestServer } from "../support/postgres/postgres-farm.ts";

@@ -1,6 +1,6 @@
 /** Whatever people do to roles, databases, settings and triggers, a member gets into its own PostgreSQL, and says what is wrong. */
 import { beforeAll, expect, test } from "bun:test";
-import { openAsSuperuser, openSession } from "../../src/postgres/own-session.ts";
+import { openAsSuperuser, openSession } from "../../src/postgres/local-session.ts";
 import { Probe } from "../../src/postgres/probe.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";

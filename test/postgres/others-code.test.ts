@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { changedDeclaration, contentsRequestsOf } from "../../src/cluster/roles/declared.ts";
 import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
-import { readUnloggedTables } from "../../src/postgres/failover/read-price-facts.ts";
+import { readUnloggedTables } from "../../src/postgres/failover/read-impact-facts.ts";
 import { readCodeAuthors } from "../../src/postgres/major-upgrade/code-authors.ts";
 import {
   analyzePartitioned,

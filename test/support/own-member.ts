@@ -1,4 +1,4 @@
-import type { ThisMember } from "../../src/agent/own-member.ts";
+import type { ThisMember } from "../../src/agent/this-member.ts";
 import type { Consensus } from "../../src/cluster/consensus.ts";
 import { id } from "./situation.ts";
 

@@ -29,7 +29,7 @@ test.each([
     "has a loop above the agent",
     /wakeable-loop\.ts|\bturn(?:\(|:)/,
     /^(?:config|doctor|host|logging|main|recovery)\//,
-    ["host/identity/certificate-keeper.ts"],
+    ["host/identity/certificate-manager.ts"],
   ],
 ])("no other file %s", (_, sign, place, allowed) => {
   const found = files.filter(({ text }) => sign.test(text)).map(({ path }) => path.slice("src/".length));

@@ -4,8 +4,8 @@ import { METRICS } from "../../src/api/monitoring/metrics.ts";
 import { alertRules, DEFAULT_RULE_OPTIONS } from "../../src/cli/monitoring/alert-rules.ts";
 import { PROBLEM_DEFINITIONS } from "../../src/cluster/monitoring/warning-codes.ts";
 import * as protocol from "../../src/consensus/worker-protocol.ts";
+import { HOLD_REMEDIES } from "../../src/decision/hold-remedies.ts";
 import { REASONS, type Reason } from "../../src/decision/reasons.ts";
-import { HOLD_REMEDIES } from "../../src/decision/ways-out.ts";
 import { documentAt } from "../support/documents.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 

@@ -48,7 +48,7 @@ import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import { WalRearchiver, type WalRearchiverOptions } from "./offer-again.ts";
+import { WalRearchiver, type WalRearchiverOptions } from "./wal-rearchiver.ts";
 
 /** Stores the `CheckedWal` record, so that it survives a restart of all members. */
 export interface CheckedWalStore {

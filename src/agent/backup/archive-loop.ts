@@ -39,8 +39,8 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
-import type { WalRearchiverOptions } from "./offer-again.ts";
 import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
+import type { WalRearchiverOptions } from "./wal-rearchiver.ts";
 
 export interface ArchiveLoopOptions extends WalRearchiverOptions {
   readonly supervisor: SupervisorPort;

@@ -10,9 +10,9 @@ import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Operation } from "../../cluster/state.ts";
 import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
-import { propose, type ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { propose, type ThisMember } from "../this-member.ts";
 
 export interface HostOperationsLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;

@@ -8,15 +8,15 @@ import { err } from "../../base/result.ts";
 import { schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import { type DueRun, JOBS, type Job, SCHEDULE_AUTHOR } from "../../cluster/backup/job-records.ts";
 import type { Change } from "../../cluster/command.ts";
-import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
 import { decideJob, gapOf, isJobPending } from "../../decision/backup/decide-job.ts";
 import type { Decided } from "../../decision/refused.ts";
 import type { PlannedJob } from "../../job-launch/dispatcher.ts";
 import type { BackupChoice } from "../../job-launch/plan-backup.ts";
-import { isReadyLeader, propose, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader, propose, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface JobLoopOptions extends ThisMember {

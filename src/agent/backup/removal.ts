@@ -8,7 +8,7 @@ import { positionInName } from "../../base/wal-names.ts";
 import { REMOVE_EXPIRED } from "../../cluster/backup/calls.ts";
 import type { RemovalStep, RetentionProblem, StepResult } from "../../cluster/backup/expiry.ts";
 import type { Change } from "../../cluster/command.ts";
-import { propose } from "../own-member.ts";
+import { propose } from "../this-member.ts";
 import { type MemberStore, type StorageSurvey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
 
 const PROPOSE_TIMEOUT_MS = 10_000;

@@ -8,7 +8,7 @@ import type { BackupTool, HostTool } from "../../cluster/backup/backup-tool.ts";
 import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
 import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
-import type { ThisMember } from "../own-member.ts";
+import type { ThisMember } from "../this-member.ts";
 
 export interface RetentionHostOptions extends ThisMember {
   readonly supervisor: SupervisorRequester;

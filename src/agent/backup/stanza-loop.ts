@@ -15,8 +15,8 @@ import {
 } from "../../decision/backup/decide-stanza.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { RequestRefused } from "../../supervisor/socket/refused.ts";
-import { propose, servesWrites, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { propose, servesWrites, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface StanzaLoopOptions extends ThisMember {

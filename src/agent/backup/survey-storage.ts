@@ -11,7 +11,7 @@ import type { BackupStore, RetentionProblem } from "../../cluster/backup/expiry.
 import type { CallHost } from "../../cluster/host-calls.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideRetention, type RetentionDecision } from "../../decision/backup/decide-retention.ts";
-import type { ThisMember } from "../own-member.ts";
+import type { ThisMember } from "../this-member.ts";
 
 export interface SurveyOptions extends ThisMember {
   readonly ask: CallHost;

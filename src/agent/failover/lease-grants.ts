@@ -13,7 +13,7 @@ import type { Epoch, MemberId, Term } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import { quorumTimeoutMsOf } from "../../cluster/failover/patience.ts";
+import { quorumTimeoutMsOf } from "../../cluster/failover/timeouts.ts";
 import { leaseMsOf, longestLeaseMs } from "../../cluster/state.ts";
 import { leaseEndMs } from "../../decision/failover/lease.ts";
 import { needsLease } from "../../decision/failover/quorum.ts";

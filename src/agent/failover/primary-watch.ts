@@ -3,12 +3,12 @@
  * progress. A single check of PostgreSQL does not show that.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus, StandbyConnection, WalSender } from "../../cluster/observation.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import { STALL_MS } from "../../decision/failover/decide-cohort.ts";
+import { STALL_MS } from "../../decision/failover/decide-sync-standbys.ts";
 import { NameRivals } from "./name-rivals.ts";
 
 /** The part of a primary's status that a single check observes. */

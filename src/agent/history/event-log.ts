@@ -9,8 +9,8 @@ import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { BEGINS_AFTER_MS } from "../../decision/monitoring/decide-warnings.ts";
-import { snapshotOf, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { snapshotOf, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface EventLogOptions extends ThisMember {

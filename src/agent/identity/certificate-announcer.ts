@@ -5,15 +5,15 @@
  */
 
 import { isSameJson } from "../../base/json-hash.ts";
-import type { CustomServerCertificate } from "../../cluster/identity/own-files.ts";
-import type { CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
+import type { CustomServerCertificate } from "../../cluster/identity/custom-tls-files.ts";
 import type { ServerCertificateTrust } from "../../cluster/member.ts";
 import { ACCESS_FEATURE_LEVEL, hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { MEMBER_CERTIFICATE_TRUST, serverCasOf, trustIdOf } from "../../cluster/pooler/server-trust.ts";
 import { memberById } from "../../cluster/state.ts";
 import { parseHostAndPort } from "../../decision/desired-settings.ts";
 import { announceCertificate, type CertificateStep } from "../../decision/pooler/announce-certificate.ts";
-import type { ThisMember } from "../own-member.ts";
+import type { ThisMember } from "../this-member.ts";
 
 /** Finds what a pooler needs to verify a certificate chain. `serverCertificateTrustOf` implements it. */
 export type TrustOf = (

@@ -12,8 +12,8 @@ import {
   type Slice,
   type SliceView,
 } from "../../decision/kubernetes/decide-slice.ts";
-import { isReadyLeader, snapshotOf, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { type KubernetesApi, type KubernetesFailure, remedyForFailure } from "./kubernetes-port.ts";
 import { readSlice, releaseServicesCommand, type ServiceNames, withSlice } from "./slice-object.ts";

@@ -9,8 +9,8 @@ import type { MemberId } from "../../base/ids.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { MemberAddresses } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
-import { type Proposer, propose, type ThisMember } from "../own-member.ts";
 import type { SideLoop } from "../side-loops.ts";
+import { type Proposer, propose, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 /**

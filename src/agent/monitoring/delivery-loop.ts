@@ -4,8 +4,8 @@
  */
 
 import type { ReceiverStatus } from "../../cluster/monitoring/receivers.ts";
-import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { EventQueue, PendingNotification } from "./event-queue.ts";
 import type { MajorityWatch } from "./majority-watch.ts";

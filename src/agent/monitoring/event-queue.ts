@@ -7,8 +7,8 @@ import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
 import { deliveredUpTo, NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { isSender } from "../../decision/monitoring/decide-senders.ts";
-import { CONSENSUS_DEADLINE_MS, record } from "../members/note-for-record.ts";
-import { snapshotOf, type ThisMember } from "../own-member.ts";
+import { CONSENSUS_DEADLINE_MS, record } from "../members/record-facts.ts";
+import { snapshotOf, type ThisMember } from "../this-member.ts";
 import type { NotificationWording } from "./receiver.ts";
 
 /** A notification that is waiting to be sent, and the callback to run once the receiver has accepted it. */

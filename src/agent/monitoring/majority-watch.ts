@@ -12,8 +12,8 @@ import type { OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
 import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
 import { writeAtomically } from "../../disk/durable-file.ts";
-import { snapshotOf, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { snapshotOf, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { NotificationWording } from "./receiver.ts";
 

@@ -12,9 +12,9 @@ import {
   type FoundWarning,
   toBegunWarning,
 } from "../../decision/monitoring/watched-warnings.ts";
-import { record } from "../members/note-for-record.ts";
-import { isReadyLeader, snapshotOf, type ThisMember } from "../own-member.ts";
+import { record } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface WarningWatchOptions extends ThisMember {

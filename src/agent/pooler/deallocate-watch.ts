@@ -25,9 +25,9 @@ import {
   prefixOf,
   whyUnlogged,
 } from "../../postgres/pooler/deallocate-log.ts";
-import { record } from "../members/note-for-record.ts";
-import { isActivePrimary, servesWrites, snapshotOf, type ThisMember } from "../own-member.ts";
+import { record } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isActivePrimary, servesWrites, snapshotOf, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 /** How far the log has been read. */

@@ -22,7 +22,7 @@ import {
   plannedStopOf,
   stopLogChangeOf,
 } from "../../decision/pooler/planned-stop.ts";
-import { propose, type ThisMember } from "../own-member.ts";
+import { propose, type ThisMember } from "../this-member.ts";
 
 export type DrainAction = Extract<Action, { readonly kind: "drain-poolers" }>;
 

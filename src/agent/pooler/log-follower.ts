@@ -6,7 +6,7 @@ import { constants } from "node:fs";
 import { lstat, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
-import { currentCollectorFiles, nullIfAbsent } from "../../postgres/log-ends.ts";
+import { currentCollectorFiles, nullIfAbsent } from "../../postgres/log-file-tails.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { FollowedLog, LogPosition, LogUpdate } from "./deallocate-watch.ts";

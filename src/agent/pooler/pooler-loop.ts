@@ -7,7 +7,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { accessForMembers, accessInForce } from "../../cluster/hba/hba-own.ts";
 import { withIpAddresses } from "../../cluster/managed-settings.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
@@ -34,10 +34,10 @@ import { peersOf } from "../../decision/pooler/peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { NameWatch } from "../status/name-watch.ts";
+import type { ThisMember } from "../this-member.ts";
 
 export interface PoolerLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;

@@ -7,15 +7,15 @@
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import { publishedRulesTextOf } from "../../cluster/pooler/published-rules.ts";
 import { admittedNames } from "../../cluster/pooler/refusals.ts";
-import { publishedRulesTextOf } from "../../cluster/pooler/shown-rules.ts";
 import { memberById } from "../../cluster/state.ts";
 import { decideFirstMode } from "../../decision/pooler/first-mode.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
-import { proposeFinding } from "../members/note-for-record.ts";
-import { servesWrites, type ThisMember } from "../own-member.ts";
+import { proposeFinding } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { servesWrites, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface PoolerRoleLoopOptions extends ThisMember {

@@ -8,10 +8,10 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { MemberStatus, WorkProgress } from "../../cluster/observation.ts";
 import { BACKUP_PHASE_PREFIX } from "../../cluster/replication/backup-clone.ts";
-import { type FailedCopy, PHASE_AWAITING_CHECKPOINT } from "../../cluster/replication/copies.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { type FailedCopy, PHASE_AWAITING_CHECKPOINT } from "../../cluster/replication/copy-status.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { memberById } from "../../cluster/state.ts";
-import { LIBPQ_REFUSAL } from "../../cluster/status/crowding.ts";
+import { LIBPQ_REFUSAL } from "../../cluster/status/connection-shortage.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Action, Plan } from "../../decision/plan.ts";
@@ -20,14 +20,14 @@ import {
   type RunningCopy,
   whyCopyUnwanted,
   whyStalled,
-} from "../../decision/replication/copy-ends.ts";
+} from "../../decision/replication/abort-copy.ts";
 import {
   describeFailures,
   isSourceExhausted,
   reinitOf,
   sourceAddressOf,
 } from "../../decision/replication/failed-copies.ts";
-import { memberAt } from "../../decision/replication/stream-ends.ts";
+import { memberAt } from "../../decision/replication/stream-peers.ts";
 import { ActionFailed } from "../execute.ts";
 import type { LocalPostgres } from "../ports.ts";
 

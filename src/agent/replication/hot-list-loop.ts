@@ -12,8 +12,8 @@ import {
 } from "../../cluster/replication/hot-blocks.ts";
 import type { ListedBuffers } from "../../postgres/replication/list-buffers.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
-import { isActivePrimary, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isActivePrimary, type ThisMember } from "../this-member.ts";
 import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
 
 export interface HotListLoopOptions extends ThisMember {

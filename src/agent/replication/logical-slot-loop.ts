@@ -24,9 +24,9 @@ import {
   planLogicalSlots,
   planStandbyClusterSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
-import type { ThisMember } from "../own-member.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface LogicalSlotLoopOptions extends ThisMember {

@@ -5,7 +5,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
 import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { SupervisorReport, SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { FindObstacle, ReplayStallWatch } from "./standstill-watch.ts";
+import type { FindObstacle, ReplayStallWatch } from "./replay-stall-watch.ts";
 
 interface StandbyObservation {
   readonly postgres: PostgresStatus;

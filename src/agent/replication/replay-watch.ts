@@ -1,6 +1,6 @@
 import type { Lsn } from "../../base/lsn.ts";
 import type { MemberView } from "../../decision/member-view.ts";
-import { isAwaitedByCommits } from "../../decision/replication/held-replay.ts";
+import { isAwaitedByCommits } from "../../decision/replication/blocked-replay.ts";
 
 /**
  * Measures for how long commits have been waiting for this standby, and for how long its replay has made no

@@ -24,9 +24,9 @@ import {
   type SlotsView,
 } from "../../decision/replication/plan-slots.ts";
 import { retentionView } from "../../decision/replication/retention-view.ts";
-import type { ThisMember } from "../own-member.ts";
 import type { SlotsPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface SlotLoopOptions extends ThisMember {

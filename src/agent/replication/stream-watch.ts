@@ -7,9 +7,9 @@
  * status of the upstream's member, and while there is no recent status, from probing the upstream's port.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import type { FailureTimeouts } from "../../cluster/failover/patience.ts";
+import type { FailureTimeouts } from "../../cluster/failover/timeouts.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
-import type { ObservedUpstream } from "../../decision/replication/stream-ends.ts";
+import type { ObservedUpstream } from "../../decision/replication/stream-peers.ts";
 
 /**
  * The timings for an upstream in this cluster:

@@ -5,7 +5,7 @@
 
 import type { Result } from "../../base/result.ts";
 import type { Message } from "../../cluster/monitoring/server-messages.ts";
-import { leftoverSlotsOf, slotLabelOf } from "../../cluster/replication/left-slots.ts";
+import { leftoverSlotsOf, slotLabelOf } from "../../cluster/replication/leftover-slots.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
   ExposedTable,
@@ -18,15 +18,18 @@ import type {
 } from "../../cluster/replication/subscriptions.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
-import { judgeLeftoverSlot, type LeftoverSlotVerdict } from "../../decision/replication/judge-left-slot.ts";
+import {
+  judgeLeftoverSlot,
+  type LeftoverSlotVerdict,
+} from "../../decision/replication/judge-leftover-slot.ts";
 import {
   findWorkerError,
   progressAfter,
   type SubscriptionProgress,
 } from "../../decision/replication/subscription-progress.ts";
-import { record } from "../members/note-for-record.ts";
-import { servesWrites, type ThisMember } from "../own-member.ts";
+import { record } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { servesWrites, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 type Publisher = Parameters<typeof judgeLeftoverSlot>[1];

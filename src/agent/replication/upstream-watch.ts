@@ -1,5 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import { chooseUpstream } from "../../decision/replication/choose-upstream.ts";

@@ -20,8 +20,8 @@ import {
   TIERS,
 } from "../../decision/replication/warming.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
-import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
 
 export interface WarmLoopOptions extends ThisMember {

@@ -23,10 +23,10 @@ import {
   decideLocalAccess,
 } from "../../decision/roles/decide-break-glass.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
-import { servesWrites, type ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { RereadSchedule, walIndicatorOf } from "../status/reread.ts";
+import { servesWrites, type ThisMember } from "../this-member.ts";
 
 /** Manages the break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {

@@ -47,11 +47,11 @@ import { withoutRemovedSlots } from "../../decision/replication/plan-declared-sl
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { newTargets, withDropsGuarded } from "../../decision/roles/guard-drops.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
-import { proposeFinding, record, recordFact } from "../members/note-for-record.ts";
-import { isActivePrimary, servesWrites, type ThisMember } from "../own-member.ts";
+import { proposeFinding, record, recordFact } from "../members/record-facts.ts";
 import type { CatalogPort } from "../ports.ts";
 import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isActivePrimary, servesWrites, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface CatalogLoopOptions extends ThisMember {

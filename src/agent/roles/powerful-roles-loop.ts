@@ -7,10 +7,10 @@
 import { hashJson } from "../../base/json-hash.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
-import { proposeFinding } from "../members/note-for-record.ts";
-import { servesWrites, type ThisMember } from "../own-member.ts";
+import { proposeFinding } from "../members/record-facts.ts";
 import type { CatalogPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { servesWrites, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface PowerfulRolesLoopOptions extends ThisMember {

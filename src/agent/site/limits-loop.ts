@@ -5,8 +5,8 @@
 import type { Result } from "../../base/result.ts";
 import { otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.ts";
 import { decideRaiseLimits, type LimitsStep } from "../../decision/site/decide-limits.ts";
-import { isReadyLeader, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface LimitsLoopOptions extends ThisMember {

@@ -18,13 +18,13 @@ import {
   siteMessageOf,
   siteWalOf,
 } from "../../cluster/site/exchange.ts";
-import { siteReportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, LinkStatus } from "../../cluster/site/link.ts";
 import { mirrorHashOf, nextMirrorStep } from "../../cluster/site/mirror.ts";
 import { SITE_TIMEOUT_MS } from "../../cluster/site/site-limits.ts";
+import { siteReportOf } from "../../cluster/site/source-epoch.ts";
 import { fromFilesFieldOf } from "../../cluster/spec/secrets.ts";
-import { isReadyLeader, propose, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader, propose, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 /** Sends a request to the other site's member at this address, and gives up after the deadline. */

@@ -9,8 +9,8 @@
 import { removedLinksOf } from "../../cluster/site/unlinked.ts";
 import { memberVerifierOf } from "../../postgres/member-password.ts";
 import type { LinkRole } from "../../postgres/site/link-role.ts";
-import { servesWrites, type ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { servesWrites, type ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface LinkRoleLoopOptions extends ThisMember {

@@ -6,26 +6,26 @@
 import type { Epoch } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { sourceOf } from "../../cluster/site/followed-reign.ts";
+import { standbySiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
+import { sourceOf } from "../../cluster/site/source-epoch.ts";
+import type { SourceProbeResult } from "../../cluster/site/source-facts.ts";
+import { type SourceProbeHistory, withProbeResult } from "../../cluster/site/source-probe-history.ts";
 import type {
   Source,
   SourcePrimary,
   SourceStatus,
   StandbyClusterState,
   WalComparison,
-} from "../../cluster/site/following.ts";
-import { type SourceProbeHistory, withProbeResult } from "../../cluster/site/sightings.ts";
-import { standbySiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
-import type { SourceProbeResult } from "../../cluster/site/source-facts.ts";
+} from "../../cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { remoteUpstream } from "../../decision/desired-settings.ts";
 import { streamingStandbyLeader } from "../../decision/site/follow-source.ts";
 import { isStandbyLeaderOfExternalSource, positionToCompare } from "../../decision/site/same-history.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface SourceWatchOptions extends ThisMember {

@@ -7,8 +7,8 @@ import type { Result } from "../../base/result.ts";
 import type { SiteAnswer, SiteFailure } from "../../cluster/site/exchange.ts";
 import type { RemovedLink, RivalSite } from "../../cluster/site/link.ts";
 import { lastMessageOf, removedLinksOf } from "../../cluster/site/unlinked.ts";
-import { isReadyLeader } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { LinkLoopOptions } from "./link-loop.ts";
 

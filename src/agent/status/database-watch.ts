@@ -14,10 +14,10 @@ import {
   type DatabaseList,
   type DatabaseProblem,
   type DatabasesStatus,
-} from "../../cluster/status/database-troubles.ts";
-import { record } from "../members/note-for-record.ts";
-import type { ThisMember } from "../own-member.ts";
+} from "../../cluster/status/database-problems.ts";
+import { record } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import { RereadSchedule, walIndicatorOf } from "./reread.ts";
 
 export interface DatabaseWatchOptions extends ThisMember {

@@ -22,7 +22,7 @@ import type { ChangeIndicators, CheckRequest, CheckResult } from "../../cluster/
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
-import { DiskImpairmentWatch } from "./hindrance-watch.ts";
+import { DiskImpairmentWatch } from "./disk-impairment-watch.ts";
 import { RereadSchedule } from "./reread.ts";
 
 const CHECK_INTERVAL_MS = 1_000;

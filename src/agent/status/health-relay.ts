@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { idleCheckIntervalMsOf } from "../../cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../cluster/failover/timeouts.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { HealthView } from "../../cluster/status/health.ts";

@@ -19,10 +19,10 @@ import {
   findStaleHorizons,
   type IdleSince,
   updateIdleSince,
-} from "../../decision/replication/left-horizons.ts";
-import type { ThisMember } from "../own-member.ts";
+} from "../../decision/replication/stale-horizons.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
 
 export interface HorizonServer {

@@ -2,8 +2,8 @@
  * Gives the health checks the cluster information that they need to resolve a deadlock: a commit waits for a
  * standby, while that standby's login waits for a lock that the committing transaction holds.
  */
-import { isSyncStandbyUnableToLogIn } from "../../decision/replication/make-room.ts";
-import type { ThisMember } from "../own-member.ts";
+import { isSyncStandbyUnableToLogIn } from "../../decision/replication/decide-evictions.ts";
+import type { ThisMember } from "../this-member.ts";
 import type { LoginLocks } from "./health-checks.ts";
 
 /** Creates the callbacks for this member's server. */

@@ -6,11 +6,11 @@
 
 import { parseIpAddress } from "../../base/ip-network.ts";
 import { withinOr } from "../../base/within.ts";
-import { sourceOf } from "../../cluster/site/followed-reign.ts";
+import { sourceOf } from "../../cluster/site/source-epoch.ts";
 import type { UnresolvedName } from "../../cluster/status/obstacles.ts";
 import { parseHostAndPort } from "../../decision/desired-settings.ts";
-import type { ThisMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 type Addresses = ReadonlyMap<string, readonly string[]>;

@@ -12,12 +12,12 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
-import { judgeDisks } from "../../decision/failover/disk-trouble.ts";
+import { judgeDisks } from "../../decision/failover/disk-problems.ts";
 import { isLeasedEpoch } from "../../decision/failover/quorum.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { ThisMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
 
 export interface StrandedWatchOptions extends ThisMember {
   readonly supervisor: Pick<SupervisorPort, "request">;

@@ -3,7 +3,7 @@
  * release 0.3.0.
  */
 import { type Static, t } from "elysia";
-import { ImpactSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/impact-document.ts";
 import { orNull } from "../http/schema.ts";
 
 const settingFields = { name: t.String({ examples: ["work_mem"] }), value: t.String({ examples: ["64MB"] }) };

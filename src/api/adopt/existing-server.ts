@@ -4,9 +4,9 @@
  */
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
-import { dataRequirementsOf } from "../../cluster/adopt/equipment.ts";
 import type { Adoption, AdoptionChoices, AdoptionHost, HostFacts } from "../../cluster/adopt/host.ts";
 import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
+import { dataRequirementsOf } from "../../cluster/adopt/prerequisites.ts";
 import type { Member } from "../../cluster/member.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";

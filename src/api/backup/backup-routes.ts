@@ -1,7 +1,7 @@
 import { assessBackups } from "../../cluster/backup/faults.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { planBackup } from "../../job-launch/plan-backup.ts";
-import { listBackups } from "../../job-launch/plan-rehearsal.ts";
+import { listBackups } from "../../job-launch/plan-restore-test.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";

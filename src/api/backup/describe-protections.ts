@@ -9,7 +9,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, reachablePrimaryOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { Warning } from "../status/warning.ts";
-import { PROTECTION_TEXTS, whilePrimaryClause } from "./announce-ends.ts";
+import { PROTECTION_TEXTS, whilePrimaryClause } from "./announce-ended-protections.ts";
 import { archiveChecksOf } from "./describe-restorable.ts";
 
 /**

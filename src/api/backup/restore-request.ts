@@ -22,7 +22,7 @@ import {
 } from "../../decision/backup/choose-copy.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { archiveNow } from "../../job-launch/archive-now.ts";
-import { listBackups } from "../../job-launch/plan-rehearsal.ts";
+import { listBackups } from "../../job-launch/plan-restore-test.ts";
 import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput, requireGranted } from "../http/problem.ts";

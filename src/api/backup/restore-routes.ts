@@ -8,8 +8,8 @@
 import { t } from "elysia";
 import { formatPosition } from "../../base/lsn.ts";
 import { RESTORE, SEARCH_OR_COPY } from "../../cluster/backup/calls.ts";
-import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/search-or-copy.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
 import { checkNotExpiring } from "../../decision/backup/choose-copy.ts";

@@ -4,7 +4,7 @@
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { hasValidSignature, textSignatureOf } from "../http/seal.ts";
+import { hasValidSignature, textSignatureOf } from "../http/text-signature.ts";
 import type { Session } from "./session.ts";
 
 export const TICKET_LIFETIME_MS = 15 * 60_000;

@@ -19,8 +19,8 @@ import {
 import { describeAsyncCommitLoss } from "../../decision/failover/choose-successor.ts";
 import { type ExplainedLoss, explain, REPLAY_SHOWN_MS_MIN } from "../../decision/failover/explain.ts";
 import { lacksStandbys } from "../../decision/failover/failover-readiness.ts";
+import { holdRemedyOf } from "../../decision/hold-remedies.ts";
 import { REASONS } from "../../decision/reasons.ts";
-import { holdRemedyOf } from "../../decision/ways-out.ts";
 import { explainArchive } from "../backup/describe-archive.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeStrandedConsumers } from "../replication/describe-consumers.ts";

@@ -5,7 +5,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { ImpactSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/impact-document.ts";
 import { closed, instant, orNull } from "../http/schema.ts";
 import { ClusterSchema, WarningSchema } from "../status/cluster-documents.ts";
 import { SyncStandbysSchema } from "./policy-documents.ts";

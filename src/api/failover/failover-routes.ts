@@ -2,19 +2,19 @@ import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import type { Change } from "../../cluster/command.ts";
-import { failoverBasisOf } from "../../cluster/failover/patience.ts";
-import { writeDowntimeMsOf } from "../../cluster/failover/write-pause.ts";
+import { failoverBasisOf } from "../../cluster/failover/timeouts.ts";
+import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, type FailoverRecord, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
+import { impactOf } from "../../decision/failover/impact.ts";
 import { manualFailover } from "../../decision/failover/manual-failover.ts";
-import { impactOf } from "../../decision/failover/price-of.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
+import { impactDocumentOf } from "../http/impact-document.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { impactDocumentOf } from "../http/price-document.ts";
 import { ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
 import { describeExplanation } from "./describe-explanation.ts";
@@ -25,7 +25,7 @@ import {
   FailoverRequestSchema,
   FailoverSchema,
 } from "./failover-documents.ts";
-import { lookUpFacts } from "./look-up-price.ts";
+import { lookUpFacts } from "./look-up-impact.ts";
 import { type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
 
 /**

@@ -6,7 +6,7 @@
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { hasValidSignature, textSignatureOf } from "../http/seal.ts";
+import { hasValidSignature, textSignatureOf } from "../http/text-signature.ts";
 
 export interface OfferedLoss {
   readonly epoch: Epoch;

@@ -1,9 +1,9 @@
 import { t } from "elysia";
 import { renderDuration } from "../../base/duration.ts";
-import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { Member } from "../../cluster/member.ts";
-import { retainsWalForMembers } from "../../cluster/replication/kept-wal.ts";
+import { retainsWalForMembers } from "../../cluster/replication/retained-wal.ts";
 import { configuredUpstreamOf } from "../../cluster/replication/upstreams.ts";
 import {
   type ClusterSpec,

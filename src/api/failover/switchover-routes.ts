@@ -1,16 +1,16 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
-import { isExcludedOnlyAsUnfit } from "../../cluster/failover/spare.ts";
+import { isExcludedOnlyAsUnfit } from "../../cluster/failover/unfit-target.ts";
 import { type EpochState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf, viewOf } from "../../decision/cluster-snapshot.ts";
 import { chooseTarget } from "../../decision/failover/choose-target.ts";
-import { REQUESTED_CHANGE_KINDS } from "../../decision/members/asked-change.ts";
+import { REQUESTED_CHANGE_KINDS } from "../../decision/members/requested-change.ts";
 import { acceptedOperation, command, read } from "../http/endpoint.ts";
+import { DRY_RUN_QUERY, ImpactSchema } from "../http/impact-document.ts";
 import { parseInstant } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN_QUERY, ImpactSchema } from "../http/price-document.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
@@ -23,7 +23,7 @@ import {
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
 import { describeScheduledSwitchover } from "../status/describe-cluster.ts";
-import { lookUpImpact } from "./look-up-price.ts";
+import { lookUpImpact } from "./look-up-impact.ts";
 import { awaitTarget, unsuitableProblem } from "./switchover-target.ts";
 
 /**

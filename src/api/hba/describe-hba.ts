@@ -5,7 +5,7 @@ import { lintRules } from "../../cluster/hba/hba-lint.ts";
 import { accessForMembers, accessInForce, ownRules } from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
-import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
+import { isPasswordAsked } from "../../cluster/identity/custom-tls.ts";
 import type { Member } from "../../cluster/member.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { defaultHidingRule, HBA_RULE_LAYOUT, type HidingRule, masked } from "../../cluster/spec/secrets.ts";

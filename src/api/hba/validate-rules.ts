@@ -3,7 +3,7 @@
  * PostgreSQL.
  */
 
-import { type AccessTestResult, describeFault } from "../../cluster/hba/access-trial.ts";
+import { type AccessTestResult, describeFault } from "../../cluster/hba/access-test-result.ts";
 import { TRY_ACCESS } from "../../cluster/hba/calls.ts";
 import {
   type AccessSpec,

@@ -4,7 +4,7 @@ import type { ClusterEvent } from "../../cluster/command.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { EventFields, EventName } from "../../cluster/history/event-fields.ts";
 import { toInstant } from "../http/instant.ts";
-import { codeText, formatByCode, listText, syncStandbysText, targetText } from "../http/words.ts";
+import { codeText, formatByCode, listText, syncStandbysText, targetText } from "../http/phrases.ts";
 import type { EventDocument } from "./event-documents.ts";
 import { EVENT_SENTENCES } from "./event-sentences.ts";
 

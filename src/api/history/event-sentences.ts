@@ -2,8 +2,8 @@
 import type { EventFields, EventName, SyncStandbysFields } from "../../cluster/history/event-fields.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { LINE_SENTENCES } from "../http/line-sentences.ts";
-import { authorityText, listText, targetText } from "../http/words.ts";
-import { nameOfOperation } from "./operation-words.ts";
+import { authorityText, listText, targetText } from "../http/phrases.ts";
+import { nameOfOperation } from "./operation-texts.ts";
 
 type Sentences = { readonly [Name in EventName]: (fields: EventFields[Name] & { by: string }) => string };
 

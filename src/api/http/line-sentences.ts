@@ -1,6 +1,6 @@
 /** The sentence for each code that can appear in an operation's log. */
 import type { LineCode, LineFields, OperationLine } from "../../cluster/history/operation-lines.ts";
-import { authorityText, codeText, formatByCode, targetText } from "./words.ts";
+import { authorityText, codeText, formatByCode, targetText } from "./phrases.ts";
 
 const HOST_WORK = {
   backup: "makes a backup",

@@ -5,7 +5,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { ImpactSchema } from "./price-document.ts";
+import { ImpactSchema } from "./impact-document.ts";
 import { instant, orNull } from "./schema.ts";
 
 export const WorkSchema = t.Object(

@@ -4,7 +4,7 @@
  */
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { Member } from "../../cluster/member.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { type ClusterState, type EpochState, memberByName } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { refusedWithoutPrimary } from "../../decision/refused.ts";

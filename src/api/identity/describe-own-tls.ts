@@ -2,7 +2,7 @@
  * Compares the hosts' user-provided TLS files for PostgreSQL's port: the server certificates, the client CAs
  * and the revocation lists.
  */
-import { type CustomTlsInUse, NO_CUSTOM_TLS } from "../../cluster/identity/own-tls.ts";
+import { type CustomTlsInUse, NO_CUSTOM_TLS } from "../../cluster/identity/custom-tls.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 

@@ -5,7 +5,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { identify, isSignedToken, type TokenIdentity, type TokenRefusal } from "./identity-token.ts";
 import { IssuerKeys } from "./issuer-keys.ts";
-import { callerByCertificate, type PresentedCertificate } from "./shown-certificate.ts";
+import { callerByCertificate, type PresentedCertificate } from "./presented-certificate.ts";
 
 /**
  * Authenticates callers by a token of an identity provider, or by a client certificate

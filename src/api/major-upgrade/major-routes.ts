@@ -10,7 +10,7 @@ import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import { standbySiteRollbackWindowOf, upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { announceEndedProtections, PROTECTION_TEXTS } from "../backup/announce-ends.ts";
+import { announceEndedProtections, PROTECTION_TEXTS } from "../backup/announce-ended-protections.ts";
 import { runBeforeSwitchoverHook } from "../failover/switchover-routes.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";

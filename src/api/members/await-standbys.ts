@@ -3,7 +3,7 @@
  * acknowledge commits. The former primary is such a standby just after a switchover.
  */
 
-import { whyNotSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import {
   type ClusterSnapshot,

@@ -5,7 +5,7 @@ import { formatPosition } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
 import type { HookResult } from "../../cluster/failover/hooks-status.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
-import { WHY_HOST_SHUT_DOWN } from "../../cluster/members/ending.ts";
+import { WHY_HOST_SHUT_DOWN } from "../../cluster/members/host-shutdown.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isUnfencedPrimary } from "../../cluster/status/writable.ts";

@@ -6,7 +6,7 @@ import type { Member } from "../../cluster/member.ts";
 import { initialParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
 import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { requireUsableDataDirectories } from "../adopt/await-room.ts";
+import { requireUsableDataDirectories } from "../adopt/check-data-directories.ts";
 import { prepareAdoption } from "../adopt/existing-server.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";

@@ -1,15 +1,15 @@
 import { t } from "elysia";
 import { formatLsn } from "../../base/lsn.ts";
 import { LIST_DIVERGED_WAL } from "../../cluster/failover/calls.ts";
-import type { DivergedWal } from "../../cluster/failover/fork.ts";
+import type { DivergedWal } from "../../cluster/failover/diverged-wal.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { announceUnattendedChanges } from "../failover/look-up-price.ts";
+import { announceUnattendedChanges } from "../failover/look-up-impact.ts";
 import { certificateFingerprint, formatJoinToken, hashSecret } from "../http/credential.ts";
 import { action, command, operation, read, withNotices } from "../http/endpoint.ts";
+import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import { toInstant } from "../http/instant.ts";
-import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";

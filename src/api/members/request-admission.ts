@@ -4,10 +4,10 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { memberIdOf } from "../../cluster/identity/common-name.ts";
 import { type HttpAnswer, type HttpFailure, type HttpRequest, http, type Route } from "../../system/http.ts";
-import { isTemporaryRefusal, RetryWindow } from "../http/away.ts";
 import { CLUSTER_SERVER_NAME, certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { Refusal } from "../http/ports.ts";
 import type { ProblemDocument } from "../http/problem.ts";
+import { isTemporaryRefusal, RetryWindow } from "../http/temporary-refusal.ts";
 import type { AdmissionDocument, AdmitRequestDocument } from "./setup-documents.ts";
 
 /** The HTTP header in which a joining member sends its feature level. */

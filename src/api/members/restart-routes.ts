@@ -5,7 +5,7 @@ import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
 import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/restart.ts";
 import { whyCommitsWouldStall } from "../../cluster/members/restart-stall.ts";
-import { whyRestartIsUseless } from "../../cluster/parameters/values-in-force.ts";
+import { whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import {
   type ClusterSnapshot,
@@ -18,9 +18,9 @@ import { cancelReinit } from "../../decision/replication/failed-copies.ts";
 import type { Caller } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
+import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireFollowedEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";

@@ -8,8 +8,8 @@ import {
 } from "../../decision/cluster-snapshot.ts";
 import { awaitTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
+import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireFollowedEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";

@@ -18,7 +18,7 @@ export function describeUnconfirmed(state: ClusterState): Warning[] {
 
 /** Returns null if the warning's cause is gone, or if another file describes the warning. */
 function warningOf(state: ClusterState, { subject, atMs, by }: Unconfirmed): Warning | null {
-  // These warnings also need the members' statuses, so `describe-deallocate.ts`, `describe-left-slots.ts` and
+  // These warnings also need the members' statuses, so `describe-deallocate.ts`, `describe-leftover-slots.ts` and
   // `describe-site.ts` describe them.
   if (subject === "lost-commits" || subject === "left-slots" || subject === "unlinked-site") return null;
   if (subject === "recovered-tokens") return describeRecoveredTokens(state, atMs);

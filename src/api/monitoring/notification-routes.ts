@@ -1,7 +1,7 @@
 import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
 import { TEST_RECEIVERS } from "../../cluster/monitoring/calls.ts";
-import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { action } from "../http/endpoint.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";

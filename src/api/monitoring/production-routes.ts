@@ -1,6 +1,6 @@
 import { t } from "elysia";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { PRODUCTION_GAP_CODES, productionGaps } from "../../decision/monitoring/production-lacks.ts";
+import { PRODUCTION_GAP_CODES, productionGaps } from "../../decision/monitoring/production-gaps.ts";
 import { read } from "../http/endpoint.ts";
 import { orNull } from "../http/schema.ts";
 

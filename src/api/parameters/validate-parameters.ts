@@ -35,8 +35,8 @@ import {
   type ParameterRole,
   parametersOf,
 } from "../../cluster/parameters/parameters.ts";
+import { PREPARED_LIMIT_PARAMETER, whyTooFewPrepared } from "../../cluster/parameters/prepared-limit.ts";
 import { testResultOf } from "../../cluster/parameters/server-settings.ts";
-import { PREPARED_LIMIT_PARAMETER, whyTooFewPrepared } from "../../cluster/parameters/values-in-force.ts";
 import { defaultHidingRule, hasMask, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import {
@@ -50,8 +50,8 @@ import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { describeSiteLimitNotices } from "../site/describe-limits.ts";
-import { readParameterDefinitions } from "./ask-programs.ts";
 import { roleIn, type SettingsAnswers } from "./describe-parameters.ts";
+import { readParameterDefinitions } from "./parameter-definitions.ts";
 
 /**
  * Validates a change of parameters on the servers, which also test it with a start in a scratch directory.

@@ -6,7 +6,7 @@
 import { hasLogicalWalLevel, type LogicalSlot } from "../../cluster/replication/logical-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { hasSlotCopy } from "../../decision/failover/price-of.ts";
+import { hasSlotCopy } from "../../decision/failover/impact.ts";
 import type { ConsumerDocument } from "./logical-documents.ts";
 
 export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[] {

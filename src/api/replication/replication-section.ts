@@ -4,7 +4,7 @@
  */
 import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
-import { isCascaded, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { isCascaded, isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { delayOf, hasReplayedPast, whyNotDelays } from "../../cluster/replication/delays.ts";
 import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { whyNotUpstreams } from "../../cluster/replication/upstreams.ts";

@@ -18,7 +18,7 @@ import type { PreparedChange } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { refuseInStandbyCluster } from "../http/read-snapshot.ts";
-import { readParameterDefinitions } from "../parameters/ask-programs.ts";
+import { readParameterDefinitions } from "../parameters/parameter-definitions.ts";
 
 /**
  * Checks changes of declared roles and databases, and returns the `declare` change to propose.

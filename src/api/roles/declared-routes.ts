@@ -17,7 +17,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
-import { hidingRuleForCaller } from "../parameters/hidden-from.ts";
+import { hidingRuleForCaller } from "../parameters/hiding-rules.ts";
 import { declare } from "./declare.ts";
 import { askDeclaredReport, type DeclarationState, stateLookupOf } from "./declared-state.ts";
 

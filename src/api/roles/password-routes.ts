@@ -7,7 +7,7 @@ import { isScramVerifier } from "../../base/scram.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { invalidInput } from "../http/problem.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { isSameText } from "../http/seal.ts";
+import { isSameText } from "../http/text-signature.ts";
 import { declare } from "./declare.ts";
 import { describeOne } from "./declared-routes.ts";
 import { ROLE_PARAM, RoleSchema } from "./role-documents.ts";

@@ -12,7 +12,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { isSameText } from "../http/seal.ts";
+import { isSameText } from "../http/text-signature.ts";
 
 /**
  * Verifiers with more iterations are not compared. A role can set its own verifier, and could otherwise

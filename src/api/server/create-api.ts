@@ -20,7 +20,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { IdentityGate } from "../identity/identity-gate.ts";
-import type { PresentedCertificate } from "../identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../identity/presented-certificate.ts";
 import { TokenUse } from "../identity/token-use.ts";
 import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeForMonitoring } from "../status/compatible-reads.ts";
@@ -28,8 +28,8 @@ import { HealthObserver } from "../status/health-observer.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
+import { Attempt, RequestAuditor } from "./request-auditor.ts";
 import { readBodyWithDeadline } from "./request-body.ts";
-import { Attempt, RequestAuditor } from "./request-watch.ts";
 import { RouteTable } from "./route-table.ts";
 import { AuthorizedRequest, createRouter } from "./router.ts";
 

@@ -1,13 +1,13 @@
 /** Every endpoint of the API, in the order of the OpenAPI document. */
 
+import { adoptionCompletionRoutes } from "../adopt/adoption-completion-routes.ts";
 import { existingServerRoutes } from "../adopt/existing-server-routes.ts";
-import { adoptionCompletionRoutes } from "../adopt/takeover-completion-routes.ts";
 import { backupRoutes } from "../backup/backup-routes.ts";
 import { expiryRoutes } from "../backup/expiry-routes.ts";
 import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
-import { searchAndCopyRoutes } from "../backup/look-back-routes.ts";
-import { restoreTestRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
+import { restoreTestRoutes } from "../backup/restore-test-routes.ts";
+import { searchAndCopyRoutes } from "../backup/search-and-copy-routes.ts";
 import { stateKeyRoutes } from "../backup/state-key-routes.ts";
 import { consolePageRoutes } from "../console/page-routes.ts";
 import { sessionRoutes } from "../console/session-routes.ts";
@@ -29,7 +29,7 @@ import type { TokenUse } from "../identity/token-use.ts";
 import { kubernetesRoutes } from "../kubernetes/kubernetes-routes.ts";
 import { majorRoutes } from "../major-upgrade/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
-import { formerClusterRoutes } from "../members/former-routes.ts";
+import { formerClusterRoutes } from "../members/former-cluster-routes.ts";
 import { initializeRoutes } from "../members/initialize-routes.ts";
 import { memberRoutes } from "../members/member-routes.ts";
 import { restartRoutes } from "../members/restart-routes.ts";
@@ -67,7 +67,7 @@ import { clusterRoutes } from "../status/cluster-routes.ts";
 import type { HealthObserver } from "../status/health-observer.ts";
 import { hostRoutes } from "../status/host-routes.ts";
 import { probeRoutes } from "../status/probe-routes.ts";
-import type { RequestAuditor } from "./request-watch.ts";
+import type { RequestAuditor } from "./request-auditor.ts";
 import { swaggerRoutes } from "./swagger-routes.ts";
 
 /** The stateful parts of a running API that endpoints use in addition to `ApiPorts`. */

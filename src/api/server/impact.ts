@@ -2,10 +2,10 @@
  * Combines the functions with which the API's subjects describe the consequences of a change, so that every
  * endpoint can use them.
  */
-import { announceEndedProtections } from "../backup/announce-ends.ts";
-import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../failover/look-up-price.ts";
+import { announceEndedProtections } from "../backup/announce-ended-protections.ts";
+import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../failover/look-up-impact.ts";
 import type { ImpactPorts } from "../http/endpoint.ts";
-import { announceLockouts } from "../pooler/announce-put-out.ts";
+import { announceLockouts } from "../pooler/announce-lockouts.ts";
 import { announcePublications } from "../replication/announce-publications.ts";
 
 export const IMPACT: ImpactPorts = {

@@ -11,7 +11,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { HealthEndpoints, PortCertificate } from "../../cluster/status/health-notice.ts";
 import type { Origin } from "../http/access.ts";
 import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
-import type { PresentedCertificate } from "../identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../identity/presented-certificate.ts";
 import { SPEC_BYTES_MAX } from "../spec/spec-size.ts";
 import { AwaitedPort, type PortClaim } from "./awaited-port.ts";
 import type { Api } from "./create-api.ts";

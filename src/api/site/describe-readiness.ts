@@ -1,6 +1,6 @@
 /** Describes the results of a standby cluster's readiness test, for users on either site. */
 import { formatDuration } from "../../base/duration.ts";
-import { READINESS_AGE_MS_MAX, type ReadinessTestResult } from "../../cluster/site/trials.ts";
+import { READINESS_AGE_MS_MAX, type ReadinessTestResult } from "../../cluster/site/readiness-results.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { sanitizedText } from "./link-client.ts";

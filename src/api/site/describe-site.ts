@@ -3,16 +3,16 @@
  */
 
 import { renderBytes } from "../../base/byte-size.ts";
-import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { StandbyClusterState } from "../../cluster/site/following.ts";
 import { describeCompareRemedy, describeUncomparedWal } from "../../cluster/site/judge-source.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
+import { sourceOf } from "../../cluster/site/source-epoch.ts";
+import type { StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import { removedLinksOf } from "../../cluster/site/unlinked.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
-import { describeMajorMismatch } from "./describe-majors-apart.ts";
+import { describeMajorMismatch } from "./describe-major-mismatch.ts";
 import { describeLastReadinessTest } from "./describe-readiness.ts";
 import type { SiteDocument } from "./site-documents.ts";
 

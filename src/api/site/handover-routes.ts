@@ -20,21 +20,21 @@ import {
 import type { ClusterState, EpochState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { decideSlotTransfer, type SlotTransfer } from "../../decision/site/copy-slots.ts";
-import { lookUpImpact } from "../failover/look-up-price.ts";
+import { lookUpImpact } from "../failover/look-up-impact.ts";
 import { runBeforeSwitchoverHook } from "../failover/switchover-routes.ts";
 import { operation, read } from "../http/endpoint.ts";
+import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { DRY_RUN_QUERY } from "../http/price-document.ts";
 import { conflict, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus, requireEpochState } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
 import { requireNoConflictingOperation } from "../http/submit.ts";
-import { describeMajorMismatch } from "./describe-majors-apart.ts";
+import { describeMajorMismatch } from "./describe-major-mismatch.ts";
 import { describeReadinessTest } from "./describe-readiness.ts";
+import { handoverRequirementsOf } from "./handover-requirements.ts";
 import { slotsToTransfer } from "./handover-slots.ts";
 import { exchangeWith, sanitizedText } from "./link-client.ts";
 import { HandoverCheckSchema, HandoverRequestSchema, LEAVE_SLOTS_DESCRIPTION } from "./link-documents.ts";
-import { handoverRequirementsOf } from "./site-needs.ts";
 
 /**
  * How long a switchover waits for objections that resolve by themselves. The other site may only just have

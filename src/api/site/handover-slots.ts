@@ -9,7 +9,7 @@ import { type LogicalSlot, whyNoSlotSync } from "../../cluster/replication/logic
 import { carriesSlots } from "../../cluster/site/carried-slots.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { slotsCopiedToOtherSite } from "../../decision/failover/price-of.ts";
+import { slotsCopiedToOtherSite } from "../../decision/failover/impact.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeStrandedConsumers } from "../replication/describe-consumers.ts";
 import type { Warning } from "../status/warning.ts";

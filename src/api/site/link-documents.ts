@@ -9,7 +9,7 @@ import { IDENT_MAPS_MAX, NAMES_MAX, RULES_MAX } from "../../cluster/hba/hba-rule
 import { SLOT_NAME_PATTERN } from "../../cluster/replication/replication-slots.ts";
 import { DECLARED_MAX } from "../../cluster/roles/declared.ts";
 import { CARRIED_SLOTS_MAX } from "../../cluster/site/carried-slots.ts";
-import { ImpactSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/impact-document.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 import { ReadinessSchema } from "./site-documents.ts";
 

@@ -14,7 +14,6 @@ import {
   siteOf,
   storableSite,
 } from "../../cluster/site/exchange.ts";
-import { siteReportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, OtherSite } from "../../cluster/site/link.ts";
 import { mirrorOf } from "../../cluster/site/mirror.ts";
 import {
@@ -28,19 +27,20 @@ import {
   type ReadinessTestResult,
   SEPARATE_ARCHIVE_SUBJECT,
   type StorageTestFiles,
-} from "../../cluster/site/trials.ts";
+} from "../../cluster/site/readiness-results.ts";
+import { siteReportOf } from "../../cluster/site/source-epoch.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { reachableHostsOf } from "../../job-launch/try-site.ts";
+import { reachableHostsOf } from "../../job-launch/probe-site.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
 import { readinessForMajor } from "../major-upgrade/check-linked-site.ts";
 import { describeReadinessTest, readinessDoubtsIn } from "./describe-readiness.ts";
+import { handoverRequirementsOf, searchArchiveForTestFiles } from "./handover-requirements.ts";
 import { sanitizedText } from "./link-client.ts";
 import { requireOtherSite, requireUnusedLinkToken } from "./link-credential.ts";
 import { IntroductionSchema, SiteRequestSchema } from "./link-documents.ts";
-import { handoverRequirementsOf, searchArchiveForTestFiles } from "./site-needs.ts";
 
 /** The time limit for a commit or a read barrier. It is shorter than the other site waits for the answer. */
 const COMMIT_MS_MAX = 1_000;

@@ -8,17 +8,17 @@ import { formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
 import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { SURVEY_SOURCE, WAL_END } from "../../cluster/site/calls.ts";
-import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { SourceHost, SourcePrimary, StandbyClusterState } from "../../cluster/site/following.ts";
 import { differingSiteDataOf, hasSiteData } from "../../cluster/site/site-major.ts";
+import { sourceOf } from "../../cluster/site/source-epoch.ts";
+import type { SourceHost, SourcePrimary, StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { assessPromotion, promotableMembers } from "../../decision/site/assess-promotion.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
-import { hasValidSignature, textSignatureOf } from "../http/seal.ts";
-import { describeDatabaseProblems } from "../status/describe-fitness.ts";
+import { hasValidSignature, textSignatureOf } from "../http/text-signature.ts";
+import { describeDatabaseProblems } from "../status/describe-server-problems.ts";
 import { describeLastReadinessTest, readinessDoubtsIn } from "./describe-readiness.ts";
 
 export interface PromotionPlan {

@@ -13,7 +13,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
 import { describeTags } from "../members/members-section.ts";
-import { hidingRuleForExport } from "../parameters/hidden-from.ts";
+import { hidingRuleForExport } from "../parameters/hiding-rules.ts";
 import { describeSpec, SpecBodySchema } from "./spec-body.ts";
 
 const stringList = (description: string) => t.Array(t.String(), { description });

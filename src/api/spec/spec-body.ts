@@ -18,7 +18,7 @@ import { identity } from "../identity/identity-section.ts";
 import { consensus } from "../members/consensus-section.ts";
 import { maintenance } from "../members/maintenance-section.ts";
 import { members } from "../members/members-section.ts";
-import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hidden-from.ts";
+import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hiding-rules.ts";
 import { postgres } from "../parameters/postgres-section.ts";
 import { pooler } from "../pooler/pooler-section.ts";
 import { cache } from "../replication/cache-section.ts";

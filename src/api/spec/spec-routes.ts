@@ -10,7 +10,7 @@ import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeTags, members, readTags } from "../members/members-section.ts";
-import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hidden-from.ts";
+import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hiding-rules.ts";
 import { withCurrentArchiving } from "../parameters/postgres-section.ts";
 import { withoutPastDrops, withPresentLogins } from "../roles/declared-section.ts";
 import { withVerifiers } from "../roles/role-requests.ts";

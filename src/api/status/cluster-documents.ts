@@ -9,7 +9,7 @@ import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
 import { DurabilitySchema, SyncStandbysSchema, zoneName } from "../failover/policy-documents.ts";
-import { ImpactSchema } from "../http/price-document.ts";
+import { ImpactSchema } from "../http/impact-document.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";

@@ -1,7 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stateOf } from "../members/describe-member.ts";

@@ -10,8 +10,8 @@ import {
   writability,
 } from "../../decision/cluster-snapshot.ts";
 import { explain } from "../../decision/failover/explain.ts";
+import { holdRemedyOf } from "../../decision/hold-remedies.ts";
 import { isReason } from "../../decision/reasons.ts";
-import { holdRemedyOf } from "../../decision/ways-out.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
 import { isStanzaPending } from "../backup/describe-stanza.ts";

@@ -7,7 +7,7 @@ import {
   type LowDisk,
   type SpaceCategory,
   type SpaceUsage,
-} from "../../cluster/status/disk-room.ts";
+} from "../../cluster/status/disk-space.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 

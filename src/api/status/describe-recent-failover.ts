@@ -3,7 +3,7 @@
  * day of it.
  */
 import { renderDuration } from "../../base/duration.ts";
-import { writeDowntimeMsOf } from "../../cluster/failover/write-pause.ts";
+import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { toInstant, toWholeSecondInstant } from "../http/instant.ts";

@@ -2,7 +2,7 @@
  * Warnings about the service as a whole: the cluster accepts no writes, could not fail over, or has members
  * that do not respond.
  */
-import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { isPausedForUpgrade } from "../../cluster/site/exchange.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, writability } from "../../decision/cluster-snapshot.ts";

@@ -1,6 +1,6 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
 import { memberById } from "../../cluster/state.ts";
@@ -15,7 +15,7 @@ import {
   newestLsnOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
-import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-out.ts";
+import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-readiness.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 

@@ -1,7 +1,7 @@
 /** Determines since when the cluster has accepted no writes, as far as one member has observed. */
 import type { Epoch } from "../../base/ids.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
-import { downForMs, downtimeBeforeFenceMs } from "../../cluster/failover/write-pause.ts";
+import { downForMs, downtimeBeforeFenceMs } from "../../cluster/failover/write-downtime.ts";
 import { refusesAllClients } from "../../cluster/status/refusal.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, isUnreachable, writability } from "../../decision/cluster-snapshot.ts";

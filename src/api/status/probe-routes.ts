@@ -12,8 +12,8 @@ import {
   describeForMonitoring,
   describeHistoryForMonitoring,
 } from "./compatible-reads.ts";
-import { renderLandingPage, wantsPage } from "./front-page.ts";
 import type { HealthObserver } from "./health-observer.ts";
+import { renderLandingPage, wantsPage } from "./landing-page.ts";
 
 const PATRONI_SCHEMA_OPTIONS = {
   additionalProperties: true,

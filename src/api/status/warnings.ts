@@ -1,7 +1,7 @@
 /** Collects the warnings that `guacamole status` shows. Each has a code, a text and a hint. */
 
 import { SEVERITIES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
-import { copyRemedyOf } from "../../cluster/replication/copies.ts";
+import { copyRemedyOf } from "../../cluster/replication/copy-status.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
 import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../../cluster/replication/slot-advice.ts";
 import { expiresAtMs } from "../../cluster/roles/break-glass.ts";
@@ -25,13 +25,13 @@ import { describeAuthorityChange } from "../identity/describe-authority.ts";
 import { describeDifferentTls } from "../identity/describe-own-tls.ts";
 import { describeKubernetesProblems } from "../kubernetes/describe-kubernetes.ts";
 import { describeFormerMembers } from "../members/describe-former-members.ts";
-import { describeRetainedData } from "../members/describe-kept-data.ts";
 import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
+import { describeRetainedData } from "../members/describe-retained-data.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
-import { adviceOnAlterSystem } from "../parameters/describe-altered.ts";
+import { adviceOnAlterSystem } from "../parameters/describe-alter-system.ts";
 import { describeBudgetWaits } from "../pooler/describe-budget.ts";
 import { adviceOnUnwatched, describeLostCommits } from "../pooler/describe-deallocate.ts";
 import { describeUnchosenMode } from "../pooler/describe-modes.ts";
@@ -39,11 +39,11 @@ import { describePoolerProblems } from "../pooler/describe-pooler.ts";
 import { describeRefusedRoles, describeUnverifiedServers } from "../pooler/describe-pooler-access.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
 import { describeConsumers, INVALIDATED_SLOT_PROBLEM } from "../replication/describe-consumers.ts";
-import { describeRetainedWal } from "../replication/describe-kept-wal.ts";
-import { describeLeftoverSlots } from "../replication/describe-left-slots.ts";
+import { describeLeftoverSlots } from "../replication/describe-leftover-slots.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
 import { describeHeldReplay } from "../replication/describe-replay.ts";
+import { describeRetainedWal } from "../replication/describe-retained-wal.ts";
 import { describeSlots } from "../replication/describe-slots.ts";
 import { describeStoppedWrites } from "../replication/describe-stopped-writes.ts";
 import { describeSubscriptionProblems } from "../replication/describe-subscriptions.ts";
@@ -53,13 +53,17 @@ import { describeSiteWarnings } from "../site/describe-site.ts";
 import { describeUnsynchronizedSlots } from "../site/handover-slots.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeMixedChecksums } from "./describe-checksums.ts";
-import { describeResourceContention } from "./describe-crowding.ts";
+import { describeResourceContention } from "./describe-contention.ts";
 import { describeDisks, lacksSpaceToStart, unreachableWithFullDisk } from "./describe-disks.ts";
-import { describeDamage, describeDatabaseProblems, describeRefusedSessions } from "./describe-fitness.ts";
 import { type SlotWarning, withHorizonWarning } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeObstacles, dnsHintForLostMajority } from "./describe-obstacles.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
+import {
+  describeDamage,
+  describeDatabaseProblems,
+  describeRefusedSessions,
+} from "./describe-server-problems.ts";
 import { describeService, describeUnreachable } from "./describe-service.ts";
 import { logPathOf } from "./log-path.ts";
 import type { Warning } from "./warning.ts";

@@ -9,7 +9,7 @@ import { renderOperation } from "../client/render-operation.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
-import { renderExisting, renderPlan } from "./render-takeover.ts";
+import { renderExisting, renderPlan } from "./render-adoption.ts";
 
 const COMPLETION_PATH = "/v1/cluster/takeover";
 /**

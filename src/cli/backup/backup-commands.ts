@@ -13,7 +13,7 @@ import { renderRestorable } from "../status/render-status.ts";
 import { expireCommand } from "./expire-command.ts";
 import { keyCommand } from "./key-commands.ts";
 import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
-import { restoreTestCommand } from "./rehearsal-commands.ts";
+import { restoreTestCommand } from "./restore-test-commands.ts";
 
 const POLL_MS = 500;
 /**

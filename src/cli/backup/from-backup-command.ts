@@ -1,6 +1,6 @@
 import type { FromBackupDocument, NewClusterDocument } from "../../api/backup/from-backup-documents.ts";
-import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askFirst } from "../client/confirm-consequences.ts";
 import { resolveConnection } from "../client/connection.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";

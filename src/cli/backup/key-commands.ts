@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import { createSecretKey, publicKeyOf } from "../../api/backup/sealed-state.ts";
+import { createSecretKey, publicKeyOf } from "../../api/backup/encrypted-state.ts";
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
-import { YES_TO_DISABLING_PROTECTION } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { YES_TO_DISABLING_PROTECTION } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";

@@ -1,7 +1,7 @@
 /** Writes and reads the file with the secret key that decrypts the cluster state in backups. */
 import { open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import { createSecretKey, isIntactKey, publicKeyOf, SECRET_KEY } from "../../api/backup/sealed-state.ts";
+import { createSecretKey, isIntactKey, publicKeyOf, SECRET_KEY } from "../../api/backup/encrypted-state.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { KEYS_MAX, keyIdOf, PUBLIC_KEY_PREFIX } from "../../cluster/backup/state-keys.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";

@@ -4,7 +4,7 @@
  */
 import { didYouMean } from "../../base/nearest.ts";
 import type { ObjectNames } from "../../cluster/roles/catalog.ts";
-import { askToContinue } from "./ask-of-ends.ts";
+import { askToContinue } from "./confirm-consequences.ts";
 import { CliError } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderLines } from "./render-table.ts";

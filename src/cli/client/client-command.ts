@@ -1,8 +1,8 @@
 /** The options, the connection and the output that all commands which connect to a member have in common. */
 import { Command, Option } from "@commander-js/extra-typings";
 import { stringify } from "yaml";
-import { consequencePromptOf } from "./ask-of-ends.ts";
 import { ApiClient } from "./client.ts";
+import { consequencePromptOf } from "./confirm-consequences.ts";
 import { type ConnectionOptions, resolveConnection } from "./connection.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderLines } from "./render-table.ts";

@@ -2,9 +2,10 @@
  * The command line's HTTP transport: deadlines, failover between endpoints, and the mapping of failures to
  * exit codes.
  */
-import { isTemporaryRefusal, RetryWindow } from "../../api/http/away.ts";
+
 import { KEEP_PROTECTIONS_HEADER } from "../../api/http/keep-protections.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
+import { isTemporaryRefusal, RetryWindow } from "../../api/http/temporary-refusal.ts";
 import { parseJson, parseJsonObject, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
 import { err, type Result } from "../../base/result.ts";
 import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../system/http.ts";

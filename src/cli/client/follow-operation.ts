@@ -1,5 +1,5 @@
 /** Polls a long-running operation until it finishes, and prints its progress. */
-import { nameOfOperation, resultOfOperation } from "../../api/history/operation-words.ts";
+import { nameOfOperation, resultOfOperation } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { printResult, type WaitOptions } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";

@@ -1,6 +1,6 @@
 /** Renders long-running operations for a terminal. */
 
-import { renderProgress } from "../../api/history/operation-words.ts";
+import { renderProgress } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { withoutControls } from "./render-table.ts";
 

@@ -1,17 +1,17 @@
 /** The commands `guacamole history`, `guacamole explain` and `guacamole failover`. */
 import { Command } from "@commander-js/extra-typings";
 import type { ExplanationDocument, LossOfferDocument } from "../../api/failover/failover-documents.ts";
-import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/price.ts";
-import { askFirst } from "../client/ask-of-ends.ts";
+import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/impact.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askFirst } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { shouldAskUser, warnFirst, YES_OPTION } from "../client/warn-first.ts";
 import { renderFailover, renderFailovers } from "./render-history.ts";
+import { readImpact } from "./show-impact.ts";
 import { targetNameOf } from "./switchover-commands.ts";
-import { readImpact } from "./tell-price.ts";
 
 const NO_MAJORITY_NOTICE =
   "There is no Raft majority, so no failover and no change of settings is possible. Start members until more than half of the voters are running.";

@@ -10,7 +10,7 @@ import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 import { renderScheduled } from "../status/render-status.ts";
-import { DRY_RUN, renderImpact, showImpactAndSend } from "./tell-price.ts";
+import { DRY_RUN, renderImpact, showImpactAndSend } from "./show-impact.ts";
 
 /**
  * The request's deadline is long because the hook `before-switchover` on the primary's host may run before

@@ -2,8 +2,8 @@
 
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
-import { YES_TO_POOLER_LOCKOUT } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient } from "../client/client-command.ts";
+import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";

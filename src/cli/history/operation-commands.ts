@@ -9,12 +9,12 @@ import {
   printResult,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { expandIdPrefix } from "../client/id-prefix.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause, untilNobodyReads } from "../client/wait.ts";
-import { expandIdPrefix } from "../client/whole-id.ts";
 
 const RECONNECT_MS = 1_000;
 const EVENTS_PER_PAGE = 500;

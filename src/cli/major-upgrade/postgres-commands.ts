@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
 import type { MajorDocument } from "../../api/major-upgrade/upgrade-documents.ts";
 import { userCodeWarningOf } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
+import { askFirst } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -11,7 +11,7 @@ import type { Client } from "../client/typed-client.ts";
 import { list, seconds, wholeNumber } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
-import { readImpact, showImpact } from "../failover/tell-price.ts";
+import { readImpact, showImpact } from "../failover/show-impact.ts";
 
 /**
  * The timeout of the request that starts an upgrade. The hook `before-switchover` and the checks of a linked

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { ConfirmationDocument } from "../../api/members/former-routes.ts";
+import type { ConfirmationDocument } from "../../api/members/former-cluster-routes.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";

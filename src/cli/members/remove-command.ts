@@ -1,4 +1,4 @@
-import { resultOfOperation } from "../../api/history/operation-words.ts";
+import { resultOfOperation } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -6,7 +6,7 @@ import { finishOperation, followOperation } from "../client/follow-operation.ts"
 import type { CliPorts } from "../client/ports.ts";
 import { waitUntil, withWait } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { DRY_RUN, showImpactAndSend } from "../failover/tell-price.ts";
+import { DRY_RUN, showImpactAndSend } from "../failover/show-impact.ts";
 
 /**
  * How long the command waits for a removed member to report that it has erased the cluster's secrets. A

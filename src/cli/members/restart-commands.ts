@@ -6,7 +6,7 @@ import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
 import { pause, waitUntil, withWait } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { DRY_RUN, showImpactAndSend } from "../failover/tell-price.ts";
+import { DRY_RUN, showImpactAndSend } from "../failover/show-impact.ts";
 import { renderMemberList } from "./render-members.ts";
 
 const strategyOption = () =>

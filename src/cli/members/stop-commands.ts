@@ -4,7 +4,7 @@ import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withWait } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { DRY_RUN, showImpactAndSend } from "../failover/tell-price.ts";
+import { DRY_RUN, showImpactAndSend } from "../failover/show-impact.ts";
 import { windowCommand } from "./window-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");

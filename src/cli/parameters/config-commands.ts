@@ -2,7 +2,6 @@ import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { Sent } from "../../api/server/typed-request.ts";
 import { didYouMean } from "../../base/nearest.ts";
-import { YES_TO_DISABLING_PROTECTION } from "../client/ask-of-ends.ts";
 import {
   type ClientOptions,
   clientCommand,
@@ -10,6 +9,7 @@ import {
   printResult,
   REASON_OPTION,
 } from "../client/client-command.ts";
+import { YES_TO_DISABLING_PROTECTION } from "../client/confirm-consequences.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -24,11 +24,11 @@ import {
   renderImpact,
   requireDryRunSupport,
   showImpact,
-} from "../failover/tell-price.ts";
+} from "../failover/show-impact.ts";
 import { awaitPendingRestart } from "../members/restart-commands.ts";
 import { editCommand } from "../spec/edit-command.ts";
 import { renderApplied, renderHistory } from "../spec/render-spec.ts";
-import { type Layer, notInEffectErrorOf } from "./not-in-force.ts";
+import { type Layer, notInEffectErrorOf } from "./not-in-effect.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { suggestCommand } from "./suggest-command.ts";
 

@@ -1,8 +1,8 @@
 import type { PooledRoleDocument } from "../../api/pooler/pooled-role-routes.ts";
-import { YES_TO_POOLER_LOCKOUT } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { checkNames } from "../client/check-names.ts";
 import { openClient, printResult } from "../client/client-command.ts";
+import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";

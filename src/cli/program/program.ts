@@ -2,8 +2,8 @@ import { Argument, Command, type CommandUnknownOpts } from "@commander-js/extra-
 import { adoptCommand } from "../adopt/adopt-command.ts";
 import { releaseCommand } from "../adopt/release-command.ts";
 import { backupCommand } from "../backup/backup-commands.ts";
-import { withSearchAndCopyCommands } from "../backup/look-back-commands.ts";
 import { restoreCommand } from "../backup/restore-commands.ts";
+import { withSearchAndCopyCommands } from "../backup/search-and-copy-commands.ts";
 import { walCommand } from "../backup/wal-commands.ts";
 import { formatResult, outputOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -45,10 +45,10 @@ import { applyCommand } from "../spec/apply-command.ts";
 import { specCommand } from "../spec/spec-commands.ts";
 import { initCommand, statusCommand } from "../status/cluster-commands.ts";
 import { dsnCommand } from "../status/dsn-command.ts";
+import { explainUnknownCommand } from "./command-suggestions.ts";
 import { renderCompletion } from "./completion.ts";
 import { completionsOf } from "./completion-tree.ts";
 import { completeCommand } from "./completion-values.ts";
-import { explainUnknownCommand } from "./other-words.ts";
 import { demoCommand, runCommand, superviseCommand } from "./process-commands.ts";
 import { configureExitAndOutput, runCommandLine } from "./run-command-line.ts";
 

@@ -3,11 +3,11 @@ import type { BreakGlassDocument, BreakGlassPolicyChange } from "../../api/roles
 import type { Sent } from "../../api/server/typed-request.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { expandIdPrefix } from "../client/id-prefix.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { isEmpty, seconds } from "../client/typed-values.ts";
-import { expandIdPrefix } from "../client/whole-id.ts";
 import { requestCommand } from "./break-glass-request.ts";
 
 const PATH = "/v1/access/break-glass";

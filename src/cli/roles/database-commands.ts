@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
 import { mapValues } from "../../base/records.ts";
-import { YES_TO_UNKNOWN_NAMES } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { namesToCheck } from "../client/check-names.ts";
+import { YES_TO_UNKNOWN_NAMES } from "../client/confirm-consequences.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { checkedByServer } from "../client/typed-client.ts";

@@ -5,7 +5,6 @@
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
-import { askFirst } from "../client/ask-of-ends.ts";
 import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
 import { checkNames, type NameToCheck } from "../client/check-names.ts";
 import {
@@ -15,6 +14,7 @@ import {
   printResult,
   type WaitOptions,
 } from "../client/client-command.ts";
+import { askFirst } from "../client/confirm-consequences.ts";
 import { isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";

@@ -1,9 +1,9 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { RoleDocument, RoleRequest } from "../../api/roles/role-documents.ts";
 import { SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import { YES_TO_UNKNOWN_NAMES } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { namesToCheck } from "../client/check-names.ts";
+import { YES_TO_UNKNOWN_NAMES } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";

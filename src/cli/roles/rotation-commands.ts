@@ -5,9 +5,9 @@
 
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import { YES_TO_POOLER_LOCKOUT } from "../client/ask-of-ends.ts";
 import { awaitDeclared } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";

@@ -7,7 +7,7 @@ import { renderLines } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
-import { readImpact, showImpact } from "../failover/tell-price.ts";
+import { readImpact, showImpact } from "../failover/show-impact.ts";
 
 /** The deadline for requests in which the member asks the other site. A hook may also take its time. */
 const OTHER_SITE_DEADLINE_MS = 90_000;

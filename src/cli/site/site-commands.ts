@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { PromotionDocument, SiteDocument } from "../../api/site/site-documents.ts";
-import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askFirst } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";

@@ -1,8 +1,8 @@
 import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
-import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
+import { askFirst } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";

@@ -3,7 +3,7 @@
  * refusal mentions only fields, names and values.
  */
 import { isRecord } from "../../base/records.ts";
-import type { Path } from "./as-meant.ts";
+import type { Path } from "./coerce-to-schema.ts";
 
 /**
  * Converts the field of an API error to a path in the spec.

@@ -12,7 +12,7 @@ import { hasSecretName, MASK } from "../../cluster/spec/secrets.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { readTextFile } from "../client/read-text.ts";
 import { readSource } from "../site/read-source.ts";
-import { coerceToSchema, type Path, type ReadReference } from "./as-meant.ts";
+import { coerceToSchema, type Path, type ReadReference } from "./coerce-to-schema.ts";
 import { pathOfField, pathsMentionedIn } from "./find-line.ts";
 import { EMPTY, type SpecFile, type SpecSections } from "./read-spec.ts";
 

@@ -1,5 +1,5 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
-import { renderProgress } from "../../api/history/operation-words.ts";
+import { renderProgress } from "../../api/history/operation-texts.ts";
 import { toWholeSecondInstant } from "../../api/http/instant.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";

@@ -5,7 +5,7 @@
 
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import type { HbaRule } from "../hba/hba-rule.ts";
-import { CUSTOM_TLS_FEATURE_LEVEL, type CustomTlsInUse, NO_CUSTOM_TLS } from "../identity/own-tls.ts";
+import { CUSTOM_TLS_FEATURE_LEVEL, type CustomTlsInUse, NO_CUSTOM_TLS } from "../identity/custom-tls.ts";
 import type { ExistingServer } from "./existing-server.ts";
 import { type Adoption, type AdoptionHost, serverOn } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";

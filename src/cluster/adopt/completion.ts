@@ -8,10 +8,10 @@ import { RESTORE_COMMAND_PARAMETER } from "../parameters/parameter-rules.ts";
 import { namesOf, type ParameterLayers, type Parameters, parametersOf } from "../parameters/parameters.ts";
 import { isMemberSlot } from "../replication/logical-slots.ts";
 import type { ExistingSetting } from "./existing-server.ts";
-import { planFormerStarts } from "./former-ways.ts";
 import { type Adoption, serverOn } from "./host.ts";
 import { displayedSetting, pendingWarning } from "./parameters.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
+import { planFormerStarts } from "./plan-former-starts.ts";
 import { adoptedLayers, configTextOf, type MemberServer, runsWith } from "./settings.ts";
 
 export interface CompletionPlan extends Required<Pick<PlanPart, "changes" | "warnings" | "obstacles">> {

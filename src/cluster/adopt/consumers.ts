@@ -13,18 +13,18 @@ import { dropSlotsSql, failoverSlotCommand } from "../replication/slot-advice.ts
 import { validateDatabaseName } from "../roles/check-database.ts";
 import { changedDeclaration } from "../roles/declared.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import { planUpstreamsAndDelays } from "./following.ts";
 import { type Adoption, type AdoptionHost, serverOn } from "./host.ts";
-import { combineParts, type PlannedChange, type PlanPart } from "./part.ts";
-import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
 import {
   hostsWithData,
   isPermanentPatroniSlot,
   namesOfHosts,
   type SlotOnHost,
   slotsByName,
-} from "./slot-places.ts";
+} from "./host-slots.ts";
+import { combineParts, type PlannedChange, type PlanPart } from "./part.ts";
+import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
 import { FORMER_SLOTS_LEVEL, slotOwnersOf } from "./slots.ts";
+import { planUpstreamsAndDelays } from "./upstreams-and-delays.ts";
 
 /**
  * Plans logical replication. This part must come after `planParameters`, because it edits the parameters that

@@ -8,10 +8,10 @@ import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-n
 import { delayOf } from "../replication/delays.ts";
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
-import { isCascadedAfterAdoption } from "./following.ts";
 import { type Adoption, type AdoptionHost, standbyHosts } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { isStreamOf } from "./streams.ts";
+import { isCascadedAfterAdoption } from "./upstreams-and-delays.ts";
 
 const MODE_CHOICES_TEXT =
   "'guacamole adopt --durability quorum' for synchronous replication, or '--durability async'";

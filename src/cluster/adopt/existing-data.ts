@@ -4,7 +4,7 @@
  */
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position } from "../../base/lsn.ts";
-import type { FoundData } from "../failover/noted-data.ts";
+import type { FoundData } from "../failover/recorded-data.ts";
 import type { Ancestor, TimelineEpoch } from "../failover/timelines.ts";
 import type { Upstream } from "../managed-settings.ts";
 import type { Balancing } from "../status/balancing.ts";

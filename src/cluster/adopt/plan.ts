@@ -6,19 +6,19 @@
 import { planCertificates } from "./certificates.ts";
 import { planConsumers } from "./consumers.ts";
 import { planDurability } from "./durability.ts";
-import { planPrerequisites } from "./equipment.ts";
-import { planUpstreamsAndDelays } from "./following.ts";
-import { planFormerStarts } from "./former-ways.ts";
 import type { Adoption } from "./host.ts";
 import { planParameters } from "./parameters.ts";
 import { combineParts, type PlanPart } from "./part.ts";
 import { planPatroni } from "./patroni/plan.ts";
+import { planFormerStarts } from "./plan-former-starts.ts";
+import { planPrerequisites } from "./prerequisites.ts";
 import { planRoles } from "./roles.ts";
 import { planRules } from "./rules.ts";
 import { planServers } from "./servers.ts";
 import { planSlots } from "./slots.ts";
 import { planStandbys } from "./standbys.ts";
 import { planUnlogged } from "./unlogged.ts";
+import { planUpstreamsAndDelays } from "./upstreams-and-delays.ts";
 
 export type AdoptionPlan = Required<PlanPart>;
 

@@ -8,14 +8,14 @@ import { DECLARED_SLOTS_MAX, declaredSlots } from "../replication/replication-sl
 import { dropSlotsSql, slotAddCommand } from "../replication/slot-advice.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { Adoption, AdoptionHost } from "./host.ts";
-import { combineParts, type PlanPart } from "./part.ts";
 import {
   hostsWithData,
   isPermanentPatroniSlot,
   namesOfHosts,
   type SlotOnHost,
   slotsByName,
-} from "./slot-places.ts";
+} from "./host-slots.ts";
+import { combineParts, type PlanPart } from "./part.ts";
 
 /**
  * The feature level from which an adoption can have the members drop former slots. Members of earlier

@@ -2,7 +2,7 @@
  * What a host reports about PostgreSQL's certificates, for the plan of an adoption. Certificates are
  * identified by their SHA-256 fingerprint.
  */
-import type { CustomTlsInUse } from "../identity/own-tls.ts";
+import type { CustomTlsInUse } from "../identity/custom-tls.ts";
 
 export interface TlsFacts {
   /** The TLS files of the existing server. Null if no running server was read, or if it has TLS off. */

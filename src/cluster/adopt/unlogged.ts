@@ -1,5 +1,5 @@
 /** The part of an adoption's plan that covers unlogged tables and sequences. */
-import { UNLOGGED_TABLES_LISTED_MAX, type UnloggedTables } from "../failover/price-facts.ts";
+import { UNLOGGED_TABLES_LISTED_MAX, type UnloggedTables } from "../failover/impact-facts.ts";
 import type { Adoption } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 

@@ -7,9 +7,9 @@ import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
 import type { ExpiryReport, HostStorage, RemovalStep, StepResult } from "./expiry.ts";
-import type { SearchOrCopyQuestion, SearchOrCopyReport } from "./look-back.ts";
-import type { RestoreTestQuestion, RestoreTestReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
+import type { RestoreTestQuestion, RestoreTestReport } from "./restore-test.ts";
+import type { SearchOrCopyQuestion, SearchOrCopyReport } from "./search-or-copy.ts";
 
 /**
  * Lists the backups that a member sees. With `isNew`, the member also starts a new backup. The answer is null

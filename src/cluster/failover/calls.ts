@@ -1,8 +1,8 @@
 /** Declares the calls to a member's host that concern failovers and switchovers. */
 import { parseMemberName } from "../../base/ids.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { DivergedWal } from "./fork.ts";
-import type { SessionsAndSlots, UnloggedTables } from "./price-facts.ts";
+import type { DivergedWal } from "./diverged-wal.ts";
+import type { SessionsAndSlots, UnloggedTables } from "./impact-facts.ts";
 
 /** Lists a former primary's diverged WAL, which it wrote and its successor never received. */
 export const LIST_DIVERGED_WAL = hostCall({

@@ -1,6 +1,6 @@
 import { hostCall, trusted } from "../host-call.ts";
 import type { AccessLines } from "../managed-settings.ts";
-import type { AccessTestResult } from "./access-trial.ts";
+import type { AccessTestResult } from "./access-test-result.ts";
 
 /** Lets a member's PostgreSQL validate `pg_hba.conf` and `pg_ident.conf` lines, without applying them. */
 export const TRY_ACCESS = hostCall({

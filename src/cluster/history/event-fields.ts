@@ -7,7 +7,7 @@
 import type { Scope } from "../identity/identity.ts";
 import type { MemberAddresses, VotingChoice } from "../member.ts";
 import type { RestartStep } from "../members/restart.ts";
-import type { UnblockedReplay } from "../replication/freed-replay.ts";
+import type { UnblockedReplay } from "../replication/unblocked-replay.ts";
 import type { BreakGlassEnd } from "../roles/break-glass.ts";
 import type { DroppedRoles } from "../roles/drop-targets.ts";
 import type { HostOperationKind, OperationKind } from "./operation-kind.ts";

@@ -1,6 +1,6 @@
 /** What a member reports about its certificates. */
 import type { AuthorityStep } from "./authority-change.ts";
-import type { CustomTlsInUse } from "./own-tls.ts";
+import type { CustomTlsInUse } from "./custom-tls.ts";
 
 /** A member's status of its certificates. All times are milliseconds since 1970. */
 export interface CertificatesStatus {

@@ -9,7 +9,7 @@
 
 import { FIRST_TIMELINE, type Generation, type MemberId } from "../../base/ids.ts";
 import type { Command } from "../command.ts";
-import { nextUnusedEpoch } from "../failover/following-epoch.ts";
+import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
 import { type StoppedMember, withoutRecordedData } from "../member.ts";
 import { withDataState } from "../members/apply-members.ts";

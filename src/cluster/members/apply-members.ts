@@ -11,7 +11,7 @@ import { line } from "../history/operation-lines.ts";
 import { closeOperations, runningOperationsOn } from "../history/operations.ts";
 import { DEFAULT_TAGS, type Member, type MemberTags, type TagChange, withTags } from "../member.ts";
 import { shouldCloneFromBackup } from "../replication/backup-clone.ts";
-import { followedEpochStateOf } from "../site/followed-reign.ts";
+import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { votersMaxOf } from "../spec/spec.ts";
 import { type ClusterState, type JoinToken, memberById } from "../state.ts";
 import { startRemoval } from "./apply-removal.ts";

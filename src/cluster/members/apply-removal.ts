@@ -13,8 +13,8 @@ import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, runningOperationsOn } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
-import { isOnlyPossibleStandbyLeader } from "../site/heads.ts";
 import { isPasswordFrozen } from "../site/member-login.ts";
+import { isOnlyPossibleStandbyLeader } from "../site/standby-leader.ts";
 import { type ClusterState, isNeededByEpoch, memberById, type RemovedMember } from "../state.ts";
 
 /** How many removed members are remembered. The oldest are dropped first. */

@@ -10,7 +10,7 @@ import { admit, type RequestedOperation, refusalOf } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { NEXT_STEP_PHASE } from "../history/operation-table.ts";
 import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
-import { followedEpochStateOf } from "../site/followed-reign.ts";
+import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { type ClusterState, type EpochState, memberById, memberName } from "../state.ts";
 import type { PlannedRestart, RestartTarget } from "./restart.ts";
 

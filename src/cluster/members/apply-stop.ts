@@ -9,8 +9,8 @@ import type { Command } from "../command.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { type Member, shouldRun } from "../member.ts";
-import { followedEpochStateOf } from "../site/followed-reign.ts";
-import { isOnlyPossibleStandbyLeader } from "../site/heads.ts";
+import { followedEpochStateOf } from "../site/source-epoch.ts";
+import { isOnlyPossibleStandbyLeader } from "../site/standby-leader.ts";
 import { mayDegrade } from "../spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../state.ts";
 

@@ -12,7 +12,7 @@
  *   only the others acknowledged. The ending epoch gets the survivor as its only synchronous standby. So the
  *   survivor's own pledge is enough, and it is chosen as successor. These are the usual steps of a failover,
  *   not a second method of creating a primary. A server that is running as primary is chosen without a
- *   restart (`decision/members/going-on.ts`).
+ *   restart (`decision/members/surviving-primary.ts`).
  * - The same happens automatically if the state names the survivor as primary, unless its supervisor shows
  *   that it has followed another primary since.
  * - Otherwise a successor may have been chosen, and may be running. The epoch is *abandoned*: no successor is

@@ -1,6 +1,6 @@
 /** Determines whether commits would stall while a standby restarts. */
 import type { MemberId } from "../../base/ids.ts";
-import { isNeverSynchronous } from "../failover/outside-cohort.ts";
+import { isNeverSynchronous } from "../failover/non-synchronous-standbys.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { preferredUpstreams } from "../replication/upstreams.ts";
 import type { ClusterState, EpochState } from "../state.ts";

@@ -1,5 +1,5 @@
 import type { ObservedSlot } from "../replication/replication-slots.ts";
-import type { ObservedDisk } from "../status/disk-room.ts";
+import type { ObservedDisk } from "../status/disk-space.ts";
 
 /**
  * Measurements that only the metrics need. They change all the time, so they stay on their host and are not

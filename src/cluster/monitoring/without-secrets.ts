@@ -6,7 +6,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { defaultHidingRule, MASK, masked, maskedText, STATE_LAYOUT } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 import { withServerMessages } from "./server-messages.ts";
-import { PLAIN_VALUE } from "./shown-spec.ts";
+import { PLAIN_VALUE } from "./spec-for-bundle.ts";
 
 /** Matches a variable or a command-line option whose name suggests a secret, and its value. */
 const SECRET_ASSIGNMENT =

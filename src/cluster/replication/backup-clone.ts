@@ -38,7 +38,7 @@ export interface BackupToClone extends Pick<Lineage, "timeline" | "ancestors"> {
   /** The command that fetches archived WAL, in the syntax of PostgreSQL's `restore_command`. */
   readonly restoreCommand: string;
   /**
-   * Identifies the primary's timeline by its first WAL record (`postgres/wal/timeline-mark.ts`). Absent if
+   * Identifies the primary's timeline by its first WAL record (`postgres/wal/timeline-fingerprint.ts`). Absent if
    * that record is unknown.
    */
   readonly timelineMark?: string;

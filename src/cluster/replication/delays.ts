@@ -7,7 +7,7 @@ import type { Member } from "../member.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterSpec, Delay } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
-import type { DelayedStatus } from "./late-status.ts";
+import type { DelayedStatus } from "./delayed-status.ts";
 
 /** Returns the configured replay delay of a member, or null if the member has no delay. */
 export function delayOf({ replication }: Pick<ClusterSpec, "replication">, name: string): Delay | null {

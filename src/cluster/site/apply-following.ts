@@ -11,12 +11,15 @@
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { nextUnusedEpoch } from "../failover/following-epoch.ts";
+import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
 import { epochOfTimeline, withTimeline } from "../failover/timelines.ts";
 import { admit, refuseFor } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
+import { branchPointOf, type Link, NO_SITE_DECISIONS, nextTerm, openOffer } from "./link.ts";
+import { withSpentSecrets } from "./shared-secret.ts";
+import { differingSiteDataOf } from "./site-major.ts";
 import {
   FINGERPRINTS_MAX,
   fingerprintsOf,
@@ -26,10 +29,7 @@ import {
   type PendingPromotion,
   type StandbyClusterState,
   sharedTimeline,
-} from "./following.ts";
-import { branchPointOf, type Link, NO_SITE_DECISIONS, nextTerm, openOffer } from "./link.ts";
-import { withSpentSecrets } from "./shared-secret.ts";
-import { differingSiteDataOf } from "./site-major.ts";
+} from "./standby-cluster.ts";
 
 /**
  * Initializes the cluster as a standby cluster, in place of `initialize`. The standby leader clones the

@@ -17,7 +17,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { withAbandonedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
-import { nextUnusedEpoch } from "../failover/following-epoch.ts";
+import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
 import { admit, refuseFor } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
@@ -28,7 +28,6 @@ import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, commitRulesOf, type EpochState, memberName } from "../state.ts";
 import { fenceStandbyCluster, withoutSource } from "./apply-following.ts";
-import { historyWithFingerprints, type StandbyClusterState } from "./following.ts";
 import {
   branchPointOf,
   isOutranked,
@@ -40,6 +39,7 @@ import {
 } from "./link.ts";
 import { isSecretSpent, withSpentSecrets } from "./shared-secret.ts";
 import { differingSiteDataOf, withoutSiteRollbackWindow } from "./site-major.ts";
+import { historyWithFingerprints, type StandbyClusterState } from "./standby-cluster.ts";
 import { withoutLink, withoutSupersededLinks } from "./unlinked.ts";
 
 /**

@@ -22,8 +22,8 @@ import {
 } from "../parameters/parameters.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import { withoutSource } from "./apply-following.ts";
-import type { MajorReclone, StandbyClusterState } from "./following.ts";
 import { differingSiteDataOf, withReplacedData } from "./site-major.ts";
+import type { MajorReclone, StandbyClusterState } from "./standby-cluster.ts";
 
 /**
  * Lets the standby leader start cloning the new data. Nothing is given up yet: until `renew-site` the cluster

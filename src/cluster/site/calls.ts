@@ -1,14 +1,14 @@
 /** The calls between hosts that standby clusters and site switchovers use. */
 import type { Position } from "../../base/lsn.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { Source, SourceHost, SourcePrimary } from "./following.ts";
 import { FRESH_TEST_MS_MAX, type HandoverRequirements } from "./readiness.ts";
 import type {
   ReadinessTestResult,
   STORAGE_TEST_STEPS,
   StorageTestFiles,
   StorageTestResult,
-} from "./trials.ts";
+} from "./readiness-results.ts";
+import type { Source, SourceHost, SourcePrimary } from "./standby-cluster.ts";
 
 /**
  * What one host currently finds when it probes a source, that is, the remote servers from which a standby

@@ -4,9 +4,9 @@
  */
 import { parseIpAddress } from "../../base/ip-network.ts";
 import type { CertificatesStatus } from "../identity/certificates-status.ts";
-import type { CustomTlsInUse } from "../identity/own-tls.ts";
+import type { CustomTlsInUse } from "../identity/custom-tls.ts";
 import type { Member } from "../member.ts";
-import type { Verdict } from "./trials.ts";
+import type { Verdict } from "./readiness-results.ts";
 
 /** What the clients of the writing site can rely on in that site's certificates. */
 export interface CertificateNeeds {

@@ -12,13 +12,13 @@ import type { Observation } from "../observation.ts";
 import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
 import { type SiteSlotCopies, siteSlotCopiesOf } from "./carried-slots.ts";
-import { siteReportOf } from "./followed-reign.ts";
 import { type Link, type OtherSite, type SiteReport, withReport } from "./link.ts";
 import { SHARED_PASSWORD_LEVEL } from "./member-login.ts";
 import { type Mirror, mirrorHashOf } from "./mirror.ts";
+import type { ReadinessTestResult, SiteLimits } from "./readiness-results.ts";
 import { siteLimitsOf } from "./site-limits.ts";
 import { LINKED_UPGRADE_LEVEL } from "./site-major.ts";
-import type { ReadinessTestResult, SiteLimits } from "./trials.ts";
+import { siteReportOf } from "./source-epoch.ts";
 
 /** The fields that both a request and an answer carry between linked sites. */
 export interface SiteMessage {

@@ -5,10 +5,10 @@ import { desiredParameters, restoreCommandOf } from "../parameters/parameters.ts
 import { whyWalTooSmall } from "../parameters/wal-sizes.ts";
 import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
-import type { Source, SourcePrimary } from "./following.ts";
 import { LINK_ROLE } from "./link.ts";
 import { whyNoPasswordWithSource } from "./member-login.ts";
 import { REWIND_FUNCTIONS, SETTINGS_COPIED_FROM_SOURCE, type SourceFacts } from "./source-facts.ts";
+import type { Source, SourcePrimary } from "./standby-cluster.ts";
 
 type Cluster = Pick<ClusterState, "spec" | "members" | "systemIdentifier" | "featureLevel">;
 

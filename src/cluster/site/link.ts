@@ -11,8 +11,8 @@
 
 import type { ClusterId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import type { SourceHistory, TimelineFingerprint } from "./following.ts";
-import type { ReadinessTestResult, SiteLimits } from "./trials.ts";
+import type { ReadinessTestResult, SiteLimits } from "./readiness-results.ts";
+import type { SourceHistory, TimelineFingerprint } from "./standby-cluster.ts";
 
 /**
  * The role with which the standby cluster streams. Roles are part of the replicated data, so both sites have

@@ -4,9 +4,9 @@
  * set the password, so a standby cluster has to know the password that its source maintains.
  */
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
-import { isPasswordAsked } from "../identity/own-tls.ts";
+import { isPasswordAsked } from "../identity/custom-tls.ts";
 import type { ClusterState } from "../state.ts";
-import type { SourceLogin } from "./following.ts";
+import type { SourceLogin } from "./standby-cluster.ts";
 
 /**
  * Below this feature level, members derive the password from their own CA, whichever password the role has in

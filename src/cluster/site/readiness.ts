@@ -12,12 +12,12 @@ import { whyNeverPrimary } from "../replication/delays.ts";
 import { hasLogicalWalLevel } from "../replication/logical-slots.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
-import type { DatabaseProblem } from "../status/database-troubles.ts";
+import type { DatabaseProblem } from "../status/database-problems.ts";
 import { refusesAllClients } from "../status/refusal.ts";
 import type { CertificateNeeds } from "./certificate-check.ts";
-import { isSameHistory, type SourceHistory } from "./following.ts";
 import { mirrorHashOf } from "./mirror.ts";
-import type { ReadinessTestResult, StorageTestFiles, StorageTestResult } from "./trials.ts";
+import type { ReadinessTestResult, StorageTestFiles, StorageTestResult } from "./readiness-results.ts";
+import { isSameHistory, type SourceHistory } from "./standby-cluster.ts";
 
 /**
  * The properties of the primary site and its primary that the standby cluster must match before a site

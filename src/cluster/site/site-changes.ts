@@ -4,8 +4,8 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { EpochPosition } from "../failover/timelines.ts";
 import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { DeclaredChanges, PowerfulRoles } from "../roles/declared.ts";
-import type { MajorReclone, Source, SourceHistory } from "./following.ts";
 import type { OtherSite, SiteReport } from "./link.ts";
+import type { MajorReclone, Source, SourceHistory } from "./standby-cluster.ts";
 
 /** The settings about who may connect, which a standby cluster copies from the primary site. */
 export interface MirroredAccess {

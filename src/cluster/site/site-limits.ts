@@ -8,7 +8,7 @@ import type { Observation } from "../observation.ts";
 import { STANDBY_LIMITS, type StandbyLimit } from "../parameters/parameter-rules.ts";
 import type { ClusterState } from "../state.ts";
 import type { LinkStatus } from "./link.ts";
-import type { SiteLimits } from "./trials.ts";
+import type { SiteLimits } from "./readiness-results.ts";
 
 /**
  * How long the other site may fail to answer before it counts as unresponsive. It is long enough to tolerate

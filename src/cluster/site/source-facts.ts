@@ -1,6 +1,6 @@
 /** Defines what a supervisor finds out about the source of a standby cluster. */
 import type { StandbyLimit } from "../parameters/parameter-rules.ts";
-import type { SourceHost, SourcePrimary } from "./following.ts";
+import type { SourceHost, SourcePrimary } from "./standby-cluster.ts";
 
 /** A probe of the source finishes within this time, whatever the hosts do. */
 export const SOURCE_PROBE_MS_MAX = 9_000;

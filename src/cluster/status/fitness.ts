@@ -9,7 +9,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
-import type { DatabaseProblem } from "./database-troubles.ts";
+import type { DatabaseProblem } from "./database-problems.ts";
 import { refusesAllClients } from "./refusal.ts";
 
 /** The part of the cluster's view that is needed to compare a member with the primary. */

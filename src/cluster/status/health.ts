@@ -77,7 +77,7 @@ export interface HealthView {
    * release.
    */
   readonly poolerClosedFor?: ClosedFor;
-  /** Set if this member is a pod that should get no pooled clients (`pooler-out.ts`). */
+  /** Set if this member is a pod that should get no pooled clients (`pooler-readiness.ts`). */
   readonly isPoolerOut?: true;
   readonly balancing: Balancing;
 }

@@ -1,5 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
-import type { DiskRole } from "./disk-room.ts";
+import type { DiskRole } from "./disk-space.ts";
 
 /** The facts that only a host itself knows, and that it collects on request. */
 export interface HostSurvey {

@@ -3,7 +3,7 @@
  * the sessions of a server that fails its check. So while the server is merely unresponsive, health checks
  * use its last answer for a limited time.
  */
-import { failureTimeoutsOf } from "../failover/patience.ts";
+import { failureTimeoutsOf } from "../failover/timeouts.ts";
 import { asSeenByClients, type MemberStatus } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
 import { primaryNeedsLease } from "./health.ts";

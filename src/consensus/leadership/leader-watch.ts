@@ -10,7 +10,7 @@ import {
   decideLeadershipTransfer,
   type LeadershipTransferView,
   type MemberHealthReport,
-} from "./hand-over.ts";
+} from "./decide-transfer.ts";
 
 export interface LeaderWatchPorts {
   readonly selfId: MemberId;

@@ -12,7 +12,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { AgedStatus, DigestEntry, HostReport, StatusAges } from "../../peer/status-codec.ts";
 import type { Message } from "../../raft/engine/message.ts";
-import type { MemberHealthReport } from "../leadership/hand-over.ts";
+import type { MemberHealthReport } from "../leadership/decide-transfer.ts";
 import type { HashReport } from "./compare-hashes.ts";
 import { ObservationBoard } from "./observation-board.ts";
 

@@ -10,7 +10,7 @@ import type { RequestParts } from "../../api/server/typed-request.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { byPreference, preferenceByTags } from "../../cluster/failover/preference.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
-import { listed } from "../parts/words.ts";
+import { listed } from "../parts/format-text.ts";
 
 /** An action that the user has requested, with the options that were chosen so far. */
 export type ConsoleAction =

@@ -1,15 +1,15 @@
 import type { BackupsDocument } from "../../api/backup/backup-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { ActionButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/action-button.tsx";
 import { useRead } from "../client/use-read.ts";
 import { Bar, Card, Loaded, Note, Status, Tile } from "../parts/blocks.tsx";
 import { Advice, Command } from "../parts/command.tsx";
+import { counted, listed } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { Table } from "../parts/table.tsx";
 import { Moment, Since } from "../parts/time.tsx";
 import { Warnings } from "../parts/warnings.tsx";
-import { counted, listed } from "../parts/words.ts";
 import { JobTile } from "./job-tile.tsx";
 
 /** The screen that shows what can be restored, and whether a restore was tested. */

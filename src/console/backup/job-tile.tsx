@@ -1,7 +1,7 @@
 import type { JobDocument } from "../../api/backup/job-documents.ts";
 import { Status, Tile } from "../parts/blocks.tsx";
+import { renderSpan } from "../parts/format-text.ts";
 import { Moment, Since } from "../parts/time.tsx";
-import { renderSpan } from "../parts/words.ts";
 
 /** Shows the last backup or restore test that guacamole has recorded, and the time of the next one. */
 export function JobTile({ label, job }: { readonly label: string; readonly job: JobDocument | null }) {

@@ -5,7 +5,6 @@
 import { signal } from "@preact/signals";
 import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { Result } from "../../base/result.ts";
-import { receiveTicket } from "./hand-over.ts";
 import {
   type Answer,
   type Parts,
@@ -14,6 +13,7 @@ import {
   type Route,
   request,
 } from "./request.ts";
+import { receiveTicket } from "./transfer-session.ts";
 
 const TICKET_STORAGE_KEY = "guacamole-ticket";
 /**

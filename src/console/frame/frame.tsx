@@ -1,18 +1,18 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActionPermission } from "../acting/act-button.tsx";
-import { ActionDialog } from "../acting/act-dialog.tsx";
+import { ActionPermission } from "../acting/action-button.tsx";
+import { ActionDialog } from "../acting/action-dialog.tsx";
 import { whyNoAction } from "../acting/plans.ts";
 import { type Timestamp, wallMs } from "../client/clock.ts";
-import { openConsoleAt } from "../client/hand-over.ts";
 import { notice, signOut } from "../client/session.ts";
+import { openConsoleAt } from "../client/transfer-session.ts";
 import { useRead } from "../client/use-read.ts";
 import { writeAvailabilityOf } from "../now/verdict.ts";
 import { Loaded, Note, Status } from "../parts/blocks.tsx";
+import { counted } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { Moment, Since } from "../parts/time.tsx";
-import { counted } from "../parts/words.ts";
 import { SCREENS, screen } from "./screens.ts";
 import { ThemeButton } from "./theme.tsx";
 

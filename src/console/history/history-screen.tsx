@@ -11,11 +11,11 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
+import { sentence, type Tone } from "../parts/format-text.ts";
 import { Icon, type IconName } from "../parts/icon.tsx";
 import { dayOf, Moment } from "../parts/time.tsx";
-import { sentence, type Tone } from "../parts/words.ts";
 import { FailoverView } from "./failover-view.tsx";
-import { type HistoryEntry, mergeHistory } from "./line-of-time.ts";
+import { type HistoryEntry, mergeHistory } from "./merge-history.ts";
 import { OPERATION_TONES, OperationLog, OperationProgress, titleOf } from "./operation-view.tsx";
 import { SpecDifference } from "./spec-difference.tsx";
 

@@ -1,10 +1,10 @@
 /** Shows a long-running operation: its title, its progress and its log. */
-import { nameOfOperation, renderProgress } from "../../api/history/operation-words.ts";
+import { nameOfOperation, renderProgress } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import { ActionButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/action-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
+import type { Tone } from "../parts/format-text.ts";
 import { Moment } from "../parts/time.tsx";
-import type { Tone } from "../parts/words.ts";
 
 interface Props {
   readonly operation: OperationDocument;

@@ -1,5 +1,5 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActionButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/action-button.tsx";
 import { useRead } from "../client/use-read.ts";
 import { OperationProgress, titleOf } from "../history/operation-view.tsx";
 import { Note } from "../parts/blocks.tsx";

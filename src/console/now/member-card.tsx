@@ -1,13 +1,13 @@
 import type { ComponentChildren } from "preact";
-import { renderProgress } from "../../api/history/operation-words.ts";
+import { renderProgress } from "../../api/history/operation-texts.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { HostDocument, UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { ActionButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/action-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
+import { counted, listed, renderSpan } from "../parts/format-text.ts";
 import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { toneOf } from "../parts/member-tone.ts";
-import { counted, listed, renderSpan } from "../parts/words.ts";
 
 interface Props {
   readonly member: MemberDocument;

@@ -1,18 +1,18 @@
 import { useContext, useRef } from "preact/hooks";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActionButton, ActionPermission } from "../acting/act-button.tsx";
+import { ActionButton, ActionPermission } from "../acting/action-button.tsx";
 import { wallMs } from "../client/clock.ts";
-import { clusterFingerprintOf } from "../client/shape.ts";
+import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Status } from "../parts/blocks.tsx";
 import { Advice } from "../parts/command.tsx";
+import { counted } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { Moment, Since } from "../parts/time.tsx";
 import { Warnings } from "../parts/warnings.tsx";
-import { counted } from "../parts/words.ts";
 import { Attention } from "./attention.tsx";
-import { Connectivity } from "./hearing.tsx";
-import { MembersDiagram } from "./members-picture.tsx";
+import { Connectivity } from "./connectivity.tsx";
+import { MembersDiagram } from "./members-diagram.tsx";
 import { Safety } from "./safety.tsx";
 import { verdictOf } from "./verdict.ts";
 

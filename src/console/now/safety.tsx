@@ -1,12 +1,12 @@
 import { elapsedMsAtPhaseEnd, renderDowntime } from "../../api/failover/failover-steps.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { JobTile } from "../backup/job-tile.tsx";
-import { clusterFingerprintOf } from "../client/shape.ts";
+import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
 import { useRead } from "../client/use-read.ts";
 import { Status, Tile } from "../parts/blocks.tsx";
 import { durabilityOf } from "../parts/durability.ts";
+import { sentence } from "../parts/format-text.ts";
 import { Since } from "../parts/time.tsx";
-import { sentence } from "../parts/words.ts";
 import { summarizeOutcome } from "../what-if/outcomes.ts";
 
 interface Props {

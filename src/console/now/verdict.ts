@@ -1,7 +1,7 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { worstWarning } from "../../api/status/worst-warning.ts";
+import { sentence, type Tone } from "../parts/format-text.ts";
 import { toneOf } from "../parts/member-tone.ts";
-import { sentence, type Tone } from "../parts/words.ts";
 
 /**
  * The banner of the overview screen, which answers the first question in an incident: whether writes are

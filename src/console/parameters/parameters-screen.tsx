@@ -1,12 +1,12 @@
 import { useSignal } from "@preact/signals";
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { ActionButton } from "../acting/act-button.tsx";
+import { ActionButton } from "../acting/action-button.tsx";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
+import { counted, listed } from "../parts/format-text.ts";
 import { Table } from "../parts/table.tsx";
-import { counted, listed } from "../parts/words.ts";
 
 type Parameter = ParametersDocument["parameters"][number];
 

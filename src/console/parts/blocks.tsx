@@ -2,9 +2,9 @@
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
 import type { Read } from "../client/use-read.ts";
+import type { Tone } from "./format-text.ts";
 import { Icon } from "./icon.tsx";
 import { Moment } from "./time.tsx";
-import type { Tone } from "./words.ts";
 
 interface WithChildren {
   readonly children: ComponentChildren;

@@ -1,7 +1,7 @@
 /** Components that show command lines with a button to copy them. */
 import { useSignal } from "@preact/signals";
+import { splitAdvice } from "./format-text.ts";
 import { Icon } from "./icon.tsx";
-import { splitAdvice } from "./words.ts";
 
 const FEEDBACK_DURATION_MS = 2_000;
 

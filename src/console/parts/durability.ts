@@ -1,5 +1,5 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { counted, listed } from "./words.ts";
+import { counted, listed } from "./format-text.ts";
 
 /**
  * Describes which standbys a commit waits for, by the synchronous standbys that are in effect rather than by

@@ -2,8 +2,8 @@
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { Status } from "./blocks.tsx";
+import { renderSpan, type Tone } from "./format-text.ts";
 import { toneOf } from "./member-tone.ts";
-import { renderSpan, type Tone } from "./words.ts";
 
 /** Shows a member's state as a short text with an icon. */
 export function MemberState({ member }: { readonly member: MemberDocument }) {

@@ -1,5 +1,5 @@
 import type { MemberDocument } from "../../api/members/member-documents.ts";
-import type { Tone } from "./words.ts";
+import type { Tone } from "./format-text.ts";
 
 const STATES_BY_TONE: readonly (readonly [Tone, readonly string[]])[] = [
   ["good", ["running", "streaming", "voting", "delayed"]],

@@ -1,7 +1,7 @@
 /** Components that show times in the browser's time zone. Each has the exact timestamp as its tooltip. */
 import { toLocalTime } from "../../api/http/instant.ts";
 import { wallMs } from "../client/clock.ts";
-import { renderSpan } from "./words.ts";
+import { renderSpan } from "./format-text.ts";
 
 const DAY_FORMAT = new Intl.DateTimeFormat("en-GB", { dateStyle: "full" });
 

@@ -1,9 +1,9 @@
 import type { PublicationDocument, SubscriptionDocument } from "../../api/replication/logical-documents.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Status } from "../parts/blocks.tsx";
+import { counted } from "../parts/format-text.ts";
 import { renderLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
-import { counted } from "../parts/words.ts";
 
 /** Shows logical replication: the publications, their consumers, and the subscriptions. */
 export function LogicalReplication({ version }: { readonly version: number }) {

@@ -4,9 +4,9 @@ import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
 import { Advice } from "../parts/command.tsx";
 import { durabilityOf } from "../parts/durability.ts";
+import { listed, renderSpan } from "../parts/format-text.ts";
 import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
-import { listed, renderSpan } from "../parts/words.ts";
 import { LogicalReplication } from "./logical.tsx";
 
 interface Props {

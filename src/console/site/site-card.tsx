@@ -1,8 +1,8 @@
 import type { SiteDocument } from "../../api/site/site-documents.ts";
 import { Fact } from "../now/member-card.tsx";
 import { Status } from "../parts/blocks.tsx";
+import { renderSpan } from "../parts/format-text.ts";
 import { renderLag } from "../parts/member-state.tsx";
-import { renderSpan } from "../parts/words.ts";
 
 /** The card that represents the other site, or the remote primary, in the diagram of the members. */
 export function SiteCard({ site }: { readonly site: SiteDocument }) {

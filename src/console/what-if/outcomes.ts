@@ -1,9 +1,9 @@
 /** Turns an answer of `GET /v1/explain`, which predicts the effect of losing members, into text. */
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
-import type { ImpactDocument } from "../../api/http/price-document.ts";
-import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/price.ts";
+import type { ImpactDocument } from "../../api/http/impact-document.ts";
+import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/impact.ts";
 import { formatAwaitedStandbys } from "../parts/durability.ts";
-import type { Tone } from "../parts/words.ts";
+import type { Tone } from "../parts/format-text.ts";
 
 /** Summarizes the predicted outcome of losing members in a few words. */
 export function summarizeOutcome({

@@ -1,14 +1,14 @@
 import { useSignal } from "@preact/signals";
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { clusterFingerprintOf } from "../client/shape.ts";
+import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded } from "../parts/blocks.tsx";
 import { Advice, Command } from "../parts/command.tsx";
+import { listed } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { MemberState } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
-import { listed } from "../parts/words.ts";
 import { consequencesOf, summarizeOutcome } from "./outcomes.ts";
 
 /**

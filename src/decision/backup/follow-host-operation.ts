@@ -5,9 +5,9 @@
 import { assert } from "../../base/assert.ts";
 import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
-import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
-import type { RestoreTestReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/search-or-copy.ts";
 import type { Change } from "../../cluster/command.ts";
 import { type HostOperationKind, isHostOperation } from "../../cluster/history/operation-kind.ts";
 import { ONLY_COPY_PHASE } from "../../cluster/history/operation-table.ts";

@@ -20,10 +20,9 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
 import { isLossAccepted } from "../../cluster/failover/apply-policy.ts";
-import { nextUnusedEpoch } from "../../cluster/failover/following-epoch.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { nextUnusedEpoch } from "../../cluster/failover/next-unused-epoch.ts";
+import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import {
@@ -33,10 +32,11 @@ import {
   listedEpoch,
   withTimeline,
 } from "../../cluster/failover/timelines.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { hasPromotionPoint, isRecoveredFromMember } from "../../cluster/site/takeover-point.ts";
+import { hasPromotionPoint, isRecoveredFromMember } from "../../cluster/site/promotion-point.ts";
 import {
   failoverOf,
   isLeased as isLeasedSpec,

@@ -9,12 +9,12 @@
 import { comparePositions } from "../../base/lsn.ts";
 import { switchoverRequestOf } from "../../cluster/failover/apply-switchover.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import { whyNotSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
 import { describeForecast, forecastReplay } from "../../cluster/failover/replay-forecast.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import { risksOf } from "../../cluster/failover/risks.ts";
-import { isExcludedOnlyAsUnfit, isInSyncStandbys } from "../../cluster/failover/spare.ts";
+import { isExcludedOnlyAsUnfit, isInSyncStandbys } from "../../cluster/failover/unfit-target.ts";
 import { describeBlockingOperation, holderOf } from "../../cluster/history/admit.ts";
 import { type Member, shouldRun, unconfirmedDamageOf } from "../../cluster/member.ts";
 import { positionOf } from "../../cluster/observation.ts";

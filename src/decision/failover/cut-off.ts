@@ -15,7 +15,7 @@
  * New sessions are made read-only instead of being refused. With `target_session_attrs=read-write`, libpq
  * tries its next host after a read-only session, but not after a refusal by `pg_hba.conf`.
  */
-import { failureTimeoutsOf, quorumTimeoutMsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf, quorumTimeoutMsOf } from "../../cluster/failover/timeouts.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import {

@@ -15,7 +15,7 @@ import { effectiveDelayOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 import { whyOtherTimeline } from "../site/follow-source.ts";
-import { keepStandbyClusterData } from "../site/keep-followed-data.ts";
+import { keepStandbyClusterData } from "../site/keep-standby-cluster-data.ts";
 import { beganWithRestoredData, relateToHistory } from "./lineage.ts";
 import { mayLackCommits } from "./quorum.ts";
 

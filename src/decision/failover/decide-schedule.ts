@@ -16,7 +16,7 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { REASONS } from "../reasons.ts";
 import { chooseTarget, type TargetRequest, whyExcluded } from "./choose-target.ts";
-import { decideSwitchoverStart } from "./hand-over.ts";
+import { decideSwitchoverStart } from "./start-switchover.ts";
 
 /**
  * A switchover that is later than this is cancelled. One that was planned for the night must not happen

@@ -7,8 +7,8 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
-import { electionMsOf } from "../../cluster/failover/patience.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
+import { electionMsOf } from "../../cluster/failover/timeouts.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import {
   type EpochState,

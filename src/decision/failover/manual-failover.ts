@@ -2,7 +2,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
-import { downForMs } from "../../cluster/failover/write-pause.ts";
+import { downForMs } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isReceivingFrom } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";

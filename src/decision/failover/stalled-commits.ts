@@ -1,7 +1,7 @@
 /** Decides whether the network between the primary and its standbys is interrupted. */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { type EpochState, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { STANDBY_STUCK_MS, syncStandbysInEffect } from "../../cluster/status/writable.ts";

@@ -13,8 +13,8 @@
  */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
-import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import {
   asSeenByClients,
@@ -36,8 +36,8 @@ import {
   responsiveStandbyOf,
   silentMs,
 } from "../cluster-view.ts";
-import { isUnaffectedByRefusal } from "./decide-sick.ts";
-import { judgeDisks, suspectStalledDisk } from "./disk-trouble.ts";
+import { isUnaffectedByRefusal } from "./decide-refusing-server.ts";
+import { judgeDisks, suspectStalledDisk } from "./disk-problems.ts";
 import { judgeChecks } from "./failed-checks.ts";
 import { HEALTHY, type Judgement, type LostVerdict, lost, suspect } from "./judgement.ts";
 import { wasPromotedInEpoch } from "./lineage.ts";

@@ -29,7 +29,7 @@ import { type ClusterView, hasRecentContact, responsiveStandbyOf, silentMs } fro
 import { cleanShutdownPosition, hasPrimaryStopped } from "../failover/choose-successor.ts";
 import { areEnoughPledged, needsLease } from "../failover/quorum.ts";
 import { describeMemberReason } from "../members/decide-overdue.ts";
-import { waitedMs } from "../members/waits-seen.ts";
+import { waitedMs } from "../members/operation-waits.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
 

@@ -14,7 +14,7 @@ import {
 import type { MemberView } from "../member-view.ts";
 import { stopStandby } from "../members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
-import { isReplayBlocked } from "../replication/held-replay.ts";
+import { isReplayBlocked } from "../replication/blocked-replay.ts";
 
 /**
  * Returns the member's plan while the upgrade needs its PostgreSQL to be stopped. Returns null if the upgrade

@@ -13,8 +13,8 @@ import { type ClusterDecision, finish, progress, propose } from "../cluster-deci
 import { type ClusterView, dataMembers, recentStatusOf, silentMs } from "../cluster-view.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { failReinit } from "../replication/failed-copies.ts";
+import { waitedMs } from "./operation-waits.ts";
 import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
-import { waitedMs } from "./waits-seen.ts";
 
 /**
  * How long an operation may make no progress. This is longer than the checkpoint and the shutdown may take on

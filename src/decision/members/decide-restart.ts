@@ -12,7 +12,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { childSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
-import { whyNotSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import { whyRisky } from "../../cluster/failover/risks.ts";
 import { describeBlockingOperation, holderOf } from "../../cluster/history/admit.ts";
@@ -22,14 +22,11 @@ import { restartStepRequest } from "../../cluster/members/apply-restart.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
 import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/observation.ts";
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
-import {
-  whyPreparedLimitCannotApply,
-  whyRestartIsUseless,
-} from "../../cluster/parameters/values-in-force.ts";
+import { whyPreparedLimitCannotApply, whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
 import { openOffer } from "../../cluster/site/link.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {
   type EpochState,
   inPlaceRestartStep,
@@ -47,22 +44,22 @@ import {
   runningDataMembers,
 } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
-import { decideSwitchoverStart } from "../failover/hand-over.ts";
 import {
   canRestartInPlace,
   lossesOfSwitchover,
   recentImpactFacts,
   restartImpactKey,
-} from "../failover/price-look.ts";
+} from "../failover/impact-checks.ts";
+import { decideSwitchoverStart } from "../failover/start-switchover.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
 import { awaitStandbyClusterLimits } from "../site/decide-limits.ts";
+import { waitedMs } from "./operation-waits.ts";
 import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
-import { NO_RESTART_OBSERVATION, timeoutStartsOf } from "./restart-seen.ts";
+import { NO_RESTART_OBSERVATION, timeoutStartsOf } from "./restart-observation.ts";
 import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
-import { waitedMs } from "./waits-seen.ts";
 
 /**
  * How long a primary that restarts in place may be down without progress. After that it counts as lost, and

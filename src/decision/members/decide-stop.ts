@@ -1,13 +1,13 @@
 /**
  * Decides the leader's part when an operator stops or starts a member's PostgreSQL: the switchover before a
- * primary stops, and the completion of each operation. `decide-cohort.ts` takes the member out of the
+ * primary stops, and the completion of each operation. `decide-sync-standbys.ts` takes the member out of the
  * synchronous standbys, and the member stops its server itself (`decide-member.ts`).
  */
 
 import { childSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {
   type EpochState,
   isNeededByEpoch,
@@ -26,7 +26,7 @@ import {
 } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import { OBSTACLE_WAIT_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
-import { decideSwitchoverStart } from "../failover/hand-over.ts";
+import { decideSwitchoverStart } from "../failover/start-switchover.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
 

@@ -17,8 +17,8 @@ import {
   type PendingRestart,
   type WindowRecord,
 } from "../../cluster/members/window.ts";
-import { whyRestartIsUseless } from "../../cluster/parameters/values-in-force.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, recentStatusOf, runningDataMembers } from "../cluster-view.ts";

@@ -2,7 +2,7 @@
  * Decides which member sends the cluster's events to a receiver, and which receivers are removed from the
  * cluster state.
  */
-import { currentStatusOf, type ObservationView } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf, type ObservationView } from "../../cluster/monitoring/current-status.ts";
 
 /**
  * Checks whether this member sends to a receiver, which it must have configured itself. The first member by

@@ -3,7 +3,7 @@
  * warning become events.
  */
 
-import { currentStatusOf } from "../../cluster/monitoring/hearing.ts";
+import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import type { WarningCode } from "../../cluster/monitoring/warning-codes.ts";
 import { memberByName, memberName } from "../../cluster/state.ts";

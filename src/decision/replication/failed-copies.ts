@@ -12,7 +12,7 @@ import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import { copyRemedyOf, type FailedCopy, NO_SPACE_FOR_REWIND } from "../../cluster/replication/copies.ts";
+import { copyRemedyOf, type FailedCopy, NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
 import { type ClusterState, isNeededByEpoch, memberName, type Operation } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";

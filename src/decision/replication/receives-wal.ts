@@ -1,4 +1,4 @@
-import { isCascaded } from "../../cluster/failover/outside-cohort.ts";
+import { isCascaded } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";

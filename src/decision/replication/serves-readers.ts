@@ -1,6 +1,6 @@
 /** Decides to which standbys a pooler or a Kubernetes Service sends read-only clients. */
 import type { MemberId } from "../../base/ids.ts";
-import { failureTimeoutsOf } from "../../cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { acceptsSessions, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";

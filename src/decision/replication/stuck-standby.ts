@@ -3,7 +3,7 @@
  * restart, wait, or get a new clone.
  */
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
-import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Observation, Recovery, StandbyStatus } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";
@@ -11,8 +11,8 @@ import { switchPointOf } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
 import { stopStandby } from "../members/planned-stops.ts";
 import { act, type Plan } from "../plan.ts";
+import { isReplayBlocked } from "./blocked-replay.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
-import { isReplayBlocked } from "./held-replay.ts";
 
 /**
  * How long an obstacle must last before a restart. A standby that is just switching its timeline briefly has

@@ -15,8 +15,8 @@ import {
 } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { retainsWalForMembers } from "../../cluster/replication/kept-wal.ts";
-import { followedEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { retainsWalForMembers } from "../../cluster/replication/retained-wal.ts";
+import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { type ClusterState, memberById, standbyNameOf } from "../../cluster/state.ts";
 
 export interface WalNeedsView {

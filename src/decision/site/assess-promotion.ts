@@ -3,13 +3,13 @@ import type { Position } from "../../base/lsn.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { hasWalOutsideHistory } from "../../cluster/site/source-probe-history.ts";
 import type {
   HostPosition,
   SourceHost,
   SourceStatus,
   StandbyClusterState,
-} from "../../cluster/site/following.ts";
-import { hasWalOutsideHistory } from "../../cluster/site/sightings.ts";
+} from "../../cluster/site/standby-cluster.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { runningDataMembers } from "../cluster-view.ts";
 

@@ -1,9 +1,9 @@
 /** Decides when a member of a standby cluster is back in service after a restart or a stop. */
 import type { Member } from "../../cluster/member.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import type { StandbyClusterState } from "../../cluster/site/following.ts";
+import type { StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import { type ClusterView, responsiveStandbyOf } from "../cluster-view.ts";
-import { isStreamingSourceTimeline } from "./decide-following.ts";
+import { isStreamingSourceTimeline } from "./decide-standby-cluster.ts";
 import { observedSourcePrimary } from "./follow-source.ts";
 
 /**

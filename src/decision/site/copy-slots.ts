@@ -15,7 +15,7 @@ import {
   slotsOfTakenOffer,
   wantsFeedback,
 } from "../../cluster/site/carried-slots.ts";
-import type { SourcePrimary } from "../../cluster/site/following.ts";
+import type { SourcePrimary } from "../../cluster/site/standby-cluster.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 

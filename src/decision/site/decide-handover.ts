@@ -12,8 +12,8 @@ import { isRunning } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { isSameHistory, type StandbyClusterState } from "../../cluster/site/following.ts";
 import { type HandoverOffer, openOffer } from "../../cluster/site/link.ts";
+import { isSameHistory, type StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { ClusterState, EpochState } from "../../cluster/state.ts";
 import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
@@ -25,7 +25,7 @@ import {
   runningDataMembers,
 } from "../cluster-view.ts";
 import { cleanShutdownPosition } from "../failover/choose-successor.ts";
-import { hasSlotCopy } from "../failover/price-of.ts";
+import { hasSlotCopy } from "../failover/impact.ts";
 
 /**
  * How long the leader waits for the stopped primary's pledge. The fence comes after the shutdown checkpoint

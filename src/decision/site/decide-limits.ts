@@ -5,12 +5,12 @@
  */
 import { operationById } from "../../cluster/history/operations.ts";
 import type { PlannedRestart } from "../../cluster/members/restart.ts";
+import type { SiteLimits } from "../../cluster/site/readiness-results.ts";
 import { limitsBelow, otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.ts";
-import type { SiteLimits } from "../../cluster/site/trials.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, progress } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import { waitedMs } from "../members/waits-seen.ts";
+import { waitedMs } from "../members/operation-waits.ts";
 
 /**
  * The next step of the standby cluster's Raft leader. `occasion` identifies the limits and the primary site's

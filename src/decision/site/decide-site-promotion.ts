@@ -6,11 +6,11 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
-import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { compareWal } from "../../cluster/failover/timelines.ts";
 import { carriesSlots, slotsOfTakenOffer } from "../../cluster/site/carried-slots.ts";
-import { sourceEpochStateOf } from "../../cluster/site/followed-reign.ts";
-import type { PendingPromotion, StandbyClusterState } from "../../cluster/site/following.ts";
+import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
+import type { PendingPromotion, StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import { isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";

@@ -10,21 +10,21 @@ import { shouldRun } from "../../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { SOURCE_ID, sourceEpochStateOf } from "../../cluster/site/followed-reign.ts";
+import { openOffer } from "../../cluster/site/link.ts";
+import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
+import { SOURCE_ID, sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {
   hasOtherFingerprint,
   isSameHistory,
   type SourcePrimary,
   type StandbyClusterState,
-} from "../../cluster/site/following.ts";
-import { openOffer } from "../../cluster/site/link.ts";
-import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
+} from "../../cluster/site/standby-cluster.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
 import type { MemberView, WalGapEvidence } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
 import { streamingStandbyOf } from "../replication/choose-upstream.ts";
 import { mayCopySlots } from "./copy-slots.ts";
-import { waitForRemovedWal } from "./keep-followed-data.ts";
+import { waitForRemovedWal } from "./keep-standby-cluster-data.ts";
 import { comparisonOf, isStandbyLeaderOfExternalSource } from "./same-history.ts";
 
 interface ObservedCluster {

@@ -9,8 +9,8 @@
  */
 import type { Position } from "../../base/lsn.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { sourceEpochStateOf } from "../../cluster/site/followed-reign.ts";
-import { isSameHistory, type WalComparison } from "../../cluster/site/following.ts";
+import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
+import { isSameHistory, type WalComparison } from "../../cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { relateToHistory } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";

@@ -13,7 +13,7 @@ import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../../cluster/replication/retention-slots.ts";
 import type { MemberConfig, PostgresConfig } from "../../config/config.ts";
 import { loadMemberConfig } from "../../config/config-file.ts";
-import { wasRemoved } from "../../consensus/removal-note.ts";
+import { wasRemoved } from "../../consensus/removal-record.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import {
   renderReleasedConf,

@@ -16,7 +16,6 @@ import {
   withoutOwnedSettings,
 } from "../../postgres/parameters/auto-conf.ts";
 import { type ConfigPaths, quoteSetting } from "../../postgres/parameters/render-config.ts";
-import { recordedConfigFiles } from "../../supervisor/former-service/closing.ts";
 import {
   DEBIAN_ROOT,
   debianClusterOf,
@@ -25,8 +24,9 @@ import {
   replaceFile,
   unguardedText,
 } from "../../supervisor/former-service/configurations.ts";
-import { removePurgeDecoy } from "../../supervisor/former-service/debians-reach.ts";
-import { isSameFile, pathsIn } from "../../supervisor/former-service/others-files.ts";
+import { removePurgeDecoy } from "../../supervisor/former-service/debian-purge.ts";
+import { recordedConfigFiles } from "../../supervisor/former-service/disable-start-methods.ts";
+import { isSameFile, pathsIn } from "../../supervisor/former-service/foreign-files.ts";
 import type { StatePaths } from "../../supervisor/state-directory.ts";
 
 type DebianCluster = FormerConfiguration & { readonly start: StartConf };

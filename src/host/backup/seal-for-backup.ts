@@ -1,6 +1,6 @@
 /** Encrypts the cluster state, so that a backup that starts on this host can include it. */
 import { readFile, rm } from "node:fs/promises";
-import { encryptState } from "../../api/backup/sealed-state.ts";
+import { encryptState } from "../../api/backup/encrypted-state.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";

@@ -6,7 +6,7 @@
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
-import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/own-files.ts";
+import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/custom-tls-files.ts";
 import type {
   CertificateFiles,
   ClientAuthorityFiles,
@@ -18,11 +18,11 @@ import {
   namesFitHandshake,
   revocationCoverageOf,
   whyNotPresentable,
-} from "../../peer/owners-certificates.ts";
+} from "../../peer/custom-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
 import { certificatePathOf } from "../../postgres/certificate-path.ts";
-import { readCertificateAndKey, readChain } from "../identity/own-certificate.ts";
-import { serverCertificateTrustOf } from "./shown-trust.ts";
+import { readCertificateAndKey, readChain } from "../identity/custom-certificate.ts";
+import { serverCertificateTrustOf } from "./server-certificate-trust.ts";
 
 const SERVER_CERTIFICATE_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
 const CA_KEY = "[postgres] client-ca-file in guacamole.toml";

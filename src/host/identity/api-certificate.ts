@@ -5,7 +5,7 @@ import { selfSigned } from "../../peer/certificates.ts";
 import { type MemberTls, readMemberTls } from "../../store/member-files.ts";
 import { CannotStart, type MemberProcessOptions } from "../member-options.ts";
 import { hostsOf } from "../members/membership.ts";
-import { type CustomCertificate, CustomCertificateFiles } from "./own-certificate.ts";
+import { type CustomCertificate, CustomCertificateFiles } from "./custom-certificate.ts";
 
 /**
  * Returns the API's TLS material. With a custom certificate from `guacamole.toml`, the API also presents the

@@ -6,16 +6,16 @@
  */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { PresentedCertificate } from "../../api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../api/identity/presented-certificate.ts";
 import type { Api } from "../../api/server/create-api.ts";
 import { plainAddress } from "../../api/server/failed-authentication.ts";
 import { serveProxiedConnection } from "../../api/server/listen-api.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { formatHostPort, type HostPort } from "../../config/host-port.ts";
+import { readClientCertificate } from "../../peer/client-certificate.ts";
 import { LogLimiter } from "../../peer/log-limiter.ts";
 import { listenSecurely, type SecureListener, type SecureSocket } from "../../peer/secure-socket.ts";
-import { readClientCertificate } from "../../peer/shown-certificate.ts";
 
 export interface ClientCertificateListenerOptions {
   readonly api: Api;

@@ -4,7 +4,7 @@
  */
 
 import { readSlice, releaseServicesCommand } from "../../agent/kubernetes/slice-object.ts";
-import type { BootstrapHold } from "../../bootstrap/founder-options.ts";
+import type { BootstrapHold } from "../../bootstrap/bootstrapper-options.ts";
 import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 

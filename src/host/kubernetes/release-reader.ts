@@ -1,13 +1,14 @@
 /** Reads the Kubernetes objects of a Helm release, for the chart's hooks. */
-import type { KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
-import { readSlice } from "../../agent/kubernetes/slice-object.ts";
+
 import {
   APPLIED_ANNOTATION,
   APPLIED_TO_ANNOTATION,
   specHashOf,
   textIn,
   verdictIn,
-} from "../../agent/kubernetes/wanted-secret.ts";
+} from "../../agent/kubernetes/chart-secret.ts";
+import type { KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
+import { readSlice } from "../../agent/kubernetes/slice-object.ts";
 import { type DesiredPods, podNamesOf } from "../../cluster/kubernetes/pod.ts";
 import { formatHostPort } from "../../config/host-port.ts";
 import type { PodView, RolloutView } from "../../decision/kubernetes/decide-rollout.ts";

@@ -9,7 +9,7 @@ import { closeSync, fsyncSync, lstatSync, openSync, readdirSync, rmSync, writeFi
 import { basename, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { selfSigned } from "../../peer/certificates.ts";
-import { type ErasureReport, reportErased } from "../../peer/say-erased.ts";
+import { type ErasureReport, reportErased } from "../../peer/report-erased.ts";
 import { storePaths } from "../../store/marker.ts";
 import { readMemberTls } from "../../store/member-files.ts";
 import { storeKeyPathOf } from "../../store/store-key.ts";

@@ -31,7 +31,7 @@ import { storePaths } from "../../store/marker.ts";
 import { type MemberTls, writeMemberTls } from "../../store/member-files.ts";
 import { newId, newSecret } from "../../system/system-random.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
-import type { ListenLocations } from "./server-place.ts";
+import type { ListenLocations } from "./listen-locations.ts";
 
 const ADMIT_DEADLINE_MS = 10_000;
 

@@ -4,14 +4,14 @@
  */
 
 import { dirname } from "node:path";
+import { textIn } from "../../agent/kubernetes/chart-secret.ts";
 import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
-import { textIn } from "../../agent/kubernetes/wanted-secret.ts";
 import { SPEC_FORM } from "../../api/spec/spec-form.ts";
 import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { isRecord, mapValues } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { PlanPart, SitePlan } from "../../bootstrap/founder-options.ts";
+import type { PlanPart, SitePlan } from "../../bootstrap/bootstrapper-options.ts";
 import { CliError, EXIT } from "../../cli/client/exit-code.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { parseSpecFile, type SpecFile, type SpecSections } from "../../cli/spec/read-spec.ts";

@@ -1,5 +1,5 @@
 import { hasAddresses, proposeMove } from "../../agent/members/address-loop.ts";
-import type { Proposer } from "../../agent/own-member.ts";
+import type { Proposer } from "../../agent/this-member.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberAddresses } from "../../cluster/member.ts";
 import { memberById } from "../../cluster/state.ts";

@@ -1,17 +1,17 @@
 /**
  * Replaces a supervisor whose release or settings differ from its member's
- * (`supervisor/process/successor.ts`).
+ * (`supervisor/process/replace-supervisor.ts`).
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import type { Result } from "../../base/result.ts";
 import type { SupervisorStatus } from "../../cluster/observation.ts";
+import { whyBusy } from "../../supervisor/process/replace-supervisor.ts";
 import {
   type DesiredStartSettings,
   differingSettingsOf,
   type StartedWith,
 } from "../../supervisor/process/started-with.ts";
-import { whyBusy } from "../../supervisor/process/successor.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 
 export interface SupervisorReleaseOptions {

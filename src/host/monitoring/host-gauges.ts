@@ -2,8 +2,9 @@
  * Measures this host when metrics are requested. At other times these gauges cause no query of PostgreSQL and
  * no disk access.
  */
-import type { ThisMember } from "../../agent/own-member.ts";
-import type { DiskSpaceWatch } from "../../agent/status/room-watch.ts";
+
+import type { DiskSpaceWatch } from "../../agent/status/disk-space-watch.ts";
+import type { ThisMember } from "../../agent/this-member.ts";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { BACKUPS } from "../../cluster/backup/calls.ts";

@@ -27,7 +27,7 @@ import {
   currentCollectorFiles,
   type LogFileTail,
   readLogFileTail,
-} from "../../postgres/log-ends.ts";
+} from "../../postgres/log-file-tails.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";

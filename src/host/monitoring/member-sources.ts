@@ -7,7 +7,7 @@ import { describeEvent } from "../../api/history/describe-event.ts";
 import { isVisibleToViewers } from "../../api/history/event-pages.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
-import { parameterForBundle, specForBundle } from "../../cluster/monitoring/shown-spec.ts";
+import { parameterForBundle, specForBundle } from "../../cluster/monitoring/spec-for-bundle.ts";
 import type { SupportFile, SupportFileName } from "../../cluster/monitoring/support-files.ts";
 import { secretsOf } from "../../cluster/monitoring/without-secrets.ts";
 import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";

@@ -12,7 +12,7 @@ import {
   logWithoutSecrets,
   textWithoutSecrets,
 } from "../../cluster/monitoring/without-secrets.ts";
-import { withoutFirstLine } from "../../postgres/log-ends.ts";
+import { withoutFirstLine } from "../../postgres/log-file-tails.ts";
 
 const DEADLINE_MS = 4_000;
 

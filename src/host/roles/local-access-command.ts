@@ -13,14 +13,14 @@ import { majorOfData } from "../../postgres/data-directory.ts";
 import { Probe } from "../../postgres/probe.ts";
 import { psqlIn } from "../../postgres/psql.ts";
 import { installationOf } from "../../postgres/versions.ts";
-import { writeLocalAccessRecord } from "../../supervisor/roles/local-trace.ts";
+import { writeLocalAccessRecord } from "../../supervisor/roles/local-access-records.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import { runAtTerminal } from "../../system/program.ts";
 import { systemClock } from "../../system/system-clock.ts";
 import { newId } from "../../system/system-random.ts";
 import { ownUser } from "../../system/system-user.ts";
-import { currentSocketOf } from "../members/server-place.ts";
+import { currentSocketOf } from "../members/listen-locations.ts";
 import { reachSupervisor } from "../reach-supervisor.ts";
 import { EXIT_FAILED, EXIT_USAGE, fail } from "../this-process.ts";
 

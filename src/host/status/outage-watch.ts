@@ -3,8 +3,8 @@
  * it checks at each change of what this member knows.
  */
 
-import { snapshotOf } from "../../agent/own-member.ts";
 import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
+import { snapshotOf } from "../../agent/this-member.ts";
 import { observeWritability, type WritabilityObservation } from "../../api/status/outage.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
 

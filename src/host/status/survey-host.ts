@@ -3,12 +3,12 @@
  * its host by seconds.
  */
 
-import type { ThisMember } from "../../agent/own-member.ts";
-import type { DiskSpaceWatch } from "../../agent/status/room-watch.ts";
+import type { DiskSpaceWatch } from "../../agent/status/disk-space-watch.ts";
+import type { ThisMember } from "../../agent/this-member.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { isFull } from "../../cluster/status/disk-room.ts";
+import { isFull } from "../../cluster/status/disk-space.ts";
 import type { HostSurvey, SurveyedDisk } from "../../cluster/status/host-survey.ts";
-import { ALIVE_METHOD } from "../../peer/other-disk.ts";
+import { ALIVE_METHOD } from "../../peer/disk-mismatch.ts";
 
 export interface SurveyedHost extends ThisMember {
   readonly roomWatch: Pick<DiskSpaceWatch, "disks" | "status">;

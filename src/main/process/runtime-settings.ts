@@ -27,7 +27,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // By default no heap would be collected before it reaches 8 MB, and three of our four heaps hold less than
   // half of that.
   BUN_JSC_largeHeapSize: String(2 * 1024 * 1024),
-  // By default the runtime would run a full collection after each scrape of the metrics. `give-back.ts`
+  // By default the runtime would run a full collection after each scrape of the metrics. `release-memory.ts`
   // releases memory instead.
   BUN_IDLE_GC_SECONDS: "0",
   // In heaps this small, the collector's extra threads for marking and for preparing empty blocks cost more

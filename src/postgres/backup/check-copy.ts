@@ -15,8 +15,8 @@ import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOptions, runProgram } from "../../system/program.ts";
 import { type PsqlResult, psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
+import { BackupFault, isChangedFileError, isDataDamageError } from "./backup-fault.ts";
 import { createReaderScript, grantReaderScript, newReaderName } from "./copy-reader.ts";
-import { BackupFault, isChangedFileError, isDataDamageError } from "./fault-found.ts";
 import { type IsolatedServerOptions, startIsolatedServer } from "./recover-backup.ts";
 import { verifyFiles } from "./verify-files.ts";
 

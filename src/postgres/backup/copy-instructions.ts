@@ -3,7 +3,7 @@
  * the cluster. guacamole only prints these commands, because only a person knows whether the old rows still
  * fit.
  */
-import type { CopyRequest } from "../../cluster/backup/look-back.ts";
+import type { CopyRequest } from "../../cluster/backup/search-or-copy.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { literal } from "../quote-sql.ts";
 import { databasesOf, type QueriedServer, rowsOf, runScriptIn } from "./ask-catalog.ts";

@@ -2,7 +2,7 @@
  * Determines what a committed transaction did to users' tables. The WAL has only OIDs and file numbers, so
  * the live catalog shows which of them are tables. The functions are pure.
  */
-import type { FoundChange } from "../../cluster/backup/look-back.ts";
+import type { FoundChange } from "../../cluster/backup/search-or-copy.ts";
 import type { Commit } from "./read-commits.ts";
 
 /** A row of the live `pg_class`. */

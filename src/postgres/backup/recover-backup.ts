@@ -70,9 +70,7 @@ export function recoveryLogOf(workDirectory: string): string {
  * the returned log how far recovery got, or why it failed.
  * @throws {Error} if the recovery is cancelled, or if the copy's subscriptions cannot be paused.
  */
-export async function recoverBackup(
-  recovery: BackupRecovery,
-): Promise<{
+export async function recoverBackup(recovery: BackupRecovery): Promise<{
   readonly isRecovered: boolean;
   readonly log: string;
   readonly unusable: readonly UnusableObject[];

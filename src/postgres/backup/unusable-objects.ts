@@ -1,5 +1,5 @@
 /** Finds the databases, tablespaces and prepared transactions that make a part of recovered data unusable. */
-import { failureMessagesOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { SINGLE_USER_SETTINGS } from "../replication/pause-subscriptions.ts";
 import { runScratch, type ScratchServer } from "../scratch-server.ts";
 

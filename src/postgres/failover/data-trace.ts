@@ -1,12 +1,12 @@
 /**
  * Reads the *trace* of a data directory: its checkpoint, timelines, marker file and newest WAL. The
  * supervisor compares traces to notice when other data has replaced the member's
- * (`cluster/failover/noted-data.ts`).
+ * (`cluster/failover/recorded-data.ts`).
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
-import type { FoundData, RecordedData, WalPage } from "../../cluster/failover/noted-data.ts";
+import type { FoundData, RecordedData, WalPage } from "../../cluster/failover/recorded-data.ts";
 import { isPresent, unlessMissingSync } from "../../disk/missing.ts";
 import { walSizesOf } from "../control-data.ts";
 import { readControlDataCached } from "../control-file.ts";

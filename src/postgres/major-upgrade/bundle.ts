@@ -14,7 +14,7 @@ import type { ControlData } from "../control-data.ts";
 import { majorOfData } from "../data-directory.ts";
 import { tablespaceLinksOf, versionDirectoriesOf } from "../tablespaces.ts";
 import { segmentName } from "../wal/wal-segments.ts";
-import { isPostgresDataEntry } from "./own-entries.ts";
+import { isPostgresDataEntry } from "./carried-over-entries.ts";
 import {
   type FileTree,
   forEachConcurrently,

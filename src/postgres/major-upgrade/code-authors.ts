@@ -1,5 +1,5 @@
 /** Finds the roles that are not superusers, and that own code which `pg_upgrade` may run as the superuser. */
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 import { CODE_AUTHORS_QUERY, DATABASES_QUERY, NAMES_LISTED_MAX } from "./survey-server.ts";
 
 /**

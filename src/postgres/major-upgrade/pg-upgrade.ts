@@ -8,11 +8,11 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { type JobProgram, type ProgramFailure, runProgram, serverEnvironment } from "../../system/program.ts";
 import type { ControlData } from "../control-data.ts";
-import { failureMessagesOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { runScratch, type ScratchSettings, scratchArguments } from "../scratch-server.ts";
 import { programSession, renderOptions } from "../session-settings.ts";
 import type { Installation } from "../versions.ts";
-import { linkCarriedOverEntries } from "./own-entries.ts";
+import { linkCarriedOverEntries } from "./carried-over-entries.ts";
 import { modesOf } from "./relation-files.ts";
 import { type LocalServer, rolesEncodingOf } from "./survey-server.ts";
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { createEmptyData } from "../parameters/dry-start.ts";
 import { renderPostgresqlConf } from "../parameters/render-config.ts";
-import { type ConfigTest, failureMessagesOf } from "../parameters/try-config.ts";
+import { type ConfigTest, failureMessagesOf } from "../parameters/validate-config.ts";
 import { runScratch } from "../scratch-server.ts";
 import { programSession } from "../session-settings.ts";
 

@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ProgramResult, runProgram } from "../../system/program.ts";
-import { failureMessagesOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { ScratchServer } from "../scratch-server.ts";
 import { programSession } from "../session-settings.ts";

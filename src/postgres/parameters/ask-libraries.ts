@@ -18,7 +18,7 @@ import { programSession } from "../session-settings.ts";
 import { createEmptyData } from "./dry-start.ts";
 import { renderPostgresqlConf } from "./render-config.ts";
 import { LIBRARY_PREFIXES } from "./settings-query.ts";
-import { type ConfigTest, failureMessagesOf } from "./try-config.ts";
+import { type ConfigTest, failureMessagesOf } from "./validate-config.ts";
 
 /**
  * The time limit for querying the libraries. It counts from the request, so it includes the wait behind other

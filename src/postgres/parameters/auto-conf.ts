@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { mayCarrySecret } from "../../cluster/spec/secrets.ts";
 import type { AlteredValues } from "../../cluster/status/start-failure.ts";
 import { writeDataFile } from "../data-files.ts";
-import { WAL_KEEP_RAISING_LINE } from "./keep-query.ts";
 import { quoteSetting } from "./render-config.ts";
+import { WAL_KEEP_RAISING_LINE } from "./wal-keep-size-query.ts";
 
 /**
  * Returns the text of `postgresql.auto.conf` without the lines that set a parameter in `owned`. All other

@@ -4,13 +4,17 @@
  */
 import type { ArchiverReport } from "../../cluster/backup/archive.ts";
 import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../../cluster/parameters/parameter-rules.ts";
+import { PREPARED_LIMIT_PARAMETER } from "../../cluster/parameters/prepared-limit.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
-import { PREPARED_LIMIT_PARAMETER } from "../../cluster/parameters/values-in-force.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
-import { FROM_CONFIGURED_WAL_KEEP_LINE, IS_WAL_KEEP_RAISED, IS_WAL_KEEP_RAISING_LINE } from "./keep-query.ts";
+import {
+  FROM_CONFIGURED_WAL_KEEP_LINE,
+  IS_WAL_KEEP_RAISED,
+  IS_WAL_KEEP_RAISING_LINE,
+} from "./wal-keep-size-query.ts";
 
 /** The maximum number of ALTER ROLE and ALTER DATABASE overrides that are listed for one parameter. */
 const OVERRIDES_LISTED_MAX = 20;

@@ -3,7 +3,7 @@
  */
 import type { Backend } from "../../cluster/pooler/failed-deallocate.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 
 const DEADLINE_MS = 5_000;
 

@@ -1,4 +1,4 @@
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 
 /** The deadline is short, because the poolers' clients wait during the query. */
 const DEADLINE_MS = 1_000;

@@ -14,8 +14,8 @@ import {
   splitHost,
 } from "../../cluster/replication/logical-replication.ts";
 import type { ObservedPublisher, PublisherAccess } from "../../cluster/replication/subscriptions.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { GUACAMOLE_APPLICATION_NAME } from "../own-session.ts";
 import { literal } from "../quote-sql.ts";
 import { FOREIGN_SERVER_PREAMBLE, superuserSession } from "../session-settings.ts";
 import { PUBLISHER_QUERY, type PublishedRow, publishedQuery } from "./logical-catalog-query.ts";

@@ -12,7 +12,7 @@ import type {
   TableWithIdentity,
 } from "../../cluster/replication/replica-identity.ts";
 import { publicationsQuery, readPublications } from "./publication-catalog.ts";
-import { FILTERED_COLUMNS, type JudgeFilters } from "./row-filter-trial.ts";
+import { FILTERED_COLUMNS, type JudgeFilters } from "./row-filter-check.ts";
 
 const PUBLICATION_SHAPES_QUERY = publicationsQuery(`'filtered', ${FILTERED_COLUMNS}`, "true");
 

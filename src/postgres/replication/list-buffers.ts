@@ -4,7 +4,7 @@
  * dump sees the function, and nothing waits for a synchronous standby.
  */
 import { BLOCKS_PER_PART, type HotPart } from "../../cluster/replication/hot-blocks.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 import { errorCode } from "../probe-session.ts";
 
 /** Selects a sum that grows whenever other blocks may have entered shared buffers. */

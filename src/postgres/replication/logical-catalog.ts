@@ -6,7 +6,7 @@ import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isSameSet } from "../../base/same-set.ts";
-import { parsePublisherAccess } from "../../cluster/replication/left-slots.ts";
+import { parsePublisherAccess } from "../../cluster/replication/leftover-slots.ts";
 import {
   DEFAULT_PLUGIN,
   type SubscriptionSpec,
@@ -55,7 +55,7 @@ import {
 } from "./logical-catalog-query.ts";
 import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql.ts";
 import { publicationSql, readPublications } from "./publication-catalog.ts";
-import type { JudgeFilters } from "./row-filter-trial.ts";
+import type { JudgeFilters } from "./row-filter-check.ts";
 
 /**
  * Reads the logical replication objects of the connected database, and queries the publisher of each declared

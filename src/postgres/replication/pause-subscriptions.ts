@@ -6,7 +6,7 @@
  */
 
 import { err, ok, type Result } from "../../base/result.ts";
-import { failureMessagesOf } from "../parameters/try-config.ts";
+import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { runScratch, type ScratchServer } from "../scratch-server.ts";
 
 /** The SQL expression for the name of the replication origin that records a subscription's pause. */

@@ -14,7 +14,7 @@ import {
   tableKey,
 } from "../../cluster/replication/publications.ts";
 import { identifier, literal } from "../quote-sql.ts";
-import { type JudgeFilters, SET_EXACT_FLOATS } from "./row-filter-trial.ts";
+import { type JudgeFilters, SET_EXACT_FLOATS } from "./row-filter-check.ts";
 
 type DeclaredPublications = Readonly<Record<string, PublicationSpec | null>>;
 

@@ -1,6 +1,6 @@
 import { finished } from "node:stream/promises";
 import { within } from "../../base/within.ts";
-import { openAsSuperuser, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { openAsSuperuser, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 import type { SystemRow } from "../probe-row.ts";
 
 const DEADLINE_MS = 5_000;

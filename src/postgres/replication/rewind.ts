@@ -5,8 +5,8 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
-import { PHASE_LISTING_FILES } from "../../cluster/replication/copies.ts";
-import { lacksConnection } from "../../cluster/status/crowding.ts";
+import { PHASE_LISTING_FILES } from "../../cluster/replication/copy-status.ts";
+import { lacksConnection } from "../../cluster/status/connection-shortage.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import {
   type JobProgram,

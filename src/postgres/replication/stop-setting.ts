@@ -4,7 +4,7 @@
  */
 
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
-import type { DelayedStatus } from "../../cluster/replication/late-status.ts";
+import type { DelayedStatus } from "../../cluster/replication/delayed-status.ts";
 
 export const STOP_SETTING = "guacamole.replay_stop";
 

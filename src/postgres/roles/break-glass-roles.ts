@@ -1,7 +1,7 @@
 import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
-import { openAsSuperuser, type SuperuserLoginInfo } from "../own-session.ts";
+import { openAsSuperuser, type SuperuserLoginInfo } from "../local-session.ts";
 import { identifier } from "../quote-sql.ts";
 
 export interface BreakGlassRolesOptions {

@@ -3,7 +3,7 @@ import { inBatches } from "../../base/in-batches.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import { type LogFormat, type Message, messagesIn } from "../../cluster/monitoring/server-messages.ts";
-import { parsePublisherAccess } from "../../cluster/replication/left-slots.ts";
+import { parsePublisherAccess } from "../../cluster/replication/leftover-slots.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import type { RestorePause, SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
 import type { PublicationChanges, PublicationFacts } from "../../cluster/replication/replica-identity.ts";
@@ -24,7 +24,7 @@ import {
 } from "../../cluster/roles/catalog.ts";
 import type { ContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
-import { mayStayConnected, openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
+import { mayStayConnected, openAsSuperuser, type SuperuserAccess } from "../local-session.ts";
 import { TERMINATE_IDLE_POOLED_QUERY } from "../pooler/login-function.ts";
 import { dropSlots } from "../replication/ask-publisher.ts";
 import { readExposedAtSource, readExposedAtSubscriber } from "../replication/exposed-tables.ts";
@@ -42,7 +42,7 @@ import {
   LOG_TAIL_QUERY,
   SUBSCRIPTION_SAMPLES_QUERY,
 } from "../replication/logical-catalog-query.ts";
-import { RowFilterChecker } from "../replication/row-filter-trial.ts";
+import { RowFilterChecker } from "../replication/row-filter-check.ts";
 import { enableEventTriggersStatement } from "../session-settings.ts";
 import {
   CATALOG_QUERY,

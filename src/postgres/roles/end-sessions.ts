@@ -2,7 +2,7 @@
 
 import { DISCONNECT_WAIT_MS_MAX } from "../../cluster/pooler/renewal.ts";
 import type { EndedSessions } from "../../cluster/roles/calls.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 import { literal } from "../quote-sql.ts";
 
 const POLL_MS = 100;

@@ -9,9 +9,9 @@ import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { SourceHistory, WalComparisonResult } from "../../cluster/site/following.ts";
+import type { SourceHistory, WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
-import { askInDatabase, isDeniedDatabase, type RemoteAccess } from "./guest-psql.ts";
+import { askInDatabase, isDeniedDatabase, type RemoteAccess } from "./remote-psql.ts";
 
 /** The size of one sample. It covers many records, with their checksums and timestamps. */
 const SAMPLE_BYTES = 32_768;

@@ -5,7 +5,7 @@ import type postgres from "postgres";
 import { within } from "../../base/within.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { REWIND_FUNCTIONS } from "../../cluster/site/source-facts.ts";
-import { openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
+import { openAsSuperuser, type SuperuserAccess } from "../local-session.ts";
 
 const DEADLINE_MS = 10_000;
 /** Commits do not wait for standbys, because the next primary repeats any change that a failover loses. */

@@ -14,7 +14,7 @@ import { writeDataFile } from "../data-files.ts";
 import { SEGMENT_MB_MAX } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
-import { askByReplicationProtocol } from "./guest-psql.ts";
+import { askByReplicationProtocol } from "./remote-psql.ts";
 
 const BASE_FILE = "postgresql.conf";
 const AUTO_FILE = "postgresql.auto.conf";

@@ -5,7 +5,7 @@ import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
 import { REWIND_FUNCTIONS, type SourceFacts } from "../../cluster/site/source-facts.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
-import { askByReplicationProtocol, askBySql } from "./guest-psql.ts";
+import { askByReplicationProtocol, askBySql } from "./remote-psql.ts";
 
 const SURVEY_MS_MAX = 4_000;
 const SETTINGS_MAX = 100;

@@ -4,7 +4,7 @@ import {
   queriesWithin,
   type SuperuserLoginInfo,
   type SuperuserServer,
-} from "../own-session.ts";
+} from "../local-session.ts";
 
 /**
  * Reads the ages of the oldest transaction and multixact IDs, and what holds back the xmin horizon. The query

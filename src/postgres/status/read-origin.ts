@@ -1,6 +1,6 @@
 /** Reads the `initdb` options with which a server's data was created, no matter who ran `initdb`. */
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 
 /**
  * The query reads `template0`, because users sometimes drop and recreate the other databases that `initdb`

@@ -1,6 +1,6 @@
 /** Counts a server's connections and measures its databases. Neither query locks a table. */
 import type { ServerUsage } from "../../cluster/status/host-survey.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../own-session.ts";
+import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
 import { CONNECTIONS_QUERY } from "./refusals.ts";
 
 const SIZE_QUERY = "SELECT sum(pg_database_size(oid))::float8 AS bytes FROM pg_database";

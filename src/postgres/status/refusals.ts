@@ -6,7 +6,7 @@
  */
 import postgres from "postgres";
 import type { Refusal, RefusalCause } from "../../cluster/status/refusal.ts";
-import { GUACAMOLE_APPLICATION_NAME } from "../own-session.ts";
+import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
 
 /**
  * PostgreSQL's source files that deal only with files, not with roles. A file that may not be opened gives

@@ -11,8 +11,8 @@ import { join } from "node:path";
 import { unlessMissingSync } from "../../disk/missing.ts";
 import { type ControlData, walSizesOf } from "../control-data.ts";
 import { requireKnownFormat } from "./wal-format.ts";
-import { backupStart } from "./wal-held.ts";
 import { segmentsIn } from "./wal-pages.ts";
+import { backupStart } from "./wal-range.ts";
 import type { WalSegment } from "./wal-segments.ts";
 
 /** The offset of `restart_lsn` in `ReplicationSlotOnDisk`. */

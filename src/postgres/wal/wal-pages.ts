@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { closeSync, existsSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
-import type { WalPage } from "../../cluster/failover/noted-data.ts";
+import type { WalPage } from "../../cluster/failover/recorded-data.ts";
 import { ancestorsIn } from "./timeline-history.ts";
 import { hasPageAt, openIfExists, parseWalSegment, type WalSegment, type WalSizes } from "./wal-segments.ts";
 

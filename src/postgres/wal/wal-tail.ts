@@ -4,7 +4,7 @@
  */
 import { basename, dirname, join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
-import type { WalPage, WalTail } from "../../cluster/failover/noted-data.ts";
+import type { WalPage, WalTail } from "../../cluster/failover/recorded-data.ts";
 import { RecoveryPages } from "./recovery-pages.ts";
 import { firstRecordFrom, readRecordChain } from "./replay-end.ts";
 import { hashOfWal } from "./wal-pages.ts";

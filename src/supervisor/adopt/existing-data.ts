@@ -12,7 +12,7 @@ import {
   disableFormerStartMethods,
   findFormerStartMethods,
   recordFormerStartMethods,
-} from "../former-service/closing.ts";
+} from "../former-service/disable-start-methods.ts";
 import type { Parts } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";

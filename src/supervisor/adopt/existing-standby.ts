@@ -15,7 +15,10 @@ import { installBaseFiles, stageBaseFiles } from "../../postgres/adopt/base-file
 import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/adopt/existing-standby.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { refusePledged, withWalEpoch } from "../failover/fencing-state.ts";
-import { disableFormerStartMethods, recordFormerStartMethods } from "../former-service/closing.ts";
+import {
+  disableFormerStartMethods,
+  recordFormerStartMethods,
+} from "../former-service/disable-start-methods.ts";
 import type { Parts } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import { managerOf } from "./other-manager.ts";

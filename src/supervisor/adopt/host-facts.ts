@@ -9,7 +9,7 @@ import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
 import type { DataRequirements, HostFacts, HostPrerequisites } from "../../cluster/adopt/host.ts";
 import type { ReplicationFacts } from "../../cluster/adopt/replication-facts.ts";
 import type { FormerTls, TlsFacts } from "../../cluster/adopt/tls-facts.ts";
-import type { CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import { queryExistingServer } from "../../postgres/adopt/existing-server.ts";
 import { isGuarded } from "../../postgres/adopt/start-guard.ts";
 import type { Installation } from "../../postgres/versions.ts";

@@ -6,8 +6,8 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
+import { ifAccessible } from "../former-service/foreign-files.ts";
 import { managerCommandOf, mayManage, type ProcessContext } from "../former-service/manager-command.ts";
-import { ifAccessible } from "../former-service/others-files.ts";
 import { readPidFile } from "../postmaster.ts";
 
 /**

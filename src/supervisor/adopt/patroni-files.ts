@@ -14,7 +14,7 @@ import {
 } from "../../cluster/adopt/patroni/read.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { directoryId, readProcess } from "../../system/own-processes.ts";
-import { textIn } from "../former-service/others-files.ts";
+import { textIn } from "../former-service/foreign-files.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
 

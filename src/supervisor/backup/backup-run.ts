@@ -6,7 +6,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BackupProgress } from "../../cluster/backup/backup.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
-import { whyNoFreeSpace } from "./backup-room.ts";
+import { whyNoFreeSpace } from "./backup-free-space.ts";
 import { withStateFile } from "./state-file.ts";
 
 export type BackupRunOptions = Omit<

@@ -23,19 +23,19 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { Backup, DamagedEntry } from "../../cluster/backup/backup.ts";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
 import { stateKeysAmong } from "../../cluster/backup/state-keys.ts";
+import { bytesIn } from "../../disk/disk-space.ts";
 import { syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { readHead } from "../../disk/read-part.ts";
-import { bytesIn } from "../../disk/room.ts";
 import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
 import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
 import { takeBasebackup } from "../../postgres/backup/make-backup.ts";
 import { readJson } from "../json-file.ts";
-import { jobProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/leftover-program.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+import { bytesToCopy, mayShareDisk, requireWritable, whyNoFreeSpace } from "./backup-free-space.ts";
 import { requireMounted } from "./backup-mount.ts";
-import { bytesToCopy, mayShareDisk, requireWritable, whyNoFreeSpace } from "./backup-room.ts";
 
 const INCOMPLETE_SUFFIX = ".incomplete";
 

@@ -31,9 +31,9 @@ import {
 } from "../../postgres/backup/pgbackrest.ts";
 import { tablespaceLinksOf } from "../../postgres/tablespaces.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
-import { jobProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/leftover-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
-import { requireWritable } from "./backup-room.ts";
+import { requireWritable } from "./backup-free-space.ts";
 
 /**
  * How long a short pgBackRest command may make no progress. The limit is longer than pgBackRest's timeout for

@@ -8,7 +8,7 @@ import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
 import { archiveInInfo, logOptions, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
-import { jobProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/leftover-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 

@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import { bytesIn } from "../../disk/disk-space.ts";
 import { readTail } from "../../disk/read-part.ts";
-import { bytesIn } from "../../disk/room.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
 import { describeRecoveryProgress } from "../../postgres/backup/recovery-log.ts";
 import { originalLocationOf, tablespacesOf } from "../../postgres/tablespaces.ts";

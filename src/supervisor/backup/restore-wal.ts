@@ -7,11 +7,11 @@ import { readdir, rm } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { bytesIn, freeBytesIn } from "../../disk/disk-space.ts";
 import { syncPath } from "../../disk/durable-file.ts";
-import { bytesIn, freeBytesIn } from "../../disk/room.ts";
 import { askProgram, runProgram } from "../../system/program.ts";
 import type { Parts } from "../parts.ts";
-import { jobProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/leftover-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 
 const MEGABYTE = 2 ** 20;

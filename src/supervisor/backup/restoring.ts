@@ -40,18 +40,18 @@ import { newestHistory } from "../../postgres/wal/timeline-history.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import type { UnexpectedData } from "../local-data.ts";
 import type { Parts } from "../parts.ts";
-import { killServersIn } from "../process/left-program.ts";
-import { removeData } from "../replication/clone-room.ts";
+import { killServersIn } from "../process/leftover-program.ts";
+import { removeData } from "../replication/clone-space.ts";
 import { isWritable } from "../replication/separate-wal.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
-import { StandaloneRestore } from "./lone-restore.ts";
 import { CommandFailed, copyBackup, removeCopy, requireRestorable, verifyCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import { type RecoveryOptions, recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 import { moveWalToWalDisk, siblingWalDirectoryOf } from "./restore-wal.ts";
+import { StandaloneRestore } from "./standalone-restore.ts";
 
 export interface RestoringParts extends Parts {
   /** Records a pledge to accept no more WAL of this epoch. */

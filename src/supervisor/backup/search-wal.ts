@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { parseWalSegment } from "../../base/wal-names.ts";
-import type { FoundChange, SearchRequest } from "../../cluster/backup/look-back.ts";
+import type { FoundChange, SearchRequest } from "../../cluster/backup/search-or-copy.ts";
 import { databasesOf, type QueriedServer, rowsOf } from "../../postgres/backup/ask-catalog.ts";
 import { dumpSegments, fetchSegment, type WalDumpOptions } from "../../postgres/backup/dump-segments.ts";
 import { changesOf, mayMatter, type Relation, relationsQuery } from "../../postgres/backup/judge-commit.ts";
@@ -12,7 +12,7 @@ import { type Commit, CommitReader } from "../../postgres/backup/read-commits.ts
 import { requireControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { segmentBefore } from "../../postgres/wal/read-ahead.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
-import type { RestoreTestRun } from "./rehearse.ts";
+import type { RestoreTestRun } from "./run-restore-test.ts";
 
 /** These constants limit the size of the result. */
 const [CHANGES_MAX, NAMES_MAX, RELATIONS_MAX, WARNINGS_MAX] = [200, 20, 200, 20];

@@ -4,7 +4,7 @@
  *
  * While a server runs, the supervisor regularly records the data's checkpoint, timeline and newest WAL. When
  * the control file is replaced, or changes while no server runs, the data is compared with that record
- * (`cluster/failover/noted-data.ts`).
+ * (`cluster/failover/recorded-data.ts`).
  *
  * The verdict is computed anew before each start, and is not stored. So a copy that is still in progress, or
  * a volume that is mounted late, has no lasting effect.
@@ -16,7 +16,7 @@ import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { findDataMismatch, type RecordedData, type WalTail } from "../../cluster/failover/noted-data.ts";
+import { findDataMismatch, type RecordedData, type WalTail } from "../../cluster/failover/recorded-data.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { stampOf } from "../../disk/file-stamp.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";

@@ -15,7 +15,7 @@ import { guardLineOf } from "../../postgres/adopt/start-guard.ts";
 import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { ifAccessible, isSameFile, pathsIn, readSettings, textIn } from "./others-files.ts";
+import { ifAccessible, isSameFile, pathsIn, readSettings, textIn } from "./foreign-files.ts";
 
 /**
  * Debian's configuration root, which has a directory for each major version, and in it one for each cluster.

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { MANAGERS, type Manager } from "../../cluster/adopt/former-starts.ts";
 import { patroniDataDirOf } from "../adopt/patroni-files.ts";
-import { isSameFile, readSettings } from "./others-files.ts";
+import { isSameFile, readSettings } from "./foreign-files.ts";
 
 /** The environment and directories of a running process, or those that a service would give its process. */
 export interface ProcessContext {

@@ -9,6 +9,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { FormerUnit } from "../../cluster/adopt/former-starts.ts";
 import { runProgram } from "../../system/program.ts";
 import { debianClusterOf } from "./configurations.ts";
+import { isSameFile, textIn } from "./foreign-files.ts";
 import {
   managerCommandOf,
   mayManage,
@@ -16,7 +17,6 @@ import {
   type ProcessContext,
   resolveProcessPath,
 } from "./manager-command.ts";
-import { isSameFile, textIn } from "./others-files.ts";
 
 const SYSTEMCTL_DEADLINE_MS = 10_000;
 const STARTER_PROPERTIES = ["WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "TriggeredBy"];

@@ -1,16 +1,16 @@
 import { createHash } from "node:crypto";
 import type { Log } from "../../base/log.ts";
-import { type AccessTestResult, describeFault } from "../../cluster/hba/access-trial.ts";
+import { type AccessTestResult, describeFault } from "../../cluster/hba/access-test-result.ts";
 import { SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
 import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { AccessStatus } from "../../cluster/observation.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
+import { renderHba, renderIdent } from "../../postgres/hba/render-hba.ts";
 import {
   removeLeftoverTestDirectories,
   testAccessRules,
   testAccessRulesUnconfigured,
-} from "../../postgres/hba/access-trial.ts";
-import { renderHba, renderIdent } from "../../postgres/hba/render-hba.ts";
+} from "../../postgres/hba/validate-access.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";

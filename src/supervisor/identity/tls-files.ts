@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import type { Log } from "../../base/log.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
-import { type CustomTls, type CustomTlsInUse, NO_CUSTOM_TLS } from "../../cluster/identity/own-tls.ts";
+import { type CustomTls, type CustomTlsInUse, NO_CUSTOM_TLS } from "../../cluster/identity/custom-tls.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { certificatePathOf } from "../../postgres/certificate-path.ts";
 import type { MemberFiles } from "../../postgres/conninfo.ts";

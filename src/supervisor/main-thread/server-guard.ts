@@ -12,7 +12,7 @@ import { childrenOf, type StartedProcess, signalProcess } from "../../system/own
 import { type Lease, shutdownTimeouts, stopsAtMs } from "../failover/lease.ts";
 import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
-import { onProcessExit } from "../process/process-end.ts";
+import { onProcessExit } from "../process/process-exit.ts";
 import { isSameProcess, killProcess, processState, processTitle } from "../process/process-table.ts";
 import { IMMEDIATE_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
 

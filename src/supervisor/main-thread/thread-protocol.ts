@@ -9,7 +9,7 @@ import type { Lease } from "../failover/lease.ts";
 import type { StartedWith } from "../process/started-with.ts";
 import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
-import type { SupervisorFacts } from "../status/view-alone.ts";
+import type { SupervisorFacts } from "../status/view-without-member.ts";
 
 export interface SupervisorSettings {
   /** The absolute path of PGDATA. The supervisor's own files are beside it, in `<PGDATA>.guacamole/`. */

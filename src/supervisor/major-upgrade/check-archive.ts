@@ -20,7 +20,7 @@ import { logOptions } from "../../postgres/backup/pgbackrest.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
 import { runProgram } from "../../system/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
-import { upgradePathsOf } from "./upgrade-places.ts";
+import { upgradePathsOf } from "./upgrade-paths.ts";
 
 /** The first file that the new major version archives. */
 const FIRST_HISTORY_FILE = "00000002.history";

@@ -4,9 +4,9 @@ import { existsSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import { KEEPS_REPLICATION_FROM, userCodeWarningOf } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { firstSpaceShortage } from "../../disk/room.ts";
+import { firstSpaceShortage } from "../../disk/disk-space.ts";
 import { requireControlData } from "../../postgres/control-data.ts";
-import { requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
+import { requireMovable } from "../../postgres/major-upgrade/carried-over-entries.ts";
 import {
   initdbLike,
   pgUpgrade,
@@ -16,7 +16,7 @@ import {
 import { type ServerSurvey, surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
 import { testSchema } from "../../postgres/major-upgrade/try-schema.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
-import { requireArchiveCaughtUp } from "./archive-rest.ts";
+import { requireArchiveCaughtUp } from "./archive-remaining-wal.ts";
 import { checkArchive } from "./check-archive.ts";
 import { testRelink } from "./trial-steps.ts";
 import {
@@ -32,7 +32,7 @@ import {
   standInPathsOf,
   upgradePathsOf,
   upgradeWalOf,
-} from "./upgrade-places.ts";
+} from "./upgrade-paths.ts";
 
 const SPARE_BYTES = 200 * 2 ** 20;
 

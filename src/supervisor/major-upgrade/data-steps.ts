@@ -14,7 +14,7 @@ import {
   type UpgradeRun,
 } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import { type RelinkOptions, relink } from "../../postgres/major-upgrade/relink.ts";
-import { archiveRemainingWal } from "./archive-rest.ts";
+import { archiveRemainingWal } from "./archive-remaining-wal.ts";
 import {
   newInstallationOf,
   requireShutDownAtCheckpoint,
@@ -22,7 +22,7 @@ import {
   type UpgradeJob,
   upgradeRunOf,
 } from "./upgrade-job.ts";
-import { separateWalDirectoryOf, upgradePathsOf, upgradeWalOf } from "./upgrade-places.ts";
+import { separateWalDirectoryOf, upgradePathsOf, upgradeWalOf } from "./upgrade-paths.ts";
 
 /**
  * The step `upgrade`, on the primary's host. It archives the last WAL, runs `pg_upgrade`, and writes the

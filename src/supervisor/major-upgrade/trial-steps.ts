@@ -16,7 +16,7 @@ import { initdbLike, querySingleUser, type UpgradeRun } from "../../postgres/maj
 import { modesOf } from "../../postgres/major-upgrade/relation-files.ts";
 import { relink } from "../../postgres/major-upgrade/relink.ts";
 import { superuserEnvironmentOf } from "../../postgres/major-upgrade/survey-server.ts";
-import { failureMessagesOf } from "../../postgres/parameters/try-config.ts";
+import { failureMessagesOf } from "../../postgres/parameters/validate-config.ts";
 import { ScratchServer } from "../../postgres/scratch-server.ts";
 import {
   tablespaceLinksOf,
@@ -24,7 +24,7 @@ import {
   versionDirectoriesOf,
 } from "../../postgres/tablespaces.ts";
 import { runProgram } from "../../system/program.ts";
-import { whyNoSpaceForCopy } from "../replication/clone-room.ts";
+import { whyNoSpaceForCopy } from "../replication/clone-space.ts";
 import { upgradeAndBundle } from "./data-steps.ts";
 import { type StepResult, serverOf, type UpgradeJob, upgradeRunOf } from "./upgrade-job.ts";
 import {
@@ -39,7 +39,7 @@ import {
   swapInNewData,
   upgradePathsOf,
   upgradeWalOf,
-} from "./upgrade-places.ts";
+} from "./upgrade-paths.ts";
 
 /**
  * Writes a bundle of the empty data from `initdb`, relinks it with one file of each database of the running

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
-import { requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
+import { requireMovable } from "../../postgres/major-upgrade/carried-over-entries.ts";
 import type { UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major-upgrade/survey-server.ts";
 import { remedyInImage } from "../../postgres/stock-image.ts";
@@ -13,7 +13,7 @@ import type { JobProgram } from "../../system/program.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { upgradePathsOf } from "./upgrade-places.ts";
+import { upgradePathsOf } from "./upgrade-paths.ts";
 
 /**
  * The request and the supervisor's parts with which each step of an upgrade works. A step that fails throws

@@ -13,7 +13,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { readFlatConfig } from "../../postgres/parameters/flat-config.ts";
-import { failureMessagesOf } from "../../postgres/parameters/try-config.ts";
+import { failureMessagesOf } from "../../postgres/parameters/validate-config.ts";
 import { askProgram } from "../../system/program.ts";
 import type { StatePaths } from "../state-directory.ts";
 

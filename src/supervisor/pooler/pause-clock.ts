@@ -10,7 +10,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
-import { WatchdogShell } from "./dead-man.ts";
+import { WatchdogShell } from "./watchdog-shell.ts";
 
 const PAUSES_REMEMBERED_MAX = 16;
 

@@ -12,7 +12,7 @@ import type { ListeningView, PoolerFailure } from "../../cluster/pooler/listenin
 import type { PooledDatabase, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { Login } from "../../cluster/pooler/renewal.ts";
-import { LIBPQ_REFUSAL, lacksConnection } from "../../cluster/status/crowding.ts";
+import { LIBPQ_REFUSAL, lacksConnection } from "../../cluster/status/connection-shortage.ts";
 import { CUT_OFF_PARAMETER, READ_ONLY } from "../../cluster/status/read-only.ts";
 import { groupQuery, parseGroups } from "../../postgres/pooler/group-query.ts";
 import {

@@ -15,7 +15,7 @@ import {
   WHY_CLOSED,
 } from "../../cluster/pooler/listening.ts";
 import type { PoolerSettings } from "../../cluster/pooler/pooler.ts";
-import { areRulesStale } from "../../cluster/pooler/shown-rules.ts";
+import { areRulesStale } from "../../cluster/pooler/published-rules.ts";
 import { withholdsReaders } from "../../postgres/pooler/render-pooler.ts";
 import type { PoolerCheck } from "./pooler-check.ts";
 

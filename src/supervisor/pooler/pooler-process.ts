@@ -16,7 +16,7 @@ import {
   startedProcessOf,
 } from "../../system/own-processes.ts";
 import { giveOrdinaryPriority, programEnvironment, startDaemon } from "../../system/program.ts";
-import { onProcessExit } from "../process/process-end.ts";
+import { onProcessExit } from "../process/process-exit.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
 export interface PoolerProcessOptions {

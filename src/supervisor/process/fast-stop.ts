@@ -21,8 +21,8 @@ import {
   signalOwn,
 } from "../../system/own-processes.ts";
 import { clientSocketOf, keepConnectionsOf, openFilesOf } from "./client-socket.ts";
-import { bytesMovedBy, type ProgressWatch, procCounterOf, WORKER_TITLES } from "./headway-watch.ts";
 import { processTitle } from "./process-table.ts";
+import { bytesMovedBy, type ProgressWatch, procCounterOf, WORKER_TITLES } from "./progress-watch.ts";
 
 const WAL_SEGMENT = /\/[0-9A-F]{24}$/;
 const PAGE_BYTES = 8_192;

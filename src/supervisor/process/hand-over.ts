@@ -2,7 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { MESSAGES } from "../socket/messages.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
 import type { StateLock } from "../state-directory.ts";
-import { whyBusy } from "./successor.ts";
+import { whyBusy } from "./replace-supervisor.ts";
 
 /**
  * How long the next supervisor may take to acquire the released lock, before this supervisor takes the lock

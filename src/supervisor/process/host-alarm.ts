@@ -42,7 +42,7 @@ export class HostAlarm {
   }
 
   /**
-   * Opens the kernel's alarm. As in `process-end.ts`, the descriptor is given to the runtime as a socket, and
+   * Opens the kernel's alarm. As in `process-exit.ts`, the descriptor is given to the runtime as a socket, and
    * the runtime closes it when it becomes readable.
    */
   #openKernelAlarm(): { readonly fd: number } | null {

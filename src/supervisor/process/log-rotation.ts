@@ -2,7 +2,7 @@ import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, trunca
 import { copyFile } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { PeriodicTask } from "./chore.ts";
+import { PeriodicTask } from "./periodic-task.ts";
 
 /** The size above which a log file is rotated. */
 export const LOG_BYTES_MAX = 16 * 1024 * 1024;

@@ -1,10 +1,10 @@
 import { readFileSync, readlinkSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import type { Clock } from "../../base/clock.ts";
-import { STORE_KEY_VARIABLE } from "../../base/lent-key.ts";
 import type { Log } from "../../base/log.ts";
+import { STORE_KEY_VARIABLE } from "../../base/store-key-variable.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
-import { onProcessExit } from "./process-end.ts";
+import { onProcessExit } from "./process-exit.ts";
 import { isSameProcess, killProcess, mainThreadOf } from "./process-table.ts";
 
 export interface MemberGuardOptions {

@@ -69,7 +69,7 @@ export async function startSupervisorProcess(options: StartSupervisorOptions): P
 }
 
 /**
- * Starts a supervisor that replaces the running one (`successor.ts`). Resolves with the new supervisor's
+ * Starts a supervisor that replaces the running one (`replace-supervisor.ts`). Resolves with the new supervisor's
  * process id once it answers, or with the reason why the old one continues.
  */
 export async function replaceSupervisorProcess(

@@ -1,6 +1,6 @@
 /**
  * The settings that a supervisor reads only when it starts. A member that needs other settings replaces the
- * supervisor (`successor.ts`).
+ * supervisor (`replace-supervisor.ts`).
  */
 import { createHash } from "node:crypto";
 import type { Environment } from "../../system/program.ts";

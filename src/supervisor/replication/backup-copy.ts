@@ -11,8 +11,8 @@ import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { BACKUP_PHASE_PREFIX, type BackupToClone } from "../../cluster/replication/backup-clone.ts";
+import { bytesIn } from "../../disk/disk-space.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
-import { bytesIn } from "../../disk/room.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
@@ -34,7 +34,7 @@ import {
   requireSameCluster,
 } from "../backup/restore-copy.ts";
 import { removeDroppedTablespaces } from "../backup/restore-tablespaces.ts";
-import { killLeftoverProgram, killServersIn } from "../process/left-program.ts";
+import { killLeftoverProgram, killServersIn } from "../process/leftover-program.ts";
 import { Programs } from "../programs.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";

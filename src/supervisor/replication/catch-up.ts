@@ -27,9 +27,9 @@ import {
   SealedStandby,
   type SealedStandbyOptions,
 } from "../../postgres/replication/sealed-standby.ts";
+import { readTimelineFingerprint } from "../../postgres/wal/timeline-fingerprint.ts";
 import { isPlaceholder, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
-import { readTimelineFingerprint } from "../../postgres/wal/timeline-mark.ts";
-import { backupStart } from "../../postgres/wal/wal-held.ts";
+import { backupStart } from "../../postgres/wal/wal-range.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 
 export interface CatchUpRun {

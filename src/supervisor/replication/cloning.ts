@@ -12,7 +12,7 @@ import type { Epoch } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { BACKUP_PHASE_PREFIX, type BackupToClone } from "../../cluster/replication/backup-clone.ts";
-import { PHASE_AWAITING_CHECKPOINT } from "../../cluster/replication/copies.ts";
+import { PHASE_AWAITING_CHECKPOINT } from "../../cluster/replication/copy-status.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { managedDirectoryId } from "../../postgres/data-directory.ts";
@@ -20,7 +20,7 @@ import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
 import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { askSource } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, testBaseBackup } from "../../postgres/replication/clone.ts";
-import { inMemberDatabase } from "../../postgres/site/guest-psql.ts";
+import { inMemberDatabase } from "../../postgres/site/remote-psql.ts";
 import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
 import {
   chooseTablespaceCopyPaths,
@@ -45,8 +45,8 @@ import {
   createEmptyReplacedData,
   PrimaryUnreachable,
 } from "./backup-copy.ts";
-import { isReachable, removeData, whyNoSpaceForCopy } from "./clone-room.ts";
-import { dropCopiedLogs, logDirectoryOf, putLogsBack } from "./own-logs.ts";
+import { isReachable, removeData, whyNoSpaceForCopy } from "./clone-space.ts";
+import { dropCopiedLogs, logDirectoryOf, putLogsBack } from "./preserve-logs.ts";
 import { separateWalOf, usableSeparateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
 /**

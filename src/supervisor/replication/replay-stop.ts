@@ -10,7 +10,7 @@
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
-import { STAY_IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
+import { STAY_IN_PLACE_MS } from "../../cluster/replication/delayed-status.ts";
 import { withArchive } from "../../postgres/backup/archive-source.ts";
 import type { ControlData } from "../../postgres/control-data.ts";
 import { type ReplayStop, stopArguments } from "../../postgres/replication/stop-setting.ts";

@@ -27,11 +27,11 @@ import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
 import type { Parts } from "../parts.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
-import { WORKER_TITLES } from "../process/headway-watch.ts";
 import { processTitle } from "../process/process-table.ts";
+import { WORKER_TITLES } from "../process/progress-watch.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
-import type { ObservationRequest } from "./wal-reach.ts";
+import type { ObservationRequest } from "./wal-extent.ts";
 
 /**
  * How long a report waits for a scan of the WAL. The limit is shorter than the member waits for the report. A

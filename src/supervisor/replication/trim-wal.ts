@@ -13,7 +13,7 @@ import { isStandby } from "../../postgres/data-directory.ts";
 import { oldSegments } from "../../postgres/wal/old-segments.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { askProgram } from "../../system/program.ts";
-import { walSpaceOf } from "../parameters/kept-wal.ts";
+import { walSpaceOf } from "../parameters/wal-keep-size.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";

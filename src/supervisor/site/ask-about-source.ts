@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { SOURCE_PROBE_MS_MAX } from "../../cluster/site/source-facts.ts";
 import { walSizesOf } from "../../postgres/control-data.ts";
 import { compareWithSource, samplesOf } from "../../postgres/site/compare-with-source.ts";
-import { probeSource } from "../../postgres/site/look-at-source.ts";
+import { probeSource } from "../../postgres/site/probe-source.ts";
 import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
 import type { Parts } from "../parts.ts";
 import type { Answer, SupervisorRequest } from "../socket/protocol.ts";

@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { join } from "node:path";
 import type { Epoch } from "../../base/ids.ts";
 import type { ManagedSettings, Upstream } from "../../cluster/managed-settings.ts";
-import type { SourceLogin } from "../../cluster/site/following.ts";
+import type { SourceLogin } from "../../cluster/site/standby-cluster.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { externalServerFiles, type MemberFiles } from "../../postgres/conninfo.ts";
 

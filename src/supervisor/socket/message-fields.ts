@@ -3,9 +3,9 @@ import { parseIpNetwork } from "../../base/ip-network.ts";
 import type { RecordedArchive } from "../../cluster/backup/archive.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { RemovalStep } from "../../cluster/backup/expiry.ts";
-import type { CopyRequest, SearchRequest } from "../../cluster/backup/look-back.ts";
-import type { RestoreTestRequest } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreRequest, StandaloneRecoveryPlan } from "../../cluster/backup/restore.ts";
+import type { RestoreTestRequest } from "../../cluster/backup/restore-test.ts";
+import type { CopyRequest, SearchRequest } from "../../cluster/backup/search-or-copy.ts";
 import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ancestors,

@@ -18,17 +18,17 @@ import type {
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type RepositoryStanza, STANZA_STEPS } from "../../cluster/backup/backup-tool.ts";
 import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
-import type { SearchOrCopyReport } from "../../cluster/backup/look-back.ts";
-import type { RestoreTestReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
+import type { SearchOrCopyReport } from "../../cluster/backup/search-or-copy.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
-import type { DivergedWal } from "../../cluster/failover/fork.ts";
-import type { AccessTestResult } from "../../cluster/hba/access-trial.ts";
+import type { DivergedWal } from "../../cluster/failover/diverged-wal.ts";
+import type { AccessTestResult } from "../../cluster/hba/access-test-result.ts";
 import { trusted } from "../../cluster/host-call.ts";
 import { MACHINE_MESSAGES, PROGRESSING_STOP_MS_MAX } from "../../cluster/machine-request.ts";
 import type { PiecePosition } from "../../cluster/major-upgrade/calls.ts";
 import { UPGRADE_STEPS } from "../../cluster/major-upgrade/major-upgrade.ts";
-import type { HostShutdownProgress } from "../../cluster/members/ending.ts";
+import type { HostShutdownProgress } from "../../cluster/members/host-shutdown.ts";
 import {
   accessLines,
   ancestors,
@@ -62,16 +62,16 @@ import { OTHER_POOLERS } from "../../cluster/pooler/listening.ts";
 import { DRAIN_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../../cluster/pooler/renewal.ts";
 import type { ObservedFilePart } from "../../cluster/replication/hot-blocks.ts";
-import type { WalDiskSpace } from "../../cluster/replication/kept-wal.ts";
+import type { WalDiskSpace } from "../../cluster/replication/retained-wal.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
-import type { WalComparisonResult } from "../../cluster/site/following.ts";
+import { STORAGE_TEST_STEPS, type StorageTestResult } from "../../cluster/site/readiness-results.ts";
 import {
   SOURCE_PROBE_MS_MAX,
   type SourceFacts,
   type SourceProbeResult,
 } from "../../cluster/site/source-facts.ts";
-import { STORAGE_TEST_STEPS, type StorageTestResult } from "../../cluster/site/trials.ts";
-import { WATCHED_WORK } from "../../cluster/status/headway.ts";
+import type { WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
+import { WATCHED_WORK } from "../../cluster/status/progress-report.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   backupTool,
@@ -292,7 +292,7 @@ export const MESSAGES = {
     isOpenToOldMember: true,
   }),
   /**
-   * A new supervisor asks to replace this one (`successor.ts`). If this supervisor agrees, it stops answering
+   * A new supervisor asks to replace this one (`replace-supervisor.ts`). If this supervisor agrees, it stops answering
    * and releases its lock, but it resumes if the new one does not start. It refuses while work is in
    * progress. `dropsWatchdog` means that the new supervisor will not feed this one's watchdog device.
    */
@@ -304,7 +304,7 @@ export const MESSAGES = {
   }),
 
   /**
-   * Returns the status of the host's orderly shutdown (`orderly-end.ts`). With `begin`, it also starts that
+   * Returns the status of the host's orderly shutdown (`host-shutdown.ts`). With `begin`, it also starts that
    * shutdown, unless one is in progress. Releases before 0.5.0 refuse this message, `cancel-end` and
    * `follow-end`.
    */

@@ -5,7 +5,7 @@ import type { HostHazard } from "../../cluster/adopt/former-starts.ts";
 import type { ManualRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
-import type { CustomTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { ListenSettings, Upstream } from "../../cluster/managed-settings.ts";
 import type { Lane, RequestIn } from "../../cluster/messages/message.ts";
@@ -22,8 +22,8 @@ import type {
 } from "../../cluster/observation.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { GuardedStatus } from "../../cluster/roles/break-glass.ts";
-import type { ProgressReport } from "../../cluster/status/headway.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
+import type { ProgressReport } from "../../cluster/status/progress-report.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { AlteredValues } from "../../cluster/status/start-failure.ts";
 import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
@@ -281,7 +281,7 @@ export interface SupervisorReport {
   readonly ancestorsOf: TimelineId | null;
   /**
    * A fingerprint that distinguishes the timeline `ancestorsOf` from other timelines with the same number
-   * (`postgres/wal/timeline-mark.ts`). Absent if it is not known.
+   * (`postgres/wal/timeline-fingerprint.ts`). Absent if it is not known.
    */
   readonly timelineMark?: string;
   /**

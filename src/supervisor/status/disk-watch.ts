@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
-import { PeriodicTask } from "../process/chore.ts";
+import { PeriodicTask } from "../process/periodic-task.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DiskProbe, exists, PROBE_FILE, type ProbedDirectory } from "./disk-probe.ts";
 

@@ -22,7 +22,7 @@ import type { HealthEndpoints, HealthNotice, PortCertificate } from "../../clust
 import { routeConnectionsToListener } from "../process/libc.ts";
 import { NextRelease } from "../process/next-release.ts";
 import { ConnectionLimit } from "./connection-limit.ts";
-import { type SupervisorFacts, viewWithoutMember } from "./view-alone.ts";
+import { type SupervisorFacts, viewWithoutMember } from "./view-without-member.ts";
 
 interface SharedPortOptions {
   readonly hostname: string;

@@ -1,7 +1,7 @@
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import type { LocalData } from "../local-data.ts";
-import type { ObservationRequest, WalExtent } from "../replication/wal-reach.ts";
+import type { ObservationRequest, WalExtent } from "../replication/wal-extent.ts";
 import type { DataDirectory } from "../socket/protocol.ts";
 
 export interface DataReportSources {

@@ -36,7 +36,7 @@ interface SetUp {
 /** The user's, on both sides: the tables fit into the buffers, and their WAL causes no checkpoint. */
 const PARAMETERS = { shared_buffers: "512MB", max_wal_size: "8GB" };
 const POOLER_PORT = 6432;
-/** After their pause the members elect a leader and move it, and look often for 5 s more (`agent/status/rest-watch.ts`). That is not load's doing. */
+/** After their pause the members elect a leader and move it, and look often for 5 s more (`agent/status/idle-watch.ts`). That is not load's doing. */
 const STIRRED_MS = 7_000;
 
 /** Clients connect to the primary. */

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createSecretKey } from "../../../src/api/backup/sealed-state.ts";
+import { createSecretKey } from "../../../src/api/backup/encrypted-state.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { archiveOf, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import {

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { RecordedData } from "../../../src/cluster/failover/noted-data.ts";
+import type { RecordedData } from "../../../src/cluster/failover/recorded-data.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { runAs } from "../../support/adopt/old-servers.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";

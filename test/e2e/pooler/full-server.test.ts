@@ -2,7 +2,7 @@
 
 import { afterAll, expect } from "bun:test";
 import { rmSync } from "node:fs";
-import { openSession } from "../../../src/postgres/own-session.ts";
+import { openSession } from "../../../src/postgres/local-session.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";

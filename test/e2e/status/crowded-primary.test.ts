@@ -4,7 +4,7 @@ import { expect } from "bun:test";
 import { connect, type Socket } from "node:net";
 import type postgres from "postgres";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { openSession } from "../../../src/postgres/own-session.ts";
+import { openSession } from "../../../src/postgres/local-session.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { type Lsn, parseLsn } from "../../../src/base/lsn.ts";
-import { completeWalUntil } from "../../../src/postgres/wal/wal-held.ts";
+import { completeWalUntil } from "../../../src/postgres/wal/wal-range.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";

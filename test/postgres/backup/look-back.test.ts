@@ -3,7 +3,11 @@ import { beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
-import type { CopyRequest, FoundChange, SearchOrCopyReport } from "../../../src/cluster/backup/look-back.ts";
+import type {
+  CopyRequest,
+  FoundChange,
+  SearchOrCopyReport,
+} from "../../../src/cluster/backup/search-or-copy.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";

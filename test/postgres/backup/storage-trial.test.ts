@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { stanzaCommands } from "../../../src/cluster/backup/archive-setting.ts";
-import type { StorageTestResult } from "../../../src/cluster/site/trials.ts";
+import type { StorageTestResult } from "../../../src/cluster/site/readiness-results.ts";
 import { DEBIANS, makeOwned, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { startPgBackRest } from "../../support/backup/own-files.ts";
 import { PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { existsSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import type { RecordedData } from "../../../src/cluster/failover/noted-data.ts";
+import type { RecordedData } from "../../../src/cluster/failover/recorded-data.ts";
 import { DATA_MARKER_FILE } from "../../../src/postgres/data-conventions.ts";
 import { readMarker } from "../../../src/postgres/data-directory.ts";
 import { readDataTrace } from "../../../src/postgres/failover/data-trace.ts";
@@ -75,11 +75,11 @@ test("a note that is written meanwhile makes no other data of it", async () => {
 
   changeControlFile();
   const looked = look();
-  notes.note({ ...noted, page: { lsn: (noted.page.lsn - 8_192) as Lsn, hash: "of the page before" } });
+  notes.recordData({ ...noted, page: { lsn: (noted.page.lsn - 8_192) as Lsn, hash: "of the page before" } });
   await looked;
   expect(notes.other).toBeNull();
 
-  notes.note({ ...noted, page: { ...noted.page, hash: "of other data" } });
+  notes.recordData({ ...noted, page: { ...noted.page, hash: "of other data" } });
   changeControlFile();
   await look();
   expect(notes.other?.why).toContain(wording("is-other-than-this-member"));

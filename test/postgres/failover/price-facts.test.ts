@@ -1,6 +1,6 @@
 /** The look at the facts of a price, beside a migration. */
 import { expect, test } from "bun:test";
-import { readServerUsers, readUnloggedTables } from "../../../src/postgres/failover/read-price-facts.ts";
+import { readServerUsers, readUnloggedTables } from "../../../src/postgres/failover/read-impact-facts.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../support/until.ts";

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
-import type { RecordedData } from "../../../src/cluster/failover/noted-data.ts";
+import type { RecordedData } from "../../../src/cluster/failover/recorded-data.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import { DATA_MARKER_FILE } from "../../../src/postgres/data-conventions.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";

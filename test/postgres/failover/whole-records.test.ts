@@ -7,9 +7,9 @@ import { formatLsn, type Lsn, type Position, parseLsn } from "../../../src/base/
 import { segmentName } from "../../../src/base/wal-names.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
 import { latestCheckpoint, requireControlData } from "../../../src/postgres/control-data.ts";
+import { endOfCompleteRecords } from "../../../src/postgres/wal/complete-records.ts";
 import { endOfWal } from "../../../src/postgres/wal/wal-end.ts";
 import { endOfWalPages, newestWalPage } from "../../../src/postgres/wal/wal-pages.ts";
-import { endOfCompleteRecords } from "../../../src/postgres/wal/whole-records.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";

@@ -7,8 +7,8 @@ import { POOLER_DATABASE, POOLER_ROLE } from "../../../src/cluster/pooler/pooler
 import { REFUSAL_RULES } from "../../../src/cluster/pooler/refusals.ts";
 import { roleAccessOf } from "../../../src/decision/pooler/judge-roles.ts";
 import { powerfulRoles } from "../../../src/decision/roles/powerful-roles.ts";
+import { openSession } from "../../../src/postgres/local-session.ts";
 import { memberVerifierOf } from "../../../src/postgres/member-password.ts";
-import { openSession } from "../../../src/postgres/own-session.ts";
 import { authQuery } from "../../../src/postgres/pooler/login-function.ts";
 import { PoolerRole } from "../../../src/postgres/pooler/pooler-role.ts";
 import { Catalog } from "../../../src/postgres/roles/catalog.ts";

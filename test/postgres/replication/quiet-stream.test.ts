@@ -1,7 +1,7 @@
 /** What members tell a quiet stream from a silent one by, and how they dial again. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { pingPostgres } from "../../../src/peer/sign-of-life.ts";
+import { pingPostgres } from "../../../src/peer/ping-postgres.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";

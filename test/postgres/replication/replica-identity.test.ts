@@ -11,7 +11,7 @@ import {
   publicationEffectsOf,
 } from "../../../src/decision/replication/judge-publications.ts";
 import { planPublications } from "../../../src/decision/replication/plan-publications.ts";
-import { openAsSuperuser } from "../../../src/postgres/own-session.ts";
+import { openAsSuperuser } from "../../../src/postgres/local-session.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { wordingLike } from "../../support/wording/wording.ts";

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import type { Upstream } from "../../../src/cluster/managed-settings.ts";
-import type { SourceLogin } from "../../../src/cluster/site/following.ts";
 import { LINK_ROLE } from "../../../src/cluster/site/link.ts";
+import type { SourceLogin } from "../../../src/cluster/site/standby-cluster.ts";
 import { readSlotsAndAccess } from "../../../src/postgres/adopt/slots-and-access.ts";
 import { memberVerifierOf } from "../../../src/postgres/member-password.ts";
 import { LinkRole } from "../../../src/postgres/site/link-role.ts";

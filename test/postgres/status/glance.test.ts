@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type postgres from "postgres";
-import { openSession } from "../../../src/postgres/own-session.ts";
+import { openSession } from "../../../src/postgres/local-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";

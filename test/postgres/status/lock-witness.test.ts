@@ -1,6 +1,6 @@
 /** What the probe makes of a primary whose catalogs are locked. */
 import { expect, test } from "bun:test";
-import { openSession } from "../../../src/postgres/own-session.ts";
+import { openSession } from "../../../src/postgres/local-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import { parentOf } from "../../../src/supervisor/process/process-table.ts";
 import { childrenOf, startedProcessOf } from "../../../src/system/own-processes.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type postgres from "postgres";
-import { openSession } from "../../../src/postgres/own-session.ts";
+import { openSession } from "../../../src/postgres/local-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import { refusalOf } from "../../../src/postgres/status/refusals.ts";
 import { readPidFile } from "../../../src/supervisor/postmaster.ts";

@@ -1,12 +1,12 @@
 /** What is agreed and what each member does, in words for people. */
 import { eventText } from "../../../src/api/history/describe-event.ts";
+import { syncStandbysText } from "../../../src/api/http/phrases.ts";
 import { refusalText } from "../../../src/api/http/refusal-sentences.ts";
-import { syncStandbysText } from "../../../src/api/http/words.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
 import type { Applied } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
-import { syncStandbysFields } from "../../../src/cluster/failover/apply-reign.ts";
+import { syncStandbysFields } from "../../../src/cluster/failover/apply-epoch.ts";
 import { memberName } from "../../../src/cluster/state.ts";
 import { isWritable } from "../../../src/cluster/status/writable.ts";
 import type { Host } from "../../simulation/control-plane/host.ts";

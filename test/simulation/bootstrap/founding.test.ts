@@ -1,6 +1,6 @@
 /** Two clusters with data never come out of one list, whatever ends when (roadmap/0015-automatic-initialization.md). */
 import { describe, expect, test } from "bun:test";
-import { decideBootstrap, type HostAnswer } from "../../../src/bootstrap/decide-founding.ts";
+import { decideBootstrap, type HostAnswer } from "../../../src/bootstrap/decide-bootstrap.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
 import { FoundingWorld, type Host, isMajority, RULES, type Rules } from "./world.ts";
 

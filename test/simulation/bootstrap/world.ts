@@ -9,7 +9,7 @@ import {
   type BootstrapStep,
   decideBootstrap,
   type HostAnswer,
-} from "../../../src/bootstrap/decide-founding.ts";
+} from "../../../src/bootstrap/decide-bootstrap.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
 import type { Presence } from "../../../src/bootstrap/presence.ts";
 import { apply } from "../../../src/cluster/apply.ts";

@@ -13,7 +13,7 @@ import type {
   FollowerStatus,
   ProposeResult,
 } from "../../../src/cluster/consensus.ts";
-import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { endMember, type Host, isAlive } from "./host.ts";
 import type { Invariants } from "./invariants.ts";

@@ -18,7 +18,7 @@ import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Log, LogFields } from "../../../src/base/log.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../src/cluster/failover/price-facts.ts";
+import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../src/cluster/failover/impact-facts.ts";
 import type { LeaderActivity } from "../../../src/cluster/observation.ts";
 import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";

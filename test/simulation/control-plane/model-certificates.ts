@@ -1,6 +1,6 @@
 /**
  * The certificates of one host. An authority is a name here, and who signs only writes it down; whom to trust, and when to have one's own
- * certificate signed anew, is decided by production code. The rest is what `host/identity/certificate-keeper.ts` does, in the same order.
+ * certificate signed anew, is decided by production code. The rest is what `host/identity/certificate-manager.ts` does, in the same order.
  */
 
 import type { Clock } from "../../../src/base/clock.ts";

@@ -14,7 +14,7 @@ import type {
   ProposeResult,
   RaftStatus,
 } from "../../../src/cluster/consensus.ts";
-import { idleHeartbeatExtraMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleHeartbeatExtraMsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { DigestEntry } from "../../../src/peer/status-codec.ts";

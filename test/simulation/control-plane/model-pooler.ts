@@ -1,5 +1,5 @@
 /**
- * A model of one host's PgBouncer, of its keeper in the supervisor (`supervisor/pooler/pooler-keeper.ts`), and of its clients. The clock that
+ * A model of one host's PgBouncer, of its keeper in the supervisor (`supervisor/pooler/pooler-manager.ts`), and of its clients. The clock that
  * ends a pause, and the decision whether it listens, are production code. PgBouncer outlives the supervisor; what the keeper was told does not.
  */
 import type { OtherPoolers, PoolerFailure } from "../../../src/cluster/pooler/listening.ts";

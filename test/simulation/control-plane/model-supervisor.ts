@@ -18,7 +18,7 @@ import type {
   VolumePresence,
   WorkProgress,
 } from "../../../src/cluster/observation.ts";
-import type { WatchedWork } from "../../../src/cluster/status/headway.ts";
+import type { WatchedWork } from "../../../src/cluster/status/progress-report.ts";
 import {
   INITIAL_FENCING_STATE,
   maySyncLater,

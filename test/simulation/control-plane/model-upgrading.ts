@@ -1,5 +1,5 @@
 /**
- * A model of a supervisor's part in a major upgrade (`supervisor/major-upgrade/upgrading.ts`). The new data has the records of the old, and one more
+ * A model of a supervisor's part in a major upgrade (`supervisor/major-upgrade/host-upgrade.ts`). The new data has the records of the old, and one more
  * that all hosts share. The record of the step, and the new data, are on the disk.
  */
 import type { TimelineId } from "../../../src/base/ids.ts";

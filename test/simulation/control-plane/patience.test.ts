@@ -1,7 +1,7 @@
 /** F20: a silence that is shorter than the patience does no harm. */
 import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
-import { failureTimeoutsOf } from "../../../src/cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { Host } from "./host.ts";
 import { Simulation } from "./simulation.ts";
 import type { Theme, World } from "./world.ts";

@@ -1,9 +1,10 @@
 /** Production's loops for the WAL that members need and for horizons, with their ways to the model of PostgreSQL. */
-import type { ThisMember } from "../../../src/agent/own-member.ts";
+
 import type { SupervisorPort } from "../../../src/agent/ports.ts";
-import { WalRetentionLoop } from "../../../src/agent/replication/keep-loop.ts";
+import { WalRetentionLoop } from "../../../src/agent/replication/wal-retention-loop.ts";
 import type { SideLoop } from "../../../src/agent/side-loops.ts";
 import { HorizonWatch } from "../../../src/agent/status/horizon-watch.ts";
+import type { ThisMember } from "../../../src/agent/this-member.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";

@@ -234,8 +234,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: REPLICATION,
-        find: "if (news < message.entries.length) state.append(message.entries.slice(news));",
-        replace: "if (message.entries.length > 0 && news >= 0) state.append(message.entries);",
+        find: "if (firstNewOffset < message.entries.length) state.append(message.entries.slice(firstNewOffset));",
+        replace: "if (message.entries.length > 0 && firstNewOffset >= 0) state.append(message.entries);",
       },
     ],
     kind: "safety",

@@ -1,14 +1,14 @@
 /** What passes between two sites: looks at the other's servers, and reports, which come late, twice, out of order or never. */
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
+import { withReport } from "../../../src/cluster/site/link.ts";
+import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
+import type { SourceProbeResult } from "../../../src/cluster/site/source-facts.ts";
 import {
   FINGERPRINTS_MAX,
   type SourceHost,
   type SourcePrimary,
-} from "../../../src/cluster/site/following.ts";
-import { withReport } from "../../../src/cluster/site/link.ts";
-import type { SourceProbeResult } from "../../../src/cluster/site/source-facts.ts";
+} from "../../../src/cluster/site/standby-cluster.ts";
 import { addressesOf, type Host, isAlive } from "../control-plane/host.ts";
 import type { Site } from "./site.ts";
 

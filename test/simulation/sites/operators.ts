@@ -2,8 +2,8 @@
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { compareWal, epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
-import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
-import { historyWithFingerprints } from "../../../src/cluster/site/following.ts";
+import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
+import { historyWithFingerprints } from "../../../src/cluster/site/standby-cluster.ts";
 import { isAlive } from "../control-plane/host.ts";
 import { asSource } from "./model-link.ts";
 import type { Site } from "./site.ts";

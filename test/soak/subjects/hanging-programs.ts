@@ -1,5 +1,8 @@
 /** Programs of guacamole and PostgreSQL that hang. Their kernel still answers, so TCP notices nothing. */
-import { PHASE_AWAITING_CHECKPOINT, PHASE_LISTING_FILES } from "../../../src/cluster/replication/copies.ts";
+import {
+  PHASE_AWAITING_CHECKPOINT,
+  PHASE_LISTING_FILES,
+} from "../../../src/cluster/replication/copy-status.ts";
 import { processesOf, processesServing } from "../../faults/host-processes.ts";
 import { hasArchive } from "../shape.ts";
 import { atMoment, awaitPart, COPIES, lasting, leadingTo } from "../strike.ts";

@@ -3,7 +3,7 @@
 import type { Result } from "../../../src/base/result.ts";
 import type { ExistingServer, ExistingSetting } from "../../../src/cluster/adopt/existing-server.ts";
 import type { HostFacts } from "../../../src/cluster/adopt/host.ts";
-import { NO_CUSTOM_TLS } from "../../../src/cluster/identity/own-tls.ts";
+import { NO_CUSTOM_TLS } from "../../../src/cluster/identity/custom-tls.ts";
 import { accessOf, historyOf, SLOTS } from "./slots-and-rules.ts";
 
 export const setting = (name: string, value: string, source: ExistingSetting["source"] = "file") => ({

@@ -6,9 +6,9 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { type BackupReport, restoreSourceOf } from "../../../src/cluster/backup/backup.ts";
 import type { BackupTool, BackupType } from "../../../src/cluster/backup/backup-tool.ts";
-import type { RestoreTestReport, RestoreTestRequest } from "../../../src/cluster/backup/rehearsal.ts";
+import type { RestoreTestReport, RestoreTestRequest } from "../../../src/cluster/backup/restore-test.ts";
 import type { Installation } from "../../../src/postgres/versions.ts";
-import type { RestoreTestLocation } from "../../../src/supervisor/backup/rehearsing.ts";
+import type { RestoreTestLocation } from "../../../src/supervisor/backup/restore-test-manager.ts";
 import { PostgresFarm, type TestServer } from "../postgres/postgres-farm.ts";
 import { until } from "../until.ts";
 

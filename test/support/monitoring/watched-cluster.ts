@@ -1,6 +1,6 @@
 /** Three members' views of one cluster state with the real rules, for the loops of `src/agent/monitoring`. m1 is primary. */
 
-import type { ThisMember } from "../../../src/agent/own-member.ts";
+import type { ThisMember } from "../../../src/agent/this-member.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import type { Consensus, StoredEvent } from "../../../src/cluster/consensus.ts";

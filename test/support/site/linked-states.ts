@@ -6,7 +6,7 @@ import type { Change } from "../../../src/cluster/command.ts";
 import type { ServerLimits } from "../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../src/cluster/parameters/parameter-rules.ts";
 import { siteOf } from "../../../src/cluster/site/exchange.ts";
-import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
+import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { M1, reignOf, stateOf } from "../../unit/api/fixture.ts";
 import { commandOf, stateAfter } from "../applied-commands.ts";

@@ -2,17 +2,17 @@
 import type { ClusterId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import type {
-  SourceHistory,
-  SourcePrimary,
-  StandbyClusterState,
-} from "../../../src/cluster/site/following.ts";
 import {
   type HandoverOffer,
   type Link,
   NO_SITE_DECISIONS,
   type SiteReport,
 } from "../../../src/cluster/site/link.ts";
+import type {
+  SourceHistory,
+  SourcePrimary,
+  StandbyClusterState,
+} from "../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { clusterState, epoch, id, lsn, NOW_MS, SYSTEM, timeline } from "../situation.ts";
 

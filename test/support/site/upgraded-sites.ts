@@ -2,7 +2,7 @@
 import { defined } from "../../../src/base/assert.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { UpgradeAdvance } from "../../../src/cluster/major-upgrade/upgrade-changes.ts";
-import { siteReportOf } from "../../../src/cluster/site/followed-reign.ts";
+import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { epoch, id, lsn } from "../situation.ts";
 import { changed, firstSite, secondSite } from "./site-situation.ts";

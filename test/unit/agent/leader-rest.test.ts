@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { LeaderIdleTimer } from "../../../src/agent/leader-loop.ts";
-import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/timeouts.ts";
 import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";

@@ -42,7 +42,7 @@ function local(report: SupervisorReport | Error, probe: ProbedStatus = standby()
       onEvent: () => () => {},
     },
     probe: {
-      look: async () => probe,
+      readStatus: async () => probe,
       provision: async () => {},
       unblockReplay: async () => {},
       endClients: async () => [],

@@ -115,7 +115,7 @@ class Member {
         onEvent: () => () => {},
       },
       probe: {
-        look: async () => (isPrimary ? probed : standby()),
+        readStatus: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
         unblockReplay: async () => {},
         endClients: async () => [],

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { StreamWatch } from "../../../src/agent/replication/stream-watch.ts";
-import { failureTimeoutsOf } from "../../../src/cluster/failover/patience.ts";
+import { failureTimeoutsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { StandbyStatus } from "../../../src/cluster/observation.ts";
 import { clusterState, lsn, standby } from "../../support/situation.ts";
 

@@ -18,7 +18,7 @@ import type { ExistingServer } from "../../../src/cluster/adopt/existing-server.
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Command, Outcome } from "../../../src/cluster/command.ts";
 import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../../../src/cluster/consensus.ts";
-import type { DivergedWal } from "../../../src/cluster/failover/fork.ts";
+import type { DivergedWal } from "../../../src/cluster/failover/diverged-wal.ts";
 import type { AnswerOf, HostMethod, RequestOf } from "../../../src/cluster/host-calls.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import { WalTimes } from "../../../src/cluster/monitoring/wal-times.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { answerSealed, resolveAddresses } from "../../../src/bootstrap/question-line.ts";
 import { Seal } from "../../../src/bootstrap/sealed.ts";
+import { answerSealed, resolveAddresses } from "../../../src/bootstrap/sealed-questions.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const SECRET = "a secret that all hosts share";

@@ -10,7 +10,10 @@ import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
 import { BY_PREFERRED_ZONE } from "../../../src/cluster/failover/placement.ts";
 import { WINDOW_AUTHOR } from "../../../src/cluster/members/window.ts";
 import { BACKUP_PHASE_PREFIX } from "../../../src/cluster/replication/backup-clone.ts";
-import { PHASE_AWAITING_CHECKPOINT, PHASE_LISTING_FILES } from "../../../src/cluster/replication/copies.ts";
+import {
+  PHASE_AWAITING_CHECKPOINT,
+  PHASE_LISTING_FILES,
+} from "../../../src/cluster/replication/copy-status.ts";
 import { EXITS_AT_START_PREFIX } from "../../../src/cluster/status/start-failure.ts";
 
 test.each([

@@ -7,7 +7,7 @@ import {
   type LeadershipTransferView,
   type MemberHealthReport,
   TRANSFER_COOLDOWN_MS,
-} from "../../../src/consensus/leadership/hand-over.ts";
+} from "../../../src/consensus/leadership/decide-transfer.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { M1, M2 } from "../store/sample.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
-import { TRANSFER_COOLDOWN_MS } from "../../../src/consensus/leadership/hand-over.ts";
+import { TRANSFER_COOLDOWN_MS } from "../../../src/consensus/leadership/decide-transfer.ts";
 import { LeaderWatch, type LeaderWatchPorts } from "../../../src/consensus/leadership/leader-watch.ts";
 import type { HashReport } from "../../../src/consensus/status/compare-hashes.ts";
 import type { NodeStatus } from "../../../src/raft/node.ts";

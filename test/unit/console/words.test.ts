@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { quoteShellArgument } from "../../../src/cluster/replication/slot-advice.ts";
-import { renderSpan, splitAdvice } from "../../../src/console/parts/words.ts";
+import { renderSpan, splitAdvice } from "../../../src/console/parts/format-text.ts";
 
 test.each([
   [-5, "0 s"],

@@ -8,7 +8,7 @@ import {
   newSpecWatch,
   type SpecObservation,
 } from "../../../src/decision/kubernetes/decide-spec-wait.ts";
-import { isUnreadyForPooler } from "../../../src/decision/kubernetes/pooler-out.ts";
+import { isUnreadyForPooler } from "../../../src/decision/kubernetes/pooler-readiness.ts";
 import { clusterState, clusterView, id, standby } from "../../support/situation.ts";
 
 /** By ordinal. `O`: outdated, `N`: of the new template; a small letter is down. `-`: missing. */

@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import { ScrapeWatch } from "../../../src/agent/monitoring/scrape-watch.ts";
 import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
-import type { StandbyClusterState } from "../../../src/cluster/site/following.ts";
 import type { Link } from "../../../src/cluster/site/link.ts";
+import type { StandbyClusterState } from "../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { productionGaps } from "../../../src/decision/monitoring/production-lacks.ts";
+import { productionGaps } from "../../../src/decision/monitoring/production-gaps.ts";
 import { clusterState, primary, status } from "../../support/situation.ts";
 
 const BARE = clusterState({ featureLevel: 7 });

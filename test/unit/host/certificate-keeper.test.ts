@@ -7,8 +7,8 @@ import type { RoleCertificate } from "../../../src/cluster/roles/role-certificat
 import {
   type CertificateConsumer,
   CertificateManager,
-} from "../../../src/host/identity/certificate-keeper.ts";
-import { CustomCertificateFiles } from "../../../src/host/identity/own-certificate.ts";
+} from "../../../src/host/identity/certificate-manager.ts";
+import { CustomCertificateFiles } from "../../../src/host/identity/custom-certificate.ts";
 import {
   certificatesIn,
   createAuthority,

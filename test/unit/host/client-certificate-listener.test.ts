@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import type { PresentedCertificate } from "../../../src/api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../../src/api/identity/presented-certificate.ts";
 import type { Api } from "../../../src/api/server/create-api.ts";
 import type { TlsMaterial } from "../../../src/api/server/listen-api.ts";
 import type { Log } from "../../../src/base/log.ts";

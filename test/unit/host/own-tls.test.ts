@@ -2,16 +2,19 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { customTlsProblems, revocationListProblems } from "../../../src/agent/identity/own-tls-problems.ts";
+import {
+  customTlsProblems,
+  revocationListProblems,
+} from "../../../src/agent/identity/custom-tls-problems.ts";
 import {
   whyDeferClientCas,
   whyDeferServerCertificate,
-} from "../../../src/agent/identity/own-tls-validity.ts";
+} from "../../../src/agent/identity/custom-tls-validity.ts";
 import { describeDifferentRoots } from "../../../src/api/identity/describe-own-tls.ts";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { Result } from "../../../src/base/result.ts";
-import { type CustomTls, NO_CUSTOM_TLS } from "../../../src/cluster/identity/own-tls.ts";
+import { type CustomTls, NO_CUSTOM_TLS } from "../../../src/cluster/identity/custom-tls.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
 import { readClientCas, readServerCertificate } from "../../../src/host/custom-tls/files.ts";
 import { renderConninfo } from "../../../src/postgres/conninfo.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parseMemberConfig } from "../../../src/config/config.ts";
+import { ListenLocations, whyNotRelocate } from "../../../src/host/members/listen-locations.ts";
 import { addressesToRecord } from "../../../src/host/members/membership.ts";
-import { ListenLocations, whyNotRelocate } from "../../../src/host/members/server-place.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const KNOWN = { apiAddress: "10.0.0.1:8008", peerAddress: "10.0.0.1:8009", postgresAddress: "10.0.0.1:5432" };

@@ -14,7 +14,7 @@ import { LoopDriver, SideLoops } from "../../../src/agent/side-loops.ts";
 import { HealthRelay } from "../../../src/agent/status/health-relay.ts";
 import type { ApiListener } from "../../../src/api/server/listen-api.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
-import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/patience.ts";
+import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { MemberConfig } from "../../../src/config/config.ts";
 import { Notifier } from "../../../src/host/monitoring/notifier.ts";
 import { declareLoops } from "../../../src/main/loops.ts";

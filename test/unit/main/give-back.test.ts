@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { releaseMemoryWhenIdle } from "../../../src/main/process/give-back.ts";
+import { releaseMemoryWhenIdle } from "../../../src/main/process/release-memory.ts";
 import { watchRequestLoad } from "../../../src/main/process/request-load.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 

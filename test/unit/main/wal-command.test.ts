@@ -8,7 +8,10 @@ import { directoryCommands, quoted } from "../../../src/cluster/backup/archive-s
 import { isWalCommand, runWal } from "../../../src/main/wal-command.ts";
 import { createArchiveMarker, removeArchiveMarker } from "../../../src/postgres/backup/directory-archive.ts";
 import { shellArchiveCommands } from "../../../src/postgres/backup/shell-archive.ts";
-import { linkGuacamoleExecutable, pathWithGuacamole } from "../../../src/supervisor/process/own-program.ts";
+import {
+  linkGuacamoleExecutable,
+  pathWithGuacamole,
+} from "../../../src/supervisor/process/executable-link.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const NAME = "000000010000000000000007";

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn } from "../../../src/base/lsn.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
-import { completeTimelineStartSegments } from "../../../src/postgres/backup/begun-segments.ts";
+import { completeTimelineStartSegments } from "../../../src/postgres/backup/timeline-start-segments.ts";
 import { WalStream } from "../../support/wal-stream.ts";
 
 const PAGE = 8_192;

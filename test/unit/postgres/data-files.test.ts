@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PostgresConfig } from "../../../src/config/config.ts";
-import { examineFormerService } from "../../../src/doctor/former-ways.ts";
+import { examineFormerService } from "../../../src/doctor/former-service.ts";
 import {
   baseFilesOf,
   installBaseFiles,
@@ -23,7 +23,7 @@ import {
 import { guardPointerOf, isDataGuarded, writeGuard } from "../../../src/postgres/adopt/start-guard.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { createDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
-import { StartGuardManager } from "../../../src/supervisor/former-service/guard-keeper.ts";
+import { StartGuardManager } from "../../../src/supervisor/former-service/start-guard-manager.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { stateOf } from "../api/fixture.ts";

@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { listDivergedWal, segmentRunsOf } from "../../../src/postgres/failover/forks.ts";
+import { listDivergedWal, segmentRunsOf } from "../../../src/postgres/failover/diverged-wal.ts";
 import { archiveDivergedWal } from "../../../src/postgres/replication/rewind.ts";
 import { samplesOf } from "../../../src/postgres/site/compare-with-source.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";

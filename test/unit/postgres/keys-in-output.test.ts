@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { runArchiveCommand } from "../../../src/postgres/backup/run-archive-command.ts";
-import { failureMessagesOf } from "../../../src/postgres/parameters/try-config.ts";
+import { failureMessagesOf } from "../../../src/postgres/parameters/validate-config.ts";
 import { verbatim, wording } from "../../support/wording/wording.ts";
 
 test("what a failed archive_command says is in PostgreSQL's log only", async () => {

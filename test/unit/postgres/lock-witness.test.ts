@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { REPLICATION_ROLE } from "../../../src/cluster/hba/hba-own.ts";
 import type { ProbeRow } from "../../../src/postgres/probe-query.ts";
-import { completeProbeRow, type LockFreeProbeRow } from "../../../src/postgres/status/lock-witness.ts";
+import { completeProbeRow, type LockFreeProbeRow } from "../../../src/postgres/status/lock-free-queries.ts";
 
 test("a standby that connects while catalogs are locked is no rival of its own name", () => {
   const row = {

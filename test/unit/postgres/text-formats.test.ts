@@ -7,7 +7,7 @@ import type { Lsn } from "../../../src/base/lsn.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
 import { quoteConninfoValue } from "../../../src/cluster/conninfo-value.ts";
 import { parseControlData } from "../../../src/postgres/control-data.ts";
-import { parseDivergedWalName, parseTransaction } from "../../../src/postgres/failover/forks.ts";
+import { parseDivergedWalName, parseTransaction } from "../../../src/postgres/failover/diverged-wal.ts";
 import {
   AutoConfWatch,
   cleanAutoConf,
@@ -18,7 +18,7 @@ import {
   checkSharedMemory,
   failureMessagesOf,
   whyTooFewHugePages,
-} from "../../../src/postgres/parameters/try-config.ts";
+} from "../../../src/postgres/parameters/validate-config.ts";
 import { parseCopyProgress } from "../../../src/postgres/replication/clone.ts";
 import { mayWorkInOtherDatabase } from "../../../src/postgres/replication/rewind.ts";
 import { parseServerVersion } from "../../../src/postgres/versions.ts";

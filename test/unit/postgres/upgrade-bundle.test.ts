@@ -21,7 +21,7 @@ import {
   linkCarriedOverEntries,
   moveCarriedOverEntries,
   removeCarriedOverLinks,
-} from "../../../src/postgres/major-upgrade/own-entries.ts";
+} from "../../../src/postgres/major-upgrade/carried-over-entries.ts";
 import { relink } from "../../../src/postgres/major-upgrade/relink.ts";
 import { wording } from "../../support/wording/wording.ts";
 

@@ -11,7 +11,7 @@ import {
   restoreCommonWal,
 } from "../../../src/postgres/replication/common-wal.ts";
 import { ASIDE_PREFIX } from "../../../src/postgres/wal/spare-segments.ts";
-import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal/wal-held.ts";
+import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal/wal-range.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
 const lsn = (segment: number, offset = 0) => (segment * FORM.segmentBytes + offset) as Lsn;

@@ -111,7 +111,7 @@ const NOT_STORED: Readonly<Record<string, readonly string[]>> = {
   "the rules only compare or count them": [
     "cluster/backup/drill.ts",
     "cluster/major/former-archives.ts",
-    "cluster/replication/left-slots.ts",
+    "cluster/replication/leftover-slots.ts",
   ],
 };
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import { openDatabase, type StoreDatabase } from "../../../src/store/database.ts";
-import { STATE_LOCATION } from "../../../src/store/encrypted-places.ts";
+import { STATE_LOCATION } from "../../../src/store/encrypted-locations.ts";
 import { recomputeChecksums } from "../../../src/store/row-checksum.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { readStateText } from "../../../src/store/state-row.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { PromotionRecord } from "../../../src/supervisor/failover/promotion-mark.ts";
+import { PromotionRecord } from "../../../src/supervisor/failover/promotion-record.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
 import { Programs } from "../../../src/supervisor/programs.ts";

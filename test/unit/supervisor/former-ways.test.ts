@@ -18,7 +18,7 @@ import {
   hazardsForRoot,
   remainingStartHazards,
 } from "../../../src/cluster/adopt/former-starts.ts";
-import { planFormerStarts } from "../../../src/cluster/adopt/former-ways.ts";
+import { planFormerStarts } from "../../../src/cluster/adopt/plan-former-starts.ts";
 import {
   formerConfigurationsOf,
   giveToDebian,
@@ -27,10 +27,6 @@ import {
 import { isGuarded } from "../../../src/postgres/adopt/start-guard.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { quoteSetting } from "../../../src/postgres/parameters/render-config.ts";
-import {
-  completeDisabling,
-  recordFormerStartMethods,
-} from "../../../src/supervisor/former-service/closing.ts";
 import {
   disableConfiguration,
   enableStartConf,
@@ -41,9 +37,13 @@ import {
   debianFilesStamp,
   debianPurgeRisks,
   protectFromDebianPurge,
-} from "../../../src/supervisor/former-service/debians-reach.ts";
+} from "../../../src/supervisor/former-service/debian-purge.ts";
+import {
+  completeDisabling,
+  recordFormerStartMethods,
+} from "../../../src/supervisor/former-service/disable-start-methods.ts";
+import { readSettings } from "../../../src/supervisor/former-service/foreign-files.ts";
 import { managerCommandOf, mayManage } from "../../../src/supervisor/former-service/manager-command.ts";
-import { readSettings } from "../../../src/supervisor/former-service/others-files.ts";
 import { formerUnitsIn, type UnitCriteria } from "../../../src/supervisor/former-service/units.ts";
 import { findLockHolder } from "../../../src/supervisor/process/lock-holder.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Clock } from "../../../src/base/clock.ts";
 import { checkpointUntilShort } from "../../../src/postgres/checkpoint.ts";
-import { bytesMovedBy, hasAdvanced } from "../../../src/supervisor/process/headway-watch.ts";
+import { bytesMovedBy, hasAdvanced } from "../../../src/supervisor/process/progress-watch.ts";
 
 test.each([
   ["writes between two sleeps", "S", { state: "S", bytes: 1e6, waits: 9 }, true, true],

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
-import { killLeftoverProgram, recordProgram } from "../../../src/supervisor/process/left-program.ts";
+import { killLeftoverProgram, recordProgram } from "../../../src/supervisor/process/leftover-program.ts";
 import { workingDirectoryOf } from "../../../src/system/own-processes.ts";
 import { until } from "../../support/until.ts";
 

@@ -7,7 +7,7 @@ import {
   moveReportedRecords,
   readLocalAccessRecords,
   writeLocalAccessRecord,
-} from "../../../src/supervisor/roles/local-trace.ts";
+} from "../../../src/supervisor/roles/local-access-records.ts";
 
 let root: string;
 let directory: string;

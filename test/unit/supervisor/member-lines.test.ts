@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MemberConnections } from "../../../src/supervisor/socket/member-lines.ts";
+import { MemberConnections } from "../../../src/supervisor/socket/member-connections.ts";
 
 describe("the connection that speaks for a member", () => {
   test("is that of the newest member process, from its first request on", () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
-import { PROBE_UPSTREAM_MS_MAX } from "../../../src/postgres/replication/try-upstream.ts";
+import { PROBE_UPSTREAM_MS_MAX } from "../../../src/postgres/replication/probe-upstream.ts";
 import { ask } from "../../../src/supervisor/socket/ask.ts";
 import { connectSupervisor } from "../../../src/supervisor/socket/client.ts";
 import { LineFraming } from "../../../src/supervisor/socket/line-framing.ts";

@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { raiseInAutoConf } from "../../../src/supervisor/parameters/kept-wal.ts";
+import { raiseInAutoConf } from "../../../src/supervisor/parameters/wal-keep-size.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-altered-"));
 afterAll(() => rmSync(root, { recursive: true, force: true }));

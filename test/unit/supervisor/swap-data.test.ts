@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeData } from "../../../src/supervisor/replication/clone-room.ts";
+import { removeData } from "../../../src/supervisor/replication/clone-space.ts";
 import { type DataSwap, swapData } from "../../../src/supervisor/swap-data.ts";
 import { wording } from "../../support/wording/wording.ts";
 

@@ -4,8 +4,8 @@
  */
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { holdRemedyOf } from "../../../../src/decision/hold-remedies.ts";
 import { isReason } from "../../../../src/decision/reasons.ts";
-import { holdRemedyOf } from "../../../../src/decision/ways-out.ts";
 import type { Group } from "../group.ts";
 import { type Host, isAlive } from "../host.ts";
 import type { World } from "../world.ts";

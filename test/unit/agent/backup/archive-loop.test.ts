@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { ArchiveLoop } from "../../../../src/agent/backup/archive-loop.ts";
 import type { SupervisorPort } from "../../../../src/agent/ports.ts";
 import type { ArchiverReport, RecordedArchive } from "../../../../src/cluster/backup/archive.ts";
-import type { StandbyClusterState } from "../../../../src/cluster/site/following.ts";
+import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import { answering } from "../../../support/answering.ts";
 import { ownMember } from "../../../support/own-member.ts";
 import { clusterState, observation, standby } from "../../../support/situation.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { DeliveryLoop } from "../../../../src/agent/monitoring/delivery-loop.ts";
 import { EventQueue } from "../../../../src/agent/monitoring/event-queue.ts";
 import { MajorityWatch } from "../../../../src/agent/monitoring/majority-watch.ts";
-import { snapshotOf } from "../../../../src/agent/own-member.ts";
+import { snapshotOf } from "../../../../src/agent/this-member.ts";
 import { describeFailingReceivers } from "../../../../src/api/monitoring/describe-receivers.ts";
 import {
   isChosen,

@@ -11,9 +11,9 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { snapshotOf } from "../../../../src/agent/own-member.ts";
 import { DeallocateWatch } from "../../../../src/agent/pooler/deallocate-watch.ts";
 import { LogFollower, READ_BYTES_MAX } from "../../../../src/agent/pooler/log-follower.ts";
+import { snapshotOf } from "../../../../src/agent/this-member.ts";
 import { adviceOnUnwatched, describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";

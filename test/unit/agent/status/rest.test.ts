@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { PrimaryWatch } from "../../../../src/agent/failover/primary-watch.ts";
 import { EMPTY_LOCAL_STATUS, type LocalStatus } from "../../../../src/agent/local-status.ts";
 import { IdleCheckSchedule } from "../../../../src/agent/status/health-checks.ts";
-import { IdleWatch } from "../../../../src/agent/status/rest-watch.ts";
+import { IdleWatch } from "../../../../src/agent/status/idle-watch.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../../src/cluster/consensus.ts";

@@ -13,7 +13,7 @@ import type { AuditPageDocument, AuditRecordDocument } from "../../../../src/api
 import type { Origin } from "../../../../src/api/http/access.ts";
 import type { ApiPorts } from "../../../../src/api/http/ports.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import type { PresentedCertificate } from "../../../../src/api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../../../src/api/identity/presented-certificate.ts";
 import type { Api } from "../../../../src/api/server/create-api.ts";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";

@@ -4,9 +4,9 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import type { AuditPageDocument } from "../../../../src/api/history/event-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClientCertificatesRequest } from "../../../../src/api/identity/client-certificate-documents.ts";
-import type { PresentedCertificate } from "../../../../src/api/identity/shown-certificate.ts";
+import type { PresentedCertificate } from "../../../../src/api/identity/presented-certificate.ts";
 import type { SpecHistoryDocument } from "../../../../src/api/spec/spec-documents.ts";
-import { readClientCertificate } from "../../../../src/peer/shown-certificate.ts";
+import { readClientCertificate } from "../../../../src/peer/client-certificate.ts";
 import {
   ClientAuthority,
   type Issued,

@@ -9,7 +9,7 @@ import type { DivergedWalDocument, MemberDocument } from "../../../../src/api/me
 import type { JoinTokenDocument } from "../../../../src/api/members/setup-documents.ts";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
-import type { DivergedWal } from "../../../../src/cluster/failover/fork.ts";
+import type { DivergedWal } from "../../../../src/cluster/failover/diverged-wal.ts";
 import { verbatim } from "../../../support/wording/wording.ts";
 import {
   request as ask,

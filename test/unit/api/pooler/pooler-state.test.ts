@@ -4,7 +4,7 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import { defined } from "../../../../src/base/assert.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { HEALTH_CHECKS } from "../../../../src/cluster/status/health.ts";
-import { viewWithoutMember } from "../../../../src/supervisor/status/view-alone.ts";
+import { viewWithoutMember } from "../../../../src/supervisor/status/view-without-member.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,

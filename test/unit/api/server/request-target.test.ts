@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { targetOf } from "../../../../src/api/server/request-watch.ts";
+import { targetOf } from "../../../../src/api/server/request-auditor.ts";
 
 const target = (url: string) => {
   const { pathname, search } = targetOf(url);

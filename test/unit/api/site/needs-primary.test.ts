@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { StandbyClusterState } from "../../../../src/cluster/site/following.ts";
+import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import {
   ADMIN,
   applyCommands,

@@ -6,8 +6,8 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn, Position } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import type { SourceHost, StandbyClusterState } from "../../../../src/cluster/site/following.ts";
-import type { SourceProbeHistory } from "../../../../src/cluster/site/sightings.ts";
+import type { SourceProbeHistory } from "../../../../src/cluster/site/source-probe-history.ts";
+import type { SourceHost, StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,

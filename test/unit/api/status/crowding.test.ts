@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
-import { describeResourceContention } from "../../../../src/api/status/describe-crowding.ts";
+import { describeResourceContention } from "../../../../src/api/status/describe-contention.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { type ConnectionUsage, shortagesOf } from "../../../../src/cluster/status/crowding.ts";
+import { type ConnectionUsage, shortagesOf } from "../../../../src/cluster/status/connection-shortage.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import {
   capacityClaimsOn,
   decideEvictions,
   memberRefusedForCapacity,
-} from "../../../../src/decision/replication/make-room.ts";
+} from "../../../../src/decision/replication/decide-evictions.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 

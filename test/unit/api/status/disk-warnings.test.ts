@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import type { LowDisk } from "../../../../src/cluster/status/disk-room.ts";
+import type { LowDisk } from "../../../../src/cluster/status/disk-space.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";

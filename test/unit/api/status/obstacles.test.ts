@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { adviceOnAlterSystem } from "../../../../src/api/parameters/describe-altered.ts";
+import { adviceOnAlterSystem } from "../../../../src/api/parameters/describe-alter-system.ts";
 import { describeLostSlots } from "../../../../src/api/replication/describe-lost-slots.ts";
 import { describeObstacles, remedyForObstacles } from "../../../../src/api/status/describe-obstacles.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";

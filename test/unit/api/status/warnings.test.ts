@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { describeForeignTimeline } from "../../../../src/api/backup/describe-archive.ts";
-import { describeRetainedData } from "../../../../src/api/members/describe-kept-data.ts";
+import { describeRetainedData } from "../../../../src/api/members/describe-retained-data.ts";
 import { describeAdvice, describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";

@@ -7,7 +7,7 @@ import {
   decryptState,
   encryptState,
   publicKeyOf,
-} from "../../../../src/api/backup/sealed-state.ts";
+} from "../../../../src/api/backup/encrypted-state.ts";
 import { readKeyFile, writeKeyFile, writeKeyPair } from "../../../../src/cli/backup/key-file.ts";
 import { keyIdsOfFile, stateFileName } from "../../../../src/cluster/backup/state-keys.ts";
 import { wording } from "../../../support/wording/wording.ts";

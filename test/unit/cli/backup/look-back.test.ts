@@ -5,7 +5,7 @@ import type {
   FoundChange,
   SearchOrCopyQuestion,
   SearchOrCopyReport,
-} from "../../../../src/cluster/backup/look-back.ts";
+} from "../../../../src/cluster/backup/search-or-copy.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { unknownKindMessage } from "../../../../src/supervisor/socket/protocol.ts";
 import {

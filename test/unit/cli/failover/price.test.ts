@@ -1,12 +1,12 @@
 /** The price of planned changes, from the facts of the hosts through the routes to the command line. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { ExplanationDocument } from "../../../../src/api/failover/failover-documents.ts";
+import type { ImpactDocument } from "../../../../src/api/http/impact-document.ts";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
-import type { ImpactDocument } from "../../../../src/api/http/price-document.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderExplanation } from "../../../../src/cli/failover/failover-commands.ts";
-import { describeImpact } from "../../../../src/cluster/failover/price.ts";
+import { describeImpact } from "../../../../src/cluster/failover/impact.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { planCertificates } from "../../../../src/cluster/adopt/certificates.ts";
 import type { Adoption, AdoptionHost } from "../../../../src/cluster/adopt/host.ts";
 import type { FormerTls } from "../../../../src/cluster/adopt/tls-facts.ts";
-import type { CustomTlsInUse } from "../../../../src/cluster/identity/own-tls.ts";
+import type { CustomTlsInUse } from "../../../../src/cluster/identity/custom-tls.ts";
 import { NO_TLS, setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
-import { dataRequirementsOf, planPrerequisites } from "../../../../src/cluster/adopt/equipment.ts";
 import type { ExistingParameter } from "../../../../src/cluster/adopt/existing-server.ts";
 import type { Adoption, PlannedHostSettings } from "../../../../src/cluster/adopt/host.ts";
 import { planParameters } from "../../../../src/cluster/adopt/parameters.ts";
+import { dataRequirementsOf, planPrerequisites } from "../../../../src/cluster/adopt/prerequisites.ts";
 import { differingNames } from "../../../../src/supervisor/adopt/environment.ts";
 import { readPrerequisites } from "../../../../src/supervisor/adopt/host-facts.ts";
 import { setting } from "../../../support/adopt/host-facts.ts";

@@ -2,7 +2,6 @@
 import { describe, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { planDurability } from "../../../../src/cluster/adopt/durability.ts";
-import { planUpstreamsAndDelays } from "../../../../src/cluster/adopt/following.ts";
 import type { Adoption, HostFacts } from "../../../../src/cluster/adopt/host.ts";
 import type { PatroniFacts } from "../../../../src/cluster/adopt/patroni/facts.ts";
 import { planPatroni } from "../../../../src/cluster/adopt/patroni/plan.ts";
@@ -13,6 +12,7 @@ import {
   type Section,
 } from "../../../../src/cluster/adopt/patroni/read.ts";
 import type { ReplicationFacts, Sender } from "../../../../src/cluster/adopt/replication-facts.ts";
+import { planUpstreamsAndDelays } from "../../../../src/cluster/adopt/upstreams-and-delays.ts";
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec/spec.ts";
 import { setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";

@@ -1,7 +1,7 @@
 /** Each row of the table in `docs/limits.md`, switched on in both orders. Commands, routes and specs all end in the changes that are tried here. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { CustomTlsManager } from "../../../../src/agent/identity/own-tls-keeper.ts";
+import { CustomTlsManager } from "../../../../src/agent/identity/custom-tls-manager.ts";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { describePoolerProblems } from "../../../../src/api/pooler/describe-pooler.ts";
 import { requireSharedPassword } from "../../../../src/api/site/link-follow.ts";
@@ -12,15 +12,15 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import { asDrill, partsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
-import { NO_CUSTOM_TLS } from "../../../../src/cluster/identity/own-tls.ts";
+import { NO_CUSTOM_TLS } from "../../../../src/cluster/identity/custom-tls.ts";
 import { objectionsTo } from "../../../../src/cluster/major-upgrade/judge-checks.ts";
 import type { UpgradePlan } from "../../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { ruleNotices } from "../../../../src/cluster/pooler/rule-notices.ts";
 import { siteOf } from "../../../../src/cluster/site/exchange.ts";
-import type { Source } from "../../../../src/cluster/site/following.ts";
 import { judgeSource } from "../../../../src/cluster/site/judge-source.ts";
 import type { SourceFacts } from "../../../../src/cluster/site/source-facts.ts";
+import type { Source } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { chooseSource } from "../../../../src/decision/backup/choose-source.ts";
 import { draftUpgrade } from "../../../../src/decision/major-upgrade/draft-upgrade.ts";

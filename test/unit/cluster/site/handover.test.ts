@@ -4,8 +4,8 @@ import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { updateSiteAfterAppointment } from "../../../../src/cluster/site/apply-following.ts";
 import { siteOf } from "../../../../src/cluster/site/exchange.ts";
-import { FINGERPRINTS_MAX, historyWithFingerprints } from "../../../../src/cluster/site/following.ts";
 import { openOffer } from "../../../../src/cluster/site/link.ts";
+import { FINGERPRINTS_MAX, historyWithFingerprints } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
   appointment,

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
+import { withReport } from "../../../../src/cluster/site/link.ts";
 import {
   FINGERPRINTS_MAX,
   historyWithFingerprints,
   isSameHistory,
   sharedTimeline,
-} from "../../../../src/cluster/site/following.ts";
-import { withReport } from "../../../../src/cluster/site/link.ts";
+} from "../../../../src/cluster/site/standby-cluster.ts";
 import { history, OFFER, report } from "../../../support/site/site-situation.ts";
 import { timeline } from "../../../support/situation.ts";
 

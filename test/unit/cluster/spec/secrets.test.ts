@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { hidingRuleForCaller } from "../../../../src/api/parameters/hidden-from.ts";
+import { hidingRuleForCaller } from "../../../../src/api/parameters/hiding-rules.ts";
 import { describeBlame, describeChanges } from "../../../../src/api/spec/describe-versions.ts";
 import { describeSpec } from "../../../../src/api/spec/spec-body.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";

@@ -9,7 +9,7 @@ import type { Job, RestoreTestResult } from "../../../../src/cluster/backup/job-
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import type { StandbyClusterState } from "../../../../src/cluster/site/following.ts";
+import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideJob, gapOf, isJobPending } from "../../../../src/decision/backup/decide-job.ts";
 import { commandOf, refusal, stateAfter } from "../../../support/applied-commands.ts";

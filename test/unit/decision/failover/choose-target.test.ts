@@ -1,7 +1,7 @@
 /** Which obstacle counts on which occasion. */
 import { expect, test } from "bun:test";
 import { DEFAULT_TAGS, type Member } from "../../../../src/cluster/member.ts";
-import type { DatabaseProblem } from "../../../../src/cluster/status/database-troubles.ts";
+import type { DatabaseProblem } from "../../../../src/cluster/status/database-problems.ts";
 import { chooseTarget, type SwitchoverOccasion } from "../../../../src/decision/failover/choose-target.ts";
 import {
   clusterState,

@@ -7,8 +7,8 @@ import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spe
 import type { ClusterState, Fence } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
+import { HOLD_REMEDIES } from "../../../../src/decision/hold-remedies.ts";
 import { REASONS } from "../../../../src/decision/reasons.ts";
-import { HOLD_REMEDIES } from "../../../../src/decision/ways-out.ts";
 import {
   clusterState,
   clusterView,

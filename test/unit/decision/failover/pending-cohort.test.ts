@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { PrimaryStatus } from "../../../../src/cluster/observation.ts";
 import { formatSyncStandbys, isWritable } from "../../../../src/cluster/status/writable.ts";
-import { decideSyncStandbys } from "../../../../src/decision/failover/decide-cohort.ts";
+import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
 import {
   clusterState,
   clusterView,

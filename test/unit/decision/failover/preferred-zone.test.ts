@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../../src/cluster/failover/impact-facts.ts";
 import { failbackDelayedUntilMs, withFailback } from "../../../../src/cluster/failover/placement.ts";
-import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../../src/cluster/failover/price-facts.ts";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS, type MemberTags } from "../../../../src/cluster/member.ts";
 import type { ServerLimits } from "../../../../src/cluster/observation.ts";
@@ -17,7 +17,7 @@ import {
   IMPACT_RECHECK_MS,
   updateFailbackCandidates,
   whyNoFailback,
-} from "../../../../src/decision/failover/decide-return.ts";
+} from "../../../../src/decision/failover/decide-failback.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
 import {
   clusterState,

@@ -1,13 +1,13 @@
 /** Damaged pages, unresolved names and collation versions, in the choice of a primary and in the impact of a change. */
 import { describe, expect, test } from "bun:test";
-import { NO_IMPACT_FACTS } from "../../../../src/cluster/failover/price-facts.ts";
+import { NO_IMPACT_FACTS } from "../../../../src/cluster/failover/impact-facts.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { chooseTarget, type SwitchoverOccasion } from "../../../../src/decision/failover/choose-target.ts";
 import { LATE_MS_MAX } from "../../../../src/decision/failover/decide-schedule.ts";
-import { impactOf, type PlannedChange } from "../../../../src/decision/failover/price-of.ts";
+import { impactOf, type PlannedChange } from "../../../../src/decision/failover/impact.ts";
 import {
   clusterState,
   clusterView,

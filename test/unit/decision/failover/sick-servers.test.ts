@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { BY_PREFERRED_ZONE } from "../../../../src/cluster/failover/placement.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import type { DatabaseProblem } from "../../../../src/cluster/status/database-troubles.ts";
+import type { DatabaseProblem } from "../../../../src/cluster/status/database-problems.ts";
 import { refusesSomeReaders } from "../../../../src/cluster/status/fitness.ts";
 import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";

@@ -12,7 +12,7 @@ import {
   NO_OPERATION_WAITS,
   updateOperationWaits,
   waitedMs,
-} from "../../../../src/decision/members/waits-seen.ts";
+} from "../../../../src/decision/members/operation-waits.ts";
 import {
   clusterState,
   clusterView,

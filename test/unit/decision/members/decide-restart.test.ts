@@ -1,19 +1,19 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { err, ok } from "../../../../src/base/result.ts";
-import type { UnloggedTables } from "../../../../src/cluster/failover/price-facts.ts";
+import type { UnloggedTables } from "../../../../src/cluster/failover/impact-facts.ts";
 import type { PlannedRestart, RestartStep } from "../../../../src/cluster/members/restart.ts";
 import type { ServerLimits } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { IMPACT_AGE_MS_MAX } from "../../../../src/decision/failover/price-look.ts";
-import { plannedChangeOf } from "../../../../src/decision/members/asked-change.ts";
+import { IMPACT_AGE_MS_MAX } from "../../../../src/decision/failover/impact-checks.ts";
 import {
   IN_PLACE_RESTART_MS_MAX,
   LASTING_PROBLEM_MS_MIN,
 } from "../../../../src/decision/members/decide-restart.ts";
+import { plannedChangeOf } from "../../../../src/decision/members/requested-change.ts";
 import {
   clusterState,
   clusterView,

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { decideListening, type ListeningView } from "../../../../src/cluster/pooler/listening.ts";
-import { areRulesStale } from "../../../../src/cluster/pooler/shown-rules.ts";
+import { areRulesStale } from "../../../../src/cluster/pooler/published-rules.ts";
 import { judgeOtherPoolers, type OtherPoolersView } from "../../../../src/decision/pooler/other-poolers.ts";
 import { ALL_LOGINS, ReadOnlyWatch } from "../../../../src/supervisor/pooler/read-only-watch.ts";
 

@@ -7,7 +7,7 @@ import { RESTORE_LOSS_TEXT } from "../../../../src/cluster/backup/restore.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { decideSyncStandbys } from "../../../../src/decision/failover/decide-cohort.ts";
+import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { type Action, wait } from "../../../../src/decision/plan.ts";
 import {

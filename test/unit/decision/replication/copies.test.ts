@@ -8,7 +8,7 @@ import type { Log } from "../../../../src/base/log.ts";
 import {
   NO_SPACE_FOR_REWIND,
   PHASE_AWAITING_CHECKPOINT,
-} from "../../../../src/cluster/replication/copies.ts";
+} from "../../../../src/cluster/replication/copy-status.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { upstreamOf } from "../../../../src/decision/desired-settings.ts";
@@ -18,7 +18,7 @@ import {
   type RunningCopy,
   whyCopyUnwanted,
   whyStalled,
-} from "../../../../src/decision/replication/copy-ends.ts";
+} from "../../../../src/decision/replication/abort-copy.ts";
 import {
   cancelReinit,
   failReinit,

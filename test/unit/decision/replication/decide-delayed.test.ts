@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { type DelayedStatus, STAY_IN_PLACE_MS } from "../../../../src/cluster/replication/delayed-status.ts";
 import { DELAY_MS_MAX } from "../../../../src/cluster/replication/delays.ts";
-import { type DelayedStatus, STAY_IN_PLACE_MS } from "../../../../src/cluster/replication/late-status.ts";
 import { DEFAULT_SPEC, type Delay } from "../../../../src/cluster/spec/spec.ts";
 import {
   effectiveDelayOf,

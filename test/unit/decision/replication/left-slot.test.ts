@@ -7,11 +7,11 @@ import {
   leftoverSlotsOf,
   parsePublisherAccess,
   recordLeftoverSlot,
-} from "../../../../src/cluster/replication/left-slots.ts";
+} from "../../../../src/cluster/replication/leftover-slots.ts";
 import { subscriptionConninfoOf } from "../../../../src/cluster/replication/logical-replication.ts";
 import type { LeftoverSlot, PublisherSlot } from "../../../../src/cluster/replication/subscriptions.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { judgeLeftoverSlot } from "../../../../src/decision/replication/judge-left-slot.ts";
+import { judgeLeftoverSlot } from "../../../../src/decision/replication/judge-leftover-slot.ts";
 import { stateOf } from "../../api/fixture.ts";
 
 const ACCESS = {

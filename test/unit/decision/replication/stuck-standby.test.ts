@@ -1,6 +1,6 @@
 /** Standbys that will not replay any further by themselves, and a primary whose WAL files have vanished. */
 import { describe, expect, test } from "bun:test";
-import { ReplayStallWatch } from "../../../../src/agent/replication/standstill-watch.ts";
+import { ReplayStallWatch } from "../../../../src/agent/replication/replay-stall-watch.ts";
 import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";

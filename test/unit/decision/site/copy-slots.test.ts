@@ -5,7 +5,7 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { appliedPauseOriginOf } from "../../../../src/cluster/replication/paused-subscriptions.ts";
 import { SITE_SLOT } from "../../../../src/cluster/site/carried-slots.ts";
-import type { SourcePrimary } from "../../../../src/cluster/site/following.ts";
+import type { SourcePrimary } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";

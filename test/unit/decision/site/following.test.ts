@@ -5,7 +5,7 @@ import type {
   SourceStatus,
   WalComparison,
   WalComparisonResult,
-} from "../../../../src/cluster/site/following.ts";
+} from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";

@@ -1,7 +1,7 @@
 /** The limits that standbys share rise on the following site first, and its silence holds nothing up. */
 import { expect, test } from "bun:test";
 import type { PlannedRestart } from "../../../../src/cluster/members/restart.ts";
-import type { SiteLimits } from "../../../../src/cluster/site/trials.ts";
+import type { SiteLimits } from "../../../../src/cluster/site/readiness-results.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { awaitStandbyClusterLimits, decideRaiseLimits } from "../../../../src/decision/site/decide-limits.ts";

@@ -5,7 +5,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { ServerLimits, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
-import type { SourceStatus, StandbyClusterState } from "../../../../src/cluster/site/following.ts";
+import type { SourceStatus, StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideJob } from "../../../../src/decision/backup/decide-job.ts";

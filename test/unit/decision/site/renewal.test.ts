@@ -16,7 +16,7 @@ import {
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { decideRollbackWindow } from "../../../../src/decision/major-upgrade/decide-way-back.ts";
+import { decideRollbackWindow } from "../../../../src/decision/major-upgrade/decide-rollback-window.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 import {
   appointment,

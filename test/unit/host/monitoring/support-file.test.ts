@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
 import { maskedConfig } from "../../../../src/host/monitoring/host-sources.ts";
 import { supportFile } from "../../../../src/host/monitoring/support-file.ts";
-import { readLogFileTail } from "../../../../src/postgres/log-ends.ts";
+import { readLogFileTail } from "../../../../src/postgres/log-file-tails.ts";
 import { systemClock } from "../../../../src/system/system-clock.ts";
 import { wording } from "../../../support/wording/wording.ts";
 

@@ -10,7 +10,7 @@ import {
   announceCertificate,
   type CertificateStep,
 } from "../../../../src/decision/pooler/announce-certificate.ts";
-import { serverCertificateTrustOf } from "../../../../src/host/custom-tls/shown-trust.ts";
+import { serverCertificateTrustOf } from "../../../../src/host/custom-tls/server-certificate-trust.ts";
 import { CompanyCa } from "../../../support/identity/company-ca.ts";
 import { stateOf } from "../../api/fixture.ts";
 

@@ -1,0 +1,265 @@
+/**
+ * A loop on the Raft leader that enforces the desired state in the Helm chart's Secret. Once the cluster has
+ * data, it applies the chart's spec once for each change of that spec. It also removes the members that the
+ * chart no longer asks for.
+ */
+
+import { isRecord } from "../../base/records.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { type DesiredPods, type KubernetesProblem, podNamesOf } from "../../cluster/kubernetes/pod.ts";
+import { type ClusterSpec, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
+import type { Pause } from "../wakeable-loop.ts";
+import {
+  APPLIED_ANNOTATION,
+  APPLIED_TO_ANNOTATION,
+  desiredPodsIn,
+  recordVerdict,
+  specHashOf,
+  textIn,
+  VERDICT_ANNOTATION,
+} from "./chart-secret.ts";
+import { type KubernetesApi, type KubernetesObject, remedyForFailure } from "./kubernetes-port.ts";
+
+export interface ChartLoopOptions extends ThisMember {
+  readonly api: KubernetesApi;
+  readonly secretName: string;
+  /** Sends a request to this member's own API, with all rights. */
+  readonly asOwner: (
+    method: "POST" | "PUT" | "DELETE",
+    path: string,
+    body: object,
+  ) => Promise<Result<unknown, Refusal>>;
+  /** Parses a spec file and returns the part for this cluster. The error says what is wrong with the file. */
+  readonly readSpec: (text: string, cluster: string) => Promise<Result<ChartSpec, string>>;
+}
+
+type ChartSpec = {
+  readonly sections: object;
+  readonly hasPasswords: boolean;
+  readonly fromFiles?: string | undefined;
+};
+type Refusal = { readonly status: number; readonly why: string };
+type ChartProblem = Omit<KubernetesProblem, "about">;
+
+const CHECK_INTERVAL_MS = 5_000;
+/**
+ * The shorter interval while the cluster is scaling down, because the surplus pods wait for the removal of
+ * their members.
+ */
+const SHRINKING_INTERVAL_MS = 500;
+/**
+ * A refused spec is retried rarely, because each attempt may start a PostgreSQL to test the settings, and
+ * adds an entry to the audit trail.
+ */
+const SPEC_RETRY_MS = 60_000;
+/** The annotation that lists the sections of the spec that was applied last. */
+const SECTIONS_ANNOTATION = "guacamole/sections";
+
+export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
+  readonly name = "helm-chart";
+  readonly retryMs = CHECK_INTERVAL_MS;
+  #problems: readonly ChartProblem[] = [];
+  #hasLastReadFailed = false;
+  /** The sections that were applied, but that could not be recorded in the Secret's annotation yet. */
+  #unrecordedSections: readonly string[] = [];
+  #failedAttempt: {
+    readonly attempt: string;
+    readonly untilMs: number;
+    readonly problem: ChartProblem;
+  } | null = null;
+
+  get troubles(): readonly KubernetesProblem[] {
+    return isReadyLeader(this.options)
+      ? this.#problems.map((each) => ({ ...each, about: this.options.secretName }))
+      : [];
+  }
+
+  async turn(): Promise<Pause> {
+    if (!isReadyLeader(this.options)) {
+      [this.#problems, this.#failedAttempt, this.#unrecordedSections] = [[], null, []];
+      return { until: () => isReadyLeader(this.options) };
+    }
+    const secretResult = await this.options.api.get("Secret", this.options.secretName);
+    const hasPreviousReadFailed = this.#hasLastReadFailed;
+    this.#hasLastReadFailed = !secretResult.ok;
+    if (!secretResult.ok) {
+      const text = `guacamole cannot read the chart's Secret, so it would miss a change of the values 'spec' or 'members': ${secretResult.error.why}.`;
+      if (hasPreviousReadFailed) this.#reportProblems([{ text, hint: remedyForFailure(secretResult.error) }]);
+      return CHECK_INTERVAL_MS;
+    }
+    const pods = desiredPodsIn(secretResult.value);
+    const shrinkResult = pods.ok
+      ? await this.#removeSurplusMembers(pods.value, secretResult.value.metadata.namespace)
+      : {
+          isBusy: false,
+          troubles: [
+            {
+              text: `In the Secret ${this.options.secretName}, ${pods.error}.`,
+              hint: "Correct it: no member is removed until then.",
+            },
+          ],
+        };
+    const specProblem = await this.#applySpec(secretResult.value);
+    this.#reportProblems([...shrinkResult.troubles, ...(specProblem === null ? [] : [specProblem])]);
+    return shrinkResult.isBusy ? SHRINKING_INTERVAL_MS : CHECK_INTERVAL_MS;
+  }
+
+  async #removeSurplusMembers(
+    desiredPods: DesiredPods | null,
+    namespace: string,
+  ): Promise<{ readonly isBusy: boolean; readonly troubles: readonly ChartProblem[] }> {
+    if (desiredPods === null) return { isBusy: false, troubles: [] };
+    const snapshot = snapshotOf(this.options);
+    const step = decideShrink(snapshot, desiredPods);
+    const stuck = (why: string) => ({
+      isBusy: false,
+      troubles: [
+        {
+          text: `The chart asks for ${desiredPods.count} members, but the surplus members have not been removed: ${why}`,
+          hint: "guacamole retries automatically. Their volumes are kept, so scaling back up brings them back.",
+        },
+      ],
+    });
+    switch (step.reason) {
+      case "as-wanted":
+        return { isBusy: false, troubles: describeRemoved(snapshot.state, desiredPods, namespace) };
+      case "under-way":
+        return { isBusy: true, troubles: [] };
+      case "too-few-left":
+        return stuck(`${step.lacking.join(", ")} must first join the cluster and get a copy of the data.`);
+      case "primary-surplus": {
+        const refusals: string[] = [];
+        for (const to of step.successors) {
+          const response = await this.options.asOwner("POST", "/v1/switchover", { to });
+          if (response.ok) return { isBusy: true, troubles: [] };
+          refusals.push(response.error.why);
+        }
+        return stuck(`one of them is the primary. ${refusals[0]}`);
+      }
+      case "surplus": {
+        const response = await this.options.asOwner("DELETE", `/v1/members/${step.name}`, {});
+        return response.ok ? { isBusy: true, troubles: [] } : stuck(response.error.why);
+      }
+    }
+  }
+
+  /**
+   * Applies the chart's spec unless the Secret is annotated as applied, and returns the problem if there is
+   * one. The annotation is written conditionally, so it never covers a newer spec that arrived meanwhile.
+   */
+  async #applySpec(secret: KubernetesObject): Promise<ChartProblem | null> {
+    const { consensus, clock, log } = this.options;
+    // Until the cluster has data, the `Bootstrapper` applies the chart's spec like a spec file.
+    if (consensus.state.systemIdentifier === null) return null;
+    const text = textIn(secret, "spec.yaml");
+    const { metadata } = secret;
+    const previousSections = [
+      ...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []),
+      ...this.#unrecordedSections,
+    ];
+    if (text === null && previousSections.length === 0) return null;
+    const specHash = specHashOf(consensus.state.clusterId, secret);
+    if (metadata.annotations?.[APPLIED_ANNOTATION] === specHash && this.#unrecordedSections.length === 0)
+      return null;
+    // Some specs need a primary, so the timeline is part of the key: a refused spec is retried immediately
+    // once a primary is promoted.
+    const attemptKey = `${specHash} ${consensus.state.reign?.lineage?.timeline}`;
+    if (this.#failedAttempt?.attempt === attemptKey && clock.nowMs() < this.#failedAttempt.untilMs)
+      return this.#failedAttempt.problem;
+    const retryAfter = (pauseMs: number, problem: ChartProblem) => {
+      this.#failedAttempt = { attempt: attemptKey, untilMs: clock.nowMs() + pauseMs, problem };
+      return problem;
+    };
+    const applied = await this.#putSpec(text, previousSections);
+    if (!applied.ok && applied.error.status < 500)
+      await recordVerdict(this.options, secret, applied.error.why);
+    if (!applied.ok)
+      return applied.error.status >= 500
+        ? retryAfter(CHECK_INTERVAL_MS, {
+            text: `The chart's spec may not be applied yet: ${applied.error.why}`,
+            hint: "guacamole retries automatically.",
+          })
+        : retryAfter(SPEC_RETRY_MS, {
+            text: `The chart's spec is refused: ${applied.error.why}`,
+            hint: "Nothing of it was applied, and it is tried again each minute. If it is wrong, correct the value 'spec', and run 'helm upgrade'.",
+          });
+    log.info("kubernetes.spec-applied", { secret: this.options.secretName });
+    const annotations = {
+      ...metadata.annotations,
+      [APPLIED_ANNOTATION]: specHash,
+      [APPLIED_TO_ANNOTATION]: consensus.state.clusterId,
+      [VERDICT_ANNOTATION]: undefined,
+      [SECTIONS_ANNOTATION]: applied.value.join(),
+    };
+    const annotated = await this.options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    this.#unrecordedSections = annotated.ok ? [] : applied.value;
+    if (annotated.ok || annotated.error.status === 409) return null;
+    return retryAfter(SPEC_RETRY_MS, {
+      text: `The chart's spec is applied repeatedly, because guacamole cannot mark its Secret as applied: ${annotated.error.why}.`,
+      hint: remedyForFailure(annotated.error),
+    });
+  }
+
+  /**
+   * Sends the spec to `PUT /v1/spec`. Sections that the previous spec had and this one lacks are reset to
+   * their defaults.
+   * @returns the names of this spec's sections, except for `members`.
+   */
+  async #putSpec(
+    text: string | null,
+    previousSections: readonly string[],
+  ): Promise<Result<readonly string[], Refusal>> {
+    const { consensus, readSpec } = this.options;
+    const parsed =
+      text === null
+        ? ok<ChartSpec>({ sections: {}, hasPasswords: false })
+        : await readSpec(text, consensus.state.name);
+    if (!parsed.ok) return err({ status: 400, why: `${parsed.error}.` });
+    const { sections, hasPasswords, fromFiles } = parsed.value;
+    const defaultSpec = consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
+    const defaults = previousSections.map((key) => [key, defaultSpec[key as keyof ClusterSpec] ?? null]);
+    const body = { ...Object.fromEntries(defaults), ...sections };
+    const fromFilesQuery = fromFiles ? `&fromFiles=${encodeURIComponent(fromFiles)}` : "";
+    const path = `/v1/spec?declare=true&keepArchive=true${hasPasswords ? "&passwords=true" : ""}${fromFilesQuery}`;
+    const applied = await this.options.asOwner("PUT", path, body);
+    if (!applied.ok) return applied;
+    // The answer's notices name the protections that the spec turns off. They are logged because nobody else
+    // reads the answer.
+    const notices = isRecord(applied.value) ? applied.value["notices"] : [];
+    if (Array.isArray(notices) && notices.length > 0)
+      this.options.log.warn("kubernetes.spec-notices", { why: notices.join(" ") });
+    // The members' tags have no default to return to, because they may come from the pods' environment
+    // variables.
+    return ok(Object.keys(sections).filter((key) => key !== "members"));
+  }
+
+  #reportProblems(newProblems: readonly ChartProblem[]): void {
+    for (const { text } of newProblems)
+      if (!this.#problems.some((reported) => reported.text === text))
+        this.options.log.warn("kubernetes.not-as-wanted", { why: text });
+    this.#problems = newProblems;
+  }
+}
+
+/**
+ * Returns a problem for each desired pod whose member was removed. A pod that starts with the volume of a
+ * removed member exits immediately, so it cannot report that itself.
+ */
+function describeRemoved(
+  { members, removed = [] }: ClusterState,
+  desiredPods: DesiredPods,
+  namespace: string,
+): ChartProblem[] {
+  const isIn = (list: readonly { readonly name: string }[], name: string) =>
+    list.some((each) => each.name === name);
+  return podNamesOf(desiredPods)
+    .filter((name) => isIn(removed, name) && !isIn(members, name))
+    .map((name) => ({
+      text: `The chart asks for ${name}, which was removed from the cluster. It joins again only with an empty volume.`,
+      hint: `If its pod still has the old volume, this deletes that copy of the data: 'kubectl -n ${namespace} delete pvc/data-${name} pod/${name}'.`,
+    }));
+}

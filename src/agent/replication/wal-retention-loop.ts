@@ -1,0 +1,291 @@
+/**
+ * Raises this server's `wal_keep_size` while other members need old WAL, and frees the disk space again, as
+ * `decideWalKeepSize` decides. The loop needs no leader, and nothing waits for it. While there is nothing to retain
+ * or free, it runs no iteration.
+ */
+
+import type { Lsn } from "../../base/lsn.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
+import {
+  type RetainedWal,
+  retainsWalForMembers,
+  type WalKeepSettings,
+} from "../../cluster/replication/retained-wal.ts";
+import type { LowDisk } from "../../cluster/status/disk-space.ts";
+import {
+  CAUGHT_UP_BYTES_MAX,
+  criticalFreeBytesOf,
+  decideWalKeepSize,
+  neededKeepBytesOf,
+  type WalKeepDecision,
+} from "../../decision/replication/decide-wal-keep-size.ts";
+import {
+  hasObservedAllMembers,
+  type MemberLag,
+  memberLagsOf,
+  updateWalNeeds,
+  type WalNeeds,
+} from "../../decision/replication/wal-needs.ts";
+import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
+import { RequestRefused } from "../../supervisor/socket/refused.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { ThisMember } from "../this-member.ts";
+import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
+
+export interface WalRetentionLoopOptions extends ThisMember {
+  readonly supervisor: SupervisorRequester;
+  /** The queries to the local PostgreSQL. Each rejects if the server does not answer. */
+  readonly server: {
+    keepSettings(deadlineMs: number): Promise<WalKeepSettings>;
+    checkpoint(deadlineMs: number): Promise<void>;
+  };
+}
+
+type Adjustment = Pick<RetainedWal, "limitBytes" | "limitedBy"> & Pick<WalKeepDecision, "raisedBytes">;
+
+const MB = 2 ** 20;
+const INTERVAL_MS = 5_000;
+/**
+ * The interval between iterations while `wal_keep_size` is raised. It is short because the disk must be
+ * watched.
+ */
+const RAISED_INTERVAL_MS = 1_000;
+const DEADLINE_MS = 2_000;
+/**
+ * How long after this process starts a value that an earlier process raised is retained, for members that
+ * have not been in contact yet.
+ */
+const INHERITED_VALUE_GRACE_MS = 120_000;
+/**
+ * While the server may hold too much WAL, an iteration starts each time this amount of WAL has been written.
+ */
+const RECHECK_EVERY_BYTES = 16 * MB;
+/** The time within which the postmaster passes a reload on to the checkpointer. */
+const RELOAD_DELAY_MS = 200;
+const CHECKPOINT_DEADLINE_MS = 3_600_000;
+
+export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implements SideLoop {
+  readonly name = "kept-wal";
+  readonly needsPostgres = true;
+  readonly retryMs = RAISED_INTERVAL_MS;
+  readonly reports = () => ({ keptWal: this.#status });
+  #status: RetainedWal | null = null;
+  #needs: WalNeeds | null = null;
+  #distances: readonly MemberLag[] = [];
+  /** The value that was requested from the supervisor, but is not in effect yet. */
+  #pendingValue: { readonly raisedBytes: number | null; readonly sinceMs: number } | null = null;
+  /** The value of `wal_keep_size` after the last iteration. */
+  #walKeepSizeBytes = 0;
+  /** The most WAL that the server holds with that `wal_keep_size`, if its checkpoints finish on time. */
+  #expectedWalBytesMax = Infinity;
+  #keepUntilMs = -Infinity;
+  readonly #inheritedUntilMs = this.options.clock.nowMs() + INHERITED_VALUE_GRACE_MS;
+  #wasRaised = false;
+  /** True if the raised value was removed from the configuration files of a server that does not answer. */
+  #isRaiseRemoved = false;
+  /** True if the value was lowered since the last checkpoint that this loop requested. */
+  #isLowered = false;
+  #isCheckpointing = false;
+
+  onChange(): void {
+    const { selfId, consensus, status, clock } = this.options;
+    const { state, observations } = consensus;
+    this.#needs = updateWalNeeds(this.#needs, { state, selfId, own: status(), observations }, clock.nowMs());
+    if (this.#needs !== null) this.#distances = memberLagsOf(state, selfId, this.#needs);
+  }
+
+  /**
+   * Returns a key whose change starts an iteration. So the loop reacts at the first observation that shows a
+   * member falling behind.
+   */
+  wakesOn(): string {
+    const { instance, spec } = this.options.status() ?? {};
+    const neededWalBytes = neededKeepBytesOf(this.#distances);
+    const needKey = [
+      neededWalBytes > 0,
+      neededWalBytes > this.#walKeepSizeBytes,
+      this.#distances.some(({ isGone }) => isGone),
+    ];
+    const step = this.#mayHoldTooMuch() ? Math.floor((this.#needs?.endLsn ?? 0) / RECHECK_EVERY_BYTES) : null;
+    const diskKey = [this.#lowDisk() !== undefined, this.#bytesToFree() > 0, step];
+    return [this.#mayAdjust(), instance, spec?.generation, ...needKey, ...diskKey].join();
+  }
+
+  /**
+   * Checks whether the loop may query the server and change its setting. From a fence until the next primary
+   * has its timeline, the loop does not disturb the promotion, unless the WAL disk is low on space.
+   */
+  #mayAdjust(): boolean {
+    const { reign, following } = this.options.consensus.state;
+    const isSettled = following != null || (reign?.fence === null && reign.lineage !== null);
+    const isDue = isSettled || this.#lowDisk() !== undefined;
+    return isDue && this.#needs !== null && acceptsSessions(this.options.status()?.postgres);
+  }
+
+  #lowDisk(): LowDisk | undefined {
+    return this.options.status()?.lowDisks?.find(({ places }) => places.includes("wal"));
+  }
+
+  /**
+   * Returns how many bytes to remove from a WAL disk that is about to fill. Returns 0 if the disk is not
+   * about to fill.
+   */
+  #bytesToFree(): number {
+    const disk = this.#lowDisk();
+    if (disk === undefined || disk.freeBytes >= criticalFreeBytesOf(disk)) return 0;
+    return Math.ceil(criticalFreeBytesOf(disk) - disk.freeBytes);
+  }
+
+  get #walOnDiskBytes(): number {
+    return this.#needs === null ? 0 : this.#needs.endLsn - this.#needs.fromLsn;
+  }
+
+  /**
+   * Checks whether guacamole may remove WAL itself. With `--member-slots no`, only PostgreSQL removes WAL,
+   * unless a raised value has retained some.
+   */
+  #mayTrim(): boolean {
+    return this.#wasRaised || retainsWalForMembers(this.options.consensus.state);
+  }
+
+  /**
+   * Checks whether the server holds more WAL than its settings call for. WAL that a raised value has retained
+   * remains until a checkpoint ends, even after the value is lowered or this process is restarted.
+   */
+  #mayHoldTooMuch(): boolean {
+    const mostBytes = this.#lowDisk() === undefined ? this.#expectedWalBytesMax : this.#walKeepSizeBytes;
+    return this.#mayTrim() && this.#walOnDiskBytes > mostBytes;
+  }
+
+  async turn(): Promise<Pause> {
+    const settings = await this.#askSettings();
+    if (settings === null) {
+      this.#status = null;
+      return this.#freeSpaceWithoutServer();
+    }
+    this.#isRaiseRemoved = false;
+    this.#wasRaised ||= settings.isRaisedInFiles;
+    this.#recordWalKeepSize(settings.raisedBytes, settings);
+    const neededWalBytes = neededKeepBytesOf(this.#distances);
+    const isNeeded = settings.isRaisedInFiles || neededWalBytes > settings.ownBytes;
+    const adjustment = isNeeded || this.#mayHoldTooMuch() ? await this.#adjust(settings) : null;
+    if (adjustment === null) this.#pendingValue = null;
+    const { raisedBytes = null, limitBytes = settings.ownBytes, limitedBy = "disk" } = adjustment ?? {};
+    this.#recordWalKeepSize(raisedBytes, settings);
+    const members = this.#distances
+      .filter(({ bytes, isGone }) => isGone || (isNeeded && bytes > CAUGHT_UP_BYTES_MAX))
+      .map(({ id, bytes, isGone }) => ({ id, behindBytes: bytes, ...(isGone ? { isGone } : {}) }));
+    const raisedField = raisedBytes === null ? {} : { raisedBytes };
+    const shouldReport = members.length > 0 || raisedBytes !== null;
+    this.#status = shouldReport ? { limitBytes, limitedBy, members, ...raisedField } : null;
+    if (this.#pendingValue !== null) return limitedBy === "configuration" ? INTERVAL_MS : RAISED_INTERVAL_MS;
+    if (raisedBytes !== null) return RAISED_INTERVAL_MS;
+    // In these cases the loop keeps polling, because somebody may lower the value in a configuration file, or
+    // fill the disk.
+    const shouldPoll = neededWalBytes > 0 || (this.#lowDisk() !== undefined && this.#mayHoldTooMuch());
+    return shouldReport || shouldPoll ? INTERVAL_MS : IDLE_FOREVER;
+  }
+
+  #recordWalKeepSize(raisedBytes: number | null, { ownBytes, maxWalBytes }: WalKeepSettings): void {
+    this.#walKeepSizeBytes = raisedBytes ?? ownBytes;
+    this.#expectedWalBytesMax = this.#walKeepSizeBytes + maxWalBytes;
+  }
+
+  /**
+   * Reads the server's settings. Returns null if the server must not be queried at present, or if a full disk
+   * may be the reason why it does not answer.
+   */
+  async #askSettings(): Promise<WalKeepSettings | null> {
+    if (!this.#mayAdjust()) return null;
+    try {
+      return await this.options.server.keepSettings(DEADLINE_MS);
+    } catch (error) {
+      if ((this.#lowDisk()?.freeBytes ?? Infinity) >= MB) throw error;
+      return null;
+    }
+  }
+
+  /**
+   * Frees space on an almost full WAL disk while the server cannot be queried, because a server that is down
+   * may need space to start. The needs of the other members are unknown then, so only as much WAL is removed
+   * as the disk needs.
+   */
+  async #freeSpaceWithoutServer(): Promise<Pause> {
+    const { supervisor, status, log } = this.options;
+    const mostBytes = this.#bytesToFree();
+    if (mostBytes === 0 || !this.#mayTrim()) return IDLE_FOREVER;
+    const { postgres, work, awaitsClone } = status() ?? {};
+    const hasData = postgres !== undefined && !["absent", "foreign", "unknown"].includes(postgres.kind);
+    if (!hasData || awaitsClone === true || (work != null && work.kind !== "start")) return INTERVAL_MS;
+    if (!this.#isRaiseRemoved) {
+      this.#isRaiseRemoved = (await supervisor.request({ kind: "keep-wal", megabytes: null })).ok;
+      if (this.#isRaiseRemoved) log.info("wal-keep.changed", { megabytes: null, why: "limited-by-disk" });
+    }
+    const answer = await supervisor.request({ kind: "trim-wal", beforeLsn: null, mostBytes });
+    if (!answer.ok && answer.code !== "unsupported") throw new RequestRefused(answer.code, answer.message);
+    return INTERVAL_MS;
+  }
+
+  async #adjust(settings: WalKeepSettings): Promise<Adjustment> {
+    const { supervisor, consensus, selfId, clock, log } = this.options;
+    const valuesInEffect = { raisedBytes: settings.raisedBytes, limitBytes: this.#walKeepSizeBytes };
+    const answer = await supervisor.request({ kind: "describe-wal-room" });
+    if (!answer.ok && answer.code === "unsupported") return { ...valuesInEffect, limitedBy: "supervisor" };
+    if (!answer.ok) throw new RequestRefused(answer.code, answer.message);
+    const room = answer.walRoom;
+    const inheritedUntilMs = hasObservedAllMembers(consensus.state, selfId, this.#needs)
+      ? -Infinity
+      : this.#inheritedUntilMs;
+    const keepUntilMs = Math.max(this.#keepUntilMs, inheritedUntilMs);
+    const view = { settings, room, distances: this.#distances, heldBytes: this.#walOnDiskBytes, keepUntilMs };
+    const decision = decideWalKeepSize(view, clock.nowMs());
+    if (decision.keepUntilMs !== keepUntilMs) this.#keepUntilMs = decision.keepUntilMs;
+    const { raisedBytes, limitBytes, trimToBytes } = decision;
+    // WAL is removed before the value is changed, because a full disk has no space for the file with the new
+    // value.
+    if (trimToBytes !== null && room.canTrim === true) {
+      const beforeLsn = Math.floor((this.#needs?.endLsn ?? 0) - trimToBytes) as Lsn;
+      const trimAnswer = await supervisor.request({ kind: "trim-wal", beforeLsn, mostBytes: room.walBytes });
+      // The failure is only logged, because a lower value still lets the next checkpoint free the space.
+      if (!trimAnswer.ok) log.warn("wal-keep.not-trimmed", { why: trimAnswer.message });
+    }
+    const isDone =
+      raisedBytes === settings.raisedBytes && settings.isRaisedInFiles === (raisedBytes !== null);
+    if (isDone) this.#pendingValue = null;
+    else if (!(await this.#sendValue(decision))) return { ...valuesInEffect, limitedBy: "configuration" };
+    this.#isLowered ||= (raisedBytes ?? 0) < (settings.raisedBytes ?? 0);
+    if (trimToBytes !== null && room.canTrim !== true && this.#isLowered && !this.#isCheckpointing)
+      void this.driver.guard(this.#checkpoint());
+    return { raisedBytes, limitBytes, limitedBy: "disk" };
+  }
+
+  /**
+   * Sends the new value to the supervisor. Only the value in effect shows that the change is done, so each
+   * iteration sends it again until then. Returns false if PostgreSQL has had enough time, and has not applied
+   * the value.
+   */
+  async #sendValue({ raisedBytes, reason }: WalKeepDecision): Promise<boolean> {
+    const { supervisor, clock, log } = this.options;
+    const megabytes = raisedBytes === null ? null : raisedBytes / MB;
+    await ask(supervisor, { kind: "keep-wal", megabytes });
+    if (this.#pendingValue?.raisedBytes === raisedBytes)
+      return clock.nowMs() - this.#pendingValue.sinceMs < INTERVAL_MS;
+    this.#pendingValue = { raisedBytes, sinceMs: clock.nowMs() };
+    log.info("wal-keep.changed", { megabytes, why: reason });
+    return true;
+  }
+
+  /**
+   * Requests a checkpoint to remove old WAL, because a supervisor of release 0.5.0 cannot remove WAL itself.
+   */
+  async #checkpoint(): Promise<void> {
+    const { server, clock } = this.options;
+    [this.#isLowered, this.#isCheckpointing] = [false, true];
+    try {
+      await clock.sleep(RELOAD_DELAY_MS);
+      await server.checkpoint(CHECKPOINT_DEADLINE_MS);
+    } finally {
+      this.#isCheckpointing = false;
+    }
+  }
+}

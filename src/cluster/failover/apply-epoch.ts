@@ -1,0 +1,357 @@
+/**
+ * Applies the commands that change the primary and its synchronous standbys (`roadmap/0002-failover.md`).
+ *
+ * A failover takes three of them: `fence` starts to end an epoch, `appoint` starts the next epoch with its
+ * primary, and `recordLineage` records the promotion. Each command names the epoch on which it was decided,
+ * and is refused if that is no longer the current one. So each epoch is given out once, to one primary (F2).
+ *
+ * The synchronous standbys change in two steps: `changeSyncStandbys` announces the new set, and `settleSyncStandbys`
+ * confirms it. In between, and after an appointment, commits may have been acknowledged under several rules.
+ * The state retains each of those rules, because a failover needs enough pledges under all of them (F1).
+ */
+
+import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
+import { formatPosition } from "../../base/lsn.ts";
+import type { Applied, ChangeOf } from "../applied.ts";
+import { accept, event, refuse } from "../applied.ts";
+import { takenTimelineForSuccessor, withReplacedHistory } from "../backup/histories.ts";
+import type { Command } from "../command.ts";
+import type { SyncStandbysFields } from "../history/event-fields.ts";
+import { blocksPromotion } from "../major-upgrade/major-upgrade.ts";
+import { cancelRemovalOrStop } from "../members/apply-removal.ts";
+import { createRestorePause } from "../replication/paused-subscriptions.ts";
+import { slotsBeforeLossAtPromotion } from "../replication/slots-before-loss.ts";
+import { updateSiteAfterAppointment, withOwnTimelineFingerprint } from "../site/apply-following.ts";
+import { afterForcedPromotion } from "../site/apply-mirror.ts";
+import { correctedPromotionPoint, promotionPointForNextEpoch } from "../site/promotion-point.ts";
+import type { ClusterState, EpochState, SyncStandbys } from "../state.ts";
+import { commitRulesOf, memberById, memberName, newestSyncStandbysId } from "../state.ts";
+import { endSwitchover } from "./apply-switchover.ts";
+import {
+  beginFailover,
+  failoverRecordOf,
+  withAppointmentRecorded,
+  withPhaseRecorded,
+  withShortReplayRecorded,
+} from "./failover-history.ts";
+import { nextUnusedEpoch } from "./next-unused-epoch.ts";
+
+/**
+ * Fences the epoch, which starts to end it. The standbys answer with pledges, after which they acknowledge no
+ * more commits of this epoch.
+ */
+export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): Applied {
+  const reign = state.reign;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  const fenced: EpochState = {
+    ...reign,
+    fence: { reason: change.reason, preferredId: change.preferredId, fencedAtWallMs: command.atMs },
+  };
+  return accept(
+    { ...beginFailover(state, command, reign, change), reign: fenced },
+    event(command, "primary.fenced", {
+      epoch: change.epoch,
+      member: memberName(state, reign.primaryId),
+      reason: change.reason,
+    }),
+  );
+}
+
+/** Appoints the next primary, in a new epoch. The previous epoch must be fenced. */
+export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): Applied {
+  const previous = state.reign;
+  const { following = null, link } = state;
+  if (((previous ?? following)?.epoch ?? EPOCH_ZERO) !== change.previousEpoch)
+    return refuse(state, "stale-epoch");
+  if (previous?.fence === null || following?.ending === null) return refuse(state, "stale-epoch");
+  if (link?.own.offer != null) return refuse(state, "site-ceded");
+  if (blocksPromotion(state.upgrade)) return refuse(state, "operation-running");
+  if (previous === null && following === null && state.initialization?.memberId !== change.memberId) {
+    return refuse(state, "member-unsuitable");
+  }
+  if (state.systemIdentifier === null) return refuse(state, "not-initialized");
+  const member = memberById(state, change.memberId);
+  if (member === undefined || member.kind !== "data") return refuse(state, "member-unsuitable");
+
+  const epoch = nextUnusedEpoch(state, change.previousEpoch);
+  const { continues } = change;
+  const renumbered = [
+    ...(previous?.renumbered ?? []),
+    ...(continues === undefined ? [] : [{ from: continues.epoch, to: epoch, timeline: continues.timeline }]),
+  ];
+  // Inherited rules are normally flagged `isOfBefore`, so that a member with the WAL up to the appointment
+  // satisfies them. A primary that keeps running into the new epoch has acknowledged commits beyond that
+  // position, so its rules are inherited without the flag.
+  const inheritRules = continues === undefined ? rulesFromEarlierEpoch : commitRulesOf;
+  const reign: EpochState = {
+    epoch,
+    primaryId: change.memberId,
+    appointedAt: change.position,
+    appointedAtWallMs: command.atMs,
+    reason: change.reason,
+    cohort: change.cohort,
+    pendingCohort: null,
+    // When a standby cluster is promoted, none of its rules covers the commits of the remote primary. So a
+    // rule is added that requires the next primary to have all WAL that this one starts with.
+    inheritedRules:
+      previous !== null
+        ? inheritRules(previous)
+        : following === null
+          ? []
+          : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
+    ...promotionPointForNextEpoch(state, change, epoch),
+    ...takenTimelineForSuccessor(state, change.position),
+    ...carrySuspectLsn(previous, change.position?.lsn),
+    timelines: change.timelines,
+    lineage: null,
+    fence: null,
+    ...(renumbered.length === 0 ? {} : { renumbered }),
+  };
+  const wasPlanned = state.switchover !== null && previous?.fence?.preferredId === change.memberId;
+  const appointed: ClusterState = {
+    ...cancelRemovalOrStop(endSwitchover(state, command, change.memberId), command, change.memberId),
+    reign,
+    failoverCount:
+      state.failoverCount + (previous !== null && !wasPlanned && continues === undefined ? 1 : 0),
+    switchoverCount: state.switchoverCount + (wasPlanned ? 1 : 0),
+    ...(state.acceptedLoss == null ? {} : { acceptedLoss: null }),
+    ...(previous !== null && state.acceptedLoss?.memberId === member.id && state.featureLevel >= 6
+      ? { replacedHistories: withReplacedHistory(state, previous, command.atMs) }
+      : {}),
+    ...(state.acceptedLoss?.memberId === member.id
+      ? pauseSubscriptionsAtLoss(state, epoch, command.atMs)
+      : {}),
+    ...slotsBeforeLossAtPromotion(state, member.id, wasPlanned),
+    ...afterForcedPromotion(state, command, epoch),
+  };
+  return accept(
+    withAppointmentRecorded(updateSiteAfterAppointment(appointed, command, change), command, change),
+    event(command, "primary.appointed", {
+      epoch: reign.epoch,
+      member: member.name,
+      reason: change.reason,
+      passedOver: change.passedOver
+        .map(({ memberId, reason }) => `${memberName(state, memberId)}: ${reason}`)
+        .join("; "),
+      position: change.position === null ? null : formatPosition(change.position),
+      ...syncStandbysFields(state, change.cohort),
+    }),
+  );
+}
+
+/**
+ * Pauses the subscriptions after an accepted loss, because the lost commits may include changes that a
+ * publisher considers delivered.
+ */
+function pauseSubscriptionsAtLoss(
+  state: ClusterState,
+  epoch: Epoch,
+  atMs: number,
+): Pick<ClusterState, "restorePause"> {
+  const pause = createRestorePause(state.spec.declared, epoch, atMs);
+  if (state.acceptedLoss?.isRestored === true) return { restorePause: pause };
+  // Subscriptions that a major upgrade has paused cannot be resumed. Only the reason of that pause shows
+  // this, so the pause must not be replaced.
+  const isUpgradePause =
+    state.restorePause?.reason === "major-upgrade" && state.restorePause.declared.length > 0;
+  if (state.featureLevel < 7 || isUpgradePause) return {};
+  // The slots of the previous pause are carried over, because the new primary may not have dropped them.
+  const {
+    slots,
+    atMs: previousPauseAtMs = atMs,
+    slotsSinceMs = previousPauseAtMs,
+  } = state.restorePause ?? {};
+  return { restorePause: { ...pause, reason: "accepted-loss", ...(slots && { slots, slotsSinceMs }) } };
+}
+
+function rulesFromEarlierEpoch(reign: EpochState): readonly SyncStandbys[] {
+  const rules = commitRulesOf(reign);
+  return rules.map((rule) => ({ ...rule, isOfBefore: true }));
+}
+
+/** Records that the primary has left recovery, with its new timeline and that timeline's history. */
+export function recordLineage(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"record-lineage">,
+): Applied {
+  const { reign } = state;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  // The timeline's fingerprint may arrive in a later command, because the first check of a new primary can
+  // precede its first WAL record.
+  if (change.mark !== undefined && reign.lineage?.timeline === change.timeline)
+    return accept(withOwnTimelineFingerprint(state, change));
+  if (reign.lineage !== null) return refuse(state, "stale-epoch");
+  const { epoch, sinceFenceMs = null } = change;
+  const stateWithPhase = withPhaseRecorded(withOwnTimelineFingerprint(state, change), command, {
+    epoch,
+    phase: "promoted",
+    sinceFenceMs,
+  });
+  const lineage = { timeline: change.timeline, ancestors: change.ancestors };
+  // After an accepted loss, the promotion may have stopped at damaged WAL before the position of the
+  // appointment. So `doubtedLsn` is derived again, from where the new timeline really starts.
+  const { doubtedLsn: _doubtedLsn, ...withoutSuspectLsn } = reign;
+  const promoted = {
+    ...withoutSuspectLsn,
+    ...carrySuspectLsn(reign, lineage.ancestors.at(-1)?.endLsn),
+    lineage,
+  };
+  return accept(
+    {
+      ...withShortReplayRecorded(stateWithPhase, reign, lineage),
+      reign: { ...promoted, ...correctedPromotionPoint(reign, lineage) },
+    },
+    event(command, "primary.promoted", {
+      epoch: change.epoch,
+      member: memberName(state, reign.primaryId),
+      timeline: change.timeline,
+    }),
+  );
+}
+
+/**
+ * Allows the primary to start again from its clean shutdown at `fromLsn`, without a new epoch. This is
+ * refused if the primary is known to have written WAL beyond that position.
+ */
+export function allowResume(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"allow-resume">,
+): Applied {
+  const { reign } = state;
+  const { epoch, fromLsn, bootId } = change;
+  if (reign?.epoch !== epoch || reign.fence !== null) return refuse(state, "stale-epoch");
+  const previousResume = reign.resume;
+  if (
+    previousResume !== undefined &&
+    (previousResume.isUsed ? fromLsn <= previousResume.fromLsn : fromLsn < previousResume.fromLsn)
+  )
+    return refuse(state, "stale-epoch");
+  const resume = { fromLsn, bootId, atMs: command.atMs, isUsed: false };
+  return accept({ ...state, reign: { ...reign, resume } });
+}
+
+/** Records that the primary runs again after its clean shutdown. */
+export function recordResumed(
+  state: ClusterState,
+  command: Command,
+  { epoch }: ChangeOf<"record-resumed">,
+): Applied {
+  const { reign } = state;
+  if (reign?.epoch !== epoch || reign.resume?.isUsed !== false) return refuse(state, "stale-epoch");
+  return accept(
+    { ...state, reign: { ...reign, resume: { ...reign.resume, isUsed: true } } },
+    event(command, "primary.resumed", { epoch, member: memberName(state, reign.primaryId) }),
+  );
+}
+
+/**
+ * Records that WAL segments before `lsn` have vanished from the primary, so that standbys may have received
+ * zeros instead. This is accepted in a fenced epoch too, because the successor has to replay that WAL.
+ */
+export function recordSuspectWal(
+  state: ClusterState,
+  _command: Command,
+  { epoch, lsn }: ChangeOf<"doubt-wal">,
+): Applied {
+  const { reign } = state;
+  if (reign?.epoch !== epoch || lsn <= (reign.doubtedLsn ?? 0)) return refuse(state, "stale-epoch");
+  return accept({ ...state, reign: { ...reign, doubtedLsn: lsn } });
+}
+
+/**
+ * Carries `doubtedLsn` over to the new history, because other standbys may still have zeros ahead of their
+ * replay. It is dropped if the new history diverges before that position.
+ */
+function carrySuspectLsn(reign: EpochState | null, divergenceLsn = 0): Pick<EpochState, "doubtedLsn"> {
+  const doubtedLsn = reign?.doubtedLsn;
+  return doubtedLsn !== undefined && doubtedLsn <= divergenceLsn ? { doubtedLsn } : {};
+}
+
+/** Adds a phase that a failover has reached to its record in the history. */
+export function recordPhase(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"record-phase">,
+): Applied {
+  if (state.reign?.epoch !== change.epoch || failoverRecordOf(state, change.epoch) === undefined)
+    return refuse(state, "stale-epoch");
+  return accept(withPhaseRecorded(state, command, change));
+}
+
+/**
+ * Announces a new set of synchronous standbys. Until the change is settled, standbys of both the old and the
+ * new set may acknowledge commits.
+ */
+export function changeSyncStandbys(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"change-cohort">,
+): Applied {
+  const { reign } = state;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  // A pending set that is replaced may already have acknowledged commits, so it remains a rule until the next
+  // set is settled.
+  const { pendingCohort } = reign;
+  const inheritedRules =
+    pendingCohort === null ? reign.inheritedRules : [...reign.inheritedRules, pendingCohort];
+  return accept(
+    {
+      ...state,
+      reign: { ...reign, pendingCohort: change.cohort, inheritedRules, ...nextSyncStandbysNumber(reign) },
+    },
+    event(command, "cohort.changing", { epoch: change.epoch, ...syncStandbysFields(state, change.cohort) }),
+  );
+}
+
+function nextSyncStandbysNumber(reign: EpochState): Pick<EpochState, "cohortNumber"> {
+  return { cohortNumber: newestSyncStandbysId(reign).number + 1 };
+}
+
+/**
+ * Records that the announced synchronous standbys are in effect, and have every commit that was acknowledged
+ * earlier. The earlier rules are dropped.
+ */
+export function settleSyncStandbys(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"settle-cohort">,
+): Applied {
+  const { reign } = state;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  if (!isSameSyncStandbys(reign.pendingCohort ?? reign.cohort, change.cohort))
+    return refuse(state, "stale-epoch");
+  // An equal set may have been announced since this command was decided. The observation behind the command
+  // was then about the earlier announcement, and does not settle the new one.
+  if (change.number !== undefined && change.number !== newestSyncStandbysId(reign).number)
+    return refuse(state, "stale-epoch");
+  return accept(
+    { ...state, reign: { ...reign, cohort: change.cohort, pendingCohort: null, inheritedRules: [] } },
+    event(command, "cohort.changed", { epoch: change.epoch, ...syncStandbysFields(state, change.cohort) }),
+  );
+}
+
+/** Checks whether both have the same standbys, in any order, the same `k`, and the same `isLeased`. */
+export function isSameSyncStandbys(a: SyncStandbys, b: SyncStandbys): boolean {
+  const isSameSize = a.standbyIds.length === b.standbyIds.length;
+  return (
+    a.k === b.k &&
+    (a.isLeased ?? false) === (b.isLeased ?? false) &&
+    isSameSize &&
+    a.standbyIds.every((id) => b.standbyIds.includes(id))
+  );
+}
+
+/** Returns the fields that describe the synchronous standbys in an event. */
+export function syncStandbysFields(
+  state: ClusterState,
+  { standbyIds, k, isLeased = false }: SyncStandbys,
+): SyncStandbysFields {
+  const names = standbyIds.map((id) => memberName(state, id)).sort();
+  return { standbys: names.join(", "), k, isLeased };
+}

@@ -1,0 +1,83 @@
+/**
+ * Types for the WAL that a server retains for other members by raising its own `wal_keep_size`
+ * (`roadmap/0017-upstreams.md`).
+ */
+import type { MemberId } from "../../base/ids.ts";
+import type { ClusterState } from "../state.ts";
+import type { DiskSpace } from "../status/disk-space.ts";
+
+/** The settings of a running server that determine how much WAL it retains. */
+export interface WalKeepSettings {
+  /**
+   * The configured `wal_keep_size` without guacamole's increase. It comes from the spec, the base file, ALTER
+   * SYSTEM, or the default.
+   */
+  readonly ownBytes: number;
+  /** The raised `wal_keep_size` that is in effect. Null if the setting is not raised. */
+  readonly raisedBytes: number | null;
+  /**
+   * True if the configuration files contain a line that raises `wal_keep_size`. That includes a line that a
+   * later ALTER SYSTEM overrides, because ALTER SYSTEM RESET would bring the line back into effect.
+   */
+  readonly isRaisedInFiles: boolean;
+  /** The value of `max_wal_size`. */
+  readonly maxWalBytes: number;
+}
+
+/** The disk space of the file system that contains `pg_wal`. */
+export interface WalDiskSpace extends Pick<DiskSpace, "freeBytes" | "usedBytes"> {
+  /** The total size of the files in `pg_wal`. */
+  readonly walBytes: number;
+  /** True if the data directory is on the same file system as `pg_wal`. */
+  readonly isShared: boolean;
+  /**
+   * Set if the supervisor removes old WAL on request. Absent if the supervisor is of release 0.5.0, with
+   * which only a checkpoint removes WAL.
+   */
+  readonly canTrim?: true;
+}
+
+/** A member whose WAL position is far behind that of the reporting server. */
+export interface LaggingMember {
+  readonly id: MemberId;
+  readonly behindBytes: number;
+  /**
+   * Set if the reporting server has removed WAL that the member needs. Absent if it has not, or if that is
+   * unknown.
+   */
+  readonly isGone?: true;
+}
+
+/** What a member reports while another member is far behind it, or while its `wal_keep_size` is raised. */
+export interface RetainedWal {
+  /** The largest amount of WAL that the server can retain at present. */
+  readonly limitBytes: number;
+  /**
+   * What sets `limitBytes`: the disk space, a configuration in which the setting could not be changed, or a
+   * supervisor of an older release.
+   */
+  readonly limitedBy: "disk" | "configuration" | "supervisor";
+  readonly members: readonly LaggingMember[];
+  /**
+   * The raised `wal_keep_size`. Absent if the setting has its configured value, or if the member is of
+   * release 0.5.0.
+   */
+  readonly raisedBytes?: number;
+}
+
+/** The part of `MemberStatus` that describes the WAL retained for other members. */
+export interface RetainedWalReport {
+  /**
+   * Absent if the configured `wal_keep_size` is enough for all members, or if the member is of an older
+   * release.
+   */
+  readonly keptWal?: RetainedWal;
+}
+
+/**
+ * Checks whether servers raise `wal_keep_size` for other members. They do not below feature level 7, where
+ * the spec does not distinguish `memberSlots: false` from an absent value, so an operator could not opt out.
+ */
+export function retainsWalForMembers({ spec, featureLevel }: ClusterState): boolean {
+  return featureLevel >= 7 && spec.replication?.memberSlots !== false;
+}

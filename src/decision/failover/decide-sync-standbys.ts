@@ -1,0 +1,419 @@
+/**
+ * Adapts the primary's synchronous standbys to the standbys that are available, one step at a time. A *rule*
+ * is one value of `synchronous_standby_names`: a set of standbys, and the number k of them that must flush
+ * each commit.
+ *
+ * Each step has three parts:
+ * 1. The leader commits the new rule to the Raft log, where it is *pending*.
+ * 2. The primary changes its setting.
+ * 3. The leader *settles* the rule, once enough of its standbys have all WAL that the old rule may have
+ *    acknowledged.
+ *
+ * Until the rule is settled, a failover needs enough pledges under both the old and the new rule. So it does
+ * not matter when the primary's sessions notice the change.
+ */
+
+import type { MemberId } from "../../base/ids.ts";
+import {
+  isCascaded,
+  isInOtherZone,
+  isNeverSynchronous,
+} from "../../cluster/failover/non-synchronous-standbys.ts";
+import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
+import { idleHeartbeatExtraMsOf } from "../../cluster/failover/timeouts.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { PrimaryStatus, StandbyConnection } from "../../cluster/observation.ts";
+import { isAcrossZones, isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import {
+  type ClusterState,
+  type EpochState,
+  memberById,
+  newestSyncStandbysId,
+  type SyncStandbys,
+  standbyNameOf,
+} from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { formatSyncStandbys } from "../../cluster/status/writable.ts";
+import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import {
+  type ClusterView,
+  couldPledge,
+  dataMembers,
+  hasRecentContact,
+  isAboutToBeReplaced,
+  responsiveStandbyOf,
+  runningDataMembers,
+  silentMs,
+  stayingDataMembers,
+} from "../cluster-view.ts";
+import type { Reason } from "../reasons.ts";
+import { LEASED_SYNC_STANDBYS } from "./choose-successor.ts";
+
+/** Returns the leader's next decision about the synchronous standbys, or null if they need no change. */
+export function decideSyncStandbys(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): ClusterDecision | null {
+  const isUnsettled = reign.pendingCohort !== null || reign.inheritedRules.length > 0;
+  if (isUnsettled) {
+    const unsettledRule = reign.pendingCohort ?? reign.cohort;
+    return (
+      replaceUnsettledRule(view, reign, primary, unsettledRule) ??
+      settleRule(view, reign, primary, unsettledRule)
+    );
+  }
+  const step = nextStep(view, reign, primary);
+  if (step === null) return null;
+  if (step.cohort === null) return hold(step.reason);
+  return propose({ kind: "change-cohort", epoch: reign.epoch, cohort: step.cohort }, step.reason);
+}
+
+/**
+ * Checks whether all WAL senders of the primary use the pending rule, by the `sync_state` that each shows for
+ * its standby. The setting itself is no evidence, because the session that reads it may have reloaded it
+ * before the WAL senders did.
+ */
+function isUsedByWalSenders(view: ClusterView, primary: PrimaryStatus, pendingRule: SyncStandbys): boolean {
+  const names = formatSyncStandbys(view.state, pendingRule);
+  return primary.standbys.every(
+    ({ name, state, syncState }) =>
+      state !== "streaming" || (syncState === "quorum") === isNamedIn(names, name),
+  );
+}
+
+/**
+ * Settles the pending rule once it is in effect on the primary, and k of its standbys have flushed all WAL
+ * from before that moment. Holds until then.
+ */
+function settleRule(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+  pendingRule: SyncStandbys,
+): ClusterDecision {
+  const isSettingShown = primary.synchronous.names === formatSyncStandbys(view.state, pendingRule);
+  const isInEffect =
+    isSettingShown && knowsNewestRule(view, reign) && isUsedByWalSenders(view, primary, pendingRule);
+  const sinceLsn = primary.synchronous.sinceLsn;
+  const caughtUpIds = pendingRule.standbyIds.filter((id) => {
+    const connection = connectionOf(view, primary, id);
+    return (
+      connection?.flushedLsn !== undefined &&
+      connection.flushedLsn !== null &&
+      connection.flushedLsn >= sinceLsn
+    );
+  });
+  // The primary's supervisor must hold a lease before the primary acknowledges commits without standbys (F6).
+  const lease = view.observations.get(reign.primaryId)?.status.lease;
+  const lacksLease = pendingRule.isLeased === true && lease?.epoch !== reign.epoch;
+  if (!isInEffect || lacksLease || caughtUpIds.length < pendingRule.k) return hold("cohort-settling");
+  const { number } = newestSyncStandbysId(reign);
+  return propose(
+    { kind: "settle-cohort", epoch: reign.epoch, cohort: pendingRule, number },
+    "cohort-settled",
+  );
+}
+
+/**
+ * Checks whether the primary's member knew the newest rule when it made its status. The primary may have had
+ * an equal rule before, and a delayed status about that earlier rule says nothing about the newest one.
+ * (Found by the simulation, seed 155.)
+ */
+function knowsNewestRule(view: ClusterView, reign: EpochState): boolean {
+  const knownRule = view.observations.get(reign.primaryId)?.status.cohortKnown;
+  const newest = newestSyncStandbysId(reign);
+  return knownRule?.epoch === newest.epoch && knownRule.number === newest.number;
+}
+
+/** One change of the synchronous standbys. If `cohort` is null, the leader holds with `reason` instead. */
+interface Step {
+  readonly cohort: SyncStandbys | null;
+  readonly reason: Reason;
+}
+
+function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus): Step | null {
+  const synchronousStandbys = synchronousStandbysOf(view.state.spec);
+  const { standbyIds, k } = reign.cohort;
+  const sharedNameIds = standbyIds.filter((id) => connectionsOf(view, primary, id).some(hasRivals));
+  if (sharedNameIds.length > 0) {
+    // Another connection uses this standby's name, so any server could acknowledge commits under that name.
+    // The standby is removed even if commits then have to wait.
+    const remainingIds = standbyIds.filter((id) => !sharedNameIds.includes(id));
+    const reducedK = mayDegrade(view.state.spec) ? Math.min(k, remainingIds.length) : k;
+    return { cohort: { standbyIds: remainingIds, k: reducedK }, reason: "cohort-name-shared" };
+  }
+  const isStreaming = ({ id }: Member) =>
+    connectionOf(view, primary, id)?.state === "streaming" && hasRecentContact(view, id);
+  const keepsUp = (member: Member) => isStreaming(member) && !isStuck(view, primary, member.id);
+  // If k may be reduced, a stalled standby counts as missing at once, so that commits do not wait until its
+  // heartbeat timeout expires.
+  const isAvailable = areCommitsStalled(view, primary) ? keepsUp : isStreaming;
+  const streamingIds = dataMembers(view.state)
+    .filter(isAvailable)
+    .map(({ id }) => id);
+  const eligibleIds = runningDataMembers(view.state)
+    .filter(
+      (member) =>
+        keepsUp(member) &&
+        !isNeverSynchronous(view.state, member) &&
+        hasRecordedEpoch(view, reign, member.id),
+    )
+    // A standby that is about to be cloned does not join. Its clone's source may be a standby that lacks the
+    // commits that it would acknowledge from now on (F1).
+    .filter(({ id }) => standbyIds.includes(id) || !isAboutToBeReplaced(view, id))
+    .map(({ id }) => id);
+  const pledgeableIds = eligibleIds.filter((id) => canHelpFailover(view, id));
+  const otherZoneIds = pledgeableIds.filter((id) => {
+    const member = memberById(view.state, id);
+    return member !== undefined && isInOtherZone(view.state, reign.primaryId, member);
+  });
+  const withoutCascaded = (ids: readonly MemberId[]) =>
+    ids.filter((id) => !isCascadedStandby(view, reign, id));
+  // Some standbys are used only if there are too few others, since each is still better than none:
+  // - A standby that could not pledge would delay the next failover.
+  // - An unfit standby would win that failover if it alone had the last commits.
+  // - A standby in the primary's zone may be lost together with the primary.
+  // - A standby that should stream from another standby would load a slow network link.
+  const setsByZone = isAcrossZones(view.state.spec) ? [otherZoneIds, pledgeableIds] : [pledgeableIds];
+  const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
+  const setsByFitness = needsUnfitStandbys(view.state)
+    ? setsByZone
+    : setsByZone.flatMap((ids) => [ids.filter(isFit), ids]);
+  const setsByPreference = setsByFitness.flatMap((ids) => [withoutCascaded(ids), ids]);
+  const wantedIds = setsByPreference.find(({ length }) => length >= synchronousStandbys) ?? eligibleIds;
+  const leaseChange = leaseStep(view, reign, wantedIds);
+  if (leaseChange !== "as-it-is") return leaseChange;
+
+  const added = wantedIds.find((id) => !standbyIds.includes(id));
+  if (added !== undefined)
+    return { cohort: { standbyIds: [...standbyIds, added].sort(), k }, reason: "cohort-growing" };
+
+  // k grows only as far as standbys are streaming, because only those can acknowledge. A larger k would undo
+  // the reduction that `degrade` has just allowed.
+  const presentIds = standbyIds.filter((id) => wantedIds.includes(id));
+  // With `degrade`, a slow standby does not raise k either, even while it advances. The next commit would
+  // only reduce k again.
+  const reliableIds = presentIds.filter(
+    (id) => !mayDegrade(view.state.spec) || connectionOf(view, primary, id)?.isSlow !== true,
+  );
+  if (k < Math.min(synchronousStandbys, reliableIds.length))
+    return { cohort: { standbyIds, k: k + 1 }, reason: "cohort-strengthening" };
+  if (k > synchronousStandbys) return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-easing" };
+
+  const unwantedId = standbyIds.find((id) => eligibleIds.includes(id) && !wantedIds.includes(id));
+  if (unwantedId !== undefined && k > 0 && presentIds.length >= k)
+    return {
+      cohort: { standbyIds: standbyIds.filter((id) => id !== unwantedId), k },
+      reason: "cohort-replacing",
+    };
+
+  // A standby can be cloned from a backup or from another standby only once no rule names it
+  // (`replication/clone-from-backup.ts`, `clone-source.ts`).
+  const isToBeCloned = (id: MemberId) => view.observations.get(id)?.status.reason === "leaving-cohort";
+  const toBeClonedId = standbyIds.find(isToBeCloned);
+  if (toBeClonedId !== undefined && presentIds.filter((id) => id !== toBeClonedId).length >= k)
+    return {
+      cohort: { standbyIds: standbyIds.filter((id) => id !== toBeClonedId), k },
+      reason: "cohort-releasing",
+    };
+
+  const release = releaseStep(view, reign, wantedIds.length);
+  if (release !== null && release.cohort !== null) return release;
+
+  // While enough other standbys stream, a missing standby may stay if it runs and its member responds. It is
+  // only reconnecting, and it can still pledge.
+  const missingIds = standbyIds.filter((id) => !streamingIds.includes(id));
+  // Only the standbys that the rule names can acknowledge, so other streaming standbys do not count.
+  const isEnough = standbyIds.length - missingIds.length >= k;
+  const lostId = isEnough ? missingIds.find((id) => responsiveStandbyOf(view, id) === null) : missingIds[0];
+  if (lostId === undefined && release === null && !isEnough && standbyIds.length < k) {
+    return mayDegrade(view.state.spec) && k > 0
+      ? { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" }
+      : { cohort: null, reason: "quorum-lost" };
+  }
+  if (lostId === undefined) return release;
+  const left = standbyIds.filter((id) => id !== lostId);
+  if (isEnough) return { cohort: { standbyIds: left, k }, reason: "cohort-shrinking" };
+  if (!mayDegrade(view.state.spec) || k === 0) return { cohort: null, reason: "quorum-lost" };
+  return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" };
+}
+
+/**
+ * Checks whether unfit standbys must be synchronous too. A rolling restart needs them because it stops one
+ * standby after the other, and an initialization finishes only when all standbys acknowledge.
+ */
+function needsUnfitStandbys({ restart, operations }: ClusterState): boolean {
+  return (
+    restart != null || operations.some(({ kind, status }) => kind === "initialize" && status === "running")
+  );
+}
+
+/**
+ * Checks whether the standby could help to end this epoch: it could pledge, and none of its disks is full.
+ */
+function canHelpFailover(view: ClusterView, id: MemberId): boolean {
+  const disks = view.observations.get(id)?.status.disks ?? [];
+  return couldPledge(view, id) && !disks.some(({ isFull }) => isFull);
+}
+
+/**
+ * Checks whether the standby has recorded this epoch on disk. A standby whose member is frozen or cut off may
+ * receive WAL with the settings of an earlier epoch. It must not acknowledge commits, because later nobody
+ * would know that its WAL is of this epoch.
+ */
+function hasRecordedEpoch(view: ClusterView, { epoch }: EpochState, id: MemberId): boolean {
+  return view.observations.get(id)?.status.promises.walEpoch === epoch;
+}
+
+/** How long a commit may wait, or a standby may make no progress, before k is reduced. */
+export const STALL_MS = 400;
+
+/** Checks whether a commit has waited for `STALL_MS`, and the settings allow reducing k. */
+function areCommitsStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): boolean {
+  return mayDegrade(view.state.spec) && commitWaitMs !== null && commitWaitMs >= STALL_MS;
+}
+
+/**
+ * Checks whether the standby has lacked WAL for `STALL_MS` without flushing any. While commits are stalled, a
+ * standby whose member has just stopped responding counts as stuck too.
+ */
+function isStuck(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {
+  const stuckMs = connectionOf(view, primary, id)?.stuckMs ?? 0;
+  const isSilent = silentMs(view, id) >= STALL_MS + idleHeartbeatExtraMsOf(view.state.spec.timing);
+  return stuckMs >= STALL_MS || (areCommitsStalled(view, primary) && isSilent);
+}
+
+/**
+ * Returns the step that switches between asynchronous replication under a lease and synchronous replication.
+ * Returns null if the lease is in effect as configured, and `as-it-is` if no lease is involved.
+ */
+function leaseStep(
+  view: ClusterView,
+  reign: EpochState,
+  wantedIds: readonly MemberId[],
+): Step | null | "as-it-is" {
+  const { spec } = view.state;
+  const hasLease = reign.cohort.isLeased === true;
+  if (isLeased(spec)) return hasLease ? null : { cohort: LEASED_SYNC_STANDBYS, reason: "cohort-leasing" };
+  if (!hasLease) return "as-it-is";
+  const standbyIds = [...wantedIds].filter((id) => id !== reign.primaryId).sort();
+  const k = Math.min(synchronousStandbysOf(spec), standbyIds.length);
+  const isAlone = stayingStandbyIds(view, reign).length === 0;
+  if (k === 0 && !isAlone && !mayDegrade(spec)) return { cohort: null, reason: "quorum-lost" };
+  return { cohort: { standbyIds, k }, reason: "cohort-leaving-lease" };
+}
+
+/**
+ * Returns one step towards a rule without the members that are being removed, were left behind by a recovery,
+ * are to be stopped, or must not be synchronous. Returns null if the rule names no such member.
+ *
+ * If enough remaining members could acknowledge commits, the removal waits until enough of them do. If too
+ * few members remain at all, k is reduced whatever `onQuorumLoss` says, because whoever requested the removal
+ * accepted that. For a stop, k is reduced only if the settings allow it.
+ */
+function releaseStep(view: ClusterView, reign: EpochState, streamingCount: number): Step | null {
+  const { standbyIds, k } = reign.cohort;
+  const remainingStandbyIds = stayingStandbyIds(view, reign);
+  const leavingId =
+    standbyIds.find((id) => !remainingStandbyIds.includes(id)) ??
+    standbyIds.find((id) => !mayBeSynchronous(view, id));
+  if (leavingId === undefined) return null;
+  if (streamingCount >= k) {
+    const remainingIds = standbyIds.filter((id) => id !== leavingId);
+    return {
+      cohort: { standbyIds: remainingIds, k: Math.min(k, remainingIds.length) },
+      reason: "cohort-releasing",
+    };
+  }
+  const isStopped = memberById(view.state, leavingId)?.stopped !== undefined;
+  if (remainingStandbyIds.length < k || (isStopped && mayDegrade(view.state.spec)))
+    return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-releasing" };
+  return { cohort: null, reason: "removal-would-block" };
+}
+
+/**
+ * Replaces a rule that is not settled yet if too few of its standbys stream. Those standbys may be lost for
+ * good, and no other step is possible until the rule is settled. Returns null if the rule can stay.
+ *
+ * Other standbys that do stream are added to the rule. If there are none, k is reduced, provided that the
+ * settings allow it or that too few members remain.
+ */
+function replaceUnsettledRule(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+  { standbyIds, k }: SyncStandbys,
+): ClusterDecision | null {
+  const { spec } = view.state;
+  const change = (cohort: SyncStandbys, reason: Reason) =>
+    propose({ kind: "change-cohort", epoch: reign.epoch, cohort }, reason);
+  // If k may be reduced, stalled commits do not wait for a stuck standby, just as under a settled rule. The
+  // first rule after a failover is exempt, so that the standbys get time to connect.
+  const isUrgent = reign.pendingCohort !== null && areCommitsStalled(view, primary);
+  const isStreaming = (id: MemberId) =>
+    connectionOf(view, primary, id)?.state === "streaming" && !(isUrgent && isStuck(view, primary, id));
+  if (standbyIds.filter(isStreaming).length >= k) return null;
+  const remainingStandbyIds = stayingStandbyIds(view, reign);
+  const canRuleBeMet = standbyIds.filter((id) => remainingStandbyIds.includes(id)).length >= k;
+  const mayJoin = (id: MemberId) =>
+    !canRuleBeMet || (mayBeSynchronous(view, id) && !isAboutToBeReplaced(view, id));
+  const added = remainingStandbyIds.filter(
+    (id) => !standbyIds.includes(id) && isStreaming(id) && hasRecordedEpoch(view, reign, id) && mayJoin(id),
+  );
+  if (added.length > 0) return change({ standbyIds: [...standbyIds, ...added].sort(), k }, "cohort-growing");
+  if (remainingStandbyIds.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");
+  // A standby that runs, and whose member responds, is only reconnecting.
+  const expectedIds = standbyIds.filter(
+    (id) => isStreaming(id) || (!isUrgent && responsiveStandbyOf(view, id) !== null),
+  );
+  if (expectedIds.length >= k) return null;
+  if (isLeased(spec)) return change(LEASED_SYNC_STANDBYS, "cohort-leasing");
+  return mayDegrade(spec) || k > synchronousStandbysOf(spec)
+    ? change({ standbyIds, k: k - 1 }, "cohort-weakening")
+    : hold("quorum-lost");
+}
+
+function isCascadedStandby({ state }: ClusterView, { primaryId }: EpochState, id: MemberId): boolean {
+  const member = memberById(state, id);
+  return member !== undefined && isCascaded(state, primaryId, member);
+}
+
+/**
+ * Checks that neither the member's tags, nor an apply delay, nor an operator's stop keep it from being a
+ * synchronous standby.
+ */
+function mayBeSynchronous(view: ClusterView, id: MemberId): boolean {
+  const member = memberById(view.state, id);
+  return member !== undefined && !isNeverSynchronous(view.state, member) && member.stopped === undefined;
+}
+
+/** Returns the members with PostgreSQL, other than the primary, that are not being removed. */
+function stayingStandbyIds(view: ClusterView, reign: EpochState): readonly MemberId[] {
+  return stayingDataMembers(view.state)
+    .map(({ id }) => id)
+    .filter((id) => id !== reign.primaryId);
+}
+
+/**
+ * Returns the primary's replication connection from this member. Returns undefined if there is none, or if a
+ * rival connection uses the member's name, because the connections then say nothing about the member.
+ */
+function connectionOf(
+  view: ClusterView,
+  primary: PrimaryStatus,
+  id: MemberId,
+): StandbyConnection | undefined {
+  const connections = connectionsOf(view, primary, id);
+  return connections.some(hasRivals) ? undefined : connections[0];
+}
+
+function connectionsOf(view: ClusterView, { standbys }: PrimaryStatus, id: MemberId) {
+  const name = standbyNameOf(view.state, id).toLowerCase();
+  return standbys.filter((standby) => standby.name.toLowerCase() === name);
+}
+
+/** Checks whether another connection uses the same `application_name` as this one. */
+function hasRivals({ rivals }: StandbyConnection): boolean {
+  return rivals !== undefined;
+}

@@ -1,0 +1,85 @@
+/**
+ * Creates the component that bootstraps the cluster: it finds an existing cluster or forms a new one. It acts
+ * only through the member's own API, so it can do what a person on this host can do, and no more.
+ */
+
+import type { ProblemDocument } from "../api/http/problem.ts";
+import type { Api } from "../api/server/create-api.ts";
+import { parseJson } from "../base/nesting.ts";
+import { err, ok } from "../base/result.ts";
+import { Bootstrapper } from "../bootstrap/bootstrapper.ts";
+import type { BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
+import { holdForStorage, storageLocationsOf } from "../bootstrap/former-cluster.ts";
+import { recordBootstrapVerdict } from "../host/kubernetes/bootstrap-verdict.ts";
+import { holdForService } from "../host/kubernetes/former-cluster.ts";
+import type { MemberProcessOptions } from "../host/member-options.ts";
+import { BackupStorageProbe } from "../host/members/storage-probe.ts";
+import { newId } from "../system/system-random.ts";
+
+/**
+ * Returns null if the host's configuration file does not enable automatic bootstrap, so that a person has to
+ * form or join the cluster.
+ */
+export function bootstrapperOf(
+  options: MemberProcessOptions,
+  api: Api,
+  member: BootstrapperOptions["member"],
+): Bootstrapper | null {
+  const { config, clock, log } = options;
+  const { founding: bootstrapConfig, kubernetes, postgres } = config;
+  if (bootstrapConfig === null) return null;
+  const storage = new BackupStorageProbe(options);
+  const clusterName = () => {
+    const currentMember = member();
+    return currentMember === null || currentMember === "entering"
+      ? bootstrapConfig.clusterName
+      : currentMember.consensus.state.name;
+  };
+  return new Bootstrapper({
+    config: bootstrapConfig,
+    name: config.name,
+    address: config.api.advertise,
+    instance: newId(),
+    clock,
+    log,
+    member,
+    async formerCluster(plan) {
+      const findings = storage.findingsIn(
+        storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName),
+      );
+      return (
+        holdForStorage(bootstrapConfig, findings) ?? (kubernetes === null ? null : holdForService(kubernetes))
+      );
+    },
+    reportVerdict: (plan, refusal) => recordBootstrapVerdict(options, clusterName(), plan, refusal),
+    asOwner: localApiClientOf(api, 'init = "auto"'),
+    readPlan: async (part) =>
+      (await import("../host/members/read-plan.ts")).readPlan(config, clusterName(), part),
+    siteRoute: config.siteRoute,
+  });
+}
+
+/**
+ * Returns a function that sends requests to the member's own API, with all rights.
+ * @param defaultReason the reason in the audit trail, unless a request gives its own.
+ */
+export function localApiClientOf(api: Api, defaultReason: string): BootstrapperOptions["asOwner"] {
+  return async (method, path, body, reason = defaultReason, ifGeneration) => {
+    const condition = ifGeneration === undefined ? {} : { "if-match": `"${ifGeneration}"` };
+    const request = new Request(`http://localhost${path}`, {
+      method,
+      headers: { "content-type": "application/json", "x-reason": reason, ...condition },
+      body: body === undefined ? null : JSON.stringify(body),
+    });
+    const response = await api.handle(request, "local");
+    const answer = parseJson(await response.text());
+    if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
+    const { code, detail, hint, errors = [] } = answer as ProblemDocument;
+    return err({
+      status: response.status,
+      code,
+      why: hint === undefined ? detail : `${detail} ${hint}`,
+      errors,
+    });
+  };
+}

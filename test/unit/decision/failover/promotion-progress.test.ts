@@ -1,0 +1,42 @@
+import { expect, test } from "bun:test";
+import { updatePromotionProgress } from "../../../../src/decision/failover/promotion-progress.ts";
+import { epoch, id, lsn, observation, pledgedStandby, reign } from "../../../support/situation.ts";
+
+const PROMOTING = reign({ lineage: null });
+const at = (replayed: number) =>
+  new Map([[id("m1"), observation("m1", { postgres: pledgedStandby(500, { replayedLsn: lsn(replayed) }) })]]);
+
+test("seeReplay() counts from the last progress of the appointed member", () => {
+  const first = updatePromotionProgress(null, PROMOTING, at(100), 1_000);
+  expect(first).toEqual({ epoch: epoch(1), replayedLsn: lsn(100), sinceMs: 1_000 });
+  const still = updatePromotionProgress(first, PROMOTING, at(100), 2_000);
+  expect(still).toBe(first);
+  expect(updatePromotionProgress(still, PROMOTING, new Map(), 2_500)).toBe(first);
+  expect(updatePromotionProgress(still, PROMOTING, at(101), 3_000)).toMatchObject({ sinceMs: 3_000 });
+  expect(
+    updatePromotionProgress(still, reign({ lineage: null, epoch: epoch(2) }), at(50), 4_000),
+  ).toMatchObject({
+    replayedLsn: lsn(50),
+    sinceMs: 4_000,
+  });
+  expect(updatePromotionProgress(still, reign(), at(101), 5_000)).toBeNull();
+});
+
+test("seeReplay() notes the end of the server that was told to promote, and of no earlier one", () => {
+  const starting = { kind: "starting", detail: "" } as const;
+  const hasEnded = (...looks: readonly (readonly [walEpoch: number, instance: string])[]) =>
+    looks.reduce(
+      (seen, [walEpoch, instance]) => {
+        const told = { postgres: starting, promises: { walEpoch: epoch(walEpoch) }, more: { instance } };
+        return updatePromotionProgress(
+          seen,
+          PROMOTING,
+          new Map([[id("m1"), observation("m1", told)]]),
+          2_000,
+        );
+      },
+      { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: 0 } as ReturnType<typeof updatePromotionProgress>,
+    )?.hasEnded;
+  expect(hasEnded([0, "a"], [0, "b"], [1, "b"], [1, "b"])).toBeUndefined();
+  expect(hasEnded([0, "a"], [1, "a"], [1, "b"])).toBe(true);
+});
