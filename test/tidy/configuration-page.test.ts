@@ -70,7 +70,7 @@ function rowsOf(text: string): readonly Row[] {
 function keysInSources(): readonly string[] {
   const [list = ""] = readTypeScript("src").flatMap(
     ({ text }) =>
-      /^export const KEYS: Readonly<Record<string, Kind>> = \{\n(.*?)^\};/ms.exec(text)?.[1] ?? [],
+      /^export const KEYS: Readonly<Record<string, ValueType>> = \{\n(.*?)^\};/ms.exec(text)?.[1] ?? [],
   );
   return [...list.matchAll(/^ {2}"?([a-z.-]+)"?: "(\w+)",$/gm)].map(([, key, type]) => `${key}: ${type}`);
 }

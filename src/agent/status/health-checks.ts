@@ -269,8 +269,8 @@ export class HealthChecks {
   }
 
   /**
-   * Restarts the timers of all failures after this process was paused, because nobody has seen the failures
-   * last through the pause.
+   * Restarts the timers of failing connections, failing writes, a stopped postmaster and a refusal after this
+   * process was paused, because nobody has seen these failures last through the pause.
    */
   #restartFailureTimers(nowMs: number): void {
     if (this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;

@@ -1,7 +1,7 @@
 /**
  * Dumps the schema of a database that is in use, in the same way as `pg_upgrade` will. `pg_dump` holds a lock
- * on every table until it finishes. So a second session watches the dump, which is cancelled as soon as any
- * other session waits for it.
+ * on every table until it finishes. So a second session watches the dump, which is cancelled as soon as
+ * another session waits for it.
  */
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";

@@ -13,7 +13,7 @@ test("a certificate of the cluster's CA for nobody who is a member can propose, 
     snapshots: { onCall: () => null },
     desk: { take: () => done.push(PROPOSE_METHOD) },
     reads: { indexForOther: () => done.push(READ_INDEX_METHOD) },
-    incoming: { ask: (_from: MemberId, method: string) => done.push(method) },
+    incoming: { forwardCall: (_from: MemberId, method: string) => done.push(method) },
     planTurn: () => undefined,
     isMember: (id: MemberId) => id === MEMBER,
   } as unknown as RequestPorts;

@@ -35,7 +35,7 @@ type Budget = Readonly<Record<string, number>>;
 const MEMBER: Budget = {
   "member-loop: turns": 47,
   "member-loop: supervisor look": 47,
-  "member-loop: SQL look": 47,
+  "member-loop: SQL readStatus": 47,
   "member-loop: SQL check": 6,
   "member-loop: statuses": 47,
   "databases: turns": 14,
@@ -48,7 +48,7 @@ const MEMBER: Budget = {
 const PRIMARY: Budget = {
   ...MEMBER,
   "member-loop: SQL check": 12,
-  "break-glass: SQL look": 1,
+  "break-glass: SQL list": 1,
   "crowding: turns": 12,
   "crowding: SQL crowd": 12,
   "horizon: turns": 1,
