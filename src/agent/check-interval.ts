@@ -10,7 +10,7 @@ import type { Pace, Plan } from "../decision/plan.ts";
 import type { LocalStatus } from "./local-status.ts";
 
 /**
- * The longest interval between checks while the member is not idle (`status/rest-watch.ts`). Events wake the
+ * The longest interval between checks while the member is not idle (`status/idle-watch.ts`). Events wake the
  * loop immediately.
  */
 export const ACTIVE_INTERVAL_MS = 500;

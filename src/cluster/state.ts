@@ -512,7 +512,7 @@ export interface EpochState {
   readonly inheritedRules: readonly SyncStandbys[];
   /**
    * The WAL position at which this cluster took over from a remote primary, or from restored data
-   * (`site/takeover-point.ts`). Absent if it never did.
+   * (`site/promotion-point.ts`). Absent if it never did.
    */
   readonly tookOverAt?: EpochPosition & { readonly isRestored?: true };
   /**

@@ -248,7 +248,7 @@ export async function probeOverSession(
   }
 }
 
-/** Prepares a new session so that it can diagnose locks on system catalogs (`status/lock-witness.ts`). */
+/** Prepares a new session so that it can diagnose locks on system catalogs (`status/lock-free-queries.ts`). */
 export async function prepareLockDiagnosis(
   clock: Clock,
   session: ProbeSession,
@@ -266,7 +266,7 @@ export async function prepareLockDiagnosis(
 
 /**
  * Fills the session's caches, so that its queries for diagnosing locks will need no catalog lock themselves
- * (`status/lock-witness.ts`).
+ * (`status/lock-free-queries.ts`).
  */
 export async function warmLockDiagnosis(
   clock: Clock,

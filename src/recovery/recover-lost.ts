@@ -67,7 +67,7 @@ export interface LostClusterRequest {
 
 /**
  * Sends a request to the supervisor, and returns the answer.
- * @throws {NotRecovered} if the supervisor refuses.
+ * @throws {RecoveryError} if the supervisor refuses.
  */
 export async function askSupervisor<Kind extends MessageKind>(
   supervisor: SupervisorLink,

@@ -3,7 +3,7 @@
  * recovers the kinds in the order of `JOBS`.
  *
  * The class that implements a job gets its `HostJob` from `jobs.add(kind, recover)`. For a request it calls
- * `admit`, `save` and `start`, and at the end `saveResult`. `backup/rehearsing.ts` is an example.
+ * `admit`, `save` and `start`, and at the end `saveResult`. `backup/restore-test-manager.ts` is an example.
  */
 
 /**

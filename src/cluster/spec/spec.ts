@@ -89,7 +89,7 @@ export interface ReplicationSpec {
   readonly slots?: readonly string[];
   /**
    * How members retain WAL for each other. If true, they also use replication slots. If false, they retain
-   * only the configured `wal_keep_size`. If absent, they raise `wal_keep_size` as `kept-wal.ts` describes.
+   * only the configured `wal_keep_size`. If absent, they raise `wal_keep_size` as `retained-wal.ts` describes.
    */
   readonly memberSlots?: boolean;
   /**
@@ -320,7 +320,7 @@ export interface Timing {
   readonly suspectMs: number;
   /**
    * If set, `suspectMs` is tolerated for every kind of unresponsiveness, such as a stalled disk or a frozen
-   * postmaster (`failover/patience.ts`). If absent, it is the timeout for an unresponsive host only. Needs
+   * postmaster (`failover/timeouts.ts`). If absent, it is the timeout for an unresponsive host only. Needs
    * feature level 7.
    */
   readonly isPatient?: true;

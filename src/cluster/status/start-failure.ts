@@ -1,7 +1,7 @@
 /**
  * Classifies why PostgreSQL exits at each start, by the last error in its log. Only that message can show
  * that a fresh clone would help. Any other failure may be a fault of the host, which a clone would meet again
- * hours later. The log is in English by then (`READABLE_LOG` in `desired-settings.ts`).
+ * hours later. The log is in English by then (`READABLE_LOG_LOCALE` in `desired-settings.ts`).
  */
 
 /** The beginning of the `startProblem` of a server that exits after it has read its data. */

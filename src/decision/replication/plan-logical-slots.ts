@@ -63,7 +63,7 @@ export function planLogicalSlots({
 
 /**
  * Plans the slot changes on a member of a linked standby cluster: every inactive slot that is not a
- * synchronized copy is dropped. Dropping the copies needs a restart (`site/left-by-reign.ts`).
+ * synchronized copy is dropped. Dropping the copies needs a restart (`site/drop-stale-slots.ts`).
  */
 export function planStandbyClusterSlots({ logical, members }: ObservedLogicalSlots): readonly SlotStep[] {
   return [...logical.filter(({ isCopy }) => !isCopy), ...members]

@@ -107,7 +107,7 @@ export const HANDLERS = {
     postmaster.adopt();
     return wantsKinds ? { understands: Object.keys(MESSAGES) } : {};
   },
-  // This handler only refreshes what is known about the postmaster. `HandOver` then decides from the report
+  // This handler only refreshes what is known about the postmaster. `SupervisorHandover` then decides from the report
   // in the response.
   "hand-over": ({ postmaster }) => postmaster.adopt(),
   hello: ({ memberGuard, leases }, request) => memberGuard?.register(request, () => leases.resumeTicks()),

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 
 const SCRIPT = `
-import { readerGone } from ${JSON.stringify(join(import.meta.dir, "../../../src/main/process/reader-gone.ts"))};
-const gone = readerGone();
+import { readerGoneSignal } from ${JSON.stringify(join(import.meta.dir, "../../../src/main/process/reader-gone.ts"))};
+const gone = readerGoneSignal();
 gone.addEventListener("abort", () => {
   process.stderr.write("gone");
   process.exit(0);
