@@ -162,9 +162,10 @@ export class ApiClient {
       }
       const problem = explainProblem(answer.value);
       if (problem.problem?.isPartlyDone === true) this.#onChange?.();
-      // This member may refuse the request only because an earlier endpoint has already carried it out, so
-      // the result is unknown.
-      if (mayHaveArrived && problem.exitCode === EXIT.refused) {
+      const isUnavailable = problem.exitCode === EXIT.unreachable && !isTemporaryRefusal(answer.value);
+      // This member may refuse the request only because an earlier endpoint has already carried it out, and
+      // without a leader it cannot know what that endpoint did. In both cases the result is unknown.
+      if (mayHaveArrived && (problem.exitCode === EXIT.refused || isUnavailable)) {
         failures.push(`${targetName(target)}: ${problem.message}`);
         break;
       }

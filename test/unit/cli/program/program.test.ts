@@ -343,6 +343,16 @@ describe("exit codes", () => {
     broken.stop(true);
   });
 
+  test("6: a write may have arrived, and the next endpoint has no leader", async () => {
+    const path = `${member.socketPath}.lost`;
+    const broken = Bun.listen({ unix: path, socket: { data: (socket) => void socket.end() } });
+    member.fake.answer = { kind: "not-proposed", reason: "no leader" };
+    const targets = [path, member.socketPath].map((each) => ({ kind: "unix", path: each }) as const);
+    const write = new ApiClient({ targets, token: null }).post("/v1/switchover", {}, { idempotencyKey: "k" });
+    expect(await write.catch((error: unknown) => error)).toMatchObject({ exitCode: 6 });
+    broken.stop(true);
+  });
+
   test("another server is not mistaken for a member", async () => {
     const path = `${member.socketPath}.other`;
     const other = Bun.serve({ unix: path, fetch: () => new Response("<html>", { status: 404 }) });
