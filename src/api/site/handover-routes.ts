@@ -127,8 +127,8 @@ interface HandoverCheck extends Readiness {
   readonly other: OtherSite;
   readonly mark: string | null;
   readonly slotTransfer: SlotTransfer;
-  /** The slot positions that the copies were compared with. */
-  readonly goals: readonly PositionedSlot[];
+  /** The slot positions that the copies were compared with. Null until the primary has reported them. */
+  readonly goals: readonly PositionedSlot[] | null;
 }
 
 /**
@@ -194,7 +194,7 @@ async function checkHandover(
   const needs = await handoverRequirementsOf(ports, snapshot);
   const slotsAnswer = await slotsToTransfer(ports, snapshot.state, reign.primaryId);
   const slots = slotsAnswer.ok ? slotsAnswer.value : [];
-  const goals = givenGoals ?? positionedSlotsOf(slots);
+  const goals = givenGoals ?? (slotsAnswer.ok ? positionedSlotsOf(slots) : null);
   const { copies, ...readiness }: Answer =
     typeof needs === "string"
       ? notReady(needs)
@@ -206,7 +206,7 @@ async function checkHandover(
     reign,
     other,
     ...readiness,
-    slotTransfer: decideSlotTransfer(slots, goals, copies),
+    slotTransfer: decideSlotTransfer(slots, goals ?? [], copies),
     goals,
     mark: typeof needs === "string" ? null : needs.history.mark,
   };
