@@ -61,6 +61,8 @@ const LOCK_DEADLINE_MS = 15_000;
 export class BreakGlassAccess {
   readonly #options: BreakGlassAccessOptions;
   #grants: readonly StoredGrant[];
+  /** The new grants that wait for their write. Other writes include them, so that the file keeps them. */
+  #newGrants: readonly StoredGrant[] = [];
   /** True while PostgreSQL has not received the latest `pg_hba.conf` rules. */
   #areRulesPending = true;
   #applying: Promise<void> | null = null;
@@ -114,12 +116,17 @@ export class BreakGlassAccess {
    */
   async updateGrants(wanted: readonly GuardedGrant[]): Promise<void> {
     const next = mergeGrants(this.#grants, wanted, this.#clocks());
-    if (JSON.stringify(next) === JSON.stringify(this.#grants)) return;
     const knownIds = new Set(this.#grants.map(({ id }) => id));
-    this.#setGrants(next.filter(({ id, over }) => over !== null || knownIds.has(id)));
+    const newGrants = next.filter(({ id, over }) => over === null && !knownIds.has(id));
+    this.#newGrants = newGrants;
+    if (JSON.stringify(next) === JSON.stringify(this.#grants)) return;
+    this.#setGrants(next.filter((grant) => !newGrants.includes(grant)));
     await this.#save(next);
-    // A grant may have expired during the write.
-    this.#setGrants(mergeGrants(this.#grants, wanted, this.#clocks()));
+    // A list that has arrived during the write replaces this one, and opens its own new grants.
+    if (this.#newGrants === newGrants) {
+      this.#newGrants = [];
+      this.#setGrants([...this.#grants, ...newGrants]);
+    }
     await this.#applyRules();
   }
 
@@ -147,7 +154,8 @@ export class BreakGlassAccess {
     this.#onGrantsEnded(justEnded);
     if (this.#options.isRunning()) this.#sweep(clocks);
     if (this.#areRulesPending) void this.#applyRules();
-    if (justEnded.length > 0) this.#save(next).catch((error: unknown) => this.#logSaveFailure(error));
+    if (justEnded.length > 0)
+      this.#save([...next, ...this.#newGrants]).catch((error: unknown) => this.#logSaveFailure(error));
     this.#lockRoles(clocks);
     if (this.#grants.length === 0 && !this.#areRulesPending) this.stopTicking();
   }
