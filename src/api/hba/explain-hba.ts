@@ -53,8 +53,9 @@ export function explainHba(
     ...effectiveRules.map(({ rule, index }) => describeRule(rule, index + 1, "cluster")),
   ];
   const network = address === undefined ? null : { address, encryption };
+  const allRules = [...guacamoleRules, ...effectiveRules.map(({ rule }) => rule)];
   const match = matchRule(
-    [...guacamoleRules, ...effectiveRules.map(({ rule }) => rule)],
+    allRules,
     { user, database, isReplication, network },
     { major, memberOf: memberOf ?? null },
   );
@@ -65,7 +66,8 @@ export function explainHba(
   });
   const outcome = open.length > 0 ? "depends" : rule === null ? "no-rule" : "rule";
   const isUnencryptedRemote = network?.encryption === "none" && !isLoopback(network.address);
-  const sentence = `${sentenceOf(rule, open)}${isUnencryptedRemote && open.length === 0 ? tlsAdvice(rule) : ""}`;
+  const isAsConfigured = access.hba.some((each) => match.index !== null && each === allRules[match.index]);
+  const sentence = `${sentenceOf(rule, open)}${isUnencryptedRemote && open.length === 0 ? tlsAdvice(rule, isAsConfigured) : ""}`;
   return { outcome, sentence, rule, open, member, role };
 }
 
@@ -118,11 +120,15 @@ function sentenceOf(rule: NumberedRule | null, open: HbaExplanationDocument["ope
   return `Only the server can decide. The connection may match ${possibleOutcomes}. Otherwise: ${certainOutcome}.`;
 }
 
-/** Returns advice on how to require TLS, for a rule that admits an unencrypted connection. */
-function tlsAdvice(rule: NumberedRule | null): string {
+/**
+ * Returns advice on how to require TLS, for a rule that admits an unencrypted connection.
+ * @param isAsConfigured false for a rule that guacamole has derived to protect privileged roles. No command is
+ * given then, because it would replace the configured rule with the derived one.
+ */
+function tlsAdvice(rule: NumberedRule | null, isAsConfigured: boolean): string {
   if (rule === null || rule.origin === "guacamole" || rule.method === "reject") return "";
   const line = rule.text.replace(/^\S+/, "hostssl").replace(/\s+/g, " ");
-  const isSafeToPaste = /^[\w ,.:/-]+$/.test(line) && !rule.text.startsWith("hostnossl");
+  const isSafeToPaste = isAsConfigured && /^[\w ,.:/-]+$/.test(line) && !rule.text.startsWith("hostnossl");
   const command = isSafeToPaste
     ? `'guacamole hba change ${rule.number} ${line}'`
     : "the type hostssl for this rule";

@@ -223,6 +223,15 @@ describe("POST /v1/access/hba/explain", () => {
   const explain = async (fake: Fake, body: unknown) =>
     read<HbaExplanationDocument>(await ask(fake, "POST", `${PATH}/explain`, body, {}, VIEWER));
 
+  test("gives no command that would replace a rule with the one inserted for a privileged role", async () => {
+    const fake = livingAt({ featureLevel: 8, powerfulRoles: { boss: [] } });
+    await ask(fake, "PUT", PATH, { text: "host all all 10.0.0.0/8 ident" });
+    const sentenceFor = async (user: string) => (await explain(fake, { user, address: "10.0.0.7" })).sentence;
+    expect(await sentenceFor("app")).toContain("hba change");
+    expect(await sentenceFor("boss")).toContain("hostssl");
+    expect(await sentenceFor("boss")).not.toContain("hba change");
+  });
+
   test("names the rule that matches a connection, its owner and its number", async () => {
     const fake = living();
     const text =
