@@ -1,5 +1,5 @@
 import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, truncateSync } from "node:fs";
-import { copyFile } from "node:fs/promises";
+import { copyFile, rm } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { PeriodicTask } from "./periodic-task.ts";
@@ -46,7 +46,7 @@ export class LogRotation {
 
   /**
    * Rotates each log file that is too large. A file that cannot be rotated now, as on a full disk, is tried
-   * again at the next call. The promise rejects only if the failed copy cannot be removed.
+   * again at the next call. The promise never rejects.
    */
   async rotate(): Promise<void> {
     for (const path of this.#paths) {
@@ -54,7 +54,8 @@ export class LogRotation {
         if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > this.#maxBytes)
           await copyAndTruncate(path);
       } catch (error) {
-        rmSync(`${path}.1`, { force: true });
+        // If the failed copy cannot be removed, the next attempt fails for that reason, and logs it.
+        await rm(`${path}.1`, { force: true }).catch(() => undefined);
         this.#log.warn("supervisor.log.not-rotated", { path, error: String(error) });
       }
     }

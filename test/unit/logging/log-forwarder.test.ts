@@ -95,6 +95,15 @@ test("unread lines outlast a rotation and a restart, and none is repeated", asyn
   expect(texts()).toEqual(["one", "two", "three, which is longer than all before", "four"]);
 });
 
+test("a copy that cannot be removed does not stop the rotation of other logs", async () => {
+  const [blocked, other] = [join(root, "blocked"), join(root, "other")];
+  for (const path of [blocked, other]) writeFileSync(path, "one\n");
+  mkdirSync(`${blocked}.1`);
+  await new LogRotation([blocked, other], 0, log).rotate();
+  expect([Bun.file(blocked).size, Bun.file(other).size]).toEqual([4, 0]);
+  expect(texts()).toEqual(["supervisor.log.not-rotated"]);
+});
+
 test("at the end a flood yields to the last lines, and each line is shown or counted", async () => {
   const forwarder = start();
   write("first\n");
