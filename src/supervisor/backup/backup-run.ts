@@ -140,18 +140,19 @@ export class BackupRun {
 
   async #watch(): Promise<void> {
     const { clock, log, isSameServer } = this.#options;
-    // The disk may hang, so at most one free space check is pending at a time. After a check has failed with
-    // an error, no further check is made.
+    // The disk may hang, so at most one free space check is pending at a time.
     let isCheckPending = false;
+    let hasWarned = false;
     const checkFreeSpace = async (directory: string) => {
       isCheckPending = true;
       try {
         const why = await whyNoFreeSpace(directory, 0);
         if (why !== null) this.#abort(why);
-        isCheckPending = false;
       } catch (error) {
-        log.warn("supervisor.backup.room-unknown", { problem: messageOf(error) });
+        if (!hasWarned) log.warn("supervisor.backup.room-unknown", { problem: messageOf(error) });
+        hasWarned = true;
       }
+      isCheckPending = false;
     };
     while (this.#result === null && !this.#stop.signal.aborted) {
       if (this.#guardedDirectory !== null && !isCheckPending) void checkFreeSpace(this.#guardedDirectory);

@@ -1,5 +1,5 @@
 /** What pgBackRest says, and when a backup is given up. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import type { PgBackRest } from "../../../src/cluster/backup/backup-tool.ts";
 import {
   backupsInInfo,
@@ -10,6 +10,7 @@ import {
   whyNoBackups,
 } from "../../../src/postgres/backup/pgbackrest.ts";
 import type { BackupJob } from "../../../src/supervisor/backup/backup-driver.ts";
+import * as freeSpace from "../../../src/supervisor/backup/backup-free-space.ts";
 import { BackupRun, type BackupRunOptions } from "../../../src/supervisor/backup/backup-run.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
@@ -131,4 +132,23 @@ test("a backup that stands still is given up, also if its tool never returns", a
     regex`${wording("stood-still-for-minutes", "20")}.*${wording("not-removed-yet")}`,
   );
   expect(Bun.peek.status(run.idle)).toBe("pending");
+});
+
+test("free space is still checked after checks have failed, and the failure is logged once", async () => {
+  using clock = new CountingClock(0);
+  using check = spyOn(freeSpace, "whyNoFreeSpace").mockRejectedValue(new Error("EIO"));
+  const warnings: string[] = [];
+  const log = { info() {}, warn: (event: string) => warnings.push(event) };
+  const options = { name: "b", paths: { dataDirectory: "/nowhere" }, clock, log, isSameServer: () => true };
+  const stop = new AbortController();
+  const begun = Promise.withResolvers<BackupJob>();
+  const create = (job: BackupJob) => new Promise<string>(() => begun.resolve(job));
+  const driver = { place: "/b", list: async () => [], create };
+  new BackupRun(driver, options as unknown as BackupRunOptions, Promise.resolve(), stop);
+  (await begun.promise).guardFreeSpaceIn("/b");
+  await clock.pass(1_000);
+  expect([stop.signal.aborted, warnings]).toEqual([false, ["supervisor.backup.room-unknown"]]);
+  check.mockResolvedValue("full");
+  await clock.pass(1_000);
+  expect(stop.signal.reason).toMatchObject({ message: "full" });
 });
