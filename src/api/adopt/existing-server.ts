@@ -3,6 +3,7 @@
  * computed, and its spec and tags are committed.
  */
 import { isSameJson } from "../../base/json-hash.ts";
+import { err } from "../../base/result.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
 import type { Adoption, AdoptionChoices, AdoptionHost, HostFacts } from "../../cluster/adopt/host.ts";
 import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
@@ -39,12 +40,17 @@ export async function collectHostFacts(
   const { server } = primaryAnswer.value;
   if (!server.ok) throw adoptionRefusal(member, server.error);
   const requirements = dataRequirementsOf(server.value);
-  const answers = await Promise.all(
+  const replies = await Promise.all(
     readSnapshot(ports)
       .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
       .map(async (other) => ({ other, answer: await ports.ask(other.id, DESCRIBE_HOST, requirements) })),
   );
   const snapshot = readSnapshot(ports);
+  // Only a member's status shows whether its host has data, so a host without one must not count as empty.
+  const answers = replies.map(({ other, answer }) => {
+    const isDataUnknown = (statusOf(snapshot, other.id)?.postgres.kind ?? "unknown") === "unknown";
+    return { other, answer: answer.ok && isDataUnknown ? err("the state of its data is unknown") : answer };
+  });
   const hostOf = (each: Member, facts: HostFacts): AdoptionHost => {
     const postgres = statusOf(snapshot, each.id)?.postgres;
     return { member: each, data: postgres?.kind === "foreign" ? postgres.existing : null, facts };

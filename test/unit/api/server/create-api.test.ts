@@ -310,7 +310,7 @@ describe("write requests", () => {
     fake.onCommand = (command) => beginOperation(fake, command);
     fake.state = stateOf({ initialization: null, reign: null, systemIdentifier: null, featureLevel: 5 });
     fake.local = statusOf(M1, { kind: "foreign", detail: "/data holds a PostgreSQL 17" });
-    fake.observations = new Map([[M2, observed(statusOf(M2, { kind: "absent" }))]]);
+    fake.observations = new Map([M2, M3].map((id) => [id, observed(statusOf(id, { kind: "absent" }))]));
     const body = JSON.stringify({ method: "existing", primary: "m1" });
     const refused = await problemOf(await ask(fake, "/v1/cluster/initialize", { body }));
     expect(refused).toMatchObject({ status: 409, code: "existing-server-unsuitable" });
@@ -337,6 +337,18 @@ describe("write requests", () => {
     expect((await ask(fake, "/v1/cluster/initialize", { body })).status).toBe(409);
     expect(fake.commands).toEqual([]);
     fake.existing = ok(server);
+    // A host whose data is unknown must not be planned as empty.
+    const { observations } = fake;
+    fake.observations = new Map([
+      ...observations,
+      [M2, observed(statusOf(M2, { kind: "unknown", detail: "" }))],
+    ]);
+    const unknown = await problemOf(await ask(fake, "/v1/cluster/initialize", { body }));
+    expect(unknown).toMatchObject({
+      code: "existing-server-unsuitable",
+      detail: expect.stringContaining("m2"),
+    });
+    fake.observations = observations;
     expect((await ask(fake, "/v1/cluster/initialize", { body })).status).toBe(202);
     expect(fake.commands.map(({ change }) => change)).toMatchObject([
       { kind: "change-spec", spec: { access: { hba: [{ databases: ["orders"], users: ["app"] }] } } },
