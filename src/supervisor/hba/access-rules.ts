@@ -96,7 +96,7 @@ export class AccessRules {
     const { inForce, problem } = this.#stored;
     if (problem === null && JSON.stringify(inForce) === JSON.stringify(wanted)) return;
     const isKnownValid = wanted === null || this.#wasAccepted(wanted);
-    const why = isKnownValid ? null : whyNotApplied(await this.test(wanted));
+    const why = isKnownValid ? null : whyNotApplied(await this.test(wanted), inForce);
     const askedRevision = wanted?.revision ?? null;
     this.#store({
       ...this.#stored,
@@ -119,7 +119,7 @@ export class AccessRules {
     // If the test cannot run, the rules stay. They were accepted earlier, so they are most likely still
     // valid.
     if (result.kind === "bad")
-      this.#store({ ...this.#stored, inForce: null, problem: whyNotApplied(result) });
+      this.#store({ ...this.#stored, inForce: null, problem: whyNotApplied(result, null) });
   }
 
   /**
@@ -176,13 +176,15 @@ export class AccessRules {
   }
 }
 
-function whyNotApplied(result: AccessTestResult): string | null {
+/** @param inForce the rules that PostgreSQL gets instead, or null for the default rules. */
+function whyNotApplied(result: AccessTestResult, inForce: AccessLines | null): string | null {
   if (result.kind === "good") return null;
+  const consequence = inForce === null ? "the default rules are in effect" : "the old ones stay in effect";
   if (result.kind === "untried")
-    return `the new pg_hba.conf rules could not be checked on this host, so the old ones stay in effect: ${result.why}`;
+    return `the new pg_hba.conf rules could not be checked on this host, so ${consequence}: ${result.why}`;
   const [first] = result.faults;
   const faultText = first === undefined ? "" : `: ${describeFault(first)}`;
-  return `PostgreSQL ${result.version} rejects the new pg_hba.conf rules, so the old ones stay in effect${faultText}`;
+  return `PostgreSQL ${result.version} rejects the new pg_hba.conf rules, so ${consequence}${faultText}`;
 }
 
 function hashesOf({ hba, identMaps }: AccessLines): readonly string[] {
