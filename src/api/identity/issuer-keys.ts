@@ -90,8 +90,10 @@ export class IssuerKeys {
   ): Promise<Result<JWTVerifyGetKey, string>> {
     const cached = this.#cacheEntryOf(provider);
     const hasKey = () => cached.keys.keys.some(({ kid }) => keyId === undefined || kid === keyId);
-    // The fetch that is already running may bring the missing key.
-    if (cached.running !== null && !hasKey()) await cached.running;
+    const isStale = this.#clock.nowMs() - (cached.fetchedAtMs ?? 0) >= KEYS_FRESH_MS;
+    // The fetch that is already running may bring the missing key, or drop a withdrawn one. A token with a
+    // known key does not wait for a provider whose last fetch has failed.
+    if (cached.running !== null && (!hasKey() || (isStale && cached.problem === null))) await cached.running;
     const step = decideKeysStep(cached, hasKey(), this.#clock.nowMs());
     if (step === "fetch") await this.#fetch(provider, cached);
     const isUsable = step === "use" || decideKeysStep(cached, true, this.#clock.nowMs()) === "use";
