@@ -184,7 +184,9 @@ async function describeForRepeatedRequest(
   operationId: string | null,
 ): Promise<RestoreDocument> {
   const name = memberName(readSnapshot(ports).state, memberId);
-  const restore = (await describeRestoresAndCopies(ports, true)).find(({ member }) => member === name);
+  const restore = (await describeRestoresAndCopies(ports, true)).find(
+    ({ member, isTemporary }) => member === name && isTemporary !== true,
+  );
   if (restore !== undefined && (operationId === null || restore.operation === operationId)) return restore;
   throw conflict(
     "stale-operation",

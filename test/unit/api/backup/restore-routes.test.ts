@@ -1,4 +1,5 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import * as adopting from "../../../../src/api/backup/adopt-restored.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
@@ -109,6 +110,16 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
   const sees = async (token: string) =>
     (await (await request(fake, "GET", "/v1/restore", undefined, {}, token)).text()).includes("hunter2");
   expect([await sees(VIEWER), await sees(OPERATOR), await sees(ADMIN)]).toEqual([false, false, true]);
+});
+
+test("a repeated adoption does not take a temporary copy for the restore", async () => {
+  const { fake } = cluster(8);
+  using _adoption = spyOn(adopting, "adoptRestored").mockResolvedValue(REPORT);
+  const send = () => request(fake, "POST", "/v1/restore/adopt", { member: "m2" }, { "idempotency-key": "k" });
+  expect((await send()).status).toBe(202);
+  for (const { id } of fake.commands) fake.outcomes.set(id, { ok: true });
+  fake.hosts["look-back"] = () => ok({ operationId: "copy", phase: "open", message: "", target: "latest" });
+  expect(await read<object>(await send())).toMatchObject({ code: "stale-operation" });
 });
 
 test("of two requests with one key at the same time, one restores (R6)", async () => {
